@@ -10,12 +10,21 @@ use tracing_subscriber::EnvFilter;
 
 use crate::advise::{Requirements, advise_and_vary};
 use crate::config::{self, Config, LogFormat};
-use crate::{bench, lab, report, serve, server};
+use crate::store::Migrator;
+use crate::{bench, lab, report, serve, server, tls};
 
 #[derive(Parser)]
+#[command(version)]
 enum Command {
     /// Runs the service.
     Serve(Box<Config>),
+    /// Creates or upgrades the database schema, then exits.
+    Migrate {
+        /// sqlite:FILE, postgres://… or mysql://…
+        #[arg(long, env = "FLASHLOCK_DATABASE_URL", hide_env_values = true)]
+        #[arg(value_name = "URL", default_value = config::DEFAULT_DATABASE_URL)]
+        database_url: String,
+    },
     /// Sells the same stock in several ways, and reports which are safe and how fast they are.
     Compare {
         #[command(flatten)]
@@ -89,6 +98,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     start_log(if let Command::Serve(config) = &command { config.log_format } else { LogFormat::Text });
     match command {
         Command::Serve(config) => serve::run(*config, axum::Router::new()).await?,
+        Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Compare { plan, out, options } => {
             bench::compare::compare(&plan, &out).await?;
             report::report(&out, &options)?.exit();
@@ -111,6 +121,15 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         }
         Command::Check { dir } => report::check(&dir)?.exit(),
     }
+    Ok(())
+}
+
+async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {
+    tls::check_database_url(database_url).map_err(|error| format!("--database-url: {error}"))?;
+    let mut migrator = Migrator::connect(database_url).await?;
+    let version = migrator.upgrade().await?;
+    migrator.close().await?;
+    println!("The schema is up to date (version {version}).");
     Ok(())
 }
 

@@ -11,7 +11,6 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use reqwest::Url;
-use sqlx::any::AnyPoolOptions;
 
 use crate::app::Receiver;
 use crate::error::Refusal;
@@ -21,12 +20,13 @@ use crate::lock::{self, LockClient, redis::Master};
 use crate::strategy::locked::journal::{JOURNAL, LockJournal};
 use crate::strategy::locked::plant::Plant;
 use crate::strategy::{StrategyKind, rslock::Rslock};
-use crate::tls;
+use crate::{store, tls};
 pub use all_redis::AllRedis;
 pub use secret::parse;
 
 /// Redis answers within a millisecond; a server that needs longer than this is gone, or reading a large gate.
 const REDIS_ANSWER_MAX: Duration = Duration::from_secs(1);
+pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
 /// Keys and nodes of locks begin with it.
 const LOCK_PREFIX: &str = "flashlock:lock:";
 
@@ -56,7 +56,7 @@ pub struct Config {
     pub log_format: LogFormat,
     /// sqlite:FILE, postgres://… or mysql://…
     #[arg(help_heading = "Servers", long, env = "FLASHLOCK_DATABASE_URL", hide_env_values = true)]
-    #[arg(value_name = "URL", default_value = "sqlite:flashlock.db")]
+    #[arg(value_name = "URL", default_value = DEFAULT_DATABASE_URL)]
     pub database_url: String,
     /// Connections to the database, beside eight for locks and one for /readyz.
     #[arg(help_heading = "Servers", long, env = "FLASHLOCK_DATABASE_CONNECTIONS_MAX")]
@@ -243,10 +243,8 @@ impl Servers {
             locks.insert(StrategyKind::Etcd, LockClient::new(lock));
         }
         // Connections of its own: a renewal must not wait behind purchases.
-        let pool = AnyPoolOptions::new().max_connections(8).acquire_timeout(Duration::from_secs(1));
+        let pool = store::pool_options(&config.database_url).max_connections(8).acquire_timeout(Duration::from_secs(1));
         let lock = lock::database::Database::new(pool.connect_lazy(&config.database_url)?);
-        // The start may wait for a busy database for longer than a renewal.
-        lock::database::Database::new(sqlx::AnyPool::connect(&config.database_url).await?).create_table().await?;
         locks.insert(StrategyKind::DbUniqueInsert, LockClient::new(lock));
         if let Some(path) = &config.lock_journal {
             let journal = LockJournal::open(path).map_err(|error| format!("{}: {error}", path.display()))?;

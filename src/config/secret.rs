@@ -1,48 +1,68 @@
-//! Secrets of the service that come from files.
+//! Parses the command line, and reads secret options from files.
 
-use clap::builder::{OsStr, Str};
-use clap::{Arg, Args, Command, Parser};
+use clap::{Arg, ArgMatches, Command, Parser};
 
-use super::Config;
+/// The subcommands whose secrets can be given as files.
+const SUBCOMMANDS: [&str; 2] = ["serve", "migrate"];
 
-/// Reads the command line. Each secret of the service may also be in a file: `--redis-url-file FILE`, or the
-/// variable `FLASHLOCK_REDIS_URL_FILE`.
+/// Parses the command line. Each secret can also be read from a file, as in `--redis-url-file FILE` or the variable
+/// `FLASHLOCK_REDIS_URL_FILE`.
 pub fn parse<P: Parser>() -> P {
-    let options = Config::augment_args(Command::new("")).get_arguments().cloned().collect::<Vec<_>>();
-    let secrets: Vec<Arg> = options.into_iter().filter(Arg::is_hide_env_values_set).collect();
-    let file_of = |secret: &Arg| Str::from(format!("{}_file", secret.get_id()));
+    let mut command = P::command().mut_subcommands(add_file_options);
+    if let Some((name, given)) = command.clone().get_matches().subcommand() {
+        command = command.mut_subcommand(name, |subcommand| use_file_contents(subcommand, given));
+    }
+    P::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
+}
+
+/// An option counts as a secret if the help hides the value of its variable.
+fn secrets(command: &Command) -> Vec<Arg> {
+    if !SUBCOMMANDS.contains(&command.get_name()) {
+        return Vec::new();
+    }
+    command.get_arguments().filter(|option| option.is_hide_env_values_set()).cloned().collect()
+}
+
+fn file_id(secret: &Arg) -> String {
+    format!("{}_file", secret.get_id())
+}
+
+fn add_file_options(command: Command) -> Command {
+    let secrets = secrets(&command);
+    if secrets.is_empty() {
+        return command;
+    }
+
     let files = secrets.iter().map(|secret| {
-        let variable = secret.get_env().unwrap_or_default().to_string_lossy();
-        Arg::new(file_of(secret))
+        Arg::new(file_id(secret))
             .long(format!("{}-file", secret.get_long().unwrap_or_default()))
-            .env(OsStr::from(format!("{variable}_FILE")))
+            .env(format!("{}_FILE", secret.get_env().unwrap_or_default().display()))
             .conflicts_with(secret.get_id())
             .value_parser(read_secret)
             .value_name("FILE")
             .hide(true)
     });
-    let names: Vec<_> = secrets.iter().filter_map(|secret| Some(format!("--{}", secret.get_long()?))).collect();
+    let names: Vec<&str> = secrets.iter().filter_map(Arg::get_long).collect();
+    let example = if names.contains(&"redis-url") { "redis-url" } else { names[0] };
+    let variable = format!("FLASHLOCK_{}", example.to_uppercase().replace('-', "_"));
     let help = format!(
-        "Each option can also be a variable: FLASHLOCK_REDIS_URL is --redis-url.\n\
-         Secrets can be in files: --redis-url-file FILE, or FLASHLOCK_REDIS_URL_FILE; so can {}.",
-        names.join(", ")
+        "Every option has an environment variable, such as {variable} for --{example}.\n\
+         A secret can be read from a file, as in --{example}-file FILE or {variable}_FILE. This applies to --{}.",
+        names.join(", --")
     );
-    let command = P::command()
-        .mut_subcommand("serve", |serve| serve.args(files).mut_args(|option| option.hide_env(true)).after_help(help));
-    let given = command.clone().get_matches();
-    let with_secrets = command.mut_subcommand("serve", |serve| {
-        secrets.iter().fold(serve, |serve, secret| {
-            let files = given.subcommand_matches("serve");
-            match files.and_then(|files| files.get_one::<String>(&file_of(secret))) {
-                // It may have been a pipe, which can be read once.
-                Some(text) => serve
-                    .mut_arg(secret.get_id(), |arg| arg.default_value(text.clone()))
-                    .mut_arg(file_of(secret), |arg| arg.value_parser(clap::value_parser!(String))),
-                None => serve,
-            }
-        })
-    });
-    P::from_arg_matches(&with_secrets.get_matches()).unwrap_or_else(|error| error.exit())
+    command.args(files).mut_args(|option| option.hide_env(true)).after_help(help)
+}
+
+/// Makes each file's contents the default value of its secret.
+fn use_file_contents(mut command: Command, given: &ArgMatches) -> Command {
+    for secret in secrets(&command) {
+        if let Some(contents) = given.get_one::<String>(&file_id(&secret)) {
+            command = command.mut_arg(secret.get_id(), |option| option.default_value(contents.clone()));
+            // The file may be a pipe, so it must not be read a second time.
+            command = command.mut_arg(file_id(&secret), |option| option.value_parser(clap::value_parser!(String)));
+        }
+    }
+    command
 }
 
 fn read_secret(path: &str) -> Result<String, String> {

@@ -8,11 +8,13 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
+use super::settings::{READER_VERSION, Settings, check_reader_version};
 use super::{Store, json, parse, time};
 use crate::activity::{Activity, ActivityState};
 use crate::error::Refusal;
 use crate::strategy::StrategyKind;
 
+const COLUMNS: &str = "id, state, opens_at, closes_at, min_reader_version, terms";
 /// Rows that are deleted at once: few enough not to keep others waiting.
 pub(super) const DELETE_MAX: i64 = 1000;
 
@@ -37,11 +39,13 @@ impl Store {
     pub async fn create_activity(&self, activity: &Activity) -> Result<(), Refusal> {
         let mut tx = self.begin().await?;
         let id = activity.id.to_string();
-        let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, terms) VALUES (?, ?, ?, ?, ?, ?)";
+        let settings = Settings::from(activity.clone());
+        let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, min_reader_version, terms) \
+                      VALUES (?, ?, ?, ?, ?, ?, ?)";
         let insert = self.dialect.sql(insert).bind(id.clone()).bind(ActivityState::Open.to_string());
         let insert = insert.bind(activity.strategy.to_string()).bind(activity.opens_at.as_millisecond());
-        let insert = insert.bind(activity.closes_at.as_millisecond());
-        let inserted = tx.execute(insert.bind(json!(activity).to_string())).await;
+        let insert = insert.bind(activity.closes_at.as_millisecond()).bind(settings.min_reader_version());
+        let inserted = tx.execute(insert.bind(json!(settings).to_string())).await;
         inserted.map_err(|refusal| match refusal {
             Refusal::Conflict => Refusal::ActivityExists,
             refusal => refusal,
@@ -57,16 +61,17 @@ impl Store {
     }
 
     pub async fn activity(&self, id: Uuid) -> Result<(Activity, ActivityState), Refusal> {
-        let select = self.dialect.sql("SELECT * FROM activity WHERE id = ?").bind(id.to_string());
-        match self.rows(select).await?.first() {
-            Some(row) => Ok(activity(row)?),
-            None => Err(Refusal::NotFound { what: "activity" }),
-        }
+        let select = self.dialect.sql(&format!("SELECT {COLUMNS} FROM activity WHERE id = ?"));
+        let row = self.rows(select.bind(id.to_string())).await?.pop().ok_or(Refusal::NotFound { what: "activity" })?;
+        check_reader_version(&row)?;
+        Ok(activity(&row)?)
     }
 
     /// The newest first, from after `after` on.
     pub async fn activities(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
-        let select = "SELECT * FROM activity WHERE id < ? ORDER BY id DESC LIMIT ?";
+        let select = &format!(
+            "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} AND id < ? ORDER BY id DESC LIMIT ?"
+        );
         let after = after.map_or("~".to_string(), |id| id.to_string());
         let rows = self.rows(self.dialect.sql(select).bind(after).bind(limit)).await?;
         Ok(rows.iter().map(activity).collect::<Result<_, _>>()?)
@@ -104,7 +109,8 @@ impl Store {
             "SELECT id, strategy, CASE WHEN state = 'CLOSED' OR closes_at <= {now} THEN 1 ELSE 0 END AS is_over, \
              CAST(SUM(version) AS {bigint}) AS version, CAST(SUM(available) AS {bigint}) AS available \
              FROM activity JOIN activity_sku ON activity_id = id \
-             WHERE settled_at IS NULL AND opens_at < (SELECT {now}) + 60000 GROUP BY id, strategy, state, closes_at",
+             WHERE settled_at IS NULL AND opens_at < (SELECT {now}) + 60000 AND min_reader_version <= ? \
+             GROUP BY id, strategy, state, closes_at",
         );
         let watched = |row: &AnyRow| {
             Ok(Watched {
@@ -115,7 +121,7 @@ impl Store {
                 available: row.try_get("available")?,
             })
         };
-        Ok(self.rows(select).await?.iter().map(watched).collect::<Result<_, sqlx::Error>>()?)
+        Ok(self.rows(select.bind(READER_VERSION)).await?.iter().map(watched).collect::<Result<_, sqlx::Error>>()?)
     }
 
     /// The jobs have nothing to do for it any more.
@@ -129,18 +135,19 @@ impl Store {
     pub async fn purge(&self, age: Duration) -> Result<bool, Refusal> {
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
         let ended = self.dialect.sql(
-            "SELECT id FROM activity WHERE settled_at < {now} - ? \
+            "SELECT id FROM activity WHERE settled_at < {now} - ? AND min_reader_version <= ? \
              AND NOT EXISTS (SELECT 1 FROM orders WHERE activity_id = activity.id AND due_at IS NOT NULL) \
              AND NOT EXISTS (SELECT 1 FROM payment WHERE activity_id = activity.id AND outcome = 'REFUND_DUE') \
              AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL AND order_id LIKE activity.id || '.%') LIMIT 1",
         );
-        let Some(row) = self.rows(ended.bind(age_ms)).await?.pop() else { return Ok(false) };
+        let Some(row) = self.rows(ended.bind(age_ms).bind(READER_VERSION)).await?.pop() else { return Ok(false) };
         let id: Uuid = parse(&row, "id")?;
         let orders = self.dialect.sql("SELECT id FROM orders WHERE activity_id = ? LIMIT ?");
         if !self.delete("orders", orders.bind(id.to_string()).bind(DELETE_MAX)).await? {
             let mut tx = self.begin().await?;
             for (table, column) in [
                 ("payment", "activity_id"),
+                ("activity_change", "activity_id"),
                 ("correction", "activity_id"),
                 ("activity_sku", "activity_id"),
                 ("activity", "id"),
@@ -155,7 +162,8 @@ impl Store {
 }
 
 fn activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
-    let mut activity: Activity = json(row, "terms")?;
+    let mut activity = Activity::from(json::<Settings>(row, "terms")?);
+    activity.opens_at = time(row, "opens_at")?;
     activity.closes_at = time(row, "closes_at")?;
     Ok((activity, parse(row, "state")?))
 }

@@ -9,6 +9,7 @@ use crate::activity::Sku;
 use crate::error::Refusal;
 use crate::order::Correction;
 
+const COLUMNS: &str = "id, activity_id, sku, kind, was, became, live_orders, created_at";
 const INSERT: &str = "INSERT INTO correction (id, activity_id, sku, kind, was, became, live_orders, created_at) \
                       VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
 
@@ -20,13 +21,14 @@ impl Store {
 
     /// The last hundred.
     pub async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, Refusal> {
-        let select = "SELECT * FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id LIMIT 100";
+        let select =
+            &format!("SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id LIMIT 100");
         corrections(&self.rows(self.dialect.sql(select).bind(activity.to_string())).await?)
     }
 
     /// Those of these that were made.
     pub async fn corrections_made(&self, ids: &[Uuid]) -> Result<Vec<Correction>, Refusal> {
-        let select = format!("SELECT * FROM correction WHERE id IN ({})", placeholders(ids.len()));
+        let select = format!("SELECT {COLUMNS} FROM correction WHERE id IN ({})", placeholders(ids.len()));
         corrections(&self.rows(bind_all(self.dialect.sql(&select), ids)).await?)
     }
 }

@@ -9,12 +9,14 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
+use super::claim::Queue;
+use super::settings::READER_VERSION;
 use super::{Dialect, Stock, Store, Tx, bind_all, json, parse, placeholders, time, time_or_null};
 use crate::activity::{Activity, Sku, UserId};
 use crate::error::Refusal;
 use crate::order::{Change, CloseReason, CorrectionKind, NewOrder, Order, OrderId, OrderState};
 
-const COLUMNS: &str = "id, activity_id, user_id, state, reason, cart, created_at, pay_deadline, closed_at";
+pub(super) const COLUMNS: &str = "id, activity_id, user_id, state, reason, cart, created_at, pay_deadline, closed_at";
 /// An overdue order that somebody closes is not taken by another for so long.
 const CLOSING_MAX_MS: i64 = 10_000;
 
@@ -77,7 +79,10 @@ impl Store {
 
     /// Takes overdue orders. Those that cannot be closed now do not stand in the way of the rest.
     pub async fn claim_due_orders(&self, limit: i64) -> Result<Vec<Order>, Refusal> {
-        orders(&self.claim_due("orders", "due_at", limit, CLOSING_MAX_MS).await?)
+        let filter =
+            &format!("(SELECT min_reader_version FROM activity a WHERE a.id = activity_id) <= {READER_VERSION}");
+        let queue = Queue { table: "orders", columns: COLUMNS, due_column: "due_at", filter, lease_ms: CLOSING_MAX_MS };
+        orders(&self.claim_due(queue, limit).await?)
     }
 
     /// A page of the purchases and users of an activity's orders, in the order of their creation, from `since` on.

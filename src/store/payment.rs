@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
+use super::settings::check_reader_version;
 use super::{Store, order, parse, text, time};
 use crate::error::Refusal;
 use crate::order::{Order, OrderId, OrderState};
@@ -45,10 +46,16 @@ impl Store {
         let payment_id = Uuid::new_v5(&Uuid::NAMESPACE_URL, format!("{provider}\0{provider_txn}").as_bytes());
         let mut tx = self.begin().await?;
         let lock = self.dialect.for_update("orders");
-        let select = format!("SELECT orders.*, {{now}} AS now_ms FROM orders WHERE id = ? AND activity_id = ? {lock}");
+        let select = format!(
+            "SELECT {}, {{now}} AS now_ms, \
+             (SELECT min_reader_version FROM activity a WHERE a.id = activity_id) AS min_reader_version \
+             FROM orders WHERE id = ? AND activity_id = ? {lock}",
+            order::COLUMNS
+        );
         let select = self.dialect.sql(&select).bind(id.purchase.to_string()).bind(id.activity.to_string());
         let rows = tx.rows(select).await?;
         let mut paid = order::orders(&rows)?.pop().ok_or(Refusal::OrderNotFound)?;
+        check_reader_version(&rows[0])?;
         let now = time(&rows[0], "now_ms")?;
 
         let before = self.dialect.sql("SELECT order_id, outcome FROM payment WHERE id = ?");
@@ -81,7 +88,8 @@ impl Store {
 
     /// Those that are due, in the order of their ids, from after `after` on.
     pub async fn refunds(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<Refund>, Refusal> {
-        let select = "SELECT * FROM payment WHERE outcome = 'REFUND_DUE' AND id > ? ORDER BY id LIMIT ?";
+        let select = "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM payment \
+                      WHERE outcome = 'REFUND_DUE' AND id > ? ORDER BY id LIMIT ?";
         let after = after.map(|id| id.to_string()).unwrap_or_default();
         let rows = self.rows(self.dialect.sql(select).bind(after).bind(limit)).await?;
         let refund = |row: &AnyRow| {

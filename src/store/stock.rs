@@ -9,6 +9,7 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
+use super::settings::check_reader_version;
 use super::{Dialect, Statement, Store, Tx, parse, time};
 use crate::activity::{ActivityState, Sku};
 use crate::error::Refusal;
@@ -235,7 +236,8 @@ impl Tx {
 /// One statement, so that state and stock are of one moment. Ascending, so that no two transactions lock crosswise.
 fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
     let select = format!(
-        "SELECT state, opens_at, closes_at, {{now}} AS now_ms, sku, total, available, version, fence_generation, fence \
+        "SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, \
+         sku, total, available, version, fence_generation, fence \
          FROM activity_sku s JOIN activity a ON a.id = s.activity_id WHERE s.activity_id = ? ORDER BY sku {lock}"
     );
     dialect.sql(&select).bind(activity.to_string())
@@ -243,6 +245,8 @@ fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
 
 fn stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
     let first = rows.first().ok_or(Refusal::NotFound { what: "activity" })?;
+    // Every critical section reads the stock, so this also stops a process that has cached the settings.
+    check_reader_version(first)?;
     let mut stock = Stock {
         state: parse(first, "state")?,
         opens_at: time(first, "opens_at")?,

@@ -397,9 +397,9 @@ async fn secrets_come_from_files() {
     let file = service.dir.path().join("other.db");
     assert_eq!(file.metadata().expect("a database").permissions().mode() & 0o777, 0o600);
     let url = format!("sqlite:{}", file.display());
-    drop(execute(&url, "UPDATE _sqlx_migrations SET version = 0").await);
+    drop(execute(&url, "UPDATE _sqlx_migrations SET checksum = x'00'").await);
     let said = refusal("", &["--database-url", &url]).await;
-    assert!(said.contains("made by another version of flashlock"), "{said}");
+    assert!(said.contains("migration history that this version does not recognize"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,168 @@
+//! The differences between the supported databases' SQL, and helpers that build statements.
+
+use sqlx::any::AnyArguments;
+use sqlx::query::Query;
+use sqlx::{Any, AnyConnection, AssertSqlSafe};
+
+pub(crate) type Statement = Query<'static, Any, AnyArguments>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    Sqlite,
+    Postgres,
+    Mariadb,
+    Mysql,
+}
+
+impl Dialect {
+    /// Returns the dialect of a URL's scheme. Only [`Self::inspect_server`] can distinguish MySQL from MariaDB.
+    pub(crate) fn of_url(url: &str) -> Self {
+        match url.split(':').next().unwrap_or_default() {
+            "sqlite" => Self::Sqlite,
+            "mysql" | "mariadb" => Self::Mariadb,
+            // sqlx rejects unknown schemes.
+            _ => Self::Postgres,
+        }
+    }
+
+    /// Returns the server's exact dialect, and warns about defaults that a session cannot override.
+    pub(super) async fn inspect_server(self, connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
+        match self {
+            Self::Sqlite => Ok(self),
+            Self::Postgres => {
+                let encoding: String = sqlx::query_scalar("SHOW server_encoding").fetch_one(connection).await?;
+                if !["UTF8", "SQL_ASCII"].contains(&encoding.as_str()) {
+                    tracing::warn!(
+                        encoding,
+                        "ids that the database's encoding cannot represent will receive 400; \
+                         use a database created with ENCODING 'UTF8' TEMPLATE template0"
+                    );
+                }
+                Ok(self)
+            }
+            Self::Mariadb | Self::Mysql => {
+                let version: String = sqlx::query_scalar("SELECT VERSION()").fetch_one(connection).await?;
+                Ok(if version.contains("MariaDB") { Self::Mariadb } else { Self::Mysql })
+            }
+        }
+    }
+
+    /// Builds a statement. `?` is a parameter, `{now}` is the database's clock in Unix milliseconds, and `{bigint}` is
+    /// the type to cast sums to, because some servers return them as decimals.
+    pub(crate) fn sql(self, sql: &str) -> Statement {
+        let (now, bigint) = match self {
+            Self::Sqlite => ("CAST(unixepoch('subsec') * 1000 AS INTEGER)", "BIGINT"),
+            Self::Postgres => ("CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)", "BIGINT"),
+            Self::Mariadb | Self::Mysql => ("CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)", "SIGNED"),
+        };
+        let mut sql = sql.replace("{now}", now).replace("{bigint}", bigint);
+        if self == Self::Postgres {
+            let mut parts = sql.split('?');
+            let first = parts.next().unwrap_or_default().to_string();
+            sql = parts.zip(1..).fold(first, |sql, (part, n)| format!("{sql}${n}{part}"));
+        }
+        sqlx::query(AssertSqlSafe(sql))
+    }
+
+    /// Returns the SQL that every connection runs first. It sets timeouts, and overrides each server default that would
+    /// change the meaning of a statement.
+    ///
+    /// MySQL reads `/*M! … */` as a comment. It has no idle transaction timeout, so a paused process keeps its row locks
+    /// there until its connection closes.
+    pub(super) fn session(self) -> &'static str {
+        match self {
+            Self::Sqlite => "PRAGMA busy_timeout = 3000; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL",
+            Self::Postgres => {
+                "SET default_transaction_isolation = 'read committed'; \
+                 SET lock_timeout = '3s'; SET statement_timeout = '5s'; \
+                 SET idle_in_transaction_session_timeout = '12s'"
+            }
+            Self::Mariadb | Self::Mysql => {
+                "SET SESSION sql_mode = 'STRICT_ALL_TABLES,PIPES_AS_CONCAT,NO_ENGINE_SUBSTITUTION'; \
+                 SET NAMES utf8mb4 COLLATE utf8mb4_bin; \
+                 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
+                 SET SESSION time_zone = '+00:00', autocommit = 1, completion_type = 'NO_CHAIN', \
+                 sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = 18446744073709551615, \
+                 innodb_lock_wait_timeout = 3, lock_wait_timeout = 3 \
+                 /*M! , max_statement_time = 5, idle_transaction_timeout = 12 */"
+            }
+        }
+    }
+
+    /// Returns the SQL that a migration runs after [`Self::session`]. Statements may run long, but lock waits stay
+    /// short, because purchases queue behind a waiting DDL statement.
+    pub(super) fn migration_session(self) -> &'static str {
+        match self {
+            Self::Sqlite => "PRAGMA busy_timeout = 8000",
+            Self::Postgres => "SET statement_timeout = 0",
+            Self::Mariadb | Self::Mysql => {
+                "SET SESSION default_storage_engine = InnoDB /*M! , max_statement_time = 0 */"
+            }
+        }
+    }
+
+    /// Returns the clause that locks the selected rows of `table`. SQLite's single writer needs none.
+    pub(super) fn for_update(self, table: &str) -> String {
+        match self {
+            Self::Sqlite => String::new(),
+            Self::Postgres => format!("FOR UPDATE OF {table}"),
+            Self::Mariadb | Self::Mysql => "FOR UPDATE".to_string(),
+        }
+    }
+
+    /// Returns a table expression `r` that expands one parameter, a JSON array of objects, into rows. `columns` has the
+    /// form `name type, …`, where each type is `text` or `bigint`.
+    pub(crate) fn json_table(self, columns: &str) -> String {
+        let each = |column: fn(&str, &str) -> String| {
+            let columns = columns.split(", ").filter_map(|column| column.split_once(' '));
+            columns.map(|(name, kind)| column(name, kind)).collect::<Vec<_>>().join(", ")
+        };
+        match self {
+            Self::Sqlite => {
+                let columns = each(|name, _| format!("value ->> '{name}' AS {name}"));
+                format!("(SELECT {columns} FROM json_each(?)) AS r")
+            }
+            Self::Postgres => format!("json_to_recordset(CAST(? AS json)) AS r ({columns})"),
+            Self::Mariadb | Self::Mysql => {
+                // Without an explicit character set, the text is converted to the database's default, often latin1.
+                const TEXT: &str = "LONGTEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
+                let columns = each(|name, kind| {
+                    let kind = if kind == "text" { TEXT } else { "BIGINT" };
+                    format!("{name} {kind} PATH '$.{name}'")
+                });
+                format!("JSON_TABLE(?, '$[*]' COLUMNS ({columns})) AS r")
+            }
+        }
+    }
+}
+
+/// Returns `?, ?, …` for [`bind_all`]. The count is rounded up to a power of two, which limits the number of prepared
+/// statements on each connection.
+pub(crate) fn placeholders(count: usize) -> String {
+    vec!["?"; count.next_power_of_two()].join(", ")
+}
+
+/// Binds `values` as text, and repeats the last one to fill the remaining [`placeholders`].
+pub(crate) fn bind_all<T: ToString>(statement: Statement, values: &[T]) -> Statement {
+    let padding = values.len().next_power_of_two() - values.len();
+    let padded = values.iter().chain(values.last().into_iter().cycle().take(padding));
+    padded.fold(statement, |statement, value| statement.bind(value.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ten_statements_serve_all_batches() {
+        let texts: std::collections::HashSet<_> = (1..=512).map(placeholders).collect();
+        assert_eq!(texts.len(), 10);
+    }
+
+    /// MySQL rejects a statement that consists of a comment alone.
+    #[test]
+    fn mariadb_settings_are_never_a_whole_statement() {
+        let statements = Dialect::Mysql.session().split(';').map(|statement| statement.split("/*M!").next());
+        assert!(statements.flatten().all(|read| !read.trim().is_empty()));
+    }
+}
