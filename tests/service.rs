@@ -3,6 +3,7 @@
 
 pub mod api;
 mod books;
+mod compatibility;
 mod edge;
 mod event;
 mod fault;
