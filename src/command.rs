@@ -1,17 +1,15 @@
 //! The commands.
 
-use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use tracing_subscriber::EnvFilter;
 
 use crate::advise::{Requirements, advise_and_vary};
 use crate::config::{self, Config, LogFormat};
 use crate::store::Migrator;
-use crate::{bench, lab, report, serve, server, tls};
+use crate::{bench, lab, logging, report, serve, server, tls};
 
 #[derive(Parser)]
 #[command(version)]
@@ -87,7 +85,7 @@ pub async fn main() -> ExitCode {
     match run(config::parse()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("flashlock: {error}");
+            logging::print_notice(format_args!("flashlock: {error}"));
             // 1 is a verdict.
             ExitCode::from(2)
         }
@@ -95,7 +93,13 @@ pub async fn main() -> ExitCode {
 }
 
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
-    start_log(if let Command::Serve(config) = &command { config.log_format } else { LogFormat::Text });
+    let _flushes_log = match &command {
+        Command::Serve(config) => Some(logging::start_buffered(config.log_format)),
+        _ => {
+            logging::start(LogFormat::Text, std::io::stderr);
+            None
+        }
+    };
     match command {
         Command::Serve(config) => serve::run(*config, axum::Router::new()).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
@@ -131,21 +135,4 @@ async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {
     migrator.close().await?;
     println!("The schema is up to date (version {version}).");
     Ok(())
-}
-
-/// To stderr, what `RUST_LOG` asks for. A panic is a line like others, with the request that it ended.
-fn start_log(format: LogFormat) {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    match format {
-        LogFormat::Text => log.with_ansi(std::io::stderr().is_terminal()).init(),
-        LogFormat::Json => log.json().init(),
-    }
-    std::panic::set_hook(Box::new(|panic| {
-        // The reader, such as `head`, has seen enough. Shells say so of a process that a closed pipe ends.
-        if panic.payload_as_str().is_some_and(|why| why.starts_with("failed printing to stdout")) {
-            std::process::exit(141);
-        }
-        tracing::error!("{panic}");
-    }));
 }

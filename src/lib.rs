@@ -28,6 +28,8 @@ pub mod http;
 pub mod lab;
 pub mod lock;
 #[cfg(feature = "service")]
+mod logging;
+#[cfg(feature = "service")]
 pub mod order;
 #[cfg(feature = "service")]
 pub mod report;

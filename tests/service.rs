@@ -13,6 +13,7 @@ mod input;
 mod life;
 mod limit;
 mod link;
+mod logging;
 mod migration;
 mod sale;
 mod shop;

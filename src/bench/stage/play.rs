@@ -90,7 +90,7 @@ fn begin(cell: &Cell) -> (Trial, Journal) {
 }
 
 fn not_played(cell: &Cell, journal: &Journal, why: &str) {
-    eprintln!("{}: {why}", cell.name());
+    crate::logging::print_notice(format_args!("{}: {why}", cell.name()));
     journal.add("stage", What::Fault(format!("not played: {why}").into()));
 }
 
@@ -110,7 +110,7 @@ impl Stage {
         self.taps().for_each(Tap::open);
         journal.write(file, &trial)?;
         if let Err(why) = self.revive().await {
-            eprintln!("{}: {why}", cell.name());
+            crate::logging::print_notice(format_args!("{}: {why}", cell.name()));
         }
         Ok(journal.events().iter().any(|Event(_, _, what)| matches!(what, What::Landed { .. })))
     }
