@@ -97,7 +97,7 @@ mod claim;
 mod client;
 mod clock;
 #[cfg(any(feature = "lock-etcd", feature = "lock-redis", feature = "lock-zookeeper"))]
-mod connection;
+pub(crate) mod connection;
 mod driver;
 mod event;
 mod guard;

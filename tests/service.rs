@@ -6,6 +6,7 @@ mod books;
 mod compatibility;
 mod edge;
 mod event;
+mod failover;
 mod fault;
 mod fixture;
 mod gate;

@@ -1,127 +1,131 @@
-//! The connection to the Redis of gates and events, or to a cluster of them. It is given up when it was closed or has
-//! fallen silent, and the next call opens another.
+//! The Redis client of the gate and the event stream. It reconnects through the lock library's connection layer.
 
-use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{BoxFuture, Shared};
 use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::cluster::{ClusterClient, ClusterConfig};
 use redis::cluster_async::ClusterConnection;
-use redis::{AsyncConnectionConfig, Cmd, Pipeline, RedisError, RedisFuture, RedisResult, Value};
+use redis::{AsyncConnectionConfig, Cmd, ErrorKind, Pipeline, RedisError, RedisFuture, RedisResult, Value};
 use tokio::time::timeout;
 
-use crate::lock::redis::Master;
+use crate::lock::CallError;
+use crate::lock::connection::{Connection, Session};
+use crate::lock::redis::{Master, is_stale};
 
+/// A Redis client that replaces its connection after a disconnect, a timeout or a failover. Clones share the connection.
 #[derive(Clone)]
 pub struct Redis {
-    server: Server,
-    answer_max: Duration,
-    /// How many were given up, and the one in use.
-    connection: Arc<Mutex<(u64, Connection)>>,
-    /// Others to the same server, for one caller at a time, between two uses.
+    server: Arc<Server>,
+    timeout: Duration,
+    connection: Arc<Connection<Transport>>,
+    /// Dedicated connections that are not in use.
     idle: Arc<Mutex<Vec<Redis>>>,
 }
 
+/// A Redis deployment.
 #[derive(Debug, Clone)]
 pub enum Server {
+    /// A single master, addressed directly or through Sentinel.
     One(Box<Master>),
-    /// In which all keys of a call have one tag.
+    /// A Redis Cluster. All keys of one call must have the same hash tag.
     Cluster(Box<ClusterClient>),
 }
 
 #[derive(Clone)]
-enum Connection {
-    One(Shared<BoxFuture<'static, RedisResult<MultiplexedConnection>>>),
-    /// Opens those to its nodes again by itself.
+enum Transport {
+    One(MultiplexedConnection),
     Cluster(ClusterConnection),
 }
 
 impl Redis {
-    /// Connects on first use. `answer_max` bounds that, and every answer.
-    pub fn new(server: Server, answer_max: Duration) -> Self {
-        let connection = Arc::new(Mutex::new((0, open(&server, answer_max))));
-        Self { server, answer_max, connection, idle: Arc::default() }
+    /// Connects on first use. `timeout` bounds connecting and each response.
+    pub fn new(server: Server, timeout: Duration) -> Self {
+        let server = Arc::new(server);
+        let target = Arc::clone(&server);
+        let connection = Connection::new(move |_previous, _closed| connect(Arc::clone(&target), timeout));
+        Self { server, timeout, connection: Arc::new(connection), idle: Arc::default() }
     }
 
-    /// A connection to the same server that no other uses, until `give_back`.
+    /// Returns a client with a dedicated connection, as `WATCH` requires.
     pub fn take_own(&self) -> Self {
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        idle.unwrap_or_else(|| Self::new(self.server.clone(), self.answer_max))
+        let idle = self.idle().pop();
+        idle.unwrap_or_else(|| Self::new(Server::clone(&self.server), self.timeout))
     }
 
+    /// Keeps a client from [`Self::take_own`] for reuse.
     pub fn give_back(&self, own: Self) {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(own);
+        self.idle().push(own);
     }
 
-    async fn ask<T>(&self, ask: impl AsyncFnOnce(&mut Connection) -> RedisResult<T>) -> RedisResult<T> {
-        let (number, mut connection) = self.connection.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let answer = ask(&mut connection).await;
-        if answer.as_ref().is_err_and(|error| connection.is_over(error)) {
-            let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
-            if connection.0 == number {
-                *connection = (number + 1, open(&self.server, self.answer_max));
-            }
-        }
-        answer
+    fn idle(&self) -> MutexGuard<'_, Vec<Self>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-impl Connection {
-    fn is_over(&self, error: &RedisError) -> bool {
-        match self {
-            Self::One(opened) => {
-                let is_open = opened.peek().is_some_and(|opened| opened.is_ok());
-                !is_open || error.is_timeout() || error.is_unrecoverable_error()
-            }
-            Self::Cluster(_) => error.is_timeout(),
+    async fn session(&self) -> RedisResult<Session<Transport>> {
+        self.connection.get().await.map_err(|error| (ErrorKind::Io, "cannot connect", error.to_string()).into())
+    }
+
+    fn close_if_stale(&self, session: &Session<Transport>, outcome: Result<&[Value], &RedisError>) {
+        let must_close = match **session {
+            Transport::One(_) => is_stale(outcome),
+            // The cluster client follows failovers itself, but does not notice an unresponsive node.
+            Transport::Cluster(_) => outcome.is_err_and(RedisError::is_timeout),
+        };
+        if must_close {
+            session.close();
+            // The dedicated connections lead to the same server.
+            self.idle().clear();
         }
     }
 }
 
-fn open(server: &Server, answer_max: Duration) -> Connection {
-    match server {
+async fn connect(server: Arc<Server>, limit: Duration) -> Result<Transport, CallError> {
+    match &*server {
         Server::One(master) => {
-            let master = master.clone();
-            let limits = AsyncConnectionConfig::new().set_response_timeout(Some(answer_max));
-            let opened = async move {
-                // In a task of its own: a caller that leaves must not stop it for the others.
-                let opening = tokio::spawn(async move { timeout(answer_max, master.connect(&limits)).await });
-                opening.await.map_err(io::Error::from)?.map_err(io::Error::from)?
-            };
-            Connection::One(opened.boxed().shared())
+            let config = AsyncConnectionConfig::new().set_response_timeout(Some(limit));
+            let connected = timeout(limit, master.connect(&config)).await.map_err(CallError::unavailable)?;
+            connected.map(Transport::One).map_err(CallError::unavailable)
         }
         Server::Cluster(client) => {
-            let limits = ClusterConfig::new().set_connection_timeout(answer_max).set_response_timeout(answer_max);
-            Connection::Cluster(client.get_pending_async_connection_with_config(limits))
+            let config = ClusterConfig::new().set_connection_timeout(limit).set_response_timeout(limit);
+            Ok(Transport::Cluster(client.get_pending_async_connection_with_config(config)))
         }
     }
 }
 
 impl ConnectionLike for Redis {
     fn req_packed_command<'a>(&'a mut self, cmd: &'a Cmd) -> RedisFuture<'a, Value> {
-        Box::pin(self.ask(async |connection| match connection {
-            Connection::One(one) => one.clone().await?.req_packed_command(cmd).await,
-            Connection::Cluster(cluster) => cluster.req_packed_command(cmd).await,
-        }))
+        Box::pin(async move {
+            let session = self.session().await?;
+            let reply = match Transport::clone(&session) {
+                Transport::One(mut one) => one.req_packed_command(cmd).await,
+                Transport::Cluster(mut cluster) => cluster.req_packed_command(cmd).await,
+            };
+            self.close_if_stale(&session, reply.as_ref().map(std::slice::from_ref));
+            reply
+        })
     }
 
     fn req_packed_commands<'a>(
         &'a mut self,
-        cmd: &'a Pipeline,
+        pipeline: &'a Pipeline,
         offset: usize,
         count: usize,
     ) -> RedisFuture<'a, Vec<Value>> {
-        Box::pin(self.ask(async move |connection| match connection {
-            Connection::One(one) => one.clone().await?.req_packed_commands(cmd, offset, count).await,
-            Connection::Cluster(cluster) => cluster.req_packed_commands(cmd, offset, count).await,
-        }))
+        Box::pin(async move {
+            let session = self.session().await?;
+            let replies = match Transport::clone(&session) {
+                Transport::One(mut one) => one.req_packed_commands(pipeline, offset, count).await,
+                Transport::Cluster(mut cluster) => cluster.req_packed_commands(pipeline, offset, count).await,
+            };
+            self.close_if_stale(&session, replies.as_deref());
+            replies
+        })
     }
 
     fn get_db(&self) -> i64 {
-        match &self.server {
+        match &*self.server {
             Server::One(master) => master.info.redis_settings().db(),
             Server::Cluster(_) => 0,
         }

@@ -8,6 +8,7 @@
 
 mod cluster;
 mod master;
+mod stale;
 
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::task::Poll;
@@ -23,6 +24,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 pub use self::cluster::RedisCluster;
 pub use self::master::Master;
+pub(crate) use self::stale::is_stale;
 use super::LockName;
 use super::backend::{Answer, Backend, CallError, Claim, HandedOver};
 use super::connection::{Closed, Connection, Session, neither};
@@ -36,8 +38,6 @@ const TOKEN_MIN: i64 = 1_000_000_000_000_000;
 const YIELDS: Duration = Duration::from_millis(25);
 /// A new connection takes several round trips, and a server that has just started its time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Errors of a connection that will not get better: a replica, or no login any more.
-const ENDS_SESSION: [&str; 3] = ["READONLY", "MASTERDOWN", "NOAUTH"];
 
 /// A lock on one Redis.
 #[derive(Debug)]
@@ -242,13 +242,11 @@ impl Redis {
             Poll::Pending => answers.await,
         };
         let answers = answers.map_err(|error| session.unanswered(error))?;
+        if is_stale(Ok(&answers)) {
+            session.close();
+        }
         let answers = Value::Array(answers).extract_error().and_then(|answers| Ok(from_redis_value(answers)?));
-        answers.map_err(|refusal| {
-            if refusal.code().is_some_and(|code| ENDS_SESSION.contains(&code)) {
-                session.close();
-            }
-            CallError::unavailable(refusal)
-        })
+        answers.map_err(CallError::unavailable)
     }
 
     /// Renews a lock that has gone to this node of a cluster ahead of its slot.

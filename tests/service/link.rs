@@ -12,6 +12,7 @@ use tokio::sync::watch;
 pub struct Link {
     at: Ipv4Addr,
     broken: watch::Sender<Break>,
+    target: watch::Sender<(Ipv4Addr, u16)>,
 }
 
 /// What happens to the connections that are there. New ones work.
@@ -26,11 +27,13 @@ impl Link {
     pub async fn to(server: &Node) -> Self {
         let at = Lab::of_process().address().expect("an address");
         let listener = TcpListener::bind((at, server.kind.port)).await.expect("a port");
-        let (broken, server) = (watch::Sender::new(Break::Cut), (server.ip, server.kind.port));
-        let link = Self { at, broken: broken.clone() };
+        let broken = watch::Sender::new(Break::Cut);
+        let target = watch::Sender::new((server.ip, server.kind.port));
+        let link = Self { at, broken: broken.clone(), target: target.clone() };
         tokio::spawn(async move {
             while let Ok((mut client, _)) = listener.accept().await {
                 let mut broken = broken.subscribe();
+                let server = *target.borrow();
                 tokio::spawn(async move {
                     let Ok(mut server) = TcpStream::connect(server).await else { return };
                     tokio::select! {
@@ -41,6 +44,11 @@ impl Link {
             }
         });
         link
+    }
+
+    /// Sends new connections to another server, and leaves existing ones as they are.
+    pub fn redirect(&self, server: &Node) {
+        self.target.send_replace((server.ip, server.kind.port));
     }
 
     pub fn fail(&self, how: Break) {
