@@ -2,7 +2,8 @@
 //! those that are not booked yet. It may be wrong for a moment after a fault; the database decides.
 //!
 //! Three hashes for each activity. `left`: sku -> units, and `sku#` -> how often that was raised or set. `holds`: purchase ->
-//! what was admitted. `buyers`: user -> purchase, with a minus once that order has ended.
+//! what was admitted. `buyers`: user -> purchase, with a minus once that order has ended; and an empty field, named by a
+//! tab and the purchase id, for every purchase that has ended.
 
 mod connection;
 

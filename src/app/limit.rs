@@ -1,7 +1,8 @@
-//! Limits on purchases, local to this process: a bucket for each user, and one for the sale.
+//! Per-process limits on purchases: a token bucket for each user, and a concurrency limit for the activity.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use super::lock;
@@ -11,105 +12,104 @@ use crate::store::Stock;
 
 const USER_BURST: f64 = 10.0;
 const USER_PER_S: f64 = 1.0;
-/// Users that are remembered before those with a full bucket are forgotten.
-const USERS_MIN: usize = 10_000;
+/// Full buckets are not evicted until this many users are tracked.
+const EVICTION_THRESHOLD: usize = 10_000;
+/// Purchases that may be in flight for each unit of the activity's total stock.
+const IN_FLIGHT_PER_UNIT: u64 = 2;
 
-/// Holds tokens up to its capacity, and gets so many a second.
-#[derive(Debug, Clone, Copy)]
-struct Bucket {
-    capacity: f64,
-    per_s: f64,
-    tokens: f64,
-    at: Instant,
+#[derive(Debug, Default)]
+pub struct Limits {
+    users: Mutex<UserBuckets>,
+    in_flight: AtomicU64,
+    in_flight_max: AtomicU64,
+}
+
+/// Counts one purchase as in flight until it is dropped. A finished purchase holds nothing, so the limit cannot keep
+/// buyers from units that have been returned.
+#[derive(Debug)]
+pub struct InFlight<'a>(&'a AtomicU64);
+
+#[derive(Debug, Default)]
+struct UserBuckets {
+    buckets: HashMap<UserId, Bucket>,
+    len_after_eviction: usize,
 }
 
 #[derive(Debug)]
-pub struct Limits {
-    users: Mutex<(HashMap<UserId, Bucket>, usize)>,
-    sale: Mutex<Bucket>,
+struct Bucket {
+    tokens: f64,
+    updated_at: Instant,
 }
 
-// === impl Bucket ===
-
-impl Bucket {
-    fn new(capacity: f64, per_s: f64) -> Self {
-        Self { capacity, per_s, tokens: capacity, at: Instant::now() }
+impl Limits {
+    /// Takes one token from the user's bucket.
+    pub fn check_user(&self, user: &UserId) -> Result<(), Refusal> {
+        lock(&self.users).take(user, Instant::now())
     }
 
-    fn fill(&mut self) {
-        let now = Instant::now();
-        let since_s = now.saturating_duration_since(self.at).as_secs_f64();
-        self.tokens = (self.tokens + since_s * self.per_s).min(self.capacity);
-        self.at = now;
-    }
-
-    fn take(&mut self, limit: &'static str) -> Result<(), Refusal> {
-        self.fill();
-        if self.tokens < 1.0 {
-            let wait_s = ((1.0 - self.tokens) / self.per_s).ceil() as u64;
-            return Err(Refusal::Limited { limit, quota: self.capacity as u64, wait_s });
+    /// Admits a purchase that is about to compete for stock.
+    pub fn enter(&self) -> Result<InFlight<'_>, Refusal> {
+        let quota = self.in_flight_max.load(Ordering::Relaxed);
+        let others = self.in_flight.fetch_add(1, Ordering::Relaxed);
+        let in_flight = InFlight(&self.in_flight);
+        if others >= quota {
+            return Err(Refusal::Limited { limit: "activity", quota, wait_s: 1 });
         }
-        self.tokens -= 1.0;
+        Ok(in_flight)
+    }
+
+    /// Sizes the concurrency limit for the current total stock. The first pre-check does so before any purchase enters.
+    pub fn resize(&self, stock: &Stock) {
+        let units: u64 = stock.skus.values().map(|units| units.total.unsigned_abs()).sum();
+        self.in_flight_max.store(IN_FLIGHT_PER_UNIT * units, Ordering::Relaxed);
+    }
+}
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl UserBuckets {
+    fn take(&mut self, user: &UserId, now: Instant) -> Result<(), Refusal> {
+        if self.buckets.len() >= EVICTION_THRESHOLD.max(2 * self.len_after_eviction) {
+            self.buckets.retain(|_, bucket| bucket.tokens_at(now) < USER_BURST);
+            self.len_after_eviction = self.buckets.len();
+        }
+
+        let bucket = self.buckets.entry(user.clone()).or_insert(Bucket { tokens: USER_BURST, updated_at: now });
+        let tokens = bucket.tokens_at(now);
+        if tokens < 1.0 {
+            let wait_s = ((1.0 - tokens) / USER_PER_S).ceil() as u64;
+            return Err(Refusal::Limited { limit: "user", quota: USER_BURST as u64, wait_s });
+        }
+        *bucket = Bucket { tokens: tokens - 1.0, updated_at: now };
         Ok(())
     }
 }
 
-// === impl Limits ===
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self { users: Mutex::new((HashMap::new(), USERS_MIN)), sale: Mutex::new(Bucket::new(1.0, 1.0)) }
-    }
-}
-
-impl Limits {
-    /// Every request of a user takes a token.
-    pub fn check_user(&self, user: &UserId) -> Result<(), Refusal> {
-        let (users, purge_at) = &mut *lock(&self.users);
-        if users.len() >= *purge_at {
-            users.retain(|_, bucket| {
-                bucket.fill();
-                bucket.tokens < bucket.capacity
-            });
-            *purge_at = USERS_MIN.max(2 * users.len());
-        }
-        let bucket = users.entry(user.clone()).or_insert_with(|| Bucket::new(USER_BURST, USER_PER_S));
-        bucket.take("user")
-    }
-
-    /// For a purchase that is about to ask for stock. It gives the token back if it gets none.
-    pub fn enter(&self) -> Result<(), Refusal> {
-        lock(&self.sale).take("activity")
-    }
-
-    pub fn give_back(&self) {
-        lock(&self.sale).tokens += 1.0;
-    }
-
-    /// Twice the stock at once, and then as many as would sell it in five sixths of the time, but one a second at least.
-    pub fn fit(&self, stock: &Stock) {
-        let units: i64 = stock.skus.values().map(|units| units.total).sum();
-        let sale_s = stock.closes_at.duration_since(stock.opens_at).as_secs_f64();
-        let (capacity, per_s) = (2.0 * units as f64, (1.2 * units as f64 / sale_s).max(1.0));
-        let mut sale = lock(&self.sale);
-        if capacity != sale.capacity {
-            sale.tokens += capacity - sale.capacity;
-        }
-        (sale.capacity, sale.per_s) = (capacity, per_s);
+impl Bucket {
+    fn tokens_at(&self, now: Instant) -> f64 {
+        let elapsed_s = now.saturating_duration_since(self.updated_at).as_secs_f64();
+        (self.tokens + elapsed_s * USER_PER_S).min(USER_BURST)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
-    fn users_who_have_left_are_forgotten() {
-        let limits = Limits::default();
-        let come = |name: String| limits.check_user(&name.try_into().expect("a name")).expect("a token");
-        (0..USERS_MIN).for_each(|n| come(format!("u{n}")));
-        std::thread::sleep(std::time::Duration::from_millis(1100));
-        come("late".to_string());
-        assert_eq!(lock(&limits.users).0.len(), 1);
+    fn idle_users_are_evicted() {
+        let mut users = UserBuckets::default();
+        let start = Instant::now();
+        for n in 0..EVICTION_THRESHOLD {
+            users.take(&format!("u{n}").try_into().unwrap(), start).unwrap();
+        }
+        users.take(&"late".to_string().try_into().unwrap(), start + Duration::from_secs(1)).unwrap();
+        assert_eq!(users.buckets.len(), 1);
     }
 }

@@ -81,7 +81,7 @@ impl OpenSale {
                     }
                 }
                 let (stock, findings) = looker.lock().await.look_up(&store, &orders).await?;
-                limits.fit(&stock);
+                limits.resize(&stock);
                 trusted_until.set(trust(&stock));
                 Ok(findings.into_iter().zip(held.into_iter().chain(std::iter::repeat(false))).collect())
             }

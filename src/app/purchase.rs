@@ -70,15 +70,8 @@ impl App {
 }
 
 async fn buy(sale: Arc<OpenSale>, order: Arc<NewOrder>, tasks: TaskTracker) -> Result<Outcome, Refusal> {
-    if !sale.activity.limits {
-        return sale.admit_and_book(order, tasks).await;
-    }
-    sale.limits.enter()?;
-    let ended = Arc::clone(&sale).admit_and_book(order, tasks).await;
-    if !matches!(ended, Ok(Outcome::Booked(_) | Outcome::Accepted(_))) {
-        sale.limits.give_back();
-    }
-    ended
+    let _in_flight = sale.activity.limits.then(|| sale.limits.enter()).transpose()?;
+    Arc::clone(&sale).admit_and_book(order, tasks).await
 }
 
 impl OpenSale {
@@ -97,16 +90,17 @@ impl OpenSale {
             // A hold is looked for before the row that it becomes.
             Admission::Replay => match self.accepted(order.id).await.map_err(|_may_be_held| Refusal::OutcomeUnknown)? {
                 Some(same) if same.lines != order.lines => Err(Refusal::IdempotencyKeyReused),
-                Some(same) if is_async => {
-                    // Only the first of these requests uses up a token.
-                    self.limits.give_back();
-                    Ok(Outcome::Accepted(same))
-                }
+                Some(same) if is_async => Ok(Outcome::Accepted(same)),
                 Some(_) => self.book(order, true).await,
                 None => self.look_and_book(order).await,
             },
             Admission::Buyer(purchase) => match self.accepted(OrderId { purchase, ..order.id }).await? {
-                Some(other) if is_async => Err(Refusal::AlreadyPurchased { order_id: other.id, status: other.status }),
+                // After a data loss in Redis, only the database knows whether this is a replay.
+                Some(other) if is_async => match self.look_up(&order).await {
+                    Ok(Some(same)) => Ok(Outcome::Replayed(same)),
+                    Err(Refusal::IdempotencyKeyReused) => Err(Refusal::IdempotencyKeyReused),
+                    Ok(None) | Err(_) => Err(Refusal::AlreadyPurchased { order_id: other.id, status: other.status }),
+                },
                 Some(_) | None => self.look_and_book(order).await,
             },
             // Only the database refuses: it knows the orders that a gate may have forgotten.

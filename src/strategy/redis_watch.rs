@@ -49,8 +49,10 @@ async fn try_to_admit(
     read.cmd("TIME").cmd("HLEN").arg(&gate.holds).cmd("HGETALL").arg(&gate.left);
     let users = orders.iter().map(|order| order.user.to_string());
     read.cmd("HMGET").arg(&gate.buyers).arg(users.collect::<Vec<_>>());
-    type Read = ((bool,), (i64, i64), i64, HashMap<String, i64>, Vec<Option<String>>);
-    let ((has_script,), (now_s, now_us), holds, mut left, buyers): Read = read.query_async(connection).await?;
+    let ended_fields: Vec<_> = orders.iter().map(|order| format!("\t{}", order.id.purchase)).collect();
+    read.cmd("HMGET").arg(&gate.buyers).arg(ended_fields);
+    type Read = ((bool,), (i64, i64), i64, HashMap<String, i64>, Vec<Option<String>>, Vec<Option<String>>);
+    let ((has_script,), (now_s, now_us), holds, mut left, buyers, ended): Read = read.query_async(connection).await?;
     if !has_script {
         unwatch(connection, gate).await?;
         return Ok(Some(None));
@@ -60,10 +62,11 @@ async fn try_to_admit(
     write.atomic();
     let (mut room, mut admitted, mut answers) = (HOLDS_MAX - holds, HashMap::new(), Vec::new());
     let mut changed = HashSet::new();
-    for (order, other) in orders.iter().zip(buyers) {
+    for ((order, other), ended) in orders.iter().zip(buyers).zip(ended) {
         let purchase = order.id.purchase;
         let earlier = admitted.get(&order.user).map(Uuid::to_string).or(other);
         let answer = match earlier.as_deref() {
+            _ if ended.is_some() => Admission::Replay,
             Some(id) if id.trim_start_matches('-') == purchase.to_string() => Admission::Replay,
             Some(id) if !id.starts_with('-') => Admission::Buyer(id.parse().unwrap_or_default()),
             Some(_) | None if room <= 0 => Admission::Full,

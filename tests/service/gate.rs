@@ -389,3 +389,42 @@ async fn a_thousand_buyers_share_five_connections() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replaying_any_earlier_async_purchase_returns_its_order() {
+    let (shop, redis) = &with_own_redis(1).await;
+    for strategy in GATES {
+        let activity = &shop.create(strategy, &[("tea", 5)], json!({"booking": "async"})).await;
+        let mut orders = Vec::new();
+        for key in ["1", "2", "3"] {
+            shop.rest(activity).await;
+            let order = shop.buy(0, activity, "ann", key, "tea").await.id();
+            assert_eq!(shop.cancel(0, &order, "ann").await, "200 CLOSED");
+            orders.push((key, order));
+        }
+        let check_replays = async || {
+            for (key, order) in &orders {
+                let replay = shop.buy(0, activity, "ann", key, "tea").await;
+                assert_eq!((replay.brief().as_str(), &replay.id()), ("200 CLOSED", order), "{strategy}");
+            }
+            assert_eq!(shop.buy(0, activity, "ann", "1", "tea=2").await, "422 idempotency-key-reused", "{strategy}");
+        };
+        check_replays().await;
+
+        // The same holds while the user's next purchase is accepted but not yet booked.
+        let locked = shop.lock_stock(activity).await;
+        let accepted = shop.click(0, activity, "ann", "4", "tea").await;
+        check_replays().await;
+        drop(locked);
+        assert_eq!(shop.cancel(0, &accepted.id(), "ann").await, "200 CLOSED");
+
+        // After a data loss the replay may be accepted, but it books nothing.
+        redis.sh("redis-cli -h $IP FLUSHALL").await.unwrap();
+        shop.rest(activity).await;
+        for (key, order) in &orders {
+            assert_eq!(&shop.buy(0, activity, "ann", key, "tea").await.id(), order, "{strategy}");
+            assert_eq!(shop.state(order).await, "200 CLOSED", "{strategy}");
+        }
+        assert_eq!(shop.rest(activity).await, [5], "{strategy}");
+    }
+}

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join_all, select_all};
 use reqwest::Method;
 use serde_json::json;
 
@@ -18,28 +18,21 @@ async fn wait(refused: &Answer) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_limited_hears_for_how_long() {
-    let shop = &Shop::open("sqlite", 1, "").await;
-    // Twice the stock at once, then one a second.
+    let shop = &Shop::open("postgres", 1, "").await;
     let activity = &shop.create("db-conditional-update", &[("tea", 4)], json!({"limits": true})).await;
-    for n in 0..8 {
-        let order = shop.click(0, activity, &format!("u{n}"), "1", "tea").await;
-        assert_eq!(order, "201 PENDING_PAYMENT");
-        assert_eq!(shop.cancel(0, &order.id(), &format!("u{n}")).await, "200 CLOSED");
-    }
-    let mut refused = Answer::default();
-    for n in 0..20 {
-        refused = shop.click(0, activity, &format!("v{n}"), "1", "tea").await;
-        if refused == "429 limited" {
-            break;
-        }
-    }
+    // Twice the stock may be in flight. While the row is locked, only the ninth purchase receives a response.
+    let locked = shop.lock_stock(activity).await;
+    let purchases = (0..9).map(async |n| shop.click(0, activity, &format!("u{n}"), "1", "tea=3").await);
+    let (refused, _, in_flight) = select_all(purchases.map(Box::pin)).await;
+    drop(locked);
+    assert!(join_all(in_flight).await.iter().all(|response| response.status != 429));
     assert_eq!(refused, "429 limited");
     assert_eq!(refused.header("ratelimit-policy"), "\"activity\";q=8");
     assert_eq!(refused.header("ratelimit"), format!("\"activity\";r=0;t={}", refused.header("retry-after")));
     wait(&refused).await;
     assert_eq!(shop.click(0, activity, "late", "1", "tea").await, "201 PENDING_PAYMENT");
-    // More stock is a larger bucket, within a second. Until then, one a second gets in.
-    let more = json!({"add": [{"sku": "tea", "units": 60}]});
+    // Added stock raises the limit within a second.
+    let more = json!({"add": [{"sku": "tea", "units": 6000}]});
     assert_eq!(shop.send(Method::PATCH, 0, &format!("/v1/activities/{activity}"), "1", &more).await.status, 200);
     let next = AtomicUsize::new(0);
     eventually("a crowd gets in", async || {
@@ -101,4 +94,27 @@ async fn repeats_of_an_accepted_purchase_use_up_no_limit() {
     }
     assert_eq!(shop.buy(0, activity, "second", "1", "tea").await, "202 ACCEPTED");
     drop(locked);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn returned_units_can_be_bought_immediately() {
+    let shop = &Shop::open("postgres", 2, "").await;
+    join_all(["db-conditional-update", "redis-set-nx"].map(async |strategy| {
+        let activity = &shop.create(strategy, &[("tea", 5)], json!({"limits": true})).await;
+        for n in 0..30 {
+            let user = &format!("cancels{}", n / 10);
+            let order = shop.buy_at(0, activity, user, &n.to_string(), "tea").await;
+            assert_eq!(order, "201 PENDING_PAYMENT", "{strategy} {n}");
+            assert_eq!(shop.cancel(1, &order.id(), user).await, "200 CLOSED");
+        }
+        for round in 0..3 {
+            let buyers =
+                (0..5).map(async |n| shop.buy_at(0, activity, &format!("u{round}-{n}"), "1", "tea").await.status);
+            assert_eq!(join_all(buyers).await, [201; 5], "{strategy}");
+            shop.execute(&format!("UPDATE orders SET due_at = 0 WHERE due_at > 0 AND activity_id = '{activity}'"))
+                .await;
+            eventually("the orders expire", async || shop.live_orders(activity).await == 0).await;
+        }
+    }))
+    .await;
 }
