@@ -9,7 +9,7 @@ use clap::builder::PossibleValuesParser;
 use crate::advise::{Requirements, advise_and_vary};
 use crate::config::{self, Config, LogFormat};
 use crate::store::Migrator;
-use crate::{bench, lab, logging, report, serve, server, tls};
+use crate::{bench, lab, legacy, logging, report, serve, server, tls};
 
 #[derive(Parser)]
 #[command(version)]
@@ -77,12 +77,15 @@ enum Command {
     },
     /// Judges a stored run again, and shows the events that break a promise.
     Check { dir: PathBuf },
+    /// Reconciles an activity. Deprecated: use POST /v1/activities/{id}/reconciliation.
+    #[command(hide = true)]
+    Reconcile(Box<legacy::ReconcileCommand>),
 }
 
 /// Carries out the command that the process was started with.
 #[tokio::main]
 pub async fn main() -> ExitCode {
-    match run(config::parse()).await {
+    match run(config::parse_from(&legacy::arguments())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             logging::print_notice(format_args!("flashlock: {error}"));
@@ -100,6 +103,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             None
         }
     };
+    legacy::warn_about_ignored_variables();
     match command {
         Command::Serve(config) => serve::run(*config, axum::Router::new()).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
@@ -124,6 +128,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             if json { println!("{}", serde_json::to_string_pretty(&advice)?) } else { advice.print() }
         }
         Command::Check { dir } => report::check(&dir)?.exit(),
+        Command::Reconcile(command) => command.run().await?,
     }
     Ok(())
 }
@@ -131,6 +136,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
 async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {
     tls::check_database_url(database_url).map_err(|error| format!("--database-url: {error}"))?;
     let mut migrator = Migrator::connect(database_url).await?;
+    legacy::convert(&mut migrator).await?;
     let version = migrator.upgrade().await?;
     migrator.close().await?;
     println!("The schema is up to date (version {version}).");

@@ -23,6 +23,7 @@ use crate::strategy::{StrategyKind, rslock::Rslock};
 use crate::{store, tls};
 pub use all_redis::AllRedis;
 pub use secret::parse;
+pub(crate) use secret::parse_from;
 
 /// Redis answers within a millisecond; a server that needs longer than this is gone, or reading a large gate.
 const REDIS_ANSWER_MAX: Duration = Duration::from_secs(1);

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::app::App;
 use crate::error::Refusal;
+use crate::legacy;
 pub use access::{Access, Scope, Tokens};
 pub use serve::{ConnectionLimit, serve};
 
@@ -39,6 +40,9 @@ pub fn router(app: Arc<App>, access: Access, more: Router<Arc<App>>) -> Router {
         .route("/v1/activities/{id}/close", post(activity::close))
         .route("/v1/activities/{id}/reconciliation", get(activity::books).post(activity::reconcile))
         .route("/v1/activities/{id}/orders", get(order::list))
+        .route("/v1/activities/{id}/warm-up", post(activity::read))
+        .route("/v1/activities/{id}/open", post(activity::resume))
+        .route("/v1/activities/{id}/reconcile", legacy::with_optional_body(post(legacy::reconcile)))
         .route("/v1/outbox/dead", get(operation::dead_letters))
         .route("/v1/outbox/dead/{id}/replay", post(operation::replay))
         .route("/v1/refunds", get(operation::refunds))
@@ -50,7 +54,7 @@ pub fn router(app: Arc<App>, access: Access, more: Router<Arc<App>>) -> Router {
         .route("/v1/activities/{id}/orders", post(order::purchase))
         .route("/v1/orders", get(order::list_of_user))
         .route("/v1/orders/{id}", get(order::read))
-        .route("/v1/orders/{id}/cancel", post(order::cancel))
+        .route("/v1/orders/{id}/cancel", legacy::with_optional_body(post(order::cancel)))
         .merge(more);
     let payment = Router::new().route("/v1/orders/{id}/payments", post(order::pay));
     let public = Router::new().route("/healthz", get(operation::health)).route("/readyz", get(operation::readiness));
@@ -106,6 +110,7 @@ impl From<QueryRejection> for Refusal {
 #[serde(deny_unknown_fields)]
 struct Page<C> {
     /// `next` of the page before.
+    #[serde(alias = "after")]
     cursor: Option<C>,
     limit: Option<i64>,
 }

@@ -26,6 +26,8 @@ pub mod gate;
 pub mod http;
 #[cfg(feature = "service")]
 pub mod lab;
+#[cfg(feature = "service")]
+mod legacy;
 pub mod lock;
 #[cfg(feature = "service")]
 mod logging;

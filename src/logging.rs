@@ -23,7 +23,9 @@ pub(crate) fn start_buffered(format: LogFormat) -> WorkerGuard {
 
 /// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused them.
 pub(crate) fn start(format: LogFormat, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
+    let filter = EnvFilter::try_from_default_env()
+        .or_else(|_unset| crate::legacy::log_filter())
+        .unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
     // The subscriber reports its own write errors with `eprintln!`, which panics when stderr is what failed.
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
     match format {

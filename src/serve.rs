@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::app::{self, App};
 use crate::config::{Config, Servers};
 use crate::http::{self, Access, ConnectionLimit};
+use crate::legacy::OrderIds;
 use crate::store::Store;
 use crate::strategy::locked::plant::PLANTED;
 
@@ -25,6 +26,7 @@ pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn s
         let _first = PLANTED.set(plant);
     }
     let connections = ConnectionLimit::of_process();
+    let order_ids = OrderIds::load(&config.database_url).await?;
     let store = Store::open(&config.database_url, config.database_connections_max).await?;
     let servers = Servers::new(&config).await?;
     servers.all_redis.check().await?;
@@ -38,7 +40,7 @@ pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn s
     app::start_jobs(&app, &stop, config.without_jobs);
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
     let serving = async {
-        let router = http::router(Arc::clone(&app), access, more);
+        let router = order_ids.attach(http::router(Arc::clone(&app), access, more));
         http::serve(listener, router, connections, stop.clone()).await;
         app.tasks.close();
         app.tasks.wait().await;

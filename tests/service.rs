@@ -11,6 +11,7 @@ mod fault;
 mod fixture;
 mod gate;
 mod input;
+mod legacy;
 mod life;
 mod limit;
 mod link;

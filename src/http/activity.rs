@@ -37,6 +37,7 @@ pub(super) async fn create(
     State(app): Shared,
     Body(mut terms): Body<Map<String, Value>>,
 ) -> Result<impl IntoResponse, Refusal> {
+    crate::legacy::translate_settings(&mut terms)?;
     let opens_at: Timestamp = match terms.get("opens_at") {
         Some(opens_at) => serde_json::from_value(opens_at.clone()).map_err(Refusal::invalid)?,
         None => app.store.now().await?,

@@ -41,6 +41,7 @@ fn document() -> Value {
         schemas.extend(operation.schemas);
         paths.entry(path).or_default().insert(method.to_lowercase(), operation.object);
     }
+    crate::legacy::describe_routes(&mut paths);
     let token = |(name, what): (&str, &str)| {
         (name.to_string(), json!({"type": "http", "scheme": "bearer", "description": what}))
     };

@@ -12,6 +12,7 @@ use super::{Body, List, Page, Path, Query, Scope, Shared, idempotency_key};
 use crate::activity::UserId;
 use crate::app::Outcome;
 use crate::error::Refusal;
+use crate::legacy::OrderIds;
 use crate::order::{Line, NewOrder, Order, OrderId};
 use crate::store::{OrdersOf, Payment, PaymentOutcome};
 
@@ -25,10 +26,11 @@ pub(super) struct PurchaseRequest {
 pub(super) async fn purchase(
     State(app): Shared,
     Path(activity): Path<Uuid>,
+    order_ids: OrderIds,
     headers: HeaderMap,
     Body(request): Body<PurchaseRequest>,
 ) -> Result<Response, Refusal> {
-    let id = OrderId::new(activity, &request.user_id, idempotency_key(&headers)?);
+    let id = order_ids.derive(activity, &request.user_id, idempotency_key(&headers)?);
     let location = [(header::LOCATION, format!("/v1/orders/{id}"))];
     Ok(match app.purchase(NewOrder::new(id, request.user_id, request.lines)?).await? {
         Outcome::Booked(order) => (StatusCode::CREATED, location, Json(order)).into_response(),

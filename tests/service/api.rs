@@ -153,7 +153,7 @@ async fn requests_and_answers_are_as_described() {
     api.call(&format!("POST /v1/outbox/dead/{}/replay", text(&letters["items"][0]["id"])), "", Value::Null).await;
 
     api.call(&format!("PATCH /v1/activities/{id}"), "1", json!({"add": [{"sku": "tea", "units": 2}]})).await;
-    for step in ["pause", "resume", "reconciliation", "close", "close"] {
+    for step in ["pause", "resume", "warm-up", "open", "reconcile", "reconciliation", "close", "close"] {
         api.call(&format!("POST /v1/activities/{id}/{step}"), "", Value::Null).await;
     }
     api.call(&purchase, "1", buy("cid", 1)).await;
