@@ -29,6 +29,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "stock did not fit the orders and was corrected: something else writes to the database"
+      - alert: FlashlockUnreadableRows
+        expr: max_over_time(flashlock_unreadable_rows[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} database rows cannot be read: see the log of {{ $labels.instance }}"
       - alert: FlashlockDeadLetters
         expr: max without (instance) (flashlock_outbox_events{state="dead"}) > 0
         labels: {severity: warning}

@@ -9,6 +9,7 @@ tests:
       - {series: 'flashlock_gates_not_ready{instance="a"}', values: "0x12 2x12"}
       - {series: 'flashlock_stock_corrections_total{instance="a"}', values: "0x12 1x12"}
       - {series: 'flashlock_fence_generations_total{instance="a"}', values: "0x12 1x12"}
+      - {series: 'flashlock_unreadable_rows{instance="a"}', values: "0x12 2x12"}
       # Both processes see the same outbox.
       - {series: 'flashlock_outbox_events{state="dead", instance="a"}', values: "0x12 3x12"}
       - {series: 'flashlock_outbox_events{state="dead", instance="b"}', values: "0x12 3x12"}
@@ -19,6 +20,12 @@ tests:
       - {<<: *quiet, alertname: FlashlockStockCorrected}
       - {<<: *quiet, alertname: FlashlockLockServerForgot}
       - {<<: *quiet, alertname: FlashlockDeadLetters}
+      - {<<: *quiet, alertname: FlashlockUnreadableRows}
+      - eval_time: 70s
+        alertname: FlashlockUnreadableRows
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations: {summary: "2 database rows cannot be read: see the log of a"}
       - eval_time: 80s
         alertname: FlashlockDatabaseAway
         exp_alerts:

@@ -198,7 +198,10 @@ impl App {
 
     /// What an operator should see to.
     pub fn alarms(&self) -> BTreeMap<Uuid, String> {
-        lock(&self.alarms).clone()
+        let mut alarms: BTreeMap<_, _> =
+            self.store.unreadable_rows().into_iter().map(|row| (row.activity, row.message)).collect();
+        alarms.extend(lock(&self.alarms).clone());
+        alarms
     }
 
     /// A sale as this process takes part in it. Most of its terms never change, so they are read once.

@@ -15,6 +15,8 @@ pub mod app;
 #[cfg(feature = "service")]
 pub mod bench;
 #[cfg(feature = "service")]
+mod bulkhead;
+#[cfg(feature = "service")]
 pub mod command;
 #[cfg(feature = "service")]
 pub mod config;

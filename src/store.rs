@@ -9,6 +9,7 @@ mod column;
 mod correction;
 mod dialect;
 mod gate;
+mod isolation;
 mod migration;
 mod order;
 mod outbox;
@@ -17,18 +18,21 @@ mod pool;
 mod settings;
 mod stock;
 mod transaction;
+mod unreadable;
 
 use std::sync::Arc;
 
 use sqlx::any::AnyRow;
 use tokio::sync::Semaphore;
 
+use crate::bulkhead::Bulkhead;
 use crate::error::Refusal;
 pub use activity::Watched;
 pub(crate) use column::text;
 use column::{json, parse, time, time_or_null};
 pub(crate) use dialect::{Dialect, Statement, bind_all, placeholders};
 pub use gate::GateView;
+pub(crate) use isolation::Workload;
 pub(crate) use migration::Migrator;
 pub use migration::OpenError;
 pub use order::{OrdersOf, Written};
@@ -39,6 +43,7 @@ pub use pool::STATEMENT_MAX;
 pub(crate) use pool::pool_options;
 pub use stock::{Book, Fence, Stock, Units};
 pub use transaction::{TRANSACTION_MAX, Tx};
+use unreadable::{Decoder, Reports};
 
 /// A handle to the database. Clones share one connection pool.
 #[derive(Debug, Clone)]
@@ -47,6 +52,11 @@ pub struct Store {
     pool: Pool,
     /// SQLite allows one writer. Writers queue here, because SQLite's own busy handler is unfair.
     writer: Arc<Semaphore>,
+    bulkhead: Arc<Bulkhead<Workload>>,
+    workload: Option<Workload>,
+    unreadable: Arc<Reports>,
+    /// False for a PostgreSQL database with a legacy encoding, which no session or column can override.
+    stores_unicode: bool,
 }
 
 impl Store {
@@ -55,10 +65,34 @@ impl Store {
         let mut migrator = Migrator::connect(url).await?;
         migrator.upgrade().await?;
         let dialect = migrator.dialect;
+
+        let legacy_encoding = "SELECT 1 WHERE current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII')";
+        let stores_unicode =
+            dialect != Dialect::Postgres || migrator.rows(dialect.sql(legacy_encoding)).await?.is_empty();
+        if !stores_unicode {
+            tracing::warn!(
+                "ids that the database's encoding cannot represent will receive 400; \
+                 use a database created with ENCODING 'UTF8' TEMPLATE template0"
+            );
+        }
+
         let pool = Pool::connect(url, connections_max).await?;
         migrator.close().await?;
 
-        Ok(Self { dialect, pool, writer: Arc::new(Semaphore::new(1)) })
+        Ok(Self {
+            dialect,
+            pool,
+            writer: Arc::new(Semaphore::new(1)),
+            bulkhead: Arc::new(isolation::bulkhead(connections_max)),
+            workload: None,
+            unreadable: Arc::default(),
+            stores_unicode,
+        })
+    }
+
+    /// Returns whether the database's encoding is known to represent `text`.
+    pub(crate) fn can_encode(&self, text: &str) -> bool {
+        self.stores_unicode || text.is_ascii()
     }
 
     /// Checks that the database responds. One connection is reserved for this, so calls must not overlap.
@@ -73,6 +107,7 @@ impl Store {
     /// Runs a single write and returns the number of affected rows.
     async fn execute(&self, statement: Statement) -> Result<u64, Refusal> {
         if self.dialect != Dialect::Sqlite {
+            let _permit = self.workload_permit().await?;
             return self.pool.get().await?.execute(statement).await;
         }
         let mut tx = self.begin().await?;

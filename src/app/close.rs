@@ -44,7 +44,8 @@ impl App {
     /// Closes a batch of overdue orders. `true`: there may be more.
     pub async fn close_due(&self) -> Result<bool, Refusal> {
         let claimed = self.store.claim_due_orders(BATCH).await?;
-        let has_more = claimed.len() as i64 == BATCH;
+        // A full batch can come back short, because unreadable rows are left out.
+        let has_more = claimed.len() as i64 > BATCH / 2;
         let mut due: BTreeMap<Uuid, Vec<Order>> = BTreeMap::new();
         for order in claimed {
             due.entry(order.activity_id).or_default().push(order);
@@ -52,13 +53,23 @@ impl App {
         // One activity whose server is away must not keep the others waiting.
         let due = futures::stream::iter(due);
         due.for_each_concurrent(AT_ONCE, async |(activity, orders)| {
-            let closing = timeout(BATCH_WAIT, self.close_orders(activity, orders, CloseReason::Timeout));
-            if let Err(error) = closing.await.unwrap_or(Err(Refusal::OutcomeUnknown)) {
+            if let Err(error) = self.expire(activity, orders).await {
                 tracing::warn!(%activity, %error, "cannot close overdue orders; trying again in 10 s");
             }
         })
         .await;
         Ok(has_more)
+    }
+
+    /// Closes one activity's overdue orders. After a failure its further batches are skipped for a while, so that a
+    /// blocked activity with a large backlog does not delay the others.
+    async fn expire(&self, activity: Uuid, orders: Vec<Order>) -> Result<(), Refusal> {
+        let sale = self.sale(activity).await?;
+        if !sale.expiry_backoff.is_over() {
+            return Err(Refusal::Busy);
+        }
+        let closed = timeout(BATCH_WAIT, self.close_orders(activity, orders, CloseReason::Timeout)).await;
+        closed.unwrap_or(Err(Refusal::OutcomeUnknown)).inspect_err(|_| sale.expiry_backoff.set(BATCH_WAIT))
     }
 
     /// In a task of its own: who leaves during COMMIT must not let go of a lock while it is on its way.

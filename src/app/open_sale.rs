@@ -13,7 +13,7 @@ use crate::config::Servers;
 use crate::error::Refusal;
 use crate::gate::{self, Admission, Admit, Gate};
 use crate::order::{Change, NewOrder, Order};
-use crate::store::{Stock, Store};
+use crate::store::{Stock, Store, Workload};
 use crate::strategy::Strategy;
 
 /// Purchases that share one look, or one call of the gate.
@@ -38,17 +38,20 @@ pub struct OpenSale {
     /// Until when purchases may be tried without a look.
     trusted_until: Arc<Deadline>,
     gate_away_until: Arc<Deadline>,
+    /// The expiry job skips the activity until then, after a failure.
+    pub expiry_backoff: Deadline,
     /// Held while this process books what others have left behind.
     pub orphans: tokio::sync::Mutex<()>,
 }
 
 /// A moment that is moved on, or back.
 #[derive(Debug)]
-struct Deadline(Mutex<Instant>);
+pub struct Deadline(Mutex<Instant>);
 
 impl OpenSale {
     pub fn new(activity: Activity, store: &Store, servers: &Servers) -> Result<Self, Refusal> {
         let activity = Arc::new(activity);
+        let store = &store.isolated(Workload::Stock(activity.id));
         let strategy = activity.strategy.open(servers)?;
         let admit = activity.strategy.admit();
         let gate = match admit {
@@ -104,6 +107,7 @@ impl OpenSale {
             limits,
             trusted_until,
             gate_away_until,
+            expiry_backoff: Deadline::past(),
             orphans: tokio::sync::Mutex::default(),
         })
     }
@@ -224,11 +228,11 @@ impl Deadline {
         Self(Mutex::new(Instant::now()))
     }
 
-    fn set(&self, from_now: Duration) {
+    pub fn set(&self, from_now: Duration) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now() + from_now;
     }
 
-    fn is_over(&self) -> bool {
+    pub fn is_over(&self) -> bool {
         Instant::now() >= *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -53,7 +53,8 @@ impl App {
         }
         sale.check(&order)?;
         let buying = async {
-            if !sale.is_trusted()
+            // The pre-check also refuses an id that the database cannot store, before the gate could accept it.
+            if (!sale.is_trusted() || !self.store.can_encode(order.user.as_ref()))
                 && let Some(same) = sale.look_first(&order).await?
             {
                 return Ok(Outcome::Replayed(same));

@@ -11,7 +11,9 @@ use axum::middleware::Next;
 use axum::response::Response;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
+use uuid::Uuid;
 
+use crate::bulkhead::Bulkhead;
 use crate::error::Refusal;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +34,8 @@ pub struct Access {
     hosts: Vec<String>,
     /// Requests that may be under way at once.
     turns: Semaphore,
+    /// Keeps the requests of one activity from taking all of those.
+    per_activity: Bulkhead<Option<Uuid>>,
 }
 
 /// The tokens, hashed: the time of a comparison says nothing of them. Without any, everybody is an operator.
@@ -42,7 +46,8 @@ pub struct Tokens(Vec<(Scope, [u8; 32])>);
 
 impl Access {
     pub fn new(tokens: Tokens, hosts: Vec<String>, requests_max: usize) -> Self {
-        Self { tokens, hosts, turns: Semaphore::new(requests_max) }
+        let per_activity = Bulkhead::new(requests_max / 4 * 3, requests_max.div_ceil(16));
+        Self { tokens, hosts, turns: Semaphore::new(requests_max), per_activity }
     }
 
     /// A browser names the host that it was led to, and the site whose page asks: no page can read or change what
@@ -75,6 +80,11 @@ fn name_of(host: &str) -> &str {
 fn is_loopback(name: &str) -> bool {
     let ip: Result<IpAddr, _> = name.parse();
     ip.map_or_else(|_| name.eq_ignore_ascii_case("localhost"), |ip| ip.to_canonical().is_loopback())
+}
+
+/// Returns the activity in `/v1/activities/{id}/…` or in `/v1/orders/{activity}.{purchase}/…`.
+fn activity_of(path: &str) -> Option<Uuid> {
+    path.split(['/', '.']).nth(3)?.parse().ok()
 }
 
 fn is_json(request: &Request) -> bool {
@@ -122,6 +132,7 @@ pub async fn check(
     if !request.body().is_end_stream() && !is_json(&request) {
         return Err(Refusal::UnsupportedMediaType);
     }
+    let _activity_turn = access.per_activity.try_acquire(|| activity_of(request.uri().path())).ok_or(Refusal::Busy)?;
     let _turn = access.turns.try_acquire().map_err(|_none_is_free| Refusal::Busy)?;
     request.extensions_mut().insert(scope);
     Ok(next.run(request).await)

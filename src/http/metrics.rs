@@ -44,6 +44,7 @@ fn describe() {
     describe_counter!("flashlock_stock_corrections_total", "Stock that did not fit the orders, and was corrected.");
     describe_gauge!("flashlock_outbox_events", "Events that wait for their receiver, and dead letters.");
     describe_counter!("flashlock_event_deliveries_total", "Events sent, by what came of it.");
+    describe_gauge!("flashlock_unreadable_rows", "Database rows that failed to decode within the last minute.");
     describe_gauge!("flashlock_database_up", "1 while the database answers this process.");
     describe_gauge!("process_start_time_seconds", "When this process began, in Unix time.");
     gauge!("process_start_time_seconds").set(jiff::Timestamp::now().as_second() as f64);
@@ -66,6 +67,7 @@ pub(super) fn start() {
 
 pub(super) async fn read(State(app): Shared) -> impl IntoResponse {
     gauge!("flashlock_database_up").set(u8::from(app.is_ready()));
+    gauge!("flashlock_unreadable_rows").set(app.store.unreadable_rows().len() as f64);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], EXPORTER.render())
 }
 

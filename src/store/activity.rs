@@ -9,11 +9,13 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::{READER_VERSION, Settings, check_reader_version};
-use super::{Store, json, parse, time};
+use super::{Decoder, Store, Workload, json, parse, text, time};
 use crate::activity::{Activity, ActivityState};
 use crate::error::Refusal;
 use crate::strategy::StrategyKind;
 
+const ACTIVITY: Decoder<(Activity, ActivityState)> = Decoder { table: "activity", decode: decode_activity };
+const WATCHED: Decoder<Watched> = Decoder { table: "activity", decode: decode_watched };
 const COLUMNS: &str = "id, state, opens_at, closes_at, min_reader_version, terms";
 /// Rows that are deleted at once: few enough not to keep others waiting.
 pub(super) const DELETE_MAX: i64 = 1000;
@@ -37,7 +39,7 @@ impl Store {
     }
 
     pub async fn create_activity(&self, activity: &Activity) -> Result<(), Refusal> {
-        let mut tx = self.begin().await?;
+        let mut tx = self.isolated(Workload::Stock(activity.id)).begin().await?;
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
         let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, min_reader_version, terms) \
@@ -64,7 +66,7 @@ impl Store {
         let select = self.dialect.sql(&format!("SELECT {COLUMNS} FROM activity WHERE id = ?"));
         let row = self.rows(select.bind(id.to_string())).await?.pop().ok_or(Refusal::NotFound { what: "activity" })?;
         check_reader_version(&row)?;
-        Ok(activity(&row)?)
+        self.decode(&ACTIVITY, &row)
     }
 
     /// The newest first, from after `after` on.
@@ -73,8 +75,7 @@ impl Store {
             "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} AND id < ? ORDER BY id DESC LIMIT ?"
         );
         let after = after.map_or("~".to_string(), |id| id.to_string());
-        let rows = self.rows(self.dialect.sql(select).bind(after).bind(limit)).await?;
-        Ok(rows.iter().map(activity).collect::<Result<_, _>>()?)
+        self.read_page_by_id(&ACTIVITY, select, &after, limit).await
     }
 
     /// `false`: it was closed before, and that is for good.
@@ -92,7 +93,7 @@ impl Store {
 
     /// Lets the stock know until when it may be sold: what is being booked meanwhile is refused there.
     async fn change_activity(&self, id: Uuid, update: super::Statement) -> Result<bool, Refusal> {
-        let mut tx = self.begin().await?;
+        let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
         if tx.execute(update).await? == 0 {
             return Ok(false);
         }
@@ -112,22 +113,13 @@ impl Store {
              WHERE settled_at IS NULL AND opens_at < (SELECT {now}) + 60000 AND min_reader_version <= ? \
              GROUP BY id, strategy, state, closes_at",
         );
-        let watched = |row: &AnyRow| {
-            Ok(Watched {
-                id: parse(row, "id")?,
-                strategy: parse(row, "strategy")?,
-                is_over: row.try_get::<i64, _>("is_over")? == 1,
-                version: row.try_get("version")?,
-                available: row.try_get("available")?,
-            })
-        };
-        Ok(self.rows(select.bind(READER_VERSION)).await?.iter().map(watched).collect::<Result<_, sqlx::Error>>()?)
+        Ok(self.decode_readable(&WATCHED, &self.rows(select.bind(READER_VERSION)).await?))
     }
 
     /// The jobs have nothing to do for it any more.
     pub async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
         let update = self.dialect.sql("UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL");
-        self.execute(update.bind(id.to_string())).await.map(drop)
+        self.isolated(Workload::Stock(id)).execute(update.bind(id.to_string())).await.map(drop)
     }
 
     /// Deletes a batch of an activity that is through for so long, unless money or an order of it is still open, or an event
@@ -141,7 +133,7 @@ impl Store {
              AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL AND order_id LIKE activity.id || '.%') LIMIT 1",
         );
         let Some(row) = self.rows(ended.bind(age_ms).bind(READER_VERSION)).await?.pop() else { return Ok(false) };
-        let id: Uuid = parse(&row, "id")?;
+        let id = text(&row, "id")?;
         let orders = self.dialect.sql("SELECT id FROM orders WHERE activity_id = ? LIMIT ?");
         if !self.delete("orders", orders.bind(id.to_string()).bind(DELETE_MAX)).await? {
             let mut tx = self.begin().await?;
@@ -161,9 +153,19 @@ impl Store {
     }
 }
 
-fn activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
+fn decode_activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
     let mut activity = Activity::from(json::<Settings>(row, "terms")?);
     activity.opens_at = time(row, "opens_at")?;
     activity.closes_at = time(row, "closes_at")?;
     Ok((activity, parse(row, "state")?))
+}
+
+fn decode_watched(row: &AnyRow) -> Result<Watched, sqlx::Error> {
+    Ok(Watched {
+        id: parse(row, "id")?,
+        strategy: parse(row, "strategy")?,
+        is_over: row.try_get::<i64, _>("is_over")? == 1,
+        version: row.try_get("version")?,
+        available: row.try_get("available")?,
+    })
 }

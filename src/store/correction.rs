@@ -4,11 +4,12 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::{Statement, Store, Tx, bind_all, parse, placeholders, time};
+use super::{Decoder, Statement, Store, Tx, bind_all, parse, placeholders, time};
 use crate::activity::Sku;
 use crate::error::Refusal;
 use crate::order::Correction;
 
+const CORRECTION: Decoder<Correction> = Decoder { table: "correction", decode: decode_correction };
 const COLUMNS: &str = "id, activity_id, sku, kind, was, became, live_orders, created_at";
 const INSERT: &str = "INSERT INTO correction (id, activity_id, sku, kind, was, became, live_orders, created_at) \
                       VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
@@ -23,13 +24,15 @@ impl Store {
     pub async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, Refusal> {
         let select =
             &format!("SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id LIMIT 100");
-        corrections(&self.rows(self.dialect.sql(select).bind(activity.to_string())).await?)
+        let rows = self.rows(self.dialect.sql(select).bind(activity.to_string())).await?;
+        Ok(self.decode_readable(&CORRECTION, &rows))
     }
 
     /// Those of these that were made.
     pub async fn corrections_made(&self, ids: &[Uuid]) -> Result<Vec<Correction>, Refusal> {
         let select = format!("SELECT {COLUMNS} FROM correction WHERE id IN ({})", placeholders(ids.len()));
-        corrections(&self.rows(bind_all(self.dialect.sql(&select), ids)).await?)
+        let rows = self.rows(bind_all(self.dialect.sql(&select), ids)).await?;
+        rows.iter().map(|row| self.decode(&CORRECTION, row)).collect()
     }
 }
 
@@ -45,24 +48,21 @@ impl Tx {
     }
 }
 
-fn corrections(rows: &[AnyRow]) -> Result<Vec<Correction>, Refusal> {
-    let correction = |row: &AnyRow| {
-        Ok(Correction {
-            id: parse(row, "id")?,
-            kind: parse(row, "kind")?,
-            sku: parse(row, "sku")?,
-            was: row.try_get("was")?,
-            became: row.try_get("became")?,
-            live_orders: row.try_get("live_orders")?,
-            at: time(row, "created_at")?,
-        })
-    };
-    Ok(rows.iter().map(correction).collect::<Result<_, sqlx::Error>>()?)
-}
-
 fn bind(insert: Statement, activity: Uuid, correction: &Correction) -> Statement {
     let insert = insert.bind(correction.id.to_string()).bind(activity.to_string());
     let insert = insert.bind(correction.sku.to_string()).bind(correction.kind.to_string());
     let insert = insert.bind(correction.was).bind(correction.became).bind(correction.live_orders);
     insert.bind(correction.at.as_millisecond())
+}
+
+fn decode_correction(row: &AnyRow) -> Result<Correction, sqlx::Error> {
+    Ok(Correction {
+        id: parse(row, "id")?,
+        kind: parse(row, "kind")?,
+        sku: parse(row, "sku")?,
+        was: row.try_get("was")?,
+        became: row.try_get("became")?,
+        live_orders: row.try_get("live_orders")?,
+        at: time(row, "created_at")?,
+    })
 }

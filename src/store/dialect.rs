@@ -25,21 +25,10 @@ impl Dialect {
         }
     }
 
-    /// Returns the server's exact dialect, and warns about defaults that a session cannot override.
+    /// Returns the server's exact dialect.
     pub(super) async fn inspect_server(self, connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
         match self {
-            Self::Sqlite => Ok(self),
-            Self::Postgres => {
-                let encoding: String = sqlx::query_scalar("SHOW server_encoding").fetch_one(connection).await?;
-                if !["UTF8", "SQL_ASCII"].contains(&encoding.as_str()) {
-                    tracing::warn!(
-                        encoding,
-                        "ids that the database's encoding cannot represent will receive 400; \
-                         use a database created with ENCODING 'UTF8' TEMPLATE template0"
-                    );
-                }
-                Ok(self)
-            }
+            Self::Sqlite | Self::Postgres => Ok(self),
             Self::Mariadb | Self::Mysql => {
                 let version: String = sqlx::query_scalar("SELECT VERSION()").fetch_one(connection).await?;
                 Ok(if version.contains("MariaDB") { Self::Mariadb } else { Self::Mysql })

@@ -5,13 +5,16 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde_json::json;
 use sqlx::Row;
+use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::{Store, json, parse, time};
-use crate::activity::{Sku, UserId};
+use super::{Decoder, Store, json, parse, text, time};
+use crate::activity::Sku;
 use crate::error::Refusal;
-use crate::order::{NewOrder, Order, OrderId};
+use crate::order::{NewOrder, Order, OrderId, OrderState};
 
+const STOCK: Decoder<StockRow> = Decoder { table: "activity_sku", decode: decode_stock };
+const ORDER: Decoder<(NewOrder, OrderState)> = Decoder { table: "orders", decode: decode_order };
 /// Orders that were closed so lately may still be on their way to the gate. At most so many are read: what they leave
 /// wrong in the gate is seen by the next healing.
 const LATELY_MS: i64 = 3_000;
@@ -43,21 +46,44 @@ impl Store {
         ));
         let items = |ids: &[Uuid]| json!(ids.iter().map(|id| json!({"item": id})).collect::<Vec<_>>()).to_string();
         let select = select.bind(items(activities)).bind(items(holds)).bind(items(activities));
+        let rows = self.rows(select).await?;
+        // UNION ALL does not guarantee that the stock comes first.
+        let (stock, orders): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| text(row, "sku").is_ok());
+
         let mut views = BTreeMap::new();
-        for row in self.rows(select).await? {
-            let activity: Uuid = parse(&row, "activity_id")?;
-            if let Some(sku) = row.try_get::<Option<String>, _>("sku")? {
-                let now = time(&row, "now_ms")?;
-                let sells = row.try_get::<i64, _>("sells_until")? > now.as_millisecond();
-                let new = GateView { now, sells, available: BTreeMap::new(), orders: Vec::new() };
-                let sku = Sku::try_from(sku).map_err(Refusal::invalid)?;
-                views.entry(activity).or_insert(new).available.insert(sku, row.try_get("available")?);
-            } else if let Some(view) = views.get_mut(&activity) {
-                let id = OrderId { activity, purchase: parse(&row, "id")? };
-                let order = NewOrder { id, user: parse::<UserId>(&row, "user_id")?, lines: json(&row, "cart")? };
-                view.orders.push(order.into_order(parse(&row, "state")?, view.now));
+        for StockRow { activity, now, sells, sku, available } in self.decode_readable(&STOCK, &stock) {
+            let empty = GateView { now, sells, available: BTreeMap::new(), orders: Vec::new() };
+            views.entry(activity).or_insert(empty).available.insert(sku, available);
+        }
+        for (order, state) in self.decode_readable(&ORDER, &orders) {
+            if let Some(view) = views.get_mut(&order.id.activity) {
+                view.orders.push(order.into_order(state, view.now));
             }
         }
         Ok(views)
     }
+}
+
+struct StockRow {
+    activity: Uuid,
+    now: Timestamp,
+    sells: bool,
+    sku: Sku,
+    available: i64,
+}
+
+fn decode_stock(row: &AnyRow) -> Result<StockRow, sqlx::Error> {
+    let now = time(row, "now_ms")?;
+    Ok(StockRow {
+        activity: parse(row, "activity_id")?,
+        now,
+        sells: row.try_get::<i64, _>("sells_until")? > now.as_millisecond(),
+        sku: parse(row, "sku")?,
+        available: row.try_get("available")?,
+    })
+}
+
+fn decode_order(row: &AnyRow) -> Result<(NewOrder, OrderState), sqlx::Error> {
+    let id = OrderId { activity: parse(row, "activity_id")?, purchase: parse(row, "id")? };
+    Ok((NewOrder { id, user: parse(row, "user_id")?, lines: json(row, "cart")? }, parse(row, "state")?))
 }

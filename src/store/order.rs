@@ -11,11 +11,15 @@ use uuid::Uuid;
 
 use super::claim::Queue;
 use super::settings::READER_VERSION;
-use super::{Dialect, Stock, Store, Tx, bind_all, json, parse, placeholders, time, time_or_null};
+use super::{
+    Decoder, Dialect, Statement, Stock, Store, Tx, bind_all, json, parse, placeholders, text, time, time_or_null,
+};
 use crate::activity::{Activity, Sku, UserId};
 use crate::error::Refusal;
 use crate::order::{Change, CloseReason, CorrectionKind, NewOrder, Order, OrderId, OrderState};
 
+const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder { table: "orders", decode: decode_buyer };
+pub(super) const ORDER: Decoder<Order> = Decoder { table: "orders", decode: decode_order };
 pub(super) const COLUMNS: &str = "id, activity_id, user_id, state, reason, cart, created_at, pay_deadline, closed_at";
 /// An overdue order that somebody closes is not taken by another for so long.
 const CLOSING_MAX_MS: i64 = 10_000;
@@ -49,13 +53,13 @@ impl Store {
         let purchases: Vec<&Uuid> = new.iter().map(|order| &order.id.purchase).collect();
         let users: Vec<&UserId> = new.iter().map(|order| &order.user).collect();
         let select = bind_all(bind_all(select, &purchases).bind(activity.to_string()), &users);
-        orders(&self.rows(select).await?)
+        self.rows(select).await?.iter().map(|row| self.decode(&ORDER, row)).collect()
     }
 
     pub async fn order(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
         let select = format!("SELECT {COLUMNS} FROM orders WHERE id = ? AND activity_id = ?");
         let select = self.dialect.sql(&select).bind(id.purchase.to_string()).bind(id.activity.to_string());
-        Ok(orders(&self.rows(select).await?)?.pop())
+        self.rows(select).await?.first().map(|row| self.decode(&ORDER, row)).transpose()
     }
 
     /// The newest first, older than `before`.
@@ -69,12 +73,13 @@ impl Store {
             OrdersOf::Activity(id) => ("activity_id", id.to_string()),
             OrdersOf::User(user) => ("user_id", user.to_string()),
         };
-        let (at, id) = before.map_or((i64::MAX, String::new()), |(at, id)| (at.as_millisecond(), id.to_string()));
-        let select = self.dialect.sql(&format!(
+        let start = before.unwrap_or((Timestamp::MAX, Uuid::max()));
+        let select = format!(
             "SELECT {COLUMNS} FROM orders WHERE {column} = ? AND created_at <= ? AND (created_at < ? OR id < ?) \
              ORDER BY created_at DESC, id DESC LIMIT ?"
-        ));
-        orders(&self.rows(select.bind(of).bind(at).bind(at).bind(id).bind(limit)).await?)
+        );
+        self.read_page(&ORDER, limit, |last| bind_position(self.dialect.sql(&select).bind(of.clone()), last, start))
+            .await
     }
 
     /// Takes overdue orders. Those that cannot be closed now do not stand in the way of the rest.
@@ -82,7 +87,7 @@ impl Store {
         let filter =
             &format!("(SELECT min_reader_version FROM activity a WHERE a.id = activity_id) <= {READER_VERSION}");
         let queue = Queue { table: "orders", columns: COLUMNS, due_column: "due_at", filter, lease_ms: CLOSING_MAX_MS };
-        orders(&self.claim_due(queue, limit).await?)
+        Ok(self.decode_readable(&ORDER, &self.claim_due(queue, limit).await?))
     }
 
     /// A page of the purchases and users of an activity's orders, in the order of their creation, from `since` on.
@@ -92,14 +97,13 @@ impl Store {
         since: (Timestamp, Uuid),
         limit: i64,
     ) -> Result<Vec<(Timestamp, Uuid, UserId)>, Refusal> {
-        let select = "SELECT created_at, id, user_id FROM orders \
+        let select = "SELECT created_at, id, activity_id, user_id FROM orders \
                       WHERE activity_id = ? AND created_at >= ? AND (created_at > ? OR id > ?) \
                       ORDER BY created_at, id LIMIT ?";
-        let (at, id) = (since.0.as_millisecond(), since.1.to_string());
-        let select = self.dialect.sql(select).bind(activity.to_string()).bind(at).bind(at).bind(id);
-        let rows = self.rows(select.bind(limit)).await?;
-        let buyer = |row| Ok((time(row, "created_at")?, parse(row, "id")?, parse(row, "user_id")?));
-        rows.iter().map(buyer).collect()
+        self.read_page(&BUYER, limit, |last| {
+            bind_position(self.dialect.sql(select).bind(activity.to_string()), last, since)
+        })
+        .await
     }
 
     /// Leaves the end of a purchase that was accepted, and then refused. A repeat finds it.
@@ -201,7 +205,7 @@ impl Tx {
         let rows = self.rows(bind_all(select, &ids)).await?;
         let Some(first) = rows.first() else { return Ok(Vec::new()) };
         let now = time(first, "now_ms")?;
-        let mut closed = orders(&rows)?;
+        let mut closed = rows.iter().map(decode_order).collect::<Result<Vec<_>, _>>()?;
         let ids: Vec<Uuid> = closed.iter().map(|order| order.id.purchase).collect();
         let update = self.dialect.sql(&format!(
             "UPDATE orders SET state = 'CLOSED', live_key = NULL, due_at = NULL, reason = ?, closed_at = ? \
@@ -234,20 +238,34 @@ fn serve(activity: &Activity, new: &[Arc<NewOrder>], stock: &Stock) -> Vec<Optio
     new.iter().map(serve).collect()
 }
 
-pub(super) fn orders(rows: &[AnyRow]) -> Result<Vec<Order>, Refusal> {
-    let order = |row: &AnyRow| {
-        let activity_id = parse(row, "activity_id")?;
-        Ok(Order {
-            id: OrderId { activity: activity_id, purchase: parse(row, "id")? },
-            activity_id,
-            user_id: parse(row, "user_id")?,
-            status: parse(row, "state")?,
-            reason: row.try_get("reason")?,
-            lines: json(row, "cart")?,
-            created_at: time(row, "created_at")?,
-            pay_deadline: time_or_null(row, "pay_deadline")?,
-            closed_at: time_or_null(row, "closed_at")?,
-        })
+fn decode_buyer(row: &AnyRow) -> Result<(Timestamp, Uuid, UserId), sqlx::Error> {
+    Ok((time(row, "created_at")?, parse(row, "id")?, parse(row, "user_id")?))
+}
+
+/// Binds the position that a page continues from: the last row read, or else `start`.
+fn bind_position(
+    select: Statement,
+    last_row: Option<&AnyRow>,
+    start: (Timestamp, Uuid),
+) -> Result<Statement, sqlx::Error> {
+    let (created_at, id) = match last_row {
+        Some(row) => (row.try_get("created_at")?, text(row, "id")?),
+        None => (start.0.as_millisecond(), start.1.to_string()),
     };
-    rows.iter().map(order).collect()
+    Ok(select.bind(created_at).bind(created_at).bind(id))
+}
+
+fn decode_order(row: &AnyRow) -> Result<Order, sqlx::Error> {
+    let activity_id = parse(row, "activity_id")?;
+    Ok(Order {
+        id: OrderId { activity: activity_id, purchase: parse(row, "id")? },
+        activity_id,
+        user_id: parse(row, "user_id")?,
+        status: parse(row, "state")?,
+        reason: row.try_get("reason")?,
+        lines: json(row, "cart")?,
+        created_at: time(row, "created_at")?,
+        pay_deadline: time_or_null(row, "pay_deadline")?,
+        closed_at: time_or_null(row, "closed_at")?,
+    })
 }

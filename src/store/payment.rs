@@ -6,9 +6,11 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::check_reader_version;
-use super::{Store, order, parse, text, time};
+use super::{Decoder, Store, Workload, order, parse, text, time};
 use crate::error::Refusal;
 use crate::order::{Order, OrderId, OrderState};
+
+const REFUND: Decoder<Refund> = Decoder { table: "payment", decode: decode_refund };
 
 /// A transaction of a payment provider.
 #[derive(Debug, Clone, Deserialize)]
@@ -44,7 +46,7 @@ impl Store {
     pub async fn pay(&self, id: OrderId, payment: &Payment) -> Result<(PaymentOutcome, Order), Refusal> {
         let Payment { provider, provider_txn } = payment;
         let payment_id = Uuid::new_v5(&Uuid::NAMESPACE_URL, format!("{provider}\0{provider_txn}").as_bytes());
-        let mut tx = self.begin().await?;
+        let mut tx = self.isolated(Workload::Payment(id.activity)).begin().await?;
         let lock = self.dialect.for_update("orders");
         let select = format!(
             "SELECT {}, {{now}} AS now_ms, \
@@ -54,7 +56,7 @@ impl Store {
         );
         let select = self.dialect.sql(&select).bind(id.purchase.to_string()).bind(id.activity.to_string());
         let rows = tx.rows(select).await?;
-        let mut paid = order::orders(&rows)?.pop().ok_or(Refusal::OrderNotFound)?;
+        let mut paid = self.decode(&order::ORDER, rows.first().ok_or(Refusal::OrderNotFound)?)?;
         check_reader_version(&rows[0])?;
         let now = time(&rows[0], "now_ms")?;
 
@@ -91,17 +93,7 @@ impl Store {
         let select = "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM payment \
                       WHERE outcome = 'REFUND_DUE' AND id > ? ORDER BY id LIMIT ?";
         let after = after.map(|id| id.to_string()).unwrap_or_default();
-        let rows = self.rows(self.dialect.sql(select).bind(after).bind(limit)).await?;
-        let refund = |row: &AnyRow| {
-            Ok(Refund {
-                id: parse(row, "id")?,
-                order_id: OrderId { activity: parse(row, "activity_id")?, purchase: parse(row, "order_id")? },
-                provider: text(row, "provider")?,
-                provider_txn: text(row, "provider_txn")?,
-                created_at: time(row, "created_at")?,
-            })
-        };
-        Ok(rows.iter().map(refund).collect::<Result<_, sqlx::Error>>()?)
+        self.read_page_by_id(&REFUND, select, &after, limit).await
     }
 
     /// The money went back. A repeat is fine.
@@ -112,4 +104,14 @@ impl Store {
             _ => Ok(()),
         }
     }
+}
+
+fn decode_refund(row: &AnyRow) -> Result<Refund, sqlx::Error> {
+    Ok(Refund {
+        id: parse(row, "id")?,
+        order_id: OrderId { activity: parse(row, "activity_id")?, purchase: parse(row, "order_id")? },
+        provider: text(row, "provider")?,
+        provider_txn: text(row, "provider_txn")?,
+        created_at: time(row, "created_at")?,
+    })
 }

@@ -10,7 +10,7 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::check_reader_version;
-use super::{Dialect, Statement, Store, Tx, parse, time};
+use super::{Dialect, Statement, Store, Tx, Workload, parse, time};
 use crate::activity::{ActivityState, Sku};
 use crate::error::Refusal;
 use crate::order::Line;
@@ -127,6 +127,7 @@ impl Store {
              COUNT(*) AS live_orders FROM live_line WHERE activity_id = ? GROUP BY sku) held ON held.sku = s.sku \
              WHERE s.activity_id = ? ORDER BY s.sku",
         );
+        let _permit = self.isolated(Workload::Audit(activity)).workload_permit().await?;
         let rows = self.rows(select.bind(activity.to_string()).bind(activity.to_string())).await?;
         let book = |row: &AnyRow| {
             Ok(Book {

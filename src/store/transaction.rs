@@ -35,7 +35,7 @@ impl Store {
         let begun = Instant::now();
         let (permit, begin) = match self.dialect {
             Dialect::Sqlite => (Some(pool::acquire(&self.writer).await?), "BEGIN IMMEDIATE"),
-            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => (None, "BEGIN"),
+            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => (self.workload_permit().await?, "BEGIN"),
         };
 
         let mut connection = self.pool.get().await?;

@@ -206,7 +206,7 @@ async fn lists_have_pages() {
 }
 
 /// All entries of a list, two at a time.
-async fn pages(shop: &Shop, path: &str) -> Vec<Value> {
+pub async fn pages(shop: &Shop, path: &str) -> Vec<Value> {
     let (mut items, mut cursor) = (Vec::new(), String::new());
     let mark = if path.contains('?') { '&' } else { '?' };
     loop {
