@@ -1,6 +1,7 @@
 //! What the service does: a file for each thing.
 
 mod batch;
+mod change;
 mod close;
 mod events;
 mod jobs;
@@ -19,14 +20,15 @@ use jiff::{SignedDuration, Timestamp};
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-use crate::activity::{Activity, ActivityState, Sku, UserId, is_units};
+use crate::activity::{Activity, ActivityState, UserId};
 use crate::config::Servers;
 use crate::error::Refusal;
 use crate::gate;
-use crate::order::{Change, Correction, CorrectionKind, Order, OrderId, OrderState};
+use crate::order::{Order, OrderId, OrderState};
+pub use crate::sink::Receiver;
 use crate::store::{Payment, PaymentOutcome, Store, Watched};
 use crate::strategy::check_control;
-pub use events::Receiver;
+pub(crate) use change::ChangeRequest;
 pub use jobs::start as start_jobs;
 use open_sale::OpenSale;
 pub use purchase::Outcome;
@@ -47,6 +49,7 @@ pub struct App {
     pub retention: Duration,
     /// Purchases go on though their buyers leave.
     pub tasks: TaskTracker,
+    relay: Option<tokio::sync::Mutex<events::Relay>>,
     open_sales: RwLock<HashMap<Uuid, Arc<OpenSale>>>,
     /// When the database has answered a job last.
     database_seen_at: Mutex<Instant>,
@@ -72,7 +75,9 @@ impl App {
             alarms: Mutex::default(),
             checked: Mutex::default(),
             healings: AtomicUsize::default(),
+            relay: None,
         }
+        .with_relay(&[])
     }
 
     pub async fn create_activity(&self, activity: Activity) -> Result<Activity, Refusal> {
@@ -111,50 +116,6 @@ impl App {
         {
             tracing::warn!(activity = %gate.activity, %error, "the gate will follow later");
         }
-    }
-
-    /// Gives a running sale more units, once for each key. All are checked before any are added.
-    pub async fn add_stock(&self, id: Uuid, units: &BTreeMap<Sku, i64>, key: &str) -> Result<(), Refusal> {
-        let sale = self.sale(id).await?;
-        let ids: Vec<Uuid> = units.keys().map(|sku| Uuid::new_v5(&id, format!("{sku}\0{key}").as_bytes())).collect();
-        let mut conflicts = 0;
-        while conflicts < 5 {
-            let made = self.store.corrections_made(&ids).await?;
-            if made.iter().any(|made| units.get(&made.sku) != Some(&(made.became - made.was.unwrap_or_default()))) {
-                return Err(Refusal::IdempotencyKeyReused);
-            }
-            let stock = self.store.stock(id).await?;
-            if let Some(sku) = units.keys().find(|sku| !stock.skus.contains_key(sku)) {
-                return Err(Refusal::invalid(format!("this activity does not sell {sku}")));
-            }
-            let is_due = |(id, _): &(&Uuid, _)| !made.iter().any(|made| made.id == **id);
-            let due: Vec<_> = ids.iter().zip(units).filter(is_due).collect();
-            if due.iter().any(|(_, (sku, units))| !is_units(stock.skus[*sku].total + **units)) {
-                return Err(Refusal::invalid("an activity may have 100,000,000 units of a SKU"));
-            }
-            let Some(&(correction, (sku, units))) = due.first() else {
-                self.tell_gate(&sale).await;
-                return Ok(());
-            };
-            if let Err(refusal @ Refusal::ActivityEnded { .. }) = stock.check_open() {
-                return Err(refusal);
-            }
-            let left = stock.left_of(sku);
-            let added = Correction {
-                id: *correction,
-                kind: CorrectionKind::Added,
-                sku: sku.clone(),
-                was: Some(left),
-                became: left + units,
-                live_orders: None,
-                at: stock.now,
-            };
-            match sale.apply(&Change::Correct(&added)).await {
-                Err(Refusal::Conflict) => conflicts += 1,
-                applied => drop(applied?),
-            }
-        }
-        Err(Refusal::Busy)
     }
 
     /// An order as its user may see it; without a user, as an operator may.

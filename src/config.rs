@@ -12,11 +12,11 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use reqwest::Url;
 
-use crate::app::Receiver;
 use crate::error::Refusal;
 use crate::gate::{Redis, Server};
 use crate::http::{Scope, Tokens};
 use crate::lock::{self, LockClient, redis::Master};
+use crate::sink::{Receiver, signing_keys};
 use crate::strategy::locked::journal::{JOURNAL, LockJournal};
 use crate::strategy::locked::plant::Plant;
 use crate::strategy::{StrategyKind, rslock::Rslock};
@@ -82,7 +82,7 @@ pub struct Config {
     /// Where events are posted.
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_WEBHOOK_URL", value_name = "URL")]
     pub webhook_url: Option<String>,
-    /// What they are signed with.
+    /// The signing secret: whsec_ and a base64 key. To rotate it, give several keys separated by commas.
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_WEBHOOK_SECRET", hide_env_values = true)]
     #[arg(value_name = "SECRET", value_parser = not_empty())]
     pub webhook_secret: Option<String>,
@@ -192,6 +192,11 @@ impl Config {
             (Scope::Caller, self.caller_token.as_ref()),
             (Scope::Payment, self.payment_token.as_ref()),
         ])
+    }
+
+    /// Returns the webhook's signing keys after the first, which [`Self::receiver`] holds.
+    pub(crate) fn extra_webhook_keys(&self) -> Result<Vec<Vec<u8>>, String> {
+        self.webhook_secret.as_ref().map_or(Ok(Vec::new()), |secret| Ok(signing_keys(secret.trim())?.split_off(1)))
     }
 
     pub fn receiver(&self, servers: &Servers) -> Result<Option<Receiver>, String> {

@@ -42,6 +42,8 @@ pub mod serve;
 #[cfg(feature = "service")]
 pub mod server;
 #[cfg(feature = "service")]
+mod sink;
+#[cfg(feature = "service")]
 pub mod store;
 #[cfg(feature = "service")]
 pub mod strategy;

@@ -166,7 +166,7 @@ impl NewOrder {
             let sum = sums.entry(line.sku).or_default();
             *sum = sum.saturating_add(line.quantity.max(0));
             if !is_units(line.quantity) || !is_units(*sum) {
-                return Err(Refusal::invalid("a quantity must be 1 to 100,000,000"));
+                return Err(Refusal::invalid("lines[].quantity must be 1 to 100,000,000"));
             }
         }
         if sums.is_empty() {

@@ -36,7 +36,7 @@ pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn s
     let listener = TcpListener::bind(config.listen).await.map_err(|error| format!("{}: {error}", config.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
     tokio::spawn(servers.all_redis.clone().watch());
-    let app = Arc::new(App::new(store, servers, receiver, retention));
+    let app = Arc::new(App::new(store, servers, receiver, retention).with_relay(&config.extra_webhook_keys()?));
     app::start_jobs(&app, &stop, config.without_jobs);
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
     let serving = async {

@@ -4,6 +4,7 @@
 //! adds one during a rolling upgrade.
 
 mod activity;
+mod change;
 mod claim;
 mod column;
 mod correction;
@@ -28,6 +29,8 @@ use tokio::sync::Semaphore;
 use crate::bulkhead::Bulkhead;
 use crate::error::Refusal;
 pub use activity::Watched;
+pub(crate) use change::{ChangeKey, ChangeProgress};
+pub(crate) use claim::ClaimOrder;
 pub(crate) use column::text;
 use column::{json, parse, time, time_or_null};
 pub(crate) use dialect::{Dialect, Statement, bind_all, placeholders};
@@ -36,6 +39,7 @@ pub(crate) use isolation::Workload;
 pub(crate) use migration::Migrator;
 pub use migration::OpenError;
 pub use order::{OrdersOf, Written};
+pub(crate) use outbox::{ClaimedEvent, REJECTIONS_MAX};
 pub use outbox::{DeadLetter, Event};
 pub use payment::{Payment, PaymentOutcome, Refund};
 use pool::Pool;

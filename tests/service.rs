@@ -3,7 +3,9 @@
 
 pub mod api;
 mod books;
+mod change;
 mod compatibility;
+mod delivery;
 mod edge;
 mod event;
 mod failover;

@@ -116,11 +116,13 @@ impl OpenSale {
     pub fn check(&self, order: &NewOrder) -> Result<(), Refusal> {
         let is_sold = |sku: &Sku| self.activity.skus.iter().any(|line| line.sku == *sku);
         if let Some(line) = order.lines.iter().find(|line| !is_sold(&line.sku)) {
-            return Err(Refusal::invalid(format!("this activity does not sell {}", line.sku)));
+            return Err(Refusal::invalid(format!("lines: this activity does not sell {}", line.sku)));
         }
         let max = self.activity.units_per_user_max;
         if order.units() > max {
-            return Err(Refusal::invalid(format!("a user may buy {max} units")));
+            return Err(Refusal::invalid(format!(
+                "lines: the total quantity must not exceed units_per_user_max ({max})"
+            )));
         }
         if self.activity.limits { self.limits.check_user(&order.user) } else { Ok(()) }
     }

@@ -12,17 +12,17 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use super::{Body, List, Page, Path, Query, Shared, idempotency_key};
-use crate::activity::{Activity, ActivityState, Sku, is_units};
-use crate::app::Reconciliation;
+use crate::activity::{Activity, ActivityState, Phase, Sku, is_units};
+use crate::app::{App, ChangeRequest, Reconciliation};
 use crate::error::Refusal;
 
-/// An activity as it stands.
+/// An activity with its current state and stock.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct ActivityStatus {
     state: ActivityState,
+    phase: Phase,
     #[serde(flatten)]
     terms: Activity,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     available: Vec<Available>,
 }
 
@@ -39,26 +39,46 @@ pub(super) async fn create(
 ) -> Result<impl IntoResponse, Refusal> {
     crate::legacy::translate_settings(&mut terms)?;
     let opens_at: Timestamp = match terms.get("opens_at") {
-        Some(opens_at) => serde_json::from_value(opens_at.clone()).map_err(Refusal::invalid)?,
+        Some(opens_at) => serde_json::from_value(opens_at.clone()).map_err(invalid_opens_at)?,
         None => app.store.now().await?,
     };
     terms.insert("opens_at".to_string(), json!(opens_at));
-    let day_later = opens_at.checked_add(SignedDuration::from_hours(24)).map_err(Refusal::invalid)?;
-    terms.entry("closes_at").or_insert(json!(day_later));
-    let activity = serde_json::from_value(Value::Object(terms)).map_err(Refusal::invalid)?;
+    if !terms.contains_key("closes_at") {
+        let day_later = opens_at.checked_add(SignedDuration::from_hours(24)).map_err(invalid_opens_at)?;
+        terms.insert("closes_at".to_string(), json!(day_later));
+    }
+    let activity = serde_path_to_error::deserialize(Value::Object(terms)).map_err(Refusal::invalid)?;
     let activity = app.create_activity(activity).await?;
     let location = [(header::LOCATION, format!("/v1/activities/{}", activity.id))];
     Ok((StatusCode::CREATED, location, Json(activity)))
 }
 
+fn invalid_opens_at(cause: impl std::fmt::Display) -> Refusal {
+    Refusal::invalid(format!("opens_at: {cause}"))
+}
+
 pub(super) async fn read(State(app): Shared, Path(id): Path<Uuid>) -> Result<Json<ActivityStatus>, Refusal> {
-    let (mut terms, state) = app.store.activity(id).await?;
-    let stock = app.store.stock(id).await?;
-    for line in &mut terms.skus {
-        line.stock = stock.skus.get(&line.sku).map_or(line.stock, |units| units.total);
+    let activity = app.store.activity(id).await?;
+    statuses(&app, vec![activity]).await?.pop().map(Json).ok_or(Refusal::Internal)
+}
+
+/// Adds the current phase and stock to stored activities. Every route that reports a status goes through this.
+async fn statuses(app: &App, activities: Vec<(Activity, ActivityState)>) -> Result<Vec<ActivityStatus>, Refusal> {
+    let ids: Vec<Uuid> = activities.iter().map(|(activity, _)| activity.id).collect();
+    let mut counts = app.store.stock_counts(&ids).await?;
+    let now = app.store.now().await?;
+
+    let mut statuses = Vec::new();
+    for (mut terms, state) in activities {
+        let counts = counts.remove(&terms.id).unwrap_or_default();
+        for line in &mut terms.skus {
+            line.stock = counts.get(&line.sku).map_or(line.stock, |units| units.total);
+        }
+        let available = counts.into_iter().map(|(sku, units)| Available { sku, units: units.left }).collect();
+        let phase = Phase::at(now, state, terms.opens_at..terms.closes_at);
+        statuses.push(ActivityStatus { state, phase, terms, available });
     }
-    let available = stock.skus.into_iter().map(|(sku, units)| Available { sku, units: units.left });
-    Ok(Json(ActivityStatus { state, terms, available: available.collect() }))
+    Ok(statuses)
 }
 
 /// The newest first.
@@ -67,8 +87,7 @@ pub(super) async fn list(
     Query(page): Query<Page<Uuid>>,
 ) -> Result<Json<List<ActivityStatus>>, Refusal> {
     let activities = app.store.activities(page.cursor, page.limit()?).await?;
-    let status = |(terms, state)| ActivityStatus { state, terms, available: Vec::new() };
-    let activities = activities.into_iter().map(status).collect();
+    let activities = statuses(&app, activities).await?;
     Ok(Json(page.list(activities, |activity| activity.terms.id.to_string())))
 }
 
@@ -76,7 +95,10 @@ pub(super) async fn list(
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ActivityChange {
+    /// Must be in the future, and after `opens_at`.
     closes_at: Option<Timestamp>,
+    /// Each of the activity's SKUs may appear once. Its total stock must not exceed 100,000,000.
+    #[schema(max_items = 100)]
     #[serde(default)]
     add: Vec<AddedStock>,
 }
@@ -100,18 +122,7 @@ pub(super) async fn change(
     if units.len() < change.add.len() || !units.values().all(|units| is_units(*units)) {
         return Err(Refusal::invalid("add must name each SKU once, with 1 to 100,000,000 units"));
     }
-    let (activity, _) = app.store.activity(id).await?;
-    if change.closes_at.is_some_and(|closes_at| closes_at <= activity.opens_at) {
-        return Err(Refusal::invalid("closes_at must be after opens_at"));
-    }
-    if !units.is_empty() {
-        app.add_stock(id, &units, key).await?;
-    }
-    if let Some(closes_at) = change.closes_at
-        && !app.set_closes_at(id, closes_at).await?
-    {
-        return Err(Refusal::ActivityEnded { closes_at: activity.closes_at });
-    }
+    app.change_activity(id, &ChangeRequest { add: units, closes_at: change.closes_at }, key).await?;
     read(State(app), Path(id)).await
 }
 

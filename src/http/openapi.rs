@@ -9,13 +9,14 @@ use std::sync::LazyLock;
 
 use axum::Json;
 use serde_json::{Map, Value, json};
+use utoipa::PartialSchema;
 
 use self::operation::Operation;
 use super::Scope;
 use super::activity::{ActivityChange, ActivityStatus};
 use super::operation::StrategyStatus;
 use super::order::{OfUser, PaymentRequest, PaymentResult, PurchaseRequest};
-use crate::activity::Activity;
+use crate::activity::{Activity, UserId};
 use crate::app::Reconciliation;
 use crate::order::Order;
 use crate::store::{DeadLetter, Refund};
@@ -77,7 +78,7 @@ fn operations() -> Vec<Operation> {
             .answers::<Activity>(201, "The terms of the new activity.", "Location")
             .refuses(&["activity-exists"]),
         Operation::new("PATCH /v1/activities/{id}", "change-activity", Operator)
-            .says("Moves the end of a running sale, and adds units to it: the same key adds them once.")
+            .says("Moves the end of a running sale, and adds units to it. Each key takes effect once.")
             .has_key()
             .takes::<ActivityChange>()
             .answers::<ActivityStatus>(200, NOW, "")
@@ -123,7 +124,7 @@ fn operations() -> Vec<Operation> {
             .says("What each strategy does and guarantees, and what to configure where it is not available.")
             .answers_all::<StrategyStatus>("All strategies."),
         Operation::new("GET /v1/activities", "list-activities", Caller)
-            .says("The newest first, with the stock that each began with, and without what is available.")
+            .says("The newest first.")
             .lists::<ActivityStatus>(),
         Operation::new("GET /v1/activities/{id}", "read-activity", Caller)
             .says("Its terms, its state, and what is available.")
@@ -140,11 +141,11 @@ fn operations() -> Vec<Operation> {
             .refuses(&["idempotency-key-reused", "limited", "activity-paused"]),
         Operation::new("GET /v1/orders", "list-orders-of-user", Caller)
             .says("Over all activities, the newest first.")
-            .parameter("query", "user_id", true, json!({"type": "string"}))
+            .parameter("query", "user_id", true, json!(UserId::schema()))
             .lists::<Order>(),
         Operation::new("GET /v1/orders/{id}", "read-order", Caller)
             .says("The order of this user. Only an operator may leave the user out.")
-            .parameter("query", "user_id", false, json!({"type": "string"}))
+            .parameter("query", "user_id", false, json!(UserId::schema()))
             .answers::<Order>(200, "The order as it stands now.", "")
             .refuses(&["order-not-found"]),
         Operation::new("POST /v1/orders/{id}/cancel", "cancel-order", Caller)

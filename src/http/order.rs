@@ -20,6 +20,8 @@ use crate::store::{OrdersOf, Payment, PaymentOutcome};
 #[serde(deny_unknown_fields)]
 pub(super) struct PurchaseRequest {
     user_id: UserId,
+    /// The quantities may add up to the activity's `units_per_user_max`.
+    #[schema(min_items = 1)]
     lines: Vec<Line>,
 }
 
@@ -77,7 +79,11 @@ pub(super) async fn cancel(
 #[serde(deny_unknown_fields)]
 pub(super) struct PaymentRequest {
     user_id: Option<UserId>,
+    /// At most 64 bytes of UTF-8.
+    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
     provider: String,
+    /// The provider's transaction id, at most 255 bytes of UTF-8.
+    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
     provider_txn: String,
 }
 
@@ -95,9 +101,10 @@ pub(super) async fn pay(
     Body(request): Body<PaymentRequest>,
 ) -> Result<Json<PaymentResult>, Refusal> {
     let PaymentRequest { user_id, provider, provider_txn } = request;
-    let fits = |text: &str, max| (1..=max).contains(&text.len()) && !text.chars().any(char::is_control);
-    if !fits(&provider, 64) || !fits(&provider_txn, 255) {
-        return Err(Refusal::invalid("provider must have 1 to 64 bytes, and provider_txn 1 to 255"));
+    for (field, text, max) in [("provider", &provider, 64), ("provider_txn", &provider_txn, 255)] {
+        if !(1..=max).contains(&text.len()) || text.chars().any(char::is_control) {
+            return Err(Refusal::invalid(format!("{field} must have 1 to {max} bytes and no control characters")));
+        }
     }
     let of = OfUser { user_id };
     let (outcome, order) = app.pay(id, of.check(scope)?, &Payment { provider, provider_txn }).await?;

@@ -9,7 +9,7 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::{READER_VERSION, Settings, check_reader_version};
-use super::{Decoder, Store, Workload, json, parse, text, time};
+use super::{Decoder, Statement, Store, Tx, Workload, json, parse, text, time};
 use crate::activity::{Activity, ActivityState};
 use crate::error::Refusal;
 use crate::strategy::StrategyKind;
@@ -80,29 +80,17 @@ impl Store {
 
     /// `false`: it was closed before, and that is for good.
     pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<bool, Refusal> {
-        let update = "UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'";
-        self.change_activity(id, self.dialect.sql(update).bind(state.to_string()).bind(id.to_string())).await
-    }
-
-    /// `false`: its time is over, or it was closed.
-    pub async fn set_closes_at(&self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
-        let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND closes_at > {now}";
-        let update = self.dialect.sql(update).bind(closes_at.as_millisecond());
-        self.change_activity(id, update.bind(id.to_string())).await
-    }
-
-    /// Lets the stock know until when it may be sold: what is being booked meanwhile is refused there.
-    async fn change_activity(&self, id: Uuid, update: super::Statement) -> Result<bool, Refusal> {
+        let update = self.dialect.sql("UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'");
         let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
-        if tx.execute(update).await? == 0 {
-            return Ok(false);
-        }
-        let until = "UPDATE activity_sku SET sells_until = \
-                     (SELECT CASE state WHEN 'OPEN' THEN closes_at ELSE 0 END FROM activity WHERE id = ?) \
-                     WHERE activity_id = ?";
-        tx.execute(self.dialect.sql(until).bind(id.to_string()).bind(id.to_string())).await?;
-        tx.commit().await?;
-        Ok(true)
+        let is_updated = tx.update_activity(id, update.bind(state.to_string()).bind(id.to_string())).await?;
+        tx.commit().await.map(|()| is_updated)
+    }
+
+    /// Moves the closing time. Returns `false` if the activity has already ended.
+    pub async fn set_closes_at(&self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
+        let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
+        let is_updated = tx.set_closes_at(id, closes_at).await?;
+        tx.commit().await.map(|()| is_updated)
     }
 
     pub async fn watched(&self) -> Result<Vec<Watched>, Refusal> {
@@ -149,6 +137,25 @@ impl Store {
             }
             tx.commit().await?;
         }
+        Ok(true)
+    }
+}
+
+impl Tx {
+    pub(super) async fn set_closes_at(&mut self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
+        let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND closes_at > {now}";
+        self.update_activity(id, self.dialect.sql(update).bind(closes_at.as_millisecond()).bind(id.to_string())).await
+    }
+
+    /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are already under way.
+    async fn update_activity(&mut self, id: Uuid, update: Statement) -> Result<bool, Refusal> {
+        if self.execute(update).await? == 0 {
+            return Ok(false);
+        }
+        let copy = "UPDATE activity_sku SET sells_until = \
+                    (SELECT CASE state WHEN 'OPEN' THEN closes_at ELSE 0 END FROM activity WHERE id = ?) \
+                    WHERE activity_id = ?";
+        self.execute(self.dialect.sql(copy).bind(id.to_string()).bind(id.to_string())).await?;
         Ok(true)
     }
 }

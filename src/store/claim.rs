@@ -17,9 +17,20 @@ pub(super) struct Queue<'a> {
     pub lease_ms: i64,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClaimOrder {
+    OldestFirst,
+    NewestFirst,
+}
+
 impl Store {
-    /// Leases up to `limit` due rows, the longest overdue first.
-    pub(super) async fn claim_due(&self, queue: Queue<'_>, limit: i64) -> Result<Vec<AnyRow>, Refusal> {
+    /// Leases up to `limit` due rows.
+    pub(super) async fn claim_due(
+        &self,
+        queue: Queue<'_>,
+        limit: i64,
+        order: ClaimOrder,
+    ) -> Result<Vec<AnyRow>, Refusal> {
         let Queue { table, columns, due_column, filter, lease_ms } = queue;
         let due = format!("FROM {table} WHERE {due_column} <= (SELECT {{now}}) AND {filter}");
         // Polling an empty queue must not take SQLite's write lock.
@@ -29,7 +40,8 @@ impl Store {
 
         let mut tx = self.begin().await?;
         let lock = if self.dialect == Dialect::Sqlite { "" } else { "FOR UPDATE SKIP LOCKED" };
-        let select = format!("SELECT {columns} {due} ORDER BY {due_column} LIMIT ? {lock}");
+        let direction = if order == ClaimOrder::OldestFirst { "ASC" } else { "DESC" };
+        let select = format!("SELECT {columns} {due} ORDER BY {due_column} {direction} LIMIT ? {lock}");
         let rows = tx.rows(self.dialect.sql(&select).bind(limit)).await?;
         if !rows.is_empty() {
             let ids = rows.iter().map(|row| text(row, "id")).collect::<Result<Vec<_>, _>>()?;

@@ -9,7 +9,7 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::claim::Queue;
+use super::claim::{ClaimOrder, Queue};
 use super::settings::READER_VERSION;
 use super::{
     Decoder, Dialect, Statement, Stock, Store, Tx, bind_all, json, parse, placeholders, text, time, time_or_null,
@@ -87,7 +87,7 @@ impl Store {
         let filter =
             &format!("(SELECT min_reader_version FROM activity a WHERE a.id = activity_id) <= {READER_VERSION}");
         let queue = Queue { table: "orders", columns: COLUMNS, due_column: "due_at", filter, lease_ms: CLOSING_MAX_MS };
-        Ok(self.decode_readable(&ORDER, &self.claim_due(queue, limit).await?))
+        Ok(self.decode_readable(&ORDER, &self.claim_due(queue, limit, ClaimOrder::OldestFirst).await?))
     }
 
     /// A page of the purchases and users of an activity's orders, in the order of their creation, from `since` on.

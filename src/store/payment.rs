@@ -64,7 +64,7 @@ impl Store {
         if let Some(row) = tx.rows(before.bind(payment_id.to_string())).await?.first() {
             return match parse::<Uuid>(row, "order_id")? == id.purchase {
                 true => Ok((parse(row, "outcome")?, paid)),
-                false => Err(Refusal::invalid("this transaction has paid another order")),
+                false => Err(Refusal::invalid("provider_txn: this transaction has paid another order")),
             };
         }
         let outcome = match paid.status {

@@ -10,8 +10,8 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::check_reader_version;
-use super::{Dialect, Statement, Store, Tx, Workload, parse, time};
-use crate::activity::{ActivityState, Sku};
+use super::{Decoder, Dialect, Statement, Store, Tx, Workload, bind_all, parse, placeholders, time};
+use crate::activity::{ActivityState, Phase, Sku};
 use crate::error::Refusal;
 use crate::order::Line;
 
@@ -72,13 +72,11 @@ impl Stock {
 
     /// Whether it sells now.
     pub fn check_open(&self) -> Result<(), Refusal> {
-        let (opens_at, closes_at) = (self.opens_at, self.closes_at);
-        match self.state {
-            ActivityState::Closed => Err(Refusal::ActivityEnded { closes_at }),
-            _ if self.now >= closes_at => Err(Refusal::ActivityEnded { closes_at }),
-            _ if self.now < opens_at => Err(Refusal::ActivityNotOpen { opens_at }),
-            ActivityState::Paused => Err(Refusal::ActivityPaused),
-            ActivityState::Open => Ok(()),
+        match Phase::at(self.now, self.state, self.opens_at..self.closes_at) {
+            Phase::Scheduled => Err(Refusal::ActivityNotOpen { opens_at: self.opens_at }),
+            Phase::Open => Ok(()),
+            Phase::Paused => Err(Refusal::ActivityPaused),
+            Phase::Ended | Phase::Closed => Err(Refusal::ActivityEnded { closes_at: self.closes_at }),
         }
     }
 }
@@ -87,6 +85,30 @@ impl Store {
     pub async fn stock(&self, activity: Uuid) -> Result<Stock, Refusal> {
         let asked_at = Instant::now();
         stock(&self.rows(select_stock(self.dialect, activity, "")).await?, asked_at)
+    }
+
+    /// Returns the stock counts of several activities, by activity and SKU.
+    pub(crate) async fn stock_counts(
+        &self,
+        activities: &[Uuid],
+    ) -> Result<BTreeMap<Uuid, BTreeMap<Sku, Units>>, Refusal> {
+        let mut counts: BTreeMap<Uuid, BTreeMap<Sku, Units>> = BTreeMap::new();
+        if activities.is_empty() {
+            return Ok(counts);
+        }
+        let select = self.dialect.sql(&format!(
+            "SELECT activity_id, sku, total, available, version FROM activity_sku WHERE activity_id IN ({})",
+            placeholders(activities.len())
+        ));
+        let rows = self.rows(bind_all(select, activities)).await?;
+        let decoder = Decoder {
+            table: "activity_sku",
+            decode: |row| Ok((parse(row, "activity_id")?, parse(row, "sku")?, decode_units(row)?)),
+        };
+        for (activity, sku, units) in self.decode_readable(&decoder, &rows) {
+            counts.entry(activity).or_default().insert(sku, units);
+        }
+        Ok(counts)
     }
 
     /// Claims the stock for the holder of a lock, and reads it: who had the lock earlier cannot write any more.
@@ -258,9 +280,11 @@ fn stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
         fence: Fence { generation: first.try_get("fence_generation")?, token: first.try_get("fence")? },
     };
     for row in rows {
-        let units =
-            Units { total: row.try_get("total")?, left: row.try_get("available")?, version: row.try_get("version")? };
-        stock.skus.insert(parse(row, "sku")?, units);
+        stock.skus.insert(parse(row, "sku")?, decode_units(row)?);
     }
     Ok(stock)
+}
+
+fn decode_units(row: &AnyRow) -> Result<Units, sqlx::Error> {
+    Ok(Units { total: row.try_get("total")?, left: row.try_get("available")?, version: row.try_get("version")? })
 }

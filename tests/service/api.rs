@@ -87,12 +87,16 @@ impl Api {
 
 /// A value is what its JSON schema says.
 pub fn check_schema(schema: Value, value: &Value, context: &str) {
+    validator(schema)(value).unwrap_or_else(|errors| panic!("{errors}: {context}"));
+}
+
+/// Compiles a JSON schema into a function that checks values against it.
+pub fn validator(schema: Value) -> impl Fn(&Value) -> Result<(), String> {
     let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
     compiler.enable_format_assertions();
     compiler.add_resource("schema.json", schema).expect("a name");
     let schema = compiler.compile("schema.json", &mut schemas).expect("a schema");
-    let checked = schemas.validate(value, schema);
-    checked.unwrap_or_else(|errors| panic!("{errors}: {context}"));
+    move |value| schemas.validate(value, schema).map_err(|errors| errors.to_string())
 }
 
 #[tokio::test(flavor = "multi_thread")]

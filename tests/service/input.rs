@@ -4,6 +4,7 @@ use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::api::validator;
 use super::shop::{DATABASES, Shop, text};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -147,6 +148,72 @@ async fn an_activity_that_makes_no_sense_is_refused() {
     for query in ["limit=0", "limit=1001", "limit=x", "cursor=x", "page=2"] {
         for path in ["/v1/activities", "/v1/refunds", "/v1/outbox/dead", &format!("{path}/orders")] {
             assert_eq!(shop.get(0, &format!("{path}?{query}")).await, "400 invalid-request", "{path} {query}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
+    let shop = &Shop::open("sqlite", 1, "").await;
+    let document = shop.get(0, "/openapi.json").await.body;
+    let activity = &shop.create("db-version", &[("tea", 999)], json!({})).await;
+    let order = &shop.buy(0, activity, "ann", "1", "tea").await.id();
+    let settings = json!({
+        "strategy": "redis-set-nx", "skus": [{"sku": "tea", "stock": 1}], "lock": {"ttl_ms": 500, "watchdog": true},
+        "opens_at": "2998-01-01T00:00:00Z", "closes_at": "2999-01-01T00:00:00Z", "batch_max": 1, "booking": "sync",
+    });
+    let requests = [
+        (
+            Method::POST,
+            "/v1/activities",
+            activity,
+            settings,
+            "/strategy /skus /skus/0/sku /skus/0/stock /lock/ttl_ms /lock/watchdog /opens_at /closes_at /batch_max /booking",
+        ),
+        (
+            Method::PATCH,
+            "/v1/activities/{id}",
+            activity,
+            json!({"add": [{"sku": "tea", "units": 1}]}),
+            "/add /add/0/units",
+        ),
+        (
+            Method::POST,
+            "/v1/activities/{id}/orders",
+            activity,
+            json!({"user_id": "bob", "lines": [{"sku": "tea", "quantity": 1}]}),
+            "/user_id /lines /lines/0/quantity",
+        ),
+        (
+            Method::POST,
+            "/v1/orders/{id}/payments",
+            order,
+            json!({"provider": "bank", "provider_txn": "1"}),
+            "/provider /provider_txn",
+        ),
+    ];
+    let mut values =
+        vec![json!(0), json!(1), json!(1.5), json!(100_000_001), json!(true), json!([]), json!("a b"), json!("a\n")];
+    values.extend([0, 1, 64, 65, 128, 129, 255, 256].map(|length| json!("x".repeat(length))));
+
+    for (method, route, id, valid, pointers) in requests {
+        let operation = &document["paths"][route][method.as_str().to_lowercase()];
+        let mut schema = operation["requestBody"]["content"]["application/json"]["schema"].clone();
+        schema["components"] = document["components"].clone();
+        let validate = validator(schema);
+        for pointer in pointers.split(' ') {
+            for value in &values {
+                let mut body = valid.clone();
+                *body.pointer_mut(pointer).unwrap() = value.clone();
+                let key = uuid::Uuid::new_v4().to_string();
+                let response = shop.send(method.clone(), 0, &route.replace("{id}", id), &key, &body).await;
+                assert_eq!(response.status == 400, validate(&body).is_err(), "{body}: {response:?}");
+                let field = pointer.rsplit('/').next().unwrap();
+                assert!(
+                    response.status != 400 || text(&response.body["detail"]).contains(field),
+                    "{body}: {response:?}"
+                );
+            }
         }
     }
 }

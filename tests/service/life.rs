@@ -132,11 +132,14 @@ async fn a_running_sale_gets_more_stock_once_and_another_end() {
         let too_many = json!({"add": [{"sku": "tea", "units": 100_000_000}]});
         let refused = shop.send(Method::PATCH, 0, path, "too many", &too_many).await;
         assert_eq!(refused, "400 invalid-request", "{context}");
-        let ends =
-            async |at: Timestamp| shop.send(Method::PATCH, 0, path, "end", &json!({"closes_at": at})).await.status;
+        let ends = async |at: Timestamp| {
+            shop.send(Method::PATCH, 0, path, &at.to_string(), &json!({"closes_at": at})).await.status
+        };
         assert_eq!(ends(Timestamp::now() + SignedDuration::from_hours(99)).await, 200, "{context}");
         assert_eq!(shop.buy(1, activity, "b", "1", "cup=2").await, "409 sold-out", "{context}");
-        assert_eq!(ends(Timestamp::now() - SignedDuration::from_millis(1)).await, 200, "{context}");
+        assert_eq!(ends(Timestamp::now() - SignedDuration::from_millis(1)).await, 400, "{context}");
+        eventually("the end moves", async || ends(Timestamp::now() + SignedDuration::from_secs(2)).await == 200).await;
+        eventually("it ends", async || shop.get(1, path).await.body["phase"] == "ENDED").await;
         assert_eq!(shop.click(1, activity, "b", "2", "cup").await, "410 activity-ended", "{context}");
         assert_eq!(ends(Timestamp::now() + SignedDuration::from_hours(99)).await, 410, "{context}");
     })

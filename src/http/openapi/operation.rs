@@ -74,7 +74,7 @@ impl Operation {
     }
 
     pub fn has_key(self) -> Self {
-        let key = json!({"type": "string", "minLength": 1, "maxLength": 128});
+        let key = json!({"type": "string", "minLength": 1, "maxLength": 128, "pattern": r"^[\t -~]+$"});
         self.parameter("header", "Idempotency-Key", true, key)
     }
 
@@ -86,7 +86,11 @@ impl Operation {
 
     pub fn takes<T: ToSchema>(mut self) -> Self {
         let schema = self.refer::<T>();
-        self.object["requestBody"] = json!({"required": true, "content": {"application/json": {"schema": schema}}});
+        self.object["requestBody"] = json!({
+            "description": "At most 16 KiB. Unknown fields are rejected.",
+            "required": true,
+            "content": {"application/json": {"schema": schema}},
+        });
         self.refuses(WITH_BODY)
     }
 
