@@ -34,7 +34,7 @@ has_postgres() {
     return 1
 }
 
-# Where src/server/zookeeper.rs starts it from.
+# Where src/harness/server/zookeeper.rs starts it from.
 has_zookeeper() { [ -e /usr/share/java/zookeeper.jar ] && [ -e /usr/share/java/slf4j-simple.jar ]; }
 
 has_mariadb() { has mariadbd && has mariadb-install-db; }

@@ -1,51 +1,44 @@
-//! Sells a limited stock to a crowd, behind a strategy chosen per activity, and compares those strategies on
-//! real servers.
+//! Distributed locks with leases and fencing tokens, on Redis, RedLock, ZooKeeper, etcd and SQL
+//! databases. **Start at [`lock`]**, which has an example and states the guarantees.
 //!
-//! # Layout
-//! The service, in reading order: `config`, `tls`, `activity`, `order`, `error`, `strategy`, `gate`, `store`, `app`,
-//! `http`, `serve`. The locks are a library that knows nothing of the rest: `lock`. The comparison: `server`, `lab`,
-//! `bench`, `report`, `advise`. `command` has what the program does with them.
+//! # Features
+//!
+//! To use only the locks, disable the default features and enable the backends that you need.
+//!
+//! | Feature | Provides |
+//! |---|---|
+//! | `lock-redis` | Locks on Redis, Sentinel, Redis Cluster and RedLock |
+//! | `lock-zookeeper` | Locks on ZooKeeper |
+//! | `lock-etcd` | Locks on etcd |
+//! | `lock-database` | Locks on PostgreSQL, MariaDB, MySQL and SQLite |
+//! | `service` (default) | All locks, the flash-sale service and the comparison harness |
+//!
+//! # The other modules
+//!
+//! They make up the `flashlock` program. Each layer imports only the layers below it and [`lock`].
+//!
+//! | Layer | Modules |
+//! |---|---|
+//! | Command line | `command` |
+//! | Comparison harness | `report`, `advise`, `bench`, `lab`, `server` |
+//! | Service | `serve`, `config`, `http`, `app`, `strategy`, `gate`, `store`, `tls` |
+//! | Domain | `activity`, `order`, `error` |
+
+pub mod lock;
 
 #[cfg(feature = "service")]
-pub mod activity;
+mod cli;
 #[cfg(feature = "service")]
-pub mod advise;
+mod domain;
 #[cfg(feature = "service")]
-pub mod app;
+mod harness;
 #[cfg(feature = "service")]
-pub mod bench;
+mod service;
+
 #[cfg(feature = "service")]
-mod bulkhead;
-#[cfg(feature = "service")]
-pub mod command;
-#[cfg(feature = "service")]
-pub mod config;
-#[cfg(feature = "service")]
-pub mod error;
-#[cfg(feature = "service")]
-pub mod gate;
-#[cfg(feature = "service")]
-pub mod http;
-#[cfg(feature = "service")]
-pub mod lab;
-#[cfg(feature = "service")]
-mod legacy;
-pub mod lock;
-#[cfg(feature = "service")]
-mod logging;
-#[cfg(feature = "service")]
-pub mod order;
-#[cfg(feature = "service")]
-pub mod report;
-#[cfg(feature = "service")]
-pub mod serve;
-#[cfg(feature = "service")]
-pub mod server;
-#[cfg(feature = "service")]
-mod sink;
-#[cfg(feature = "service")]
-pub mod store;
-#[cfg(feature = "service")]
-pub mod strategy;
-#[cfg(feature = "service")]
-pub mod tls;
+pub use {
+    cli::command,
+    domain::{activity, error, order},
+    harness::{advise, bench, lab, report, server},
+    service::{app, config, gate, http, serve, store, strategy, tls},
+};

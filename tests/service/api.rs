@@ -12,7 +12,7 @@ use strum::VariantNames;
 use super::shop::{Shop, text};
 
 /// The routes as they stand in the router.
-const ROUTER: &str = include_str!("../../src/http.rs");
+const ROUTER: &str = include_str!("../../src/service/http.rs");
 
 /// A client that holds each request and each answer against the document.
 struct Api {

@@ -1,0 +1,3 @@
+//! The command line: arguments and subcommands.
+
+pub mod command;

@@ -1,0 +1,8 @@
+//! The rules of a sale, without I/O.
+
+pub mod activity;
+pub mod error;
+mod id;
+pub mod order;
+mod order_state;
+pub(crate) mod strategy;

@@ -1,0 +1,108 @@
+//! Identifiers of products, users and orders.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// Defines a string type that is validated when it is parsed.
+macro_rules! name {
+    ($(#[$doc:meta])* $name:ident, $rule:literal, $is_allowed:expr) => {
+        #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
+        #[serde(into = "String", try_from = "String")]
+        $(#[$doc])*
+        pub struct $name(Arc<str>);
+
+        impl TryFrom<String> for $name {
+            type Error = String;
+
+            fn try_from(text: String) -> Result<Self, String> {
+                let is_allowed: fn(&str) -> bool = $is_allowed;
+                match is_allowed(&text) {
+                    true => Ok(Self(text.into())),
+                    false => Err(format!(concat!(stringify!($name), " {:?} must have ", $rule), text)),
+                }
+            }
+        }
+
+        impl From<$name> for String {
+            fn from(name: $name) -> String {
+                name.0.to_string()
+            }
+        }
+
+        impl AsRef<str> for $name {
+            fn as_ref(&self) -> &str {
+                &self.0
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(&self.0)
+            }
+        }
+    };
+}
+
+name!(
+    /// A stock keeping unit.
+    #[schema(value_type = String, min_length = 1, max_length = 64, pattern = "^[A-Za-z0-9_.:@-]+$")]
+    Sku,
+    "1 to 64 letters, digits and any of -_.:@",
+    |text| (1..=64).contains(&text.len())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:@".contains(c))
+);
+name!(
+    /// The caller's id for a buyer: 1 to 128 bytes of UTF-8, without control characters.
+    #[schema(value_type = String, min_length = 1, max_length = 128, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
+    UserId,
+    "1 to 128 bytes and no control characters",
+    |text| (1..=128).contains(&text.len()) && !text.chars().any(char::is_control)
+);
+
+/// The id of an order: `<activity>.<purchase>`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct OrderId {
+    pub activity: Uuid,
+    /// A hash of the activity, the user and the idempotency key. A replay has the same id.
+    pub purchase: Uuid,
+}
+
+impl OrderId {
+    /// Derives the id of a purchase. Neither `user` nor `key` can contain the NUL separator.
+    pub fn new(activity: Uuid, user: &UserId, key: &str) -> Self {
+        let purchase = Uuid::new_v5(&activity, format!("{user}\0{key}").as_bytes());
+        Self { activity, purchase }
+    }
+}
+
+impl fmt::Display for OrderId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.activity, self.purchase)
+    }
+}
+
+impl From<OrderId> for String {
+    fn from(id: OrderId) -> String {
+        id.to_string()
+    }
+}
+
+impl TryFrom<String> for OrderId {
+    type Error = uuid::Error;
+
+    fn try_from(text: String) -> Result<Self, uuid::Error> {
+        let (activity, purchase) = text.split_once('.').unwrap_or((&text, ""));
+        Ok(Self { activity: activity.parse()?, purchase: purchase.parse()? })
+    }
+}
+
+impl utoipa::ToSchema for OrderId {}
+impl utoipa::PartialSchema for OrderId {
+    fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
+        String::schema()
+    }
+}

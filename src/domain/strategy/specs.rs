@@ -1,0 +1,145 @@
+//! The spec of each strategy.
+
+use super::{Family, Feature, Fencing, Ordering, Renewal, Server, Spec, StrategyKind};
+
+const DATABASE: Spec = Spec {
+    family: Family::Database,
+    server: None,
+    ordering: Ordering::Fifo,
+    renewal: Renewal::None,
+    fencing: Fencing::NotNeeded,
+    features: &[Feature::Sqlite],
+    method: "",
+    on_failure: "",
+    use_case: "",
+};
+
+const GATE: Spec = Spec {
+    family: Family::Gate,
+    server: Some(Server::Redis),
+    features: &[Feature::Sqlite, Feature::AsyncBooking],
+    ..DATABASE
+};
+
+const LOCK: Spec = Spec {
+    family: Family::Lock,
+    renewal: Renewal::Watchdog,
+    fencing: Fencing::Lock,
+    features: &[Feature::Sqlite, Feature::LockSettings],
+    ..DATABASE
+};
+
+impl StrategyKind {
+    /// Returns the strategy's properties.
+    pub const fn spec(self) -> Spec {
+        match self {
+            Self::DbConditionalUpdate => Spec {
+                method: "UPDATE … SET available = available - n WHERE available >= n",
+                on_failure: "sales stop while the database is unavailable",
+                use_case: "most sales: nothing else to operate, and hard to get wrong",
+                ..DATABASE
+            },
+            Self::DbForUpdate => Spec {
+                method: "SELECT … FOR UPDATE, then check and write",
+                on_failure: "a paused holder blocks sales for 12 seconds (on MySQL, until it \
+                    disconnects)",
+                use_case: "checks that one UPDATE cannot express",
+                ..DATABASE
+            },
+            Self::DbVersion => Spec {
+                ordering: Ordering::Optimistic,
+                method: "optimistic locking with a version column",
+                on_failure: "sales stop while the database is unavailable",
+                use_case: "stock that few want at the same time",
+                ..DATABASE
+            },
+            Self::DbAdvisory => Spec {
+                features: &[],
+                method: "an advisory lock: pg_advisory_xact_lock or GET_LOCK",
+                on_failure: "the lock is released when its database connection closes",
+                use_case: "locks across tables without another server",
+                ..DATABASE
+            },
+            Self::RedisLua => Spec {
+                method: "a Lua script reserves stock in Redis, then the database writes the \
+                    order",
+                on_failure: "while Redis is unavailable the database sells alone; Redis is \
+                    reconciled afterwards",
+                use_case: "the largest crowds, and answers before the booking (booking async)",
+                ..GATE
+            },
+            Self::RedisWatch => Spec {
+                ordering: Ordering::Optimistic,
+                method: "WATCH, MULTI and EXEC reserve stock in Redis, then the database \
+                    writes the order",
+                on_failure: "while Redis is unavailable the database sells alone; Redis is \
+                    reconciled afterwards",
+                use_case: "a comparison with redis-lua",
+                ..GATE
+            },
+            Self::RedisSetNx => Spec {
+                server: Some(Server::Redis),
+                method: "SET NX with a lease, renewed by a watchdog and released by a Lua \
+                    script",
+                on_failure: "sales stop while Redis is unavailable; fencing rejects the writes \
+                    of a stale holder",
+                use_case: "a critical section that calls other systems",
+                ..LOCK
+            },
+            Self::Redlock => Spec {
+                server: Some(Server::Redlock),
+                ordering: Ordering::Random,
+                fencing: Fencing::Database,
+                method: "SET NX on a majority of independent Redis servers",
+                on_failure: "sales continue while a majority responds; the database issues the \
+                    fencing tokens",
+                use_case: "locks that must outlive one Redis server",
+                ..LOCK
+            },
+            Self::Rslock => Spec {
+                server: Some(Server::Redlock),
+                ordering: Ordering::Random,
+                renewal: Renewal::None,
+                fencing: Fencing::Database,
+                method: "RedLock as implemented by the rslock crate",
+                on_failure: "as for redlock, but every purchase waits for a hung server, and \
+                    leases are not renewed",
+                use_case: "a comparison with redlock",
+                ..LOCK
+            },
+            Self::Zookeeper => Spec {
+                server: Some(Server::Zookeeper),
+                method: "ephemeral sequential nodes, of which the lowest holds the lock",
+                on_failure: "sales stop without a quorum; a dead holder keeps the lock until \
+                    its session expires",
+                use_case: "locks where ZooKeeper is operated already",
+                ..LOCK
+            },
+            Self::Etcd => Spec {
+                server: Some(Server::Etcd),
+                method: "keys attached to leases, of which the oldest holds the lock",
+                on_failure: "sales stop without a quorum; a dead holder keeps the lock until \
+                    its lease expires",
+                use_case: "locks where etcd is operated already",
+                ..LOCK
+            },
+            Self::DbUniqueInsert => Spec {
+                ordering: Ordering::Random,
+                method: "a uniquely named row in a lock table, with a lease",
+                on_failure: "sales stop while the database is unavailable",
+                use_case: "locks without another server",
+                ..LOCK
+            },
+            Self::NoLock => Spec {
+                family: Family::Control,
+                ordering: Ordering::Random,
+                renewal: Renewal::None,
+                fencing: Fencing::Database,
+                method: "no concurrency control",
+                on_failure: "without fencing, it oversells even when nothing fails",
+                use_case: "showing what the others are for",
+                ..LOCK
+            },
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! The comparison harness: it starts servers, generates load, injects faults, checks invariants and writes reports.
+
+pub mod advise;
+pub mod bench;
+pub mod lab;
+pub mod report;
+pub mod server;

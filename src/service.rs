@@ -1,0 +1,18 @@
+//! The flash-sale service.
+//!
+//! `serve` and `config` wire it together. A request then passes through `http`, `app` and
+//! `strategy` to `gate` (admission in Redis) and `store` (the database). `sink` delivers events.
+
+pub mod app;
+mod auth;
+pub(crate) mod bulkhead;
+pub mod config;
+pub mod gate;
+pub mod http;
+pub(crate) mod legacy;
+pub(crate) mod logging;
+pub mod serve;
+pub(crate) mod sink;
+pub mod store;
+pub mod strategy;
+pub mod tls;

@@ -1,0 +1,114 @@
+//! Coalesces concurrent requests: items that arrive during one call share the next call.
+
+use std::sync::Arc;
+
+use tokio::sync::{Mutex, mpsc, oneshot};
+
+use crate::domain::error::Refusal;
+
+/// Callers receive `Busy` when this many items are queued.
+const QUEUE_MAX: usize = 10_000;
+
+/// A queue of items `T` that are processed in batches, each yielding a result `R`.
+#[derive(Debug)]
+pub struct Batcher<T, R> {
+    queue: mpsc::Sender<Request<T, R>>,
+}
+
+struct Request<T, R> {
+    item: T,
+    reply: oneshot::Sender<Result<R, Refusal>>,
+}
+
+impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
+    /// Starts `workers` tasks that pass up to `size` items to `call`, in order of arrival. `call` returns one result per
+    /// item, and must be safe to repeat after an error. `name` labels the batch size metric.
+    pub fn new<F>(
+        name: &'static str,
+        size: usize,
+        workers: usize,
+        call: impl Fn(Vec<T>) -> F + Clone + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+    {
+        let (queue, receiver) = mpsc::channel(QUEUE_MAX);
+        let receiver = Arc::new(Mutex::new(receiver));
+        for _ in 0..workers {
+            let receiver = Arc::clone(&receiver);
+            let call = call.clone();
+            tokio::spawn(async move {
+                let mut batch: Vec<Request<T, R>> = Vec::new();
+                while receiver.lock().await.recv_many(&mut batch, size).await > 0 {
+                    batch.retain(|request| !request.reply.is_closed());
+                    if !batch.is_empty() {
+                        metrics::histogram!("flashlock_batch_orders", "queue" => name).record(batch.len() as f64);
+                        process(std::mem::take(&mut batch), &call).await;
+                    }
+                }
+            });
+        }
+        Self { queue }
+    }
+
+    /// Queues an item and waits for its result. If this is cancelled before its batch starts, the item is dropped.
+    pub async fn submit(&self, item: T) -> Result<R, Refusal> {
+        let (reply, result) = oneshot::channel();
+        if self.queue.try_send(Request { item, reply }).is_err() {
+            return Err(Refusal::Busy);
+        }
+        result.await.unwrap_or(Err(Refusal::OutcomeUnknown))
+    }
+}
+
+/// Runs one batch. After an error that a single item can cause, it bisects the batch so that only that item fails.
+async fn process<T: Clone, R: Send + 'static, F>(batch: Vec<Request<T, R>>, call: &impl Fn(Vec<T>) -> F)
+where
+    F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+{
+    let mut pending = vec![batch];
+    while let Some(mut batch) = pending.pop() {
+        let items = batch.iter().map(|request| request.item.clone()).collect();
+        // The call runs in its own task, so that a panic fails the batch without stopping the worker.
+        match tokio::spawn(call(items)).await.unwrap_or(Err(Refusal::OutcomeUnknown)) {
+            Ok(results) => {
+                for (request, result) in batch.into_iter().zip(results) {
+                    let _caller_left = request.reply.send(Ok(result));
+                }
+            }
+            Err(Refusal::Internal | Refusal::InvalidRequest { .. }) if batch.len() > 1 => {
+                pending.push(batch.split_off(batch.len() / 2));
+                pending.push(batch);
+            }
+            Err(refusal) => {
+                for request in batch {
+                    let _caller_left = request.reply.send(Err(refusal.clone()));
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use futures::future::join_all;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cancelled_item_is_left_out() {
+        let together = |items: Vec<u32>| async move { Ok(vec![items.clone(); items.len()]) };
+        let batcher = Batcher::new("test", 9, 1, together);
+        assert!(batcher.submit(1).now_or_never().is_none());
+        assert_eq!(batcher.submit(2).await.unwrap(), [2]);
+    }
+
+    #[tokio::test]
+    async fn a_bad_item_fails_alone() {
+        let echo = |items: Vec<u32>| async move { if items.contains(&2) { Err(Refusal::Internal) } else { Ok(items) } };
+        let batcher = Batcher::new("test", 9, 1, echo);
+        let results = join_all((0..5).map(async |item| batcher.submit(item).await.ok())).await;
+        assert_eq!(results, [Some(0), Some(1), None, Some(3), Some(4)]);
+    }
+}

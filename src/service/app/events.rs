@@ -1,0 +1,144 @@
+//! Relays the outbox to the sink: at least once, at the receiver's pace, and in sequence for each order.
+
+mod pacer;
+mod retry;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::App;
+use crate::domain::error::Refusal;
+use crate::service::sink::{Failure, SendError, Sink};
+use crate::service::store::{ClaimOrder, ClaimedEvent, Store};
+use pacer::{Allowance, Pacer, Ticket};
+
+/// How often the outbox is polled for new events.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Failures are logged at most this often, because an outage fails every event.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The state of delivery in this process. It survives database errors, so that they cause no duplicates.
+#[derive(Debug)]
+pub(super) struct Relay {
+    sink: Arc<dyn Sink>,
+    pacer: Pacer,
+    in_flight: JoinSet<Attempt>,
+    /// Delivered events that are still in the outbox.
+    delivered: Vec<Uuid>,
+    next_log_at: Instant,
+}
+
+#[derive(Debug)]
+struct Attempt {
+    claimed: ClaimedEvent,
+    ticket: Ticket,
+    result: Result<(), SendError>,
+    finished_at: Instant,
+}
+
+impl App {
+    /// Sets up delivery to the receiver. A webhook also signs with `extra_keys`, for secret rotation.
+    pub(crate) fn with_relay(mut self, extra_keys: &[Vec<u8>]) -> Self {
+        self.relay = self.receiver.clone().map(|receiver| Mutex::new(Relay::new(receiver.into_sink(extra_keys))));
+        self
+    }
+
+    /// Updates the outbox metrics if a receiver is configured. Always returns `false`: no work remains.
+    pub async fn count_events(&self) -> Result<bool, Refusal> {
+        if self.receiver.is_some() {
+            let (waiting, dead) = self.store.count_events().await?;
+            metrics::gauge!("flashlock_outbox_events", "state" => "waiting").set(waiting as f64);
+            metrics::gauge!("flashlock_outbox_events", "state" => "dead").set(dead as f64);
+        }
+        Ok(false)
+    }
+
+    /// Starts sending due events and records finished attempts. Call it again for as long as it returns `true`.
+    pub async fn send_events(&self) -> Result<bool, Refusal> {
+        let Some(relay) = &self.relay else { return Ok(false) };
+        let mut relay = relay.lock().await;
+        let found_events = relay.dispatch(&self.store).await?;
+        let was_sending = relay.collect(&self.store).await?;
+        Ok(found_events || was_sending)
+    }
+
+    /// Records the attempts in flight at shutdown, so that a restart does not repeat them.
+    pub(super) async fn finish_events(&self) {
+        let Some(relay) = &self.relay else { return };
+        while let Ok(true) = relay.lock().await.collect(&self.store).await {}
+    }
+}
+
+impl Relay {
+    fn new(sink: Arc<dyn Sink>) -> Self {
+        let now = Instant::now();
+        let pacer = Pacer::new(sink.concurrency_max(), now);
+        Self { sink, pacer, in_flight: JoinSet::new(), delivered: Vec::new(), next_log_at: now }
+    }
+
+    /// Starts as many attempts as the pacer allows. Returns whether any event was due.
+    async fn dispatch(&mut self, store: &Store) -> Result<bool, Refusal> {
+        let claim = match self.pacer.allowance(Instant::now()) {
+            Allowance::Events(count) => store.claim_sendable_events(count as i64, ClaimOrder::OldestFirst).await?,
+            // Events that make the receiver hang tend to be adjacent, so the probe comes from the other end.
+            Allowance::Probe => store.claim_sendable_events(1, ClaimOrder::NewestFirst).await?,
+            Allowance::Nothing => return Ok(false),
+        };
+
+        for claimed in claim.events {
+            let sink = Arc::clone(&self.sink);
+            let ticket = self.pacer.start(Instant::now());
+            self.in_flight.spawn(async move {
+                let result = sink.send(&claimed.event).await;
+                Attempt { claimed, ticket, result, finished_at: Instant::now() }
+            });
+        }
+        Ok(claim.any_due)
+    }
+
+    /// Waits briefly for an attempt to finish, and records all that have. Returns whether any was in flight.
+    async fn collect(&mut self, store: &Store) -> Result<bool, Refusal> {
+        let was_sending = !self.in_flight.is_empty();
+        let mut finished = timeout(POLL_INTERVAL, self.in_flight.join_next()).await.unwrap_or_default();
+        while let Some(attempt) = finished {
+            let Ok(attempt) = attempt else {
+                // The sink panicked and its ticket is lost. The events become due again when their leases end.
+                *self = Self::new(Arc::clone(&self.sink));
+                return Err(Refusal::Internal);
+            };
+            self.record(store, attempt).await?;
+            finished = self.in_flight.try_join_next();
+        }
+
+        store.events_delivered(&self.delivered).await?;
+        self.delivered.clear();
+        Ok(was_sending)
+    }
+
+    async fn record(&mut self, store: &Store, attempt: Attempt) -> Result<(), Refusal> {
+        let Attempt { claimed, ticket, result, finished_at } = attempt;
+        self.pacer.finish(&ticket, &result, finished_at);
+        let label = match result.as_ref().map_err(|error| error.kind) {
+            Ok(()) => "delivered",
+            Err(Failure::Rejected | Failure::Overloaded) => "refused",
+            Err(Failure::Unreachable) => "unreachable",
+        };
+        metrics::counter!("flashlock_event_deliveries_total", "result" => label).increment(1);
+
+        let Err(error) = result else {
+            self.delivered.push(claimed.event.id);
+            return Ok(());
+        };
+        if finished_at >= self.next_log_at {
+            self.next_log_at = finished_at + LOG_INTERVAL;
+            tracing::warn!(event = %claimed.event.id, error = error.message, "an event was not delivered");
+        }
+        let delay = retry::delay(&claimed, &error);
+        store.event_failed(claimed.event.id, error.message, delay, error.kind == Failure::Rejected).await
+    }
+}

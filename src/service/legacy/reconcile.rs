@@ -1,0 +1,70 @@
+//! The `reconcile` route and subcommand of cc06ec7. Both return today's reconciliation report.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::extract::{Path, State};
+use serde::Deserialize;
+use uuid::Uuid;
+
+use super::order_id::OrderIds;
+use crate::domain::error::Refusal;
+use crate::service::app::{App, Reconciliation};
+use crate::service::config::{Config, Servers};
+use crate::service::store::Store;
+
+#[derive(Debug, Deserialize, clap::Args)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ReconcileOptions {
+    /// Report without correcting anything
+    #[arg(long)]
+    #[serde(default)]
+    dry_run: bool,
+}
+
+impl ReconcileOptions {
+    async fn apply(&self, app: &App, activity: Uuid) -> Result<Reconciliation, Refusal> {
+        if self.dry_run { app.reconciliation(activity).await } else { app.reconcile(activity).await }
+    }
+}
+
+/// Handles `POST /v1/activities/{id}/reconcile`.
+pub(crate) async fn reconcile(
+    State(app): State<Arc<App>>,
+    activity: Result<Path<Uuid>, PathRejection>,
+    options: Result<Json<ReconcileOptions>, JsonRejection>,
+) -> Result<Json<Reconciliation>, Refusal> {
+    options?.apply(&app, *activity?).await.map(Json)
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ReconcileCommand {
+    /// The activity's id
+    #[arg(long, value_name = "ID")]
+    activity: Uuid,
+    #[command(flatten)]
+    options: ReconcileOptions,
+    #[command(flatten)]
+    config: Config,
+}
+
+impl ReconcileCommand {
+    /// Prints the report as JSON. Exits with status 1 if the stock and the orders differ or the gate is unreachable.
+    pub(crate) async fn run(&self) -> Result<(), Box<dyn std::error::Error>> {
+        self.config.check()?;
+        OrderIds::load(&self.config.database_url).await?;
+        let store = Store::open(&self.config.database_url, self.config.database_connections_max).await?;
+        let app = App::new(store, Servers::new(&self.config).await?, None, Duration::MAX);
+
+        let report = self.options.apply(&app, self.activity).await?;
+        println!("{}", serde_json::to_string_pretty(&report)?);
+
+        let is_balanced = report.stock.iter().all(|book| book.available + book.held == book.total);
+        if !is_balanced || report.gate_error.is_some() {
+            std::process::exit(1);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,48 @@
+//! Logging to stderr. A log that cannot be written never stops the process.
+
+use std::fmt::Display;
+use std::io::{self, IsTerminal, Write};
+
+use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::MakeWriter;
+
+use crate::service::config::LogFormat;
+
+/// While the log's reader is stalled, this many lines are buffered and later ones are dropped.
+const BUFFERED_LINES: usize = 10_000;
+/// The exit code that shells report for a process killed by SIGPIPE.
+const EXIT_BROKEN_PIPE: i32 = 141;
+
+/// Logs from a background thread, so that requests never wait for stderr. Dropping the guard flushes the log.
+pub(crate) fn start_buffered(format: LogFormat) -> WorkerGuard {
+    let (writer, guard) = NonBlockingBuilder::default().buffered_lines_limit(BUFFERED_LINES).finish(io::stderr());
+    start(format, writer);
+    guard
+}
+
+/// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused them.
+pub(crate) fn start(format: LogFormat, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
+    let filter = EnvFilter::try_from_default_env()
+        .or_else(|_unset| crate::service::legacy::log_filter())
+        .unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
+    // The subscriber reports its own write errors with `eprintln!`, which panics when stderr is what failed.
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
+    match format {
+        LogFormat::Text => log.with_ansi(io::stderr().is_terminal()).init(),
+        LogFormat::Json => log.json().init(),
+    }
+
+    std::panic::set_hook(Box::new(|panic| {
+        // The reader of stdout, such as `head`, has closed the pipe.
+        if panic.payload_as_str().is_some_and(|message| message.starts_with("failed printing to stdout")) {
+            std::process::exit(EXIT_BROKEN_PIPE);
+        }
+        tracing::error!("{panic}");
+    }));
+}
+
+/// Writes a plain line to stderr. Unlike `eprintln!`, it does not panic if that fails.
+pub(crate) fn print_notice(line: impl Display) {
+    let _nowhere_to_report = writeln!(io::stderr(), "{line}");
+}

@@ -1,0 +1,91 @@
+//! Destinations for order events.
+
+mod stream;
+mod webhook;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use crate::service::gate::Redis;
+use crate::service::store::Event;
+pub(crate) use webhook::signing_keys;
+
+/// A destination for events.
+#[async_trait]
+pub(crate) trait Sink: Debug + Send + Sync {
+    /// Sends one event. It must finish well within the outbox's 30-second lease.
+    async fn send(&self, event: &Event) -> Result<(), SendError>;
+
+    /// Returns the most events that one process may have in flight.
+    fn concurrency_max(&self) -> usize;
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct SendError {
+    pub kind: Failure,
+    pub message: String,
+    /// The delay that the destination requested.
+    pub retry_after: Option<Duration>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// There was no response.
+    Unreachable,
+    /// The destination cannot take events at the moment.
+    Overloaded,
+    /// The destination rejected this event. Only rejections lead to a dead letter.
+    Rejected,
+}
+
+/// The configured destination of events.
+#[derive(Clone)]
+pub enum Receiver {
+    /// One `POST` per event, signed according to [Standard Webhooks](https://www.standardwebhooks.com).
+    Webhook { client: reqwest::Client, url: String, key: Vec<u8> },
+    /// The Redis stream `flashlock:events`.
+    Stream(Box<Redis>),
+}
+
+impl SendError {
+    fn unreachable(cause: impl std::fmt::Display) -> Self {
+        Self { kind: Failure::Unreachable, message: format!("the receiver is unreachable: {cause}"), retry_after: None }
+    }
+}
+
+impl Receiver {
+    /// Configures a webhook. `secret` is `whsec_` followed by a base64 key, or plain text whose bytes are the key. Of a
+    /// list of `whsec_` keys, this uses the first.
+    pub fn webhook(url: String, secret: &str) -> Result<Self, String> {
+        let key = signing_keys(secret)?.swap_remove(0);
+        if !secret.starts_with(webhook::KEY_PREFIX) {
+            tracing::warn!(
+                "the webhook secret is used as plain text; Standard Webhooks libraries expect it as whsec_ followed by \
+                 its base64 encoding"
+            );
+        }
+        Ok(Self::Webhook { client: webhook::client()?, url, key })
+    }
+
+    /// Builds the sink. A webhook also signs with `extra_keys`, for secret rotation.
+    pub(crate) fn into_sink(self, extra_keys: &[Vec<u8>]) -> Arc<dyn Sink> {
+        match self {
+            Self::Webhook { client, url, key } => {
+                Arc::new(webhook::Webhook { client, url, keys: [&[key], extra_keys].concat() })
+            }
+            Self::Stream(redis) => Arc::new(stream::RedisStream(*redis)),
+        }
+    }
+}
+
+impl Debug for Receiver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Webhook { .. } => "Webhook",
+            Self::Stream(_) => "Stream",
+        })
+    }
+}

@@ -1,0 +1,135 @@
+//! Storage on SQLite, PostgreSQL, MariaDB and MySQL. All of the service's SQL is in this module.
+//!
+//! Statements name their columns. A prepared statement that selects all columns would fail as soon as a newer process
+//! adds one during a rolling upgrade.
+
+mod activity;
+mod change;
+mod claim;
+mod column;
+mod correction;
+mod dialect;
+mod error;
+mod gate;
+mod isolation;
+mod migration;
+mod order;
+mod outbox;
+mod payment;
+mod pool;
+mod settings;
+mod stock;
+mod transaction;
+mod unreadable;
+
+use std::sync::Arc;
+
+use sqlx::any::AnyRow;
+use tokio::sync::Semaphore;
+
+use crate::domain::error::Refusal;
+use crate::service::bulkhead::Bulkhead;
+pub use activity::Watched;
+pub(crate) use change::{ChangeKey, ChangeProgress};
+pub(crate) use claim::ClaimOrder;
+pub(crate) use column::text;
+use column::{json, parse, time, time_or_null};
+pub(crate) use dialect::{Dialect, Statement, bind_all, placeholders};
+pub use gate::GateView;
+pub(crate) use isolation::Workload;
+pub(crate) use migration::Migrator;
+pub use migration::OpenError;
+pub use order::{OrdersOf, Written};
+pub(crate) use outbox::{ClaimedEvent, REJECTIONS_MAX};
+pub use outbox::{DeadLetter, Event};
+pub use payment::{Payment, PaymentOutcome, Refund};
+use pool::Pool;
+pub use pool::STATEMENT_MAX;
+pub(crate) use pool::pool_options;
+pub use stock::{Book, Fence, Stock, Units};
+pub use transaction::{TRANSACTION_MAX, Tx};
+use unreadable::{Decoder, Reports};
+
+/// A handle to the database. Clones share one connection pool.
+#[derive(Debug, Clone)]
+pub struct Store {
+    dialect: Dialect,
+    pool: Pool,
+    /// SQLite allows one writer. Writers queue here, because SQLite's own busy handler is unfair.
+    writer: Arc<Semaphore>,
+    bulkhead: Arc<Bulkhead<Workload>>,
+    workload: Option<Workload>,
+    unreadable: Arc<Reports>,
+    /// False for a PostgreSQL database with a legacy encoding, which no session or column can override.
+    stores_unicode: bool,
+}
+
+impl Store {
+    /// Connects and applies any pending migrations.
+    pub async fn open(url: &str, connections_max: u32) -> Result<Self, OpenError> {
+        let mut migrator = Migrator::connect(url).await?;
+        migrator.upgrade().await?;
+        let dialect = migrator.dialect;
+
+        let legacy_encoding = "SELECT 1 WHERE current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII')";
+        let stores_unicode =
+            dialect != Dialect::Postgres || migrator.rows(dialect.sql(legacy_encoding)).await?.is_empty();
+        if !stores_unicode {
+            tracing::warn!(
+                "ids that the database's encoding cannot represent will receive 400; \
+                 use a database created with ENCODING 'UTF8' TEMPLATE template0"
+            );
+        }
+
+        let pool = Pool::connect(url, connections_max).await?;
+        migrator.close().await?;
+
+        Ok(Self {
+            dialect,
+            pool,
+            writer: Arc::new(Semaphore::new(1)),
+            bulkhead: Arc::new(isolation::bulkhead(connections_max)),
+            workload: None,
+            unreadable: Arc::default(),
+            stores_unicode,
+        })
+    }
+
+    /// Returns whether the database's encoding is known to represent `text`.
+    pub(crate) fn can_encode(&self, text: &str) -> bool {
+        self.stores_unicode || text.is_ascii()
+    }
+
+    /// Checks that the database responds. One connection is reserved for this, so calls must not overlap.
+    pub async fn check(&self) -> Result<(), Refusal> {
+        self.pool.ping().await
+    }
+
+    async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
+        self.pool.get().await?.rows(statement).await
+    }
+
+    /// Runs a single write and returns the number of affected rows.
+    async fn execute(&self, statement: Statement) -> Result<u64, Refusal> {
+        if self.dialect != Dialect::Sqlite {
+            let _permit = self.workload_permit().await?;
+            return self.pool.get().await?.execute(statement).await;
+        }
+        let mut tx = self.begin().await?;
+        let changed = tx.execute(statement).await?;
+        tx.commit().await?;
+        Ok(changed)
+    }
+
+    /// Deletes the rows whose ids `select` returns, and reports whether there were any. It takes two statements because
+    /// MariaDB would scan the whole table for a DELETE with a subquery.
+    async fn delete(&self, table: &str, select: Statement) -> Result<bool, Refusal> {
+        let rows = self.rows(select).await?;
+        let ids = rows.iter().map(|row| text(row, "id")).collect::<Result<Vec<_>, _>>()?;
+        if !ids.is_empty() {
+            let delete = format!("DELETE FROM {table} WHERE id IN ({})", placeholders(ids.len()));
+            self.execute(bind_all(self.dialect.sql(&delete), &ids)).await?;
+        }
+        Ok(!ids.is_empty())
+    }
+}

@@ -1,0 +1,178 @@
+//! The rows of activities.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::json;
+use sqlx::Row;
+use sqlx::any::AnyRow;
+use uuid::Uuid;
+
+use super::settings::{READER_VERSION, Settings, check_reader_version};
+use super::{Decoder, Statement, Store, Tx, Workload, json, parse, text, time};
+use crate::domain::activity::{Activity, ActivityState};
+use crate::domain::error::Refusal;
+use crate::domain::strategy::StrategyKind;
+
+const ACTIVITY: Decoder<(Activity, ActivityState)> = Decoder { table: "activity", decode: decode_activity };
+const WATCHED: Decoder<Watched> = Decoder { table: "activity", decode: decode_watched };
+const COLUMNS: &str = "id, state, opens_at, closes_at, min_reader_version, terms";
+/// Rows that are deleted at once: few enough not to keep others waiting.
+pub(super) const DELETE_MAX: i64 = 1000;
+
+/// An activity that the jobs look after: from a minute before it opens until nothing of it is left to do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Watched {
+    pub id: Uuid,
+    pub strategy: StrategyKind,
+    pub is_over: bool,
+    /// Of the stock, over all SKUs. While neither moves, nothing was sold, given back, or changed by hand.
+    pub version: i64,
+    pub available: i64,
+}
+
+impl Store {
+    /// The database's clock.
+    pub async fn now(&self) -> Result<Timestamp, Refusal> {
+        let rows = self.rows(self.dialect.sql("SELECT {now} AS now_ms")).await?;
+        Ok(time(rows.first().ok_or(Refusal::Internal)?, "now_ms")?)
+    }
+
+    pub async fn create_activity(&self, activity: &Activity) -> Result<(), Refusal> {
+        let mut tx = self.isolated(Workload::Stock(activity.id)).begin().await?;
+        let id = activity.id.to_string();
+        let settings = Settings::from(activity.clone());
+        let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, min_reader_version, terms) \
+                      VALUES (?, ?, ?, ?, ?, ?, ?)";
+        let insert = self.dialect.sql(insert).bind(id.clone()).bind(ActivityState::Open.to_string());
+        let insert = insert.bind(activity.strategy.to_string()).bind(activity.opens_at.as_millisecond());
+        let insert = insert.bind(activity.closes_at.as_millisecond()).bind(settings.min_reader_version());
+        let inserted = tx.execute(insert.bind(json!(settings).to_string())).await;
+        inserted.map_err(|refusal| match refusal {
+            Refusal::Conflict => Refusal::ActivityExists,
+            refusal => refusal,
+        })?;
+        let insert = format!(
+            "INSERT INTO activity_sku (activity_id, sku, total, available, sells_until) \
+             SELECT ?, sku, stock, stock, ? FROM {}",
+            self.dialect.json_table("sku text, stock bigint")
+        );
+        let insert = self.dialect.sql(&insert).bind(id).bind(activity.closes_at.as_millisecond());
+        tx.execute(insert.bind(json!(activity.skus).to_string())).await?;
+        tx.commit().await
+    }
+
+    pub async fn activity(&self, id: Uuid) -> Result<(Activity, ActivityState), Refusal> {
+        let select = self.dialect.sql(&format!("SELECT {COLUMNS} FROM activity WHERE id = ?"));
+        let row = self.rows(select.bind(id.to_string())).await?.pop().ok_or(Refusal::NotFound { what: "activity" })?;
+        check_reader_version(&row)?;
+        self.decode(&ACTIVITY, &row)
+    }
+
+    /// The newest first, from after `after` on.
+    pub async fn activities(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
+        let select = &format!(
+            "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} AND id < ? ORDER BY id DESC LIMIT ?"
+        );
+        let after = after.map_or("~".to_string(), |id| id.to_string());
+        self.read_page_by_id(&ACTIVITY, select, &after, limit).await
+    }
+
+    /// `false`: it was closed before, and that is for good.
+    pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<bool, Refusal> {
+        let update = self.dialect.sql("UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'");
+        let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
+        let is_updated = tx.update_activity(id, update.bind(state.to_string()).bind(id.to_string())).await?;
+        tx.commit().await.map(|()| is_updated)
+    }
+
+    /// Moves the closing time. Returns `false` if the activity has already ended.
+    pub async fn set_closes_at(&self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
+        let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
+        let is_updated = tx.set_closes_at(id, closes_at).await?;
+        tx.commit().await.map(|()| is_updated)
+    }
+
+    pub async fn watched(&self) -> Result<Vec<Watched>, Refusal> {
+        let select = self.dialect.sql(
+            "SELECT id, strategy, CASE WHEN state = 'CLOSED' OR closes_at <= {now} THEN 1 ELSE 0 END AS is_over, \
+             CAST(SUM(version) AS {bigint}) AS version, CAST(SUM(available) AS {bigint}) AS available \
+             FROM activity JOIN activity_sku ON activity_id = id \
+             WHERE settled_at IS NULL AND opens_at < (SELECT {now}) + 60000 AND min_reader_version <= ? \
+             GROUP BY id, strategy, state, closes_at",
+        );
+        Ok(self.decode_readable(&WATCHED, &self.rows(select.bind(READER_VERSION)).await?))
+    }
+
+    /// The jobs have nothing to do for it any more.
+    pub async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
+        let update = self.dialect.sql("UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL");
+        self.isolated(Workload::Stock(id)).execute(update.bind(id.to_string())).await.map(drop)
+    }
+
+    /// Deletes a batch of an activity that is through for so long, unless money or an order of it is still open, or an event
+    /// is a dead letter. `true`: there may be more.
+    pub async fn purge(&self, age: Duration) -> Result<bool, Refusal> {
+        let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+        let ended = self.dialect.sql(
+            "SELECT id FROM activity WHERE settled_at < {now} - ? AND min_reader_version <= ? \
+             AND NOT EXISTS (SELECT 1 FROM orders WHERE activity_id = activity.id AND due_at IS NOT NULL) \
+             AND NOT EXISTS (SELECT 1 FROM payment WHERE activity_id = activity.id AND outcome = 'REFUND_DUE') \
+             AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL AND order_id LIKE activity.id || '.%') LIMIT 1",
+        );
+        let Some(row) = self.rows(ended.bind(age_ms).bind(READER_VERSION)).await?.pop() else { return Ok(false) };
+        let id = text(&row, "id")?;
+        let orders = self.dialect.sql("SELECT id FROM orders WHERE activity_id = ? LIMIT ?");
+        if !self.delete("orders", orders.bind(id.to_string()).bind(DELETE_MAX)).await? {
+            let mut tx = self.begin().await?;
+            for (table, column) in [
+                ("payment", "activity_id"),
+                ("activity_change", "activity_id"),
+                ("correction", "activity_id"),
+                ("activity_sku", "activity_id"),
+                ("activity", "id"),
+            ] {
+                let delete = self.dialect.sql(&format!("DELETE FROM {table} WHERE {column} = ?"));
+                tx.execute(delete.bind(id.to_string())).await?;
+            }
+            tx.commit().await?;
+        }
+        Ok(true)
+    }
+}
+
+impl Tx {
+    pub(super) async fn set_closes_at(&mut self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
+        let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND closes_at > {now}";
+        self.update_activity(id, self.dialect.sql(update).bind(closes_at.as_millisecond()).bind(id.to_string())).await
+    }
+
+    /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are already under way.
+    async fn update_activity(&mut self, id: Uuid, update: Statement) -> Result<bool, Refusal> {
+        if self.execute(update).await? == 0 {
+            return Ok(false);
+        }
+        let copy = "UPDATE activity_sku SET sells_until = \
+                    (SELECT CASE state WHEN 'OPEN' THEN closes_at ELSE 0 END FROM activity WHERE id = ?) \
+                    WHERE activity_id = ?";
+        self.execute(self.dialect.sql(copy).bind(id.to_string()).bind(id.to_string())).await?;
+        Ok(true)
+    }
+}
+
+fn decode_activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
+    let mut activity = Activity::from(json::<Settings>(row, "terms")?);
+    activity.opens_at = time(row, "opens_at")?;
+    activity.closes_at = time(row, "closes_at")?;
+    Ok((activity, parse(row, "state")?))
+}
+
+fn decode_watched(row: &AnyRow) -> Result<Watched, sqlx::Error> {
+    Ok(Watched {
+        id: parse(row, "id")?,
+        strategy: parse(row, "strategy")?,
+        is_over: row.try_get::<i64, _>("is_over")? == 1,
+        version: row.try_get("version")?,
+        available: row.try_get("available")?,
+    })
+}

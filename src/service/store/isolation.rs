@@ -1,0 +1,39 @@
+//! Limits the connections that one activity's blocking or slow work can occupy.
+
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::Store;
+use super::pool::CONNECTION_WAIT;
+use crate::domain::error::Refusal;
+use crate::service::bulkhead::Bulkhead;
+
+/// A kind of work for one activity. Each has one reserved connection, so payments continue while the stock is locked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Workload {
+    /// Writes to the activity or its stock.
+    Stock(Uuid),
+    Payment(Uuid),
+    /// Scans of all the activity's orders.
+    Audit(Uuid),
+}
+
+/// Lets any one workload occupy half of the pool, and each further workload one more connection.
+pub(super) fn bulkhead(pool_size: u32) -> Bulkhead<Workload> {
+    Bulkhead::new((pool_size as usize / 2).saturating_sub(1), 1)
+}
+
+impl Store {
+    /// Returns a handle whose writes count against `workload`. Plain reads are exempt, because they wait for no locks.
+    pub(crate) fn isolated(&self, workload: Workload) -> Self {
+        Self { workload: Some(workload), ..self.clone() }
+    }
+
+    /// Waits until this handle's workload, if it has one, may take another connection.
+    pub(super) async fn workload_permit(&self) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
+        let Some(workload) = self.workload else { return Ok(None) };
+        let permit = timeout(CONNECTION_WAIT, self.bulkhead.acquire(workload)).await;
+        permit.map_err(|_elapsed| Refusal::Busy)?.map(Some).map_err(|_closed| Refusal::Internal)
+    }
+}

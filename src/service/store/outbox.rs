@@ -1,0 +1,243 @@
+//! The outbox: a row for each transition of an order, written with it, and gone once it was delivered.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+use serde_json::json;
+use sqlx::Row;
+use sqlx::any::AnyRow;
+use uuid::Uuid;
+
+use super::activity::DELETE_MAX;
+use super::claim::{ClaimOrder, Queue};
+use super::{Decoder, Store, Tx, bind_all, parse, placeholders};
+use crate::domain::error::Refusal;
+use crate::domain::order::{Order, OrderId, OrderState};
+
+const EVENT: Decoder<ClaimedEvent> = Decoder { table: "outbox", decode: decode_event };
+const DEAD_LETTER: Decoder<DeadLetter> = Decoder { table: "outbox", decode: decode_letter };
+/// An event becomes a dead letter after this many rejections.
+pub(crate) const REJECTIONS_MAX: usize = 10;
+const QUEUE: Queue = Queue {
+    table: "outbox",
+    columns: "id, order_id, payload, attempts, refusals",
+    due_column: "next_at",
+    filter: "TRUE",
+    lease_ms: 30_000,
+};
+/// An order's first event. At most one of `LATER_EVENTS` follows it.
+const CREATED: &str = "order.created";
+const LATER_EVENTS: [&str; 2] = [PAID, CLOSED];
+const PAID: &str = "order.paid";
+const CLOSED: &str = "order.closed";
+const REJECTED: &str = "order.rejected";
+/// An event waits this long past its predecessor's next attempt before it is checked again.
+const PREDECESSOR_WAIT_MS: i64 = 500;
+/// An event behind a dead letter is checked this often. Replaying the dead letter also makes it due.
+const DEAD_PREDECESSOR_WAIT_MS: i64 = 600_000;
+
+/// The result of leasing due events.
+#[derive(Debug)]
+pub(crate) struct EventClaim {
+    pub events: Vec<ClaimedEvent>,
+    /// Whether any event was due, including those that could not be sent yet.
+    pub any_due: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct ClaimedEvent {
+    pub event: Event,
+    pub rejections: usize,
+    /// The event of the same order that has to be delivered first.
+    predecessor: Option<Uuid>,
+}
+
+/// An event as it is sent. Its id is the same for the same transition, so that a receiver knows a repeat.
+#[derive(Debug, Clone)]
+pub struct Event {
+    pub id: Uuid,
+    /// A JSON object.
+    pub payload: String,
+    /// With the one that is being made.
+    pub attempts: i64,
+}
+
+/// An event that its receiver does not take.
+#[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
+pub struct DeadLetter {
+    pub id: Uuid,
+    pub order_id: String,
+    pub payload: serde_json::Value,
+    pub last_error: Option<String>,
+}
+
+impl Store {
+    /// Leases up to `limit` due events, the longest overdue first, leaving out those that wait for an earlier event.
+    pub async fn claim_events(&self, limit: i64) -> Result<Vec<Event>, Refusal> {
+        let claim = self.claim_sendable_events(limit, ClaimOrder::OldestFirst).await?;
+        Ok(claim.events.into_iter().map(|claimed| claimed.event).collect())
+    }
+
+    /// Leases due events, and postpones each one whose order still has an earlier event in the outbox.
+    pub(crate) async fn claim_sendable_events(&self, limit: i64, order: ClaimOrder) -> Result<EventClaim, Refusal> {
+        let rows = self.claim_due(QUEUE, limit, order).await?;
+        let claimed = self.decode_readable(&EVENT, &rows);
+        let predecessors: Vec<Uuid> = claimed.iter().filter_map(|claimed| claimed.predecessor).collect();
+        let undelivered = self.recheck_times(&predecessors).await?;
+
+        let mut events = Vec::new();
+        let mut postponed: BTreeMap<i64, Vec<Uuid>> = BTreeMap::new();
+        for claimed in claimed {
+            match claimed.predecessor.and_then(|id| undelivered.get(&id)) {
+                Some(until) => postponed.entry(*until).or_default().push(claimed.event.id),
+                None => events.push(claimed),
+            }
+        }
+        for (until, ids) in postponed {
+            let update = format!("UPDATE outbox SET next_at = ? WHERE id IN ({})", placeholders(ids.len()));
+            self.execute(bind_all(self.dialect.sql(&update).bind(until), &ids)).await?;
+        }
+        Ok(EventClaim { events, any_due: !rows.is_empty() })
+    }
+
+    /// For each of these events that is still in the outbox, returns the time at which it may have been delivered.
+    async fn recheck_times(&self, ids: &[Uuid]) -> Result<BTreeMap<Uuid, i64>, Refusal> {
+        if ids.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let marks = placeholders(ids.len());
+        let select =
+            format!("SELECT id, next_at, attempts, (SELECT {{now}}) AS now_ms FROM outbox WHERE id IN ({marks})");
+
+        let mut times = BTreeMap::new();
+        for row in self.rows(bind_all(self.dialect.sql(&select), ids)).await? {
+            let now: i64 = row.try_get("now_ms")?;
+            let has_failed = row.try_get::<i64, _>("attempts")? > 0;
+            let time = match row.try_get::<Option<i64>, _>("next_at")? {
+                None => now + DEAD_PREDECESSOR_WAIT_MS,
+                Some(retry_at) if has_failed => retry_at.max(now).saturating_add(PREDECESSOR_WAIT_MS),
+                // The first attempt is queued or in flight, and will usually finish long before its lease ends.
+                Some(_) => now + PREDECESSOR_WAIT_MS,
+            };
+            times.insert(parse(&row, "id")?, time);
+        }
+        Ok(times)
+    }
+
+    pub async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), Refusal> {
+        if !ids.is_empty() {
+            let delete = format!("DELETE FROM outbox WHERE id IN ({})", placeholders(ids.len()));
+            self.execute(bind_all(self.dialect.sql(&delete), ids)).await?;
+        }
+        Ok(())
+    }
+
+    /// The event is due again after `pause`, unless its receiver has refused it too often. A receiver that is out of
+    /// reach has refused nothing.
+    pub async fn event_failed(&self, id: Uuid, why: String, pause: Duration, is_refused: bool) -> Result<(), Refusal> {
+        let update = self.dialect.sql(&format!(
+            "UPDATE outbox SET next_at = CASE WHEN refusals + ? >= {REJECTIONS_MAX} THEN NULL ELSE {{now}} + ? END, \
+             attempts = attempts + 1, refusals = refusals + ?, last_error = ? WHERE id = ?"
+        ));
+        let (refusal, pause_ms) = (i64::from(is_refused), i64::try_from(pause.as_millis()).unwrap_or(i64::MAX));
+        let update = update.bind(refusal).bind(pause_ms).bind(refusal).bind(why);
+        self.execute(update.bind(id.to_string())).await.map(drop)
+    }
+
+    /// Deletes a batch of older events that were not sent. `true`: there may be more.
+    pub async fn purge_events(&self, age: Duration) -> Result<bool, Refusal> {
+        let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+        let old = self.dialect.sql("SELECT id FROM outbox WHERE next_at < {now} - ? LIMIT ?");
+        self.delete("outbox", old.bind(age_ms).bind(DELETE_MAX)).await
+    }
+
+    /// How many wait to be sent, and how many are dead letters; 100,000 stands for more, too.
+    pub async fn count_events(&self) -> Result<(i64, i64), Refusal> {
+        let count = |which| {
+            format!("(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT 100000) AS counted)")
+        };
+        let select = format!("SELECT {} AS waiting, {} AS dead", count("NOT NULL"), count("NULL"));
+        let rows = self.rows(self.dialect.sql(&select)).await?;
+        let row = rows.first().ok_or(Refusal::Internal)?;
+        Ok((row.try_get("waiting")?, row.try_get("dead")?))
+    }
+
+    /// In the order of their ids, from after `after` on.
+    pub async fn dead_letters(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<DeadLetter>, Refusal> {
+        let select = "SELECT id, order_id, payload, last_error FROM outbox \
+                      WHERE next_at IS NULL AND id > ? ORDER BY id LIMIT ?";
+        let after = after.map(|id| id.to_string()).unwrap_or_default();
+        self.read_page_by_id(&DEAD_LETTER, select, &after, limit).await
+    }
+
+    /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is not a dead letter.
+    pub async fn replay_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
+        let mut tx = self.begin().await?;
+        let update = "UPDATE outbox SET next_at = {now}, attempts = 0, refusals = 0 WHERE id = ? AND next_at IS NULL";
+        if tx.execute(self.dialect.sql(update).bind(id.to_string())).await? == 0 {
+            return Err(Refusal::NotFound { what: "dead letter" });
+        }
+
+        let select = self.dialect.sql("SELECT order_id FROM outbox WHERE id = ?").bind(id.to_string());
+        if let Some(order) = tx.rows(select).await?.first().and_then(|row| parse(row, "order_id").ok()) {
+            let ids = LATER_EVENTS.map(|kind| event_id(order, kind));
+            let marks = placeholders(ids.len());
+            let wake = format!("UPDATE outbox SET next_at = {{now}} WHERE id IN ({marks}) AND next_at IS NOT NULL");
+            tx.execute(bind_all(self.dialect.sql(&wake), &ids)).await?;
+        }
+        tx.commit().await
+    }
+}
+
+impl Tx {
+    /// Announces what these orders have become, at this time, or else as of their creation or their end.
+    pub(super) async fn insert_events(&mut self, orders: &[&Order], at: Option<Timestamp>) -> Result<(), Refusal> {
+        if orders.is_empty() {
+            return Ok(());
+        }
+        let row = |order: &&Order| {
+            let at = at.or(order.closed_at).unwrap_or(order.created_at);
+            let kind = match order.status {
+                OrderState::Accepted | OrderState::PendingPayment => CREATED,
+                OrderState::Paid => PAID,
+                OrderState::Closed => CLOSED,
+                OrderState::Rejected => REJECTED,
+            };
+            let id = event_id(order.id, kind);
+            let payload = json!({"type": kind, "timestamp": at, "data": order}).to_string();
+            json!({"id": id, "order_id": order.id, "payload": payload})
+        };
+        let rows: Vec<_> = orders.iter().map(row).collect();
+        let table = self.dialect.json_table("id text, order_id text, payload text");
+        let insert = format!(
+            "INSERT INTO outbox (id, order_id, payload, next_at) SELECT id, order_id, payload, {{now}} FROM {table}"
+        );
+        self.execute(self.dialect.sql(&insert).bind(json!(rows).to_string())).await.map(drop)
+    }
+}
+
+fn decode_letter(row: &AnyRow) -> Result<DeadLetter, sqlx::Error> {
+    Ok(DeadLetter {
+        id: parse(row, "id")?,
+        order_id: row.try_get("order_id")?,
+        payload: super::json(row, "payload")?,
+        last_error: row.try_get("last_error")?,
+    })
+}
+
+fn decode_event(row: &AnyRow) -> Result<ClaimedEvent, sqlx::Error> {
+    let id = parse(row, "id")?;
+    let attempts = row.try_get::<i64, _>("attempts")? + 1;
+    let first_of_order = parse(row, "order_id").ok().map(|order| event_id(order, CREATED));
+    Ok(ClaimedEvent {
+        event: Event { id, payload: row.try_get("payload")?, attempts },
+        rejections: row.try_get::<i64, _>("refusals")?.try_into().unwrap_or_default(),
+        predecessor: first_of_order.filter(|first| *first != id),
+    })
+}
+
+fn event_id(order: OrderId, kind: &str) -> Uuid {
+    Uuid::new_v5(&order.purchase, kind.as_bytes())
+}

@@ -1,0 +1,112 @@
+//! The stored form of an activity's settings: the JSON in `activity.terms`.
+//!
+//! These types are separate from the API's, so that a change to a request field or its default cannot change what a
+//! stored activity means. Unknown fields are errors, because ignoring a setting could oversell.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use sqlx::Row;
+use sqlx::any::AnyRow;
+use uuid::Uuid;
+
+use crate::domain::activity::{Activity, Booking, Guard, LockTerms, Sku, SkuStock};
+use crate::domain::error::Refusal;
+use crate::domain::strategy::StrategyKind;
+
+/// The newest stored format that this binary understands. The schema and each activity record the lowest reader version
+/// that may use them.
+pub(super) const READER_VERSION: i64 = 1;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Settings {
+    id: Uuid,
+    strategy: StrategyKind,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    guard: Option<Guard>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lock: Option<LockSettings>,
+    skus: Vec<InitialStock>,
+    opens_at: Timestamp,
+    closes_at: Timestamp,
+    pay_window_s: i64,
+    units_per_user_max: i64,
+    batch_max: i64,
+    booking: Booking,
+    limits: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LockSettings {
+    ttl_ms: i64,
+    wait_ms: i64,
+    watchdog: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct InitialStock {
+    sku: Sku,
+    stock: i64,
+}
+
+impl Settings {
+    /// Returns the lowest reader version that understands these settings.
+    ///
+    /// A new setting raises [`READER_VERSION`], and raises this value only for activities that use it. At its default,
+    /// the setting must be left out of the JSON, so that older processes can still serve the activity.
+    pub(super) fn min_reader_version(&self) -> i64 {
+        1
+    }
+}
+
+/// Refuses an activity that needs a newer binary. The error is retryable, because a retry may reach an upgraded process.
+pub(super) fn check_reader_version(row: &AnyRow) -> Result<(), Refusal> {
+    if row.try_get::<i64, _>("min_reader_version")? > READER_VERSION {
+        return Err(Refusal::Unavailable { server: "the newer flashlock version that this activity needs" });
+    }
+    Ok(())
+}
+
+impl From<Activity> for Settings {
+    fn from(activity: Activity) -> Self {
+        Self {
+            id: activity.id,
+            strategy: activity.strategy,
+            guard: activity.guard,
+            lock: activity.lock.map(|LockTerms { ttl_ms, wait_ms, watchdog }| LockSettings {
+                ttl_ms,
+                wait_ms,
+                watchdog,
+            }),
+            skus: activity.skus.into_iter().map(|SkuStock { sku, stock }| InitialStock { sku, stock }).collect(),
+            opens_at: activity.opens_at,
+            closes_at: activity.closes_at,
+            pay_window_s: activity.pay_window_s,
+            units_per_user_max: activity.units_per_user_max,
+            batch_max: activity.batch_max,
+            booking: activity.booking,
+            limits: activity.limits,
+        }
+    }
+}
+
+impl From<Settings> for Activity {
+    fn from(stored: Settings) -> Self {
+        Self {
+            id: stored.id,
+            strategy: stored.strategy,
+            guard: stored.guard,
+            lock: stored.lock.map(|LockSettings { ttl_ms, wait_ms, watchdog }| LockTerms { ttl_ms, wait_ms, watchdog }),
+            skus: stored.skus.into_iter().map(|InitialStock { sku, stock }| SkuStock { sku, stock }).collect(),
+            opens_at: stored.opens_at,
+            closes_at: stored.closes_at,
+            pay_window_s: stored.pay_window_s,
+            units_per_user_max: stored.units_per_user_max,
+            batch_max: stored.batch_max,
+            booking: stored.booking,
+            limits: stored.limits,
+        }
+    }
+}

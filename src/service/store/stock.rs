@@ -1,0 +1,290 @@
+//! The rows of the stock: read, and written in the way of each strategy.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use jiff::Timestamp;
+use serde::Serialize;
+use sqlx::Row;
+use sqlx::any::AnyRow;
+use uuid::Uuid;
+
+use super::settings::check_reader_version;
+use super::{Decoder, Dialect, Statement, Store, Tx, Workload, bind_all, parse, placeholders, time};
+use crate::domain::activity::{ActivityState, Phase, Sku};
+use crate::domain::error::Refusal;
+use crate::domain::order::Line;
+
+/// What can be sold, and when, as of one moment.
+#[derive(Debug, Clone)]
+pub struct Stock {
+    pub state: ActivityState,
+    pub opens_at: Timestamp,
+    pub closes_at: Timestamp,
+    /// The database's clock.
+    pub now: Timestamp,
+    /// By this process's clock, before it was read.
+    pub asked_at: Instant,
+    pub skus: BTreeMap<Sku, Units>,
+    pub fence: Fence,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Units {
+    pub total: i64,
+    pub left: i64,
+    /// Grows with each write.
+    pub version: i64,
+}
+
+/// Who has claimed the stock last. Tokens are compared within a generation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fence {
+    pub generation: i64,
+    pub token: i64,
+}
+
+/// The books of one SKU: `total = available + held`, always.
+#[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
+pub struct Book {
+    pub sku: Sku,
+    pub total: i64,
+    pub available: i64,
+    /// Units of live orders.
+    pub held: i64,
+    pub live_orders: i64,
+    /// How often `available` was corrected.
+    pub corrections: i64,
+}
+
+// === impl Stock ===
+
+impl Stock {
+    /// The first SKU that there is too little of.
+    pub fn short_of<'a>(&self, lines: &'a [Line]) -> Option<&'a Sku> {
+        let short = lines.iter().find(|line| self.left_of(&line.sku) < line.quantity);
+        short.map(|line| &line.sku)
+    }
+
+    pub fn left_of(&self, sku: &Sku) -> i64 {
+        self.skus.get(sku).map_or(0, |units| units.left)
+    }
+
+    /// Whether it sells now.
+    pub fn check_open(&self) -> Result<(), Refusal> {
+        match Phase::at(self.now, self.state, self.opens_at..self.closes_at) {
+            Phase::Scheduled => Err(Refusal::ActivityNotOpen { opens_at: self.opens_at }),
+            Phase::Open => Ok(()),
+            Phase::Paused => Err(Refusal::ActivityPaused),
+            Phase::Ended | Phase::Closed => Err(Refusal::ActivityEnded { closes_at: self.closes_at }),
+        }
+    }
+}
+
+impl Store {
+    pub async fn stock(&self, activity: Uuid) -> Result<Stock, Refusal> {
+        let asked_at = Instant::now();
+        stock(&self.rows(select_stock(self.dialect, activity, "")).await?, asked_at)
+    }
+
+    /// Returns the stock counts of several activities, by activity and SKU.
+    pub(crate) async fn stock_counts(
+        &self,
+        activities: &[Uuid],
+    ) -> Result<BTreeMap<Uuid, BTreeMap<Sku, Units>>, Refusal> {
+        let mut counts: BTreeMap<Uuid, BTreeMap<Sku, Units>> = BTreeMap::new();
+        if activities.is_empty() {
+            return Ok(counts);
+        }
+        let select = self.dialect.sql(&format!(
+            "SELECT activity_id, sku, total, available, version FROM activity_sku WHERE activity_id IN ({})",
+            placeholders(activities.len())
+        ));
+        let rows = self.rows(bind_all(select, activities)).await?;
+        let decoder = Decoder {
+            table: "activity_sku",
+            decode: |row| Ok((parse(row, "activity_id")?, parse(row, "sku")?, decode_units(row)?)),
+        };
+        for (activity, sku, units) in self.decode_readable(&decoder, &rows) {
+            counts.entry(activity).or_default().insert(sku, units);
+        }
+        Ok(counts)
+    }
+
+    /// Claims the stock for the holder of a lock, and reads it: who had the lock earlier cannot write any more.
+    /// `token`: what the lock issued; without it the database issues one. `Conflict`: there was a higher one.
+    pub async fn claim(&self, activity: Uuid, token: Option<i64>) -> Result<Stock, Refusal> {
+        let mut tx = self.begin().await?;
+        let claim = match token {
+            Some(token) => {
+                let claim = "UPDATE activity_sku SET fence = ? WHERE activity_id = ? AND fence < ?";
+                self.dialect.sql(claim).bind(token).bind(activity.to_string()).bind(token)
+            }
+            None => {
+                let claim = "UPDATE activity_sku SET fence = fence + 1 WHERE activity_id = ?";
+                self.dialect.sql(claim).bind(activity.to_string())
+            }
+        };
+        if tx.execute(claim).await? == 0 {
+            return Err(Refusal::Conflict);
+        }
+        let stock = stock(&tx.rows(select_stock(self.dialect, activity, "")).await?, tx.begun)?;
+        tx.commit().await?;
+        Ok(stock)
+    }
+
+    /// Lets tokens begin anew after a lock server has lost its counter, unless another holder has done so.
+    pub async fn raise_fence_generation(&self, activity: Uuid, from: i64) -> Result<(), Refusal> {
+        let raise = "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
+                     WHERE activity_id = ? AND fence_generation = ?";
+        self.execute(self.dialect.sql(raise).bind(activity.to_string()).bind(from)).await.map(drop)
+    }
+
+    /// One statement, so that stock and orders are of one moment.
+    pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
+        let select = self.dialect.sql(
+            "SELECT s.sku, total, available, COALESCE(units, 0) AS held, COALESCE(live_orders, 0) AS live_orders, \
+             (SELECT COUNT(*) FROM correction c WHERE c.activity_id = s.activity_id AND c.sku = s.sku AND kind = 'stock') \
+             AS corrections FROM activity_sku s LEFT JOIN (SELECT sku, CAST(SUM(quantity) AS {bigint}) AS units, \
+             COUNT(*) AS live_orders FROM live_line WHERE activity_id = ? GROUP BY sku) held ON held.sku = s.sku \
+             WHERE s.activity_id = ? ORDER BY s.sku",
+        );
+        let _permit = self.isolated(Workload::Audit(activity)).workload_permit().await?;
+        let rows = self.rows(select.bind(activity.to_string()).bind(activity.to_string())).await?;
+        let book = |row: &AnyRow| {
+            Ok(Book {
+                sku: parse(row, "sku")?,
+                total: row.try_get("total")?,
+                available: row.try_get("available")?,
+                held: row.try_get("held")?,
+                live_orders: row.try_get("live_orders")?,
+                corrections: row.try_get("corrections")?,
+            })
+        };
+        rows.iter().map(book).collect()
+    }
+}
+
+impl Tx {
+    /// Reads the stock, and keeps others from writing it until this transaction ends.
+    pub async fn stock_for_update(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
+        let select = select_stock(self.dialect, activity, &self.dialect.for_update("s"));
+        stock(&self.rows(select).await?, self.begun)
+    }
+
+    /// Reads the stock as it was committed last.
+    pub async fn stock(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
+        stock(&self.rows(select_stock(self.dialect, activity, "")).await?, self.begun)
+    }
+
+    /// Takes the database's own lock for this activity, until the transaction has ended.
+    pub async fn advisory_lock(&mut self, activity: Uuid) -> Result<(), Refusal> {
+        match self.dialect {
+            Dialect::Sqlite => Err(Refusal::invalid("SQLite has no advisory locks")),
+            Dialect::Postgres => {
+                let number = activity.as_u64_pair().1.cast_signed();
+                let lock = self.dialect.sql("SELECT pg_advisory_xact_lock(?) IS NULL");
+                self.rows(lock.bind(number)).await.map(drop)
+            }
+            Dialect::Mariadb | Dialect::Mysql => {
+                // Kept until the connection ends, so COMMIT has to be followed by a release.
+                self.release = Some("DO RELEASE_ALL_LOCKS()");
+                let lock = self.dialect.sql("SELECT GET_LOCK(?, 3) AS is_granted");
+                let rows = self.rows(lock.bind(activity.to_string())).await?;
+                match rows.first().map(|row| row.try_get("is_granted")).transpose()? {
+                    Some(1_i64) => Ok(()),
+                    Some(_) | None => Err(Refusal::Busy),
+                }
+            }
+        }
+    }
+
+    /// The present units of a SKU, and the version to write them with.
+    pub async fn stock_version(&mut self, activity: Uuid, sku: &Sku) -> Result<(i64, i64), Refusal> {
+        let select = "SELECT available, version FROM activity_sku WHERE activity_id = ? AND sku = ?";
+        let select = self.dialect.sql(select).bind(activity.to_string()).bind(sku.to_string());
+        let rows = self.rows(select).await?;
+        let row = rows.first().ok_or(Refusal::Internal)?;
+        Ok((row.try_get("available")?, row.try_get("version")?))
+    }
+
+    /// `false`: there are fewer than would be taken.
+    pub async fn add_stock(&mut self, activity: Uuid, sku: &Sku, units: i64) -> Result<bool, Refusal> {
+        self.write_stock("available + ?", units, "available + ? >= 0", &[units], activity, sku).await
+    }
+
+    /// Writes an absolute figure: only what kept others away since it was read makes it right.
+    pub async fn set_stock(&mut self, activity: Uuid, sku: &Sku, units: i64) -> Result<bool, Refusal> {
+        self.write_stock("?", units, "1 = 1", &[], activity, sku).await
+    }
+
+    /// `false`: another holder has claimed the stock since.
+    pub async fn set_stock_fenced(
+        &mut self,
+        activity: Uuid,
+        sku: &Sku,
+        units: i64,
+        fence: Fence,
+    ) -> Result<bool, Refusal> {
+        let fence = [fence.generation, fence.token];
+        self.write_stock("?", units, "fence_generation = ? AND fence = ?", &fence, activity, sku).await
+    }
+
+    /// `false`: it was written since that version was read.
+    pub async fn set_stock_at(&mut self, activity: Uuid, sku: &Sku, units: i64, version: i64) -> Result<bool, Refusal> {
+        self.write_stock("?", units, "version = ?", &[version], activity, sku).await
+    }
+
+    /// A sale is written only while the activity sells: it may have been closed since it was looked at.
+    async fn write_stock(
+        &mut self,
+        available: &str,
+        units: i64,
+        condition: &str,
+        operands: &[i64],
+        activity: Uuid,
+        sku: &Sku,
+    ) -> Result<bool, Refusal> {
+        let sells = if self.is_sale { "AND sells_until > {now}" } else { "" };
+        let update = self.dialect.sql(&format!(
+            "UPDATE activity_sku SET available = {available}, version = version + 1 \
+             WHERE activity_id = ? AND sku = ? AND {condition} {sells}"
+        ));
+        let update = update.bind(units).bind(activity.to_string()).bind(sku.to_string());
+        let update = operands.iter().fold(update, |update, operand| update.bind(*operand));
+        Ok(self.execute(update).await? == 1)
+    }
+}
+
+/// One statement, so that state and stock are of one moment. Ascending, so that no two transactions lock crosswise.
+fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
+    let select = format!(
+        "SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, \
+         sku, total, available, version, fence_generation, fence \
+         FROM activity_sku s JOIN activity a ON a.id = s.activity_id WHERE s.activity_id = ? ORDER BY sku {lock}"
+    );
+    dialect.sql(&select).bind(activity.to_string())
+}
+
+fn stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
+    let first = rows.first().ok_or(Refusal::NotFound { what: "activity" })?;
+    // Every critical section reads the stock, so this also stops a process that has cached the settings.
+    check_reader_version(first)?;
+    let mut stock = Stock {
+        state: parse(first, "state")?,
+        opens_at: time(first, "opens_at")?,
+        closes_at: time(first, "closes_at")?,
+        now: time(first, "now_ms")?,
+        asked_at,
+        skus: BTreeMap::new(),
+        fence: Fence { generation: first.try_get("fence_generation")?, token: first.try_get("fence")? },
+    };
+    for row in rows {
+        stock.skus.insert(parse(row, "sku")?, decode_units(row)?);
+    }
+    Ok(stock)
+}
+
+fn decode_units(row: &AnyRow) -> Result<Units, sqlx::Error> {
+    Ok(Units { total: row.try_get("total")?, left: row.try_get("available")?, version: row.try_get("version")? })
+}

@@ -1,0 +1,30 @@
+//! `db-conditional-update`: `UPDATE … SET available = available - n WHERE available >= n`. The check and the write are
+//! one statement, so no lock is held before it.
+
+use async_trait::async_trait;
+
+use super::{Applied, Strategy};
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::Change;
+use crate::service::store::Store;
+
+#[derive(Debug)]
+pub struct ConditionalUpdate;
+
+#[async_trait]
+impl Strategy for ConditionalUpdate {
+    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+        let stock = store.stock(activity.id).await?;
+        let mut tx = store.begin().await?;
+        let written = tx.write(activity, change, &stock).await?;
+        // Last: the row of the stock is what everybody waits for.
+        for (sku, units) in &written.units {
+            if !tx.add_stock(activity.id, sku, *units).await? {
+                return Err(Refusal::Conflict);
+            }
+        }
+        tx.commit().await?;
+        Ok(written.orders)
+    }
+}

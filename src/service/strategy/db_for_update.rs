@@ -1,0 +1,29 @@
+//! `db-for-update`: `SELECT … FOR UPDATE`, then check and write, in one transaction. The rows stay locked from the
+//! read to the commit, so buyers queue in the database.
+
+use async_trait::async_trait;
+
+use super::{Applied, Strategy};
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::Change;
+use crate::service::store::Store;
+
+#[derive(Debug)]
+pub struct ForUpdate;
+
+#[async_trait]
+impl Strategy for ForUpdate {
+    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+        let mut tx = store.begin().await?;
+        let stock = tx.stock_for_update(activity.id).await?;
+        let written = tx.write(activity, change, &stock).await?;
+        for (sku, units) in &written.units {
+            if !tx.set_stock(activity.id, sku, stock.left_of(sku) + units).await? {
+                return Err(Refusal::Conflict);
+            }
+        }
+        tx.commit().await?;
+        Ok(written.orders)
+    }
+}

@@ -1,0 +1,45 @@
+//! `redis-lua`: one Lua script checks, deducts and holds, and Redis runs nothing else meanwhile. No lock, no retry.
+//! What it admits is booked with `db-conditional-update`.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use redis::{ErrorKind, RedisResult, ServerErrorKind, cmd};
+
+use crate::domain::activity::Sku;
+use crate::domain::order::NewOrder;
+use crate::service::gate::{Admission, Admit, Gate, HOLDS_MAX, record};
+
+#[derive(Debug)]
+pub struct Lua;
+
+#[async_trait]
+impl Admit for Lua {
+    async fn admit(&self, gate: &Gate, orders: &[Arc<NewOrder>]) -> RedisResult<Option<Vec<Admission>>> {
+        let mut admit = cmd("EVALSHA");
+        admit.arg(gate.script().get_hash()).arg(3).arg(&gate.left).arg(&gate.holds).arg(&gate.buyers).arg(HOLDS_MAX);
+        for order in orders {
+            admit.arg(order.id.purchase.to_string()).arg(order.user.to_string()).arg(record(order));
+            admit.arg(order.lines.len());
+            for line in &order.lines {
+                admit.arg(line.sku.to_string()).arg(line.quantity);
+            }
+        }
+        match gate.query::<Vec<Vec<String>>>(&admit).await {
+            Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => Ok(None),
+            answers => Ok(Some(answers?.iter().map(|answer| admission(answer)).collect())),
+        }
+    }
+}
+
+fn admission(answer: &[String]) -> Admission {
+    let words: Vec<&str> = answer.iter().map(String::as_str).collect();
+    match words[..] {
+        ["ADMITTED"] => Admission::Admitted,
+        ["REPLAY"] => Admission::Replay,
+        ["BUYER", purchase] => Admission::Buyer(purchase.parse().unwrap_or_default()),
+        ["SOLD_OUT", sku] => Sku::try_from(sku.to_string()).map_or(Admission::Unknown, Admission::SoldOut),
+        ["FULL"] => Admission::Full,
+        _ => Admission::Unknown,
+    }
+}
