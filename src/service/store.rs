@@ -19,6 +19,7 @@ mod payment;
 mod pool;
 mod settings;
 mod stock;
+pub(crate) mod tag;
 mod transaction;
 mod unreadable;
 

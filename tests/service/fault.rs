@@ -18,8 +18,8 @@ use flashlock::server::redis::{REDIS, REPLICATED, SENTINEL};
 use flashlock::server::zookeeper::ZOOKEEPER;
 
 /// Orders are being written; and after that, the end of their transaction.
-const INSERT: &[&str] = &["INSERT INTO orders"];
-const COMMIT: &[&str] = &["INSERT INTO orders", "COMMIT"];
+const INSERT: &[&str] = &["/* insert_orders */"];
+const COMMIT: &[&str] = &["/* insert_orders */", "COMMIT"];
 
 /// One more service of a shop on PostgreSQL, whose only way to it leads through a tap. It leaves the jobs to others.
 async fn start_victim(shop: &mut Shop) -> (usize, Tap) {

@@ -38,6 +38,7 @@ use crate::harness::bench::stage::{self, Stage};
 use crate::harness::lab::tap::Point;
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::postgres::POSTGRES;
+use crate::service::store::tag;
 
 /// A new fault is a file and its line here.
 const ALL: &[&Fault] = &[
@@ -205,13 +206,13 @@ const fn in_database(name: &'static str, point: Point) -> Place {
 }
 
 /// Before the victim has anything that others could wait for.
-const LOOK: Place = in_database("look", Point::Request(&["FROM orders WHERE id IN"]));
-const WRITE: Place = in_database("write", Point::Request(&["SET available"]));
+const LOOK: Place = in_database("look", Point::Request(&[tag::FIND_ORDERS]));
+const WRITE: Place = in_database("write", Point::Request(&[tag::WRITE_STOCK]));
 /// The victim cancels an order.
 pub const CLOSE: Place = in_database("close", WRITE.point);
-const COMMIT: Place = in_database("commit", Point::Request(&["SET available", "COMMIT"]));
+const COMMIT: Place = in_database("commit", Point::Request(&[tag::WRITE_STOCK, tag::COMMIT]));
 /// Carried out, and not answered.
-const COMMITTED: Place = in_database("committed", Point::Answer(&["SET available", "COMMIT"]));
+const COMMITTED: Place = in_database("committed", Point::Answer(&[tag::WRITE_STOCK, tag::COMMIT]));
 
 /// With a lock that another than the stock's row keeps.
 pub const LOCKS: &[&str] = &["redis-set-nx", "redlock", "rslock", "zookeeper", "etcd", "db-unique-insert"];

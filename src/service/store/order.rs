@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::claim::{ClaimOrder, Queue};
 use super::settings::READER_VERSION;
+use super::tag::{FIND_ORDERS, INSERT_ORDERS};
 use super::{
     Decoder, Dialect, Statement, Stock, Store, Tx, bind_all, json, parse, placeholders, text, time, time_or_null,
 };
@@ -47,7 +48,7 @@ impl Store {
         }
         let marks = placeholders(new.len());
         let select = self.dialect.sql(&format!(
-            "SELECT {COLUMNS} FROM orders WHERE id IN ({marks}) \
+            "{FIND_ORDERS} SELECT {COLUMNS} FROM orders WHERE id IN ({marks}) \
              UNION ALL SELECT {COLUMNS} FROM orders WHERE activity_id = ? AND live_key IN ({marks})"
         ));
         let purchases: Vec<&Uuid> = new.iter().map(|order| &order.id.purchase).collect();
@@ -185,7 +186,10 @@ impl Tx {
             Dialect::Mysql => ("INSERT INTO", ""),
         };
         let table = self.dialect.json_table(TYPES);
-        let insert = format!("{insert} orders ({INTO}) SELECT {INTO} FROM {table} WHERE 1 = 1 {returning}");
+        let insert = format!(
+            "{INSERT_ORDERS} {insert} orders ({INTO}) \
+             SELECT {INTO} FROM {table} WHERE 1 = 1 {returning}"
+        );
         let inserted = self.rows(self.dialect.sql(&insert).bind(json!(rows).to_string())).await?;
         if returning.is_empty() {
             return Ok(orders.iter().map(|order| order.id.purchase).collect());

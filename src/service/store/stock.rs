@@ -10,6 +10,7 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::check_reader_version;
+use super::tag::{CLAIM_FENCE, LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
 use super::{Decoder, Dialect, Statement, Store, Tx, Workload, bind_all, parse, placeholders, time};
 use crate::domain::activity::{ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
@@ -117,12 +118,18 @@ impl Store {
         let mut tx = self.begin().await?;
         let claim = match token {
             Some(token) => {
-                let claim = "UPDATE activity_sku SET fence = ? WHERE activity_id = ? AND fence < ?";
-                self.dialect.sql(claim).bind(token).bind(activity.to_string()).bind(token)
+                let claim = format!(
+                    "{CLAIM_FENCE} UPDATE activity_sku SET fence = ? \
+                     WHERE activity_id = ? AND fence < ?"
+                );
+                self.dialect.sql(&claim).bind(token).bind(activity.to_string()).bind(token)
             }
             None => {
-                let claim = "UPDATE activity_sku SET fence = fence + 1 WHERE activity_id = ?";
-                self.dialect.sql(claim).bind(activity.to_string())
+                let claim = format!(
+                    "{CLAIM_FENCE} UPDATE activity_sku SET fence = fence + 1 \
+                     WHERE activity_id = ?"
+                );
+                self.dialect.sql(&claim).bind(activity.to_string())
             }
         };
         if tx.execute(claim).await? == 0 {
@@ -201,7 +208,10 @@ impl Tx {
 
     /// The present units of a SKU, and the version to write them with.
     pub async fn stock_version(&mut self, activity: Uuid, sku: &Sku) -> Result<(i64, i64), Refusal> {
-        let select = "SELECT available, version FROM activity_sku WHERE activity_id = ? AND sku = ?";
+        let select = &format!(
+            "{READ_VERSION} SELECT available, version FROM activity_sku \
+             WHERE activity_id = ? AND sku = ?"
+        );
         let select = self.dialect.sql(select).bind(activity.to_string()).bind(sku.to_string());
         let rows = self.rows(select).await?;
         let row = rows.first().ok_or(Refusal::Internal)?;
@@ -247,7 +257,7 @@ impl Tx {
     ) -> Result<bool, Refusal> {
         let sells = if self.is_sale { "AND sells_until > {now}" } else { "" };
         let update = self.dialect.sql(&format!(
-            "UPDATE activity_sku SET available = {available}, version = version + 1 \
+            "{WRITE_STOCK} UPDATE activity_sku SET available = {available}, version = version + 1 \
              WHERE activity_id = ? AND sku = ? AND {condition} {sells}"
         ));
         let update = update.bind(units).bind(activity.to_string()).bind(sku.to_string());
@@ -258,8 +268,9 @@ impl Tx {
 
 /// One statement, so that state and stock are of one moment. Ascending, so that no two transactions lock crosswise.
 fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
+    let tag = if lock.is_empty() { READ_STOCK } else { LOCK_STOCK };
     let select = format!(
-        "SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, \
+        "{tag} SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, \
          sku, total, available, version, fence_generation, fence \
          FROM activity_sku s JOIN activity a ON a.id = s.activity_id WHERE s.activity_id = ? ORDER BY sku {lock}"
     );

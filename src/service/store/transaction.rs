@@ -52,7 +52,7 @@ impl Tx {
         }
 
         let mut connection = self.connection.take().ok_or(Refusal::Internal)?;
-        if let Err(refusal) = connection.raw("COMMIT").await {
+        if let Err(refusal) = connection.raw(super::tag::COMMIT).await {
             // The transaction may still be open.
             connection.is_reusable = false;
             return Err(match refusal {

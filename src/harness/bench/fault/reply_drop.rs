@@ -8,7 +8,7 @@ const GRANT: Place = Place { name: "grant", on: Way::Locks(1), point: Point::Ans
 const GRANT_OF_THREE: Place = Place { name: "grant_of_three", on: Way::Locks(3), point: Point::Answer(TAKE) };
 const GRANT_NODE: Place = Place { name: "grant", on: Way::Locks(1), point: Point::Answer(&["/lk-"]) };
 const GRANT_KEY: Place = Place { name: "grant", on: Way::Locks(1), point: Point::Answer(&["flashlock:lock:"]) };
-const GRANT_ROW: Place = in_database("grant", Point::Answer(&["SET owner"]));
+const GRANT_ROW: Place = in_database("grant", Point::Answer(&[crate::lock::database::TAKE_LEASE_TAG]));
 const RELEASE: Place = Place { name: "release", on: Way::Locks(1), point: Point::Answer(&["}:lock", "}:lock"]) };
 const ADMIT: Place = Place { name: "admit", on: Way::Locks(1), point: Point::Answer(&["EVALSHA"]) };
 

@@ -1,0 +1,14 @@
+//! Comments that identify the statements of a purchase.
+//!
+//! Fault injection stops a process at these tags, so the SQL itself can change freely. They also
+//! appear in the database's statement logs.
+
+pub(crate) const FIND_ORDERS: &str = "/* find_orders */";
+pub(crate) const READ_STOCK: &str = "/* read_stock */";
+pub(crate) const LOCK_STOCK: &str = "/* lock_stock */";
+pub(crate) const READ_VERSION: &str = "/* read_version */";
+pub(crate) const CLAIM_FENCE: &str = "/* claim_fence */";
+pub(crate) const INSERT_ORDERS: &str = "/* insert_orders */";
+pub(crate) const WRITE_STOCK: &str = "/* write_stock */";
+/// This statement is its own tag.
+pub(crate) const COMMIT: &str = "COMMIT";
