@@ -19,12 +19,20 @@ fn main() -> Result<(), Box<dyn Error>> {
         writeln!(code, "const {}: &[Script] = &[", dialect.to_uppercase())?;
         for stem in files.iter().filter_map(|file| file.strip_suffix(".sql")) {
             let path = format!("/migrations/{dialect}/{stem}.sql");
-            let parts = stem.split_once('_').and_then(|(number, name)| Some((number.parse::<u32>().ok()?, name)));
+            let parts = stem
+                .split_once('_')
+                .and_then(|(number, name)| Some((number.parse::<u32>().ok()?, name)));
             let (version, name) = parts.ok_or(format!("{path} must be named NUMBER_NAME.sql"))?;
             let sql = format!("include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {path:?}))");
-            writeln!(code, "Script {{ version: {version}, name: {name:?}, sql: {sql} }},")?;
+            writeln!(
+                code,
+                "Script {{ version: {version}, name: {name:?}, sql: {sql} }},"
+            )?;
         }
         writeln!(code, "];")?;
     }
-    Ok(fs::write(Path::new(&env::var("OUT_DIR")?).join("migrations.rs"), code)?)
+    Ok(fs::write(
+        Path::new(&env::var("OUT_DIR")?).join("migrations.rs"),
+        code,
+    )?)
 }

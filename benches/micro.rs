@@ -26,15 +26,43 @@ fn journal() -> Vec<Event> {
             true => (Answer::Booked, Some(format!("activity.{n}"))),
             false => (Answer::SoldOut, None),
         };
-        let call = Call { due: n, sent: n, user: format!("u{n}"), key: 0, answer, order };
+        let call = Call {
+            due: n,
+            sent: n,
+            user: format!("u{n}"),
+            key: 0,
+            answer,
+            order,
+        };
         Event(n + 1, "buyer".into(), What::Call(call))
     };
     let order = |n: u64| {
-        let (id, user, state) = (n.to_string(), format!("u{n}"), "PENDING_PAYMENT".to_string());
-        Event(EVENTS, "postgres".into(), What::Order { id, user, state, is_live: true, units: 1, events: 1 })
+        let (id, user, state) = (
+            n.to_string(),
+            format!("u{n}"),
+            "PENDING_PAYMENT".to_string(),
+        );
+        Event(
+            EVENTS,
+            "postgres".into(),
+            What::Order {
+                id,
+                user,
+                state,
+                is_live: true,
+                units: 1,
+                events: 1,
+            },
+        )
     };
-    let stock = What::Stock { total: UNITS as i64, available: 0 };
-    let mut events: Vec<_> = (0..EVENTS - UNITS).map(call).chain((0..UNITS).map(order)).collect();
+    let stock = What::Stock {
+        total: UNITS as i64,
+        available: 0,
+    };
+    let mut events: Vec<_> = (0..EVENTS - UNITS)
+        .map(call)
+        .chain((0..UNITS).map(order))
+        .collect();
     events.extend([stock, What::End].map(|what| Event(EVENTS, "postgres".into(), what)));
     events
 }
@@ -42,32 +70,49 @@ fn journal() -> Vec<Event> {
 fn pure(criterion: &mut Criterion) {
     let (trial, events) = (Trial::default(), journal());
     let mut group = criterion.benchmark_group("pure");
-    group.sample_size(10).measurement_time(Duration::from_secs(10));
+    group
+        .sample_size(10)
+        .measurement_time(Duration::from_secs(10));
     group.bench_function("judge a million events", |bench| {
         bench.iter(|| {
             let seen = Seen::new(&trial, &events);
-            CHECKS.iter().map(|check| check.judge(&seen).count).sum::<i64>()
+            CHECKS
+                .iter()
+                .map(|check| check.judge(&seen).count)
+                .sum::<i64>()
         });
     });
-    let (activity, user) = (Uuid::new_v4(), UserId::try_from("ann".to_string()).expect("a name"));
-    group.bench_function("id of an order", |bench| bench.iter(|| OrderId::new(activity, &user, "key")));
+    let (activity, user) = (
+        Uuid::new_v4(),
+        UserId::try_from("ann".to_string()).expect("a name"),
+    );
+    group.bench_function("id of an order", |bench| {
+        bench.iter(|| OrderId::new(activity, &user, "key"))
+    });
     group.finish();
 }
 
 fn round_trips(criterion: &mut Criterion) {
     let runtime = Runtime::new().expect("a runtime");
     let start = |kind: &'static ServerKind| {
-        let started: Vec<Node> = runtime.block_on(Lab::of_process().start(kind, &[])).expect("a server");
+        let started: Vec<Node> = runtime
+            .block_on(Lab::of_process().start(kind, &[]))
+            .expect("a server");
         started
     };
     let (postgres, redis) = (start(&POSTGRES), start(&REDIS));
-    let store = runtime.block_on(Store::open(&postgres[0].url(), 1)).expect("a database");
-    let locks = Redis::new(redis[0].url().as_str(), "micro:", Duration::from_secs(1)).expect("a URL");
+    let store = runtime
+        .block_on(Store::open(&postgres[0].url(), 1))
+        .expect("a database");
+    let locks =
+        Redis::new(redis[0].url().as_str(), "micro:", Duration::from_secs(1)).expect("a URL");
     let locks = runtime.block_on(async { LockClient::new(locks) });
     let name = "name".parse().expect("a name");
     let mut group = criterion.benchmark_group("round trips");
     group.bench_function("the database's clock", |bench| {
-        bench.to_async(&runtime).iter(async || store.now().await.expect("an answer"));
+        bench
+            .to_async(&runtime)
+            .iter(async || store.now().await.expect("an answer"));
     });
     group.bench_function("a lock in Redis, acquired and released", |bench| {
         bench.to_async(&runtime).iter(async || {

@@ -73,12 +73,23 @@ async fn main() -> Outcome<()> {
     let options = Options::parse();
     let lab = Lab::of_process();
     let (postgres, redis) = tokio::try_join!(lab.shared(&POSTGRES), lab.shared(&REDIS))?;
-    let bin: Variable = ("FLASHLOCK_BIN", std::env::current_exe()?.display().to_string());
+    let bin: Variable = (
+        "FLASHLOCK_BIN",
+        std::env::current_exe()?.display().to_string(),
+    );
     let env = [lab::option(&postgres), lab::option(&redis), bin];
     let service = lab.start(&FLASHLOCK, &env).await?.remove(0);
     let http = flashlock::tls::http_client().build()?;
-    let bed = Bed { postgres, redis, service, http, rounds: options.rounds, orders: options.orders };
-    let is_asked = |name: &str| options.only.is_empty() || options.only.iter().any(|only| only == name);
+    let bed = Bed {
+        postgres,
+        redis,
+        service,
+        http,
+        rounds: options.rounds,
+        orders: options.orders,
+    };
+    let is_asked =
+        |name: &str| options.only.is_empty() || options.only.iter().any(|only| only == name);
     let mut rows = Vec::new();
     if is_asked("refuse") {
         rows.extend(crowd::refuse(&bed).await?);
@@ -109,10 +120,22 @@ impl Row {
 
     fn new(name: String, mut ratios: Vec<f64>, target: f64, is_met: fn(f64, f64) -> bool) -> Self {
         ratios.sort_by(f64::total_cmp);
-        let (ratio, spread) = (ratios[ratios.len() / 2], [ratios[0], ratios[ratios.len() - 1]]);
+        let (ratio, spread) = (
+            ratios[ratios.len() / 2],
+            [ratios[0], ratios[ratios.len() - 1]],
+        );
         let met = is_met(ratio, target);
         let says = if met { "" } else { "  MISSED" };
-        println!("{name:<72} {ratio:>6.2} ({:.2} to {:.2}), target {target}{says}", spread[0], spread[1]);
-        Self { name, ratio, spread, target, met }
+        println!(
+            "{name:<72} {ratio:>6.2} ({:.2} to {:.2}), target {target}{says}",
+            spread[0], spread[1]
+        );
+        Self {
+            name,
+            ratio,
+            spread,
+            target,
+            met,
+        }
     }
 }

@@ -11,5 +11,6 @@ use flashlock::lock::etcd::{ConnectOptions, Etcd};
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let urls = work::urls(&["http://127.0.0.1:2379"]);
-    work::write_reports(|| LockClient::new(Etcd::new(&urls, "example/", ConnectOptions::new()))).await
+    work::write_reports(|| LockClient::new(Etcd::new(&urls, "example/", ConnectOptions::new())))
+        .await
 }

@@ -11,6 +11,7 @@ use flashlock::lock::{LockClient, redis::RedisCluster};
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let urls = work::urls(&["redis://127.0.0.1"]);
-    let client = || RedisCluster::new(&urls, "example:", Duration::from_secs(1)).map(LockClient::new);
+    let client =
+        || RedisCluster::new(&urls, "example:", Duration::from_secs(1)).map(LockClient::new);
     work::write_reports(|| client().expect("valid URLs")).await
 }

@@ -9,7 +9,11 @@ use flashlock::lock::{LockClient, redlock::RedLock};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let urls = work::urls(&["redis://127.0.0.1:6379", "redis://127.0.0.1:6380", "redis://127.0.0.1:6381"]);
+    let urls = work::urls(&[
+        "redis://127.0.0.1:6379",
+        "redis://127.0.0.1:6380",
+        "redis://127.0.0.1:6381",
+    ]);
     let client = || RedLock::new(&urls, "example:").map(LockClient::new);
     work::write_reports(|| client().expect("an odd number of valid URLs")).await
 }

@@ -96,7 +96,11 @@ pub mod backend;
 mod claim;
 mod client;
 mod clock;
-#[cfg(any(feature = "lock-etcd", feature = "lock-redis", feature = "lock-zookeeper"))]
+#[cfg(any(
+    feature = "lock-etcd",
+    feature = "lock-redis",
+    feature = "lock-zookeeper"
+))]
 pub(crate) mod connection;
 mod driver;
 mod event;
@@ -177,14 +181,22 @@ type Source = Arc<dyn std::error::Error + Send + Sync>;
 
 impl Default for LockOptions {
     fn default() -> Self {
-        Self { wait: Duration::from_secs(5), ttl: Duration::from_secs(3), hold_max: Duration::from_secs(60) }
+        Self {
+            wait: Duration::from_secs(5),
+            ttl: Duration::from_secs(3),
+            hold_max: Duration::from_secs(60),
+        }
     }
 }
 
 impl LockOptions {
     fn bounded(self) -> Self {
         let ttl = self.ttl.clamp(TTL_MIN, YEAR);
-        Self { wait: self.wait.min(YEAR), ttl, hold_max: self.hold_max.clamp(ttl, YEAR) }
+        Self {
+            wait: self.wait.min(YEAR),
+            ttl,
+            hold_max: self.hold_max.clamp(ttl, YEAR),
+        }
     }
 }
 

@@ -15,21 +15,36 @@ fn read(path: impl AsRef<Path>) -> String {
 
 /// Those below a folder whose names end so.
 fn files(folder: &Path, end: &str) -> Vec<PathBuf> {
-    let entries = read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
-    let below = |path: PathBuf| if path.is_dir() { files(&path, end) } else { vec![path] };
-    entries.flat_map(below).filter(|path| path.to_string_lossy().ends_with(end)).collect()
+    let entries = read_dir(folder)
+        .expect("a folder")
+        .map(|entry| entry.expect("an entry").path());
+    let below = |path: PathBuf| {
+        if path.is_dir() {
+            files(&path, end)
+        } else {
+            vec![path]
+        }
+    };
+    entries
+        .flat_map(below)
+        .filter(|path| path.to_string_lossy().ends_with(end))
+        .collect()
 }
 
 /// The words of a text that begin so, up to the first character that no name has.
 fn names(text: &str, prefix: &str) -> BTreeSet<String> {
     let rest = text.match_indices(prefix).map(|(at, _)| &text[at..]);
     let is_end = |c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-';
-    rest.map(|rest| rest.split(is_end).next().unwrap_or_default().to_string()).collect()
+    rest.map(|rest| rest.split(is_end).next().unwrap_or_default().to_string())
+        .collect()
 }
 
 fn assert_names_all<'a>(document: &str, names: impl IntoIterator<Item = &'a str>) {
     let text = read(document);
-    let missing: Vec<&str> = names.into_iter().filter(|name| !text.contains(&format!("`{name}`"))).collect();
+    let missing: Vec<&str> = names
+        .into_iter()
+        .filter(|name| !text.contains(&format!("`{name}`")))
+        .collect();
     assert!(missing.is_empty(), "{document} lacks {missing:?}");
 }
 
@@ -40,34 +55,68 @@ fn the_readme_is_short() {
 
 #[test]
 fn links_lead_somewhere() {
-    for page in files("docs".as_ref(), ".md").into_iter().chain(["README.md".into()]) {
+    for page in files("docs".as_ref(), ".md")
+        .into_iter()
+        .chain(["README.md".into()])
+    {
         let text = read(&page);
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
+        for link in text
+            .split("](")
+            .skip(1)
+            .filter_map(|rest| rest.split(')').next())
+        {
             let (file, heading) = link.split_once('#').unwrap_or((link, ""));
             if file.starts_with("http") {
                 continue;
             }
-            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let target = if file.is_empty() {
+                page.clone()
+            } else {
+                page.with_file_name(file)
+            };
             assert!(target.exists(), "{}: {link}", page.display());
             let slug = |line: &str| {
                 let kept = |c: &char| c.is_alphanumeric() || " -_".contains(*c);
                 let title = line.trim_start_matches('#').trim().to_lowercase();
-                title.chars().filter(kept).collect::<String>().replace(' ', "-")
+                title
+                    .chars()
+                    .filter(kept)
+                    .collect::<String>()
+                    .replace(' ', "-")
             };
-            let has_heading = || read(&target).lines().any(|line| line.starts_with('#') && slug(line) == heading);
-            assert!(heading.is_empty() || has_heading(), "{}: {link}", page.display());
+            let has_heading = || {
+                read(&target)
+                    .lines()
+                    .any(|line| line.starts_with('#') && slug(line) == heading)
+            };
+            assert!(
+                heading.is_empty() || has_heading(),
+                "{}: {link}",
+                page.display()
+            );
         }
     }
 }
 
 #[test]
 fn every_option_strategy_and_problem_is_explained() {
-    let help = Command::new(env!("CARGO_BIN_EXE_flashlock")).args(["serve", "--help"]).output().expect("it runs");
+    let help = Command::new(env!("CARGO_BIN_EXE_flashlock"))
+        .args(["serve", "--help"])
+        .output()
+        .expect("it runs");
     let options = names(&String::from_utf8_lossy(&help.stdout), "--");
     assert!(options.len() > 10, "{options:?}");
-    assert_names_all("docs/operations.md", options.iter().map(String::as_str).filter(|option| *option != "--help"));
+    assert_names_all(
+        "docs/operations.md",
+        options
+            .iter()
+            .map(String::as_str)
+            .filter(|option| *option != "--help"),
+    );
     assert_names_all("docs/rest-api.md", Refusal::VARIANTS.iter().copied());
-    let strategies: Vec<String> = StrategyKind::iter().map(|strategy| strategy.to_string()).collect();
+    let strategies: Vec<String> = StrategyKind::iter()
+        .map(|strategy| strategy.to_string())
+        .collect();
     for page in ["README.md", "docs/strategies.md"] {
         assert_names_all(page, strategies.iter().map(String::as_str));
     }
@@ -77,12 +126,18 @@ fn every_option_strategy_and_problem_is_explained() {
 fn the_head_of_a_script_names_its_keys() {
     for script in files("lua".as_ref(), ".lua") {
         let text = read(&script);
-        let head = text.lines().find_map(|line| line.strip_prefix("-- KEYS")).expect("KEYS in the head");
+        let head = text
+            .lines()
+            .find_map(|line| line.strip_prefix("-- KEYS"))
+            .expect("KEYS in the head");
         let head = head.split("ARGV").next().unwrap_or_default();
         // `KEYS: lock, waiting` or `KEYS 1 left  2 holds`.
         let named = match head.strip_prefix(':') {
             Some(keys) => keys.split(',').count(),
-            None => head.split_whitespace().filter(|word| word.parse::<u8>().is_ok()).count(),
+            None => head
+                .split_whitespace()
+                .filter(|word| word.parse::<u8>().is_ok())
+                .count(),
         };
         let used = names(&text.replace("KEYS[", "KEYS_"), "KEYS_").len();
         assert_eq!(named, used, "{}", script.display());
@@ -95,13 +150,19 @@ fn metrics_are_described_and_alerts_use_no_others() {
     let metrics = names(&code, "flashlock_");
     for metric in &metrics {
         // In `http/metrics.rs`, and where it is measured.
-        assert!(code.matches(&format!("\"{metric}\"")).count() > 1, "{metric} is not described, or not measured");
+        assert!(
+            code.matches(&format!("\"{metric}\"")).count() > 1,
+            "{metric} is not described, or not measured"
+        );
     }
     assert_names_all("docs/operations.md", metrics.iter().map(String::as_str));
     for user in ["compose/alerts.yaml", "compose/dashboard.json"] {
         for used in names(&read(user), "flashlock_") {
             let parts = ["_bucket", "_sum", "_count"];
-            let metric = parts.iter().find_map(|part| used.strip_suffix(part)).unwrap_or(&used);
+            let metric = parts
+                .iter()
+                .find_map(|part| used.strip_suffix(part))
+                .unwrap_or(&used);
             assert!(metrics.contains(metric), "{user}: {used}");
         }
     }
@@ -109,8 +170,18 @@ fn metrics_are_described_and_alerts_use_no_others() {
 
 #[test]
 fn alerts_fire_when_they_should() {
-    for arguments in [["check", "config", "compose/prometheus.yaml"], ["test", "rules", "compose/alerts_test.yaml"]] {
-        let ran = Command::new("promtool").args(arguments).output().expect("promtool: apt install prometheus");
-        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stdout));
+    for arguments in [
+        ["check", "config", "compose/prometheus.yaml"],
+        ["test", "rules", "compose/alerts_test.yaml"],
+    ] {
+        let ran = Command::new("promtool")
+            .args(arguments)
+            .output()
+            .expect("promtool: apt install prometheus");
+        assert!(
+            ran.status.success(),
+            "{}",
+            String::from_utf8_lossy(&ran.stdout)
+        );
     }
 }

@@ -124,14 +124,20 @@ async fn keeps_every_claim(backend: &'static Backend) {
     println!("{}: started after {:.1?}", backend.name, begun_at.elapsed());
     let only = std::env::var("CLAIM").unwrap_or_default();
     let runs = |claims: &'static [Claim]| {
-        let wanted = claims.iter().filter(|it| (it.holds_on)(backend) && it.name.contains(&only));
+        let wanted = claims
+            .iter()
+            .filter(|it| (it.holds_on)(backend) && it.name.contains(&only));
         let servers = servers.clone();
         futures::stream::iter(wanted.map(move |claim| run(claim, servers.clone()).boxed()))
     };
     let mut failed: Vec<_> = runs(CLAIMS).buffer_unordered(SIDE_BY_SIDE).collect().await;
     failed.extend(runs(DISTURBING).buffered(1).collect::<Vec<_>>().await);
     let failed: Vec<&str> = failed.into_iter().flatten().collect();
-    println!("{}: all claims after {:.1?}", backend.name, begun_at.elapsed());
+    println!(
+        "{}: all claims after {:.1?}",
+        backend.name,
+        begun_at.elapsed()
+    );
     assert!(failed.is_empty(), "{} fails {failed:?}", backend.name);
 }
 
@@ -148,6 +154,11 @@ async fn run(claim: &'static Claim, servers: Arc<Servers>) -> Option<&'static st
         Err(_elapsed) => "HANGS",
     };
     stop.abort();
-    println!("{:10} {:48} {said} {:.1?}", servers.backend.name, claim.name, begun_at.elapsed());
+    println!(
+        "{:10} {:48} {said} {:.1?}",
+        servers.backend.name,
+        claim.name,
+        begun_at.elapsed()
+    );
     (said != "holds").then_some(claim.name)
 }

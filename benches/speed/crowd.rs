@@ -39,12 +39,23 @@ pub async fn serve() -> Outcome<()> {
 
 impl Bed {
     pub async fn create(&self, terms: Value) -> Outcome<String> {
-        let mut activity =
-            json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 1}], "limits": false});
-        activity.as_object_mut().ok_or("an object")?.extend(terms.as_object().ok_or("an object")?.clone());
+        let mut activity = json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 1}], "limits": false});
+        activity
+            .as_object_mut()
+            .ok_or("an object")?
+            .extend(terms.as_object().ok_or("an object")?.clone());
         let url = format!("{}/v1/activities", self.service.url());
-        let created = self.http.post(url).json(&activity).send().await?.error_for_status()?;
-        Ok(created.json::<Value>().await?["id"].as_str().ok_or("an id")?.to_string())
+        let created = self
+            .http
+            .post(url)
+            .json(&activity)
+            .send()
+            .await?
+            .error_for_status()?;
+        Ok(created.json::<Value>().await?["id"]
+            .as_str()
+            .ok_or("an id")?
+            .to_string())
     }
 
     /// Purchases that this path answers in a second, with so many under way.
@@ -59,8 +70,11 @@ impl Bed {
             .output()
             .await?;
         let said = String::from_utf8_lossy(&wrk.stdout);
-        let answers = said.lines().find_map(|line| line.trim().split_once(" requests in "));
-        let (answers, _) = answers.ok_or_else(|| format!("wrk: {said}{}", String::from_utf8_lossy(&wrk.stderr)))?;
+        let answers = said
+            .lines()
+            .find_map(|line| line.trim().split_once(" requests in "));
+        let (answers, _) = answers
+            .ok_or_else(|| format!("wrk: {said}{}", String::from_utf8_lossy(&wrk.stderr)))?;
         Ok(answers.parse()?)
     }
 }
@@ -71,9 +85,21 @@ pub async fn refuse(bed: &Bed) -> Outcome<Vec<Row>> {
     let next_day = tomorrow + jiff::SignedDuration::from_hours(24);
     let cases = [
         ("sold out, db-conditional-update", json!({}), 1000),
-        ("sold out, redis-set-nx", json!({"strategy": "redis-set-nx"}), 1000),
-        ("sold out, redis-lua", json!({"strategy": "redis-lua"}), 1000),
-        ("not open", json!({"opens_at": tomorrow, "closes_at": next_day}), 1000),
+        (
+            "sold out, redis-set-nx",
+            json!({"strategy": "redis-set-nx"}),
+            1000,
+        ),
+        (
+            "sold out, redis-lua",
+            json!({"strategy": "redis-lua"}),
+            1000,
+        ),
+        (
+            "not open",
+            json!({"opens_at": tomorrow, "closes_at": next_day}),
+            1000,
+        ),
         ("ended", json!({}), 1000),
         ("limited", json!({"limits": true}), 1),
     ];
@@ -95,10 +121,21 @@ pub async fn refuse(bed: &Bed) -> Outcome<Vec<Row>> {
                 ratios.push(ours / bed.answers("/no-op", connections, users).await?);
             }
             transactions.push(per_s);
-            rows.push(Row::at_least(format!("{name}, {connections} connections / no-op"), ratios, 0.7));
+            rows.push(Row::at_least(
+                format!("{name}, {connections} connections / no-op"),
+                ratios,
+                0.7,
+            ));
         }
-        let growth = transactions[1].iter().zip(&transactions[0]).map(|(large, small)| large / small);
-        rows.push(Row::at_most(format!("{name}: looks at the database, 256 / 64"), growth.collect(), 1.1));
+        let growth = transactions[1]
+            .iter()
+            .zip(&transactions[0])
+            .map(|(large, small)| large / small);
+        rows.push(Row::at_most(
+            format!("{name}: looks at the database, 256 / 64"),
+            growth.collect(),
+            1.1,
+        ));
     }
     Ok(rows)
 }
@@ -107,6 +144,7 @@ impl Bed {
     /// Transactions that PostgreSQL has ended. Its processes count what they did after a second at the latest.
     async fn transactions(&self) -> Outcome<i64> {
         tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
-        self.number("SELECT CAST(SUM(xact_commit) AS BIGINT) FROM pg_stat_database").await
+        self.number("SELECT CAST(SUM(xact_commit) AS BIGINT) FROM pg_stat_database")
+            .await
     }
 }

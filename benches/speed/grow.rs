@@ -19,16 +19,30 @@ pub async fn grow(bed: &Bed) -> Outcome<Vec<Row>> {
         let sku = |n| json!({"sku": format!("tea{n}"), "stock": 100_000_000});
         json!({"skus": (0..count).map(sku).collect::<Vec<Value>>()})
     };
-    let (few, many) = (bed.open_store(skus(1)).await?, bed.open_store(skus(100)).await?);
+    let (few, many) = (
+        bed.open_store(skus(1)).await?,
+        bed.open_store(skus(100)).await?,
+    );
     let small = rates(bed, &few).await?;
-    let mut rows =
-        vec![Row::at_most("cost of an order with 100 SKUs / with 1", grown(&small, &rates(bed, &many).await?), 1.1)];
+    let mut rows = vec![Row::at_most(
+        "cost of an order with 100 SKUs / with 1",
+        grown(&small, &rates(bed, &many).await?),
+        1.1,
+    )];
 
     bed.fill("activity", 10_000).await?;
-    rows.push(Row::at_most("… with 10,000 activities / with a few", grown(&small, &rates(bed, &few).await?), 1.1));
+    rows.push(Row::at_most(
+        "… with 10,000 activities / with a few",
+        grown(&small, &rates(bed, &few).await?),
+        1.1,
+    ));
     bed.fill("orders", bed.orders).await?;
     let name = format!("… with {} orders / with a few", bed.orders);
-    rows.push(Row::at_most(name, grown(&small, &rates(bed, &few).await?), 1.1));
+    rows.push(Row::at_most(
+        name,
+        grown(&small, &rates(bed, &few).await?),
+        1.1,
+    ));
     rows.extend(close(bed).await?);
     Ok(rows)
 }
@@ -45,13 +59,21 @@ async fn rates(bed: &Bed, (store, activity): &(Store, Activity)) -> Outcome<Vec<
 }
 
 fn grown(small: &[f64], large: &[f64]) -> Vec<f64> {
-    large.iter().zip(small).map(|(large, small)| large / small).collect()
+    large
+        .iter()
+        .zip(small)
+        .map(|(large, small)| large / small)
+        .collect()
 }
 
 /// All those orders expire at once: how long Redis is busy with one script, and how the service's memory grows.
 async fn close(bed: &Bed) -> Outcome<Vec<Row>> {
-    let activity = bed.create(json!({"strategy": "redis-lua", "skus": [{"sku": "tea", "stock": 100_000_000}]})).await?;
-    let mine = format!("UPDATE orders SET activity_id = '{activity}', due_at = 1 WHERE activity_id = 'filled'");
+    let activity = bed
+        .create(json!({"strategy": "redis-lua", "skus": [{"sku": "tea", "stock": 100_000_000}]}))
+        .await?;
+    let mine = format!(
+        "UPDATE orders SET activity_id = '{activity}', due_at = 1 WHERE activity_id = 'filled'"
+    );
     bed.number(&format!(
         "{mine}; UPDATE activity_sku SET available = available - {} WHERE activity_id = '{activity}'",
         bed.orders
@@ -62,9 +84,13 @@ async fn close(bed: &Bed) -> Outcome<Vec<Row>> {
         .sh("redis-cli -h $IP config set slowlog-log-slower-than 500 slowlog-max-len 100000 && redis-cli -h $IP slowlog reset")
         .await?;
     // The log counts the time in which the kernel runs others on Redis's core: a script is not what takes it.
-    redis.sh("chrt --fifo --pid 1 $(redis-cli -h $IP info server | grep -oP 'process_id:\\K[0-9]+')").await?;
+    redis
+        .sh("chrt --fifo --pid 1 $(redis-cli -h $IP info server | grep -oP 'process_id:\\K[0-9]+')")
+        .await?;
     let begun = Instant::now();
-    let left = format!("SELECT COUNT(*) FROM orders WHERE activity_id = '{activity}' AND due_at IS NOT NULL");
+    let left = format!(
+        "SELECT COUNT(*) FROM orders WHERE activity_id = '{activity}' AND due_at IS NOT NULL"
+    );
     // The most of the first half, and of the second.
     let mut memory = [0; 2];
     loop {
@@ -81,12 +107,26 @@ async fn close(bed: &Bed) -> Outcome<Vec<Row>> {
     }
     let slow = redis.sh("redis-cli -h $IP --json slowlog get -1").await?;
     let slow: Vec<(i64, i64, f64, Vec<String>, String, String)> = serde_json::from_str(&slow)?;
-    let scripts = slow.iter().filter(|entry| entry.3[0].to_uppercase().starts_with("EVAL"));
-    let (longest, over) = scripts
-        .fold((0.0, 0), |(longest, over), entry| (entry.2.max(longest), over + usize::from(entry.2 > SCRIPT_MAX_US)));
-    println!("{} orders closed in {:.0?}; {over} scripts took over 2 ms", bed.orders, begun.elapsed());
+    let scripts = slow
+        .iter()
+        .filter(|entry| entry.3[0].to_uppercase().starts_with("EVAL"));
+    let (longest, over) = scripts.fold((0.0, 0), |(longest, over), entry| {
+        (
+            entry.2.max(longest),
+            over + usize::from(entry.2 > SCRIPT_MAX_US),
+        )
+    });
+    println!(
+        "{} orders closed in {:.0?}; {over} scripts took over 2 ms",
+        bed.orders,
+        begun.elapsed()
+    );
     Ok(vec![
-        Row::at_most("longest script of the gate / 2 ms", vec![longest / SCRIPT_MAX_US], 1.0),
+        Row::at_most(
+            "longest script of the gate / 2 ms",
+            vec![longest / SCRIPT_MAX_US],
+            1.0,
+        ),
         Row::at_most(
             "memory of the service, second half of them / first half",
             vec![memory[1] as f64 / memory[0] as f64],
@@ -97,8 +137,11 @@ async fn close(bed: &Bed) -> Outcome<Vec<Row>> {
 
 impl Bed {
     fn memory_kib(&self) -> Outcome<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.service.process.id()))?;
-        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next());
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", self.service.process.id()))?;
+        let resident = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next());
         Ok(resident.ok_or("the service has ended")?.parse()?)
     }
 
@@ -117,6 +160,8 @@ impl Bed {
                    '[{{\"sku\":\"tea\",\"quantity\":1}}]', 1, 9000000000000, 9000000000000 FROM generate_series(1, {rows}) n"
             ),
         };
-        self.number(&format!("{insert}; ANALYZE; SELECT 0::bigint")).await.map(drop)
+        self.number(&format!("{insert}; ANALYZE; SELECT 0::bigint"))
+            .await
+            .map(drop)
     }
 }

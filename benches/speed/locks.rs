@@ -16,7 +16,9 @@ use flashlock::bench::seen::Seen;
 use flashlock::bench::stats;
 use flashlock::lab::{Lab, Node};
 use flashlock::lock::{self, LockClient, redis::Redis, redlock::RedLock, zookeeper::ZooKeeper};
-use flashlock::server::{ServerKind, etcd::ETCD, redis::REDIS, redis::REDLOCK, zookeeper::ZOOKEEPER};
+use flashlock::server::{
+    ServerKind, etcd::ETCD, redis::REDIS, redis::REDLOCK, zookeeper::ZOOKEEPER,
+};
 use futures::future::{BoxFuture, FutureExt, try_join_all};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -52,20 +54,66 @@ const PEERS: [(&str, &str, &str); 5] = [
         "java -cp /usr/share/java/curator-recipes.jar:/usr/share/java/slf4j-nop.jar benches/speed/Curator.java",
         "/usr/share/java/curator-recipes.jar",
     ),
-    ("kazoo", "target/peers/bin/python benches/speed/locks.py", "target/peers/bin/python"),
-    ("pottery", "target/peers/bin/python benches/speed/locks.py", "target/peers/bin/python"),
-    ("redis-py", "target/peers/bin/python benches/speed/locks.py", "target/peers/bin/python"),
-    ("node-redlock", "node benches/speed/locks.mjs", "target/peers/node_modules/redlock"),
+    (
+        "kazoo",
+        "target/peers/bin/python benches/speed/locks.py",
+        "target/peers/bin/python",
+    ),
+    (
+        "pottery",
+        "target/peers/bin/python benches/speed/locks.py",
+        "target/peers/bin/python",
+    ),
+    (
+        "redis-py",
+        "target/peers/bin/python benches/speed/locks.py",
+        "target/peers/bin/python",
+    ),
+    (
+        "node-redlock",
+        "node benches/speed/locks.mjs",
+        "target/peers/node_modules/redlock",
+    ),
 ];
 
 /// Ours, the other, and the lowest ratio under each load.
-type Race = (&'static ServerKind, &'static str, &'static str, [Option<f64>; 4]);
+type Race = (
+    &'static ServerKind,
+    &'static str,
+    &'static str,
+    [Option<f64>; 4],
+);
 const RACES: [Race; 9] = [
-    (&REDIS, "redis", "rslock", [Some(1.0), Some(0.9), Some(2.0), Some(3.0)]),
-    (&REDLOCK, "redlock", "rslock", [Some(1.1), Some(1.0), Some(5.0), Some(10.0)]),
-    (&ZOOKEEPER, "zookeeper", "zookeeper-client", [Some(1.0), Some(0.95), None, None]),
-    (&ZOOKEEPER, "zookeeper", "curator", [None, None, Some(2.0), Some(2.0)]),
-    (&ETCD, "etcd", "etcd-client", [Some(0.95), Some(0.95), None, None]),
+    (
+        &REDIS,
+        "redis",
+        "rslock",
+        [Some(1.0), Some(0.9), Some(2.0), Some(3.0)],
+    ),
+    (
+        &REDLOCK,
+        "redlock",
+        "rslock",
+        [Some(1.1), Some(1.0), Some(5.0), Some(10.0)],
+    ),
+    (
+        &ZOOKEEPER,
+        "zookeeper",
+        "zookeeper-client",
+        [Some(1.0), Some(0.95), None, None],
+    ),
+    (
+        &ZOOKEEPER,
+        "zookeeper",
+        "curator",
+        [None, None, Some(2.0), Some(2.0)],
+    ),
+    (
+        &ETCD,
+        "etcd",
+        "etcd-client",
+        [Some(0.95), Some(0.95), None, None],
+    ),
     (&REDIS, "redis", "redis-py", [Some(1.0); 4]),
     (&REDLOCK, "redlock", "node-redlock", [Some(1.0); 4]),
     (&REDLOCK, "redlock", "pottery", [Some(1.0); 4]),
@@ -91,7 +139,10 @@ type Release = BoxFuture<'static, ()>;
 pub async fn locks(bed: &Bed) -> Outcome<Vec<Row>> {
     let mut rows = Vec::new();
     for (kind, ours, other, targets) in RACES {
-        if PEERS.iter().any(|(name, _, needs)| *name == other && !Path::new(needs).exists()) {
+        if PEERS
+            .iter()
+            .any(|(name, _, needs)| *name == other && !Path::new(needs).exists())
+        {
             println!("{other} is not installed: make peers");
             continue;
         }
@@ -100,12 +151,18 @@ pub async fn locks(bed: &Bed) -> Outcome<Vec<Row>> {
             let Some(target) = target else { continue };
             let can_wait = load.3 == "one";
             let retries: &[_] = match can_wait && POLLING.contains(&other) {
-                true => &[("tuned", "", target), ("default", ", its default retry", 1.0)],
+                true => &[
+                    ("tuned", "", target),
+                    ("default", ", its default retry", 1.0),
+                ],
                 false => &[("default", "", target)],
             };
             for (retry, of_name, target) in retries {
                 let name = format!("{ours} on {} / {other}, {}{of_name}", nodes.len(), load.0);
-                let mut sides = [Side::start(ours, &nodes, load, retry)?, Side::start(other, &nodes, load, retry)?];
+                let mut sides = [
+                    Side::start(ours, &nodes, load, retry)?,
+                    Side::start(other, &nodes, load, retry)?,
+                ];
                 for side in &mut sides {
                     side.warm_up().await?;
                 }
@@ -114,7 +171,11 @@ pub async fn locks(bed: &Bed) -> Outcome<Vec<Row>> {
                         side.measure().await?;
                     }
                 }
-                let ratios = sides[0].rates.iter().zip(&sides[1].rates).map(|(ours, other)| ours / other);
+                let ratios = sides[0]
+                    .rates
+                    .iter()
+                    .zip(&sides[1].rates)
+                    .map(|(ours, other)| ours / other);
                 rows.push(Row::at_least(name, ratios.collect(), *target));
                 for side in &mut sides {
                     let (rate, wait_max_ms) = (stats::mean(&side.rates), side.wait_max_ms);
@@ -123,9 +184,14 @@ pub async fn locks(bed: &Bed) -> Outcome<Vec<Row>> {
                         "    {}: {rate:.0} a second, longest wait {wait_max_ms:.0} ms, {switches:.2} switches between threads each",
                         side.lock
                     );
-                    let overlap_ms = if can_wait { side.overlap_ms().await? } else { 0.0 };
+                    let overlap_ms = if can_wait {
+                        side.overlap_ms().await?
+                    } else {
+                        0.0
+                    };
                     if overlap_ms > 0.0 {
-                        let name = format!("{}, {}: ms with two holders at once", side.lock, load.0);
+                        let name =
+                            format!("{}, {}: ms with two holders at once", side.lock, load.0);
                         rows.push(Row::at_most(name, vec![overlap_ms], 0.0));
                     }
                 }
@@ -151,13 +217,34 @@ impl Side {
                 }
                 None => Command::new(std::env::current_exe()?),
             };
-            command.args(["lock", lock, &urls.join(","), &clients.to_string(), keys, retry]);
-            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-            let (input, output) = child.stdin.take().zip(child.stdout.take()).ok_or("no pipes")?;
+            command.args([
+                "lock",
+                lock,
+                &urls.join(","),
+                &clients.to_string(),
+                keys,
+                retry,
+            ]);
+            let mut child = command
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .kill_on_drop(true)
+                .spawn()?;
+            let (input, output) = child
+                .stdin
+                .take()
+                .zip(child.stdout.take())
+                .ok_or("no pipes")?;
             Ok((child, input, BufReader::new(output).lines()))
         };
         let processes = (0..*processes).map(start).collect::<Outcome<_>>()?;
-        Ok(Self { lock, processes, rates: Vec::new(), wait_max_ms: 0.0, switches: Vec::new() })
+        Ok(Self {
+            lock,
+            processes,
+            rates: Vec::new(),
+            wait_max_ms: 0.0,
+            switches: Vec::new(),
+        })
     }
 
     /// Plays a round, and answers its holds.
@@ -166,7 +253,11 @@ impl Side {
             input.write_all(format!("{hold_ms}\n").as_bytes()).await?;
             let mut events: Vec<Event> = Vec::new();
             loop {
-                match output.next_line().await?.ok_or("a process of the race has ended")? {
+                match output
+                    .next_line()
+                    .await?
+                    .ok_or("a process of the race has ended")?
+                {
                     line if line.is_empty() => return Outcome::Ok(events),
                     line => events.push(serde_json::from_str(&line)?),
                 }
@@ -193,7 +284,8 @@ impl Side {
     async fn measure(&mut self) -> Outcome<()> {
         let before = self.switches_so_far();
         let holds = self.round(0).await?;
-        self.switches.push((self.switches_so_far() - before) / holds.len().max(1) as f64);
+        self.switches
+            .push((self.switches_so_far() - before) / holds.len().max(1) as f64);
         self.rates.push(per_second(&holds));
         self.wait_max_ms = self.wait_max_ms.max(wait_max_ms(&holds));
         Ok(())
@@ -201,11 +293,17 @@ impl Side {
 
     /// As Linux counts them.
     fn switches_so_far(&self) -> f64 {
-        let threads =
-            self.processes.iter().filter_map(|(child, ..)| read_dir(format!("/proc/{}/task", child.id()?)).ok());
-        let status = threads.flatten().filter_map(|thread| read_to_string(thread.ok()?.path().join("status")).ok());
+        let threads = self
+            .processes
+            .iter()
+            .filter_map(|(child, ..)| read_dir(format!("/proc/{}/task", child.id()?)).ok());
+        let status = threads
+            .flatten()
+            .filter_map(|thread| read_to_string(thread.ok()?.path().join("status")).ok());
         let waits = |status: String| {
-            let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+            let count = status
+                .lines()
+                .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
             count.and_then(|count| count.trim().parse::<f64>().ok())
         };
         status.filter_map(waits).sum()
@@ -219,7 +317,11 @@ impl Side {
 
 /// How often the lock was acquired and released while the round lasted.
 fn per_second(holds: &[Hold]) -> f64 {
-    let begun = holds.iter().map(|hold| hold.asked).min().unwrap_or_default();
+    let begun = holds
+        .iter()
+        .map(|hold| hold.asked)
+        .min()
+        .unwrap_or_default();
     let is_in_time = |hold: &&Hold| u128::from(hold.ended - begun) < ROUND.as_nanos();
     // A ratio needs a number, also beside a lock that nobody got.
     holds.iter().filter(is_in_time).count().max(1) as f64 / ROUND.as_secs_f64()
@@ -241,9 +343,16 @@ pub async fn work(args: &[String]) -> Outcome<()> {
     };
     // The main task may block: the clients are tasks of their own.
     for line in stdin().lines() {
-        let (until, hold) = (now() + ROUND.as_nanos() as u64, Duration::from_millis(line?.parse()?));
+        let (until, hold) = (
+            now() + ROUND.as_nanos() as u64,
+            Duration::from_millis(line?.parse()?),
+        );
         let clients = clients.iter().enumerate().map(|(n, acquire)| {
-            let key = if keys == "own" { format!("race-{n}") } else { "race".to_string() };
+            let key = if keys == "own" {
+                format!("race-{n}")
+            } else {
+                "race".to_string()
+            };
             let acquire = acquire.clone();
             tokio::spawn(async move {
                 let mut holds = Vec::new();
@@ -260,13 +369,27 @@ pub async fn work(args: &[String]) -> Outcome<()> {
                 holds.into_iter().map(move |hold| (key.clone(), hold))
             })
         });
-        let holds = try_join_all(clients.collect::<Vec<_>>()).await?.into_iter().flatten();
+        let holds = try_join_all(clients.collect::<Vec<_>>())
+            .await?
+            .into_iter()
+            .flatten();
         let mut journal = BufWriter::new(stdout().lock());
         for (n, (key, (asked, granted, released))) in holds.enumerate() {
-            let held = Step::Granted { token: None, valid_until: granted + TTL.as_nanos() as u64 };
-            for (at, step) in [(asked, Step::Asked), (granted, held), (released, Step::Released)] {
+            let held = Step::Granted {
+                token: None,
+                valid_until: granted + TTL.as_nanos() as u64,
+            };
+            for (at, step) in [
+                (asked, Step::Asked),
+                (granted, held),
+                (released, Step::Released),
+            ] {
                 let (name, owner) = (key.clone(), format!("{}-{n}", std::process::id()));
-                let event = Event(at, lock.clone().into(), What::Lock(LockStep { name, owner, step }));
+                let event = Event(
+                    at,
+                    lock.clone().into(),
+                    What::Lock(LockStep { name, owner, step }),
+                );
                 writeln!(journal, "{}", serde_json::to_string(&event)?)?;
             }
         }
@@ -278,7 +401,11 @@ pub async fn work(args: &[String]) -> Outcome<()> {
 
 async fn open(lock: &str, urls: &[String], retry: &str) -> Outcome<Acquire> {
     let ours = match lock {
-        "redis" => LockClient::new(Redis::new(urls[0].as_str(), "race:", Duration::from_secs(1))?),
+        "redis" => LockClient::new(Redis::new(
+            urls[0].as_str(),
+            "race:",
+            Duration::from_secs(1),
+        )?),
         "redlock" => LockClient::new(RedLock::new(urls, "race:")?),
         "zookeeper" => LockClient::new(ZooKeeper::new(&urls.join(","), "/race")),
         "etcd" => LockClient::new(lock::etcd::Etcd::new(urls, "race/", Default::default())),
@@ -286,7 +413,11 @@ async fn open(lock: &str, urls: &[String], retry: &str) -> Outcome<Acquire> {
         "zookeeper-client" => return zookeeper_client(&urls.join(",")).await,
         _ => return Err(format!("there is no lock {lock}").into()),
     };
-    let ours = ours.with(lock::LockOptions { wait: Duration::from_secs(60), ttl: TTL, hold_max: TTL * 6 });
+    let ours = ours.with(lock::LockOptions {
+        wait: Duration::from_secs(60),
+        ttl: TTL,
+        hold_max: TTL * 6,
+    });
     Ok(Arc::new(move |key| {
         let ours = ours.clone();
         async move {
@@ -305,7 +436,10 @@ async fn open(lock: &str, urls: &[String], retry: &str) -> Outcome<Acquire> {
 }
 
 fn rslock(urls: &[String], retry: &str) -> Outcome<Acquire> {
-    let nodes: Result<_, _> = urls.iter().map(|url| redis::Client::open(url.as_str())).collect();
+    let nodes: Result<_, _> = urls
+        .iter()
+        .map(|url| redis::Client::open(url.as_str()))
+        .collect();
     let mut locks = rslock::LockManager::from_clients(nodes?);
     if retry == "tuned" {
         locks.set_retry(3, RETRY);
@@ -332,11 +466,17 @@ async fn zookeeper_client(servers: &str) -> Outcome<Acquire> {
         let client = client.clone();
         async move {
             let directory = format!("/race-client/{key}");
-            #[expect(clippy::disallowed_methods, reason = "it is measured as its documentation uses it")]
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "it is measured as its documentation uses it"
+            )]
             let prefix = LockPrefix::new_curator(&directory, "lock-")?;
             let parents = CreateMode::Persistent.with_acls(Acls::anyone_all());
             let options = zookeeper_client::LockOptions::new(Acls::anyone_all());
-            let held = client.lock(prefix, b"", options.with_ancestor_options(parents)?).await?.into_owned();
+            let held = client
+                .lock(prefix, b"", options.with_ancestor_options(parents)?)
+                .await?
+                .into_owned();
             Ok(async move { drop(held) }.boxed())
         }
         .boxed()
@@ -350,7 +490,9 @@ async fn etcd_client(urls: &[String]) -> Outcome<Acquire> {
         let mut client = client.clone();
         async move {
             let options = EtcdOptions::new().with_lease(lease);
-            let held = client.lock(format!("race-client/{key}"), Some(options)).await?;
+            let held = client
+                .lock(format!("race-client/{key}"), Some(options))
+                .await?;
             Ok(async move { client.unlock(held.key()).await.map(drop).expect("released") }.boxed())
         }
         .boxed()

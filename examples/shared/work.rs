@@ -9,7 +9,11 @@ use tokio::time::sleep;
 /// The URLs on the command line, or those that a server on this machine has as a rule.
 pub(crate) fn urls(usual: &[&str]) -> Vec<String> {
     let given: Vec<String> = std::env::args().skip(1).collect();
-    if given.is_empty() { usual.iter().map(ToString::to_string).collect() } else { given }
+    if given.is_empty() {
+        usual.iter().map(ToString::to_string).collect()
+    } else {
+        given
+    }
 }
 
 /// Two clients, as two processes would have them, write a report in turn.
@@ -20,7 +24,10 @@ pub(crate) async fn write_reports(client: impl Fn() -> LockClient) -> Result<(),
 }
 
 async fn write_report(who: &str, locks: LockClient) -> Result<(), Box<dyn Error>> {
-    let locks = locks.with(LockOptions { wait: Duration::from_secs(10), ..LockOptions::default() });
+    let locks = locks.with(LockOptions {
+        wait: Duration::from_secs(10),
+        ..LockOptions::default()
+    });
     for _ in 0..3 {
         let guard = match locks.acquire(&"report".parse()?).await {
             Ok(guard) => guard,
@@ -30,7 +37,10 @@ async fn write_report(who: &str, locks: LockClient) -> Result<(), Box<dyn Error>
             }
             Err(error) => return Err(error.into()),
         };
-        println!("{who}: acquired, with the token {:?}", guard.fencing_token());
+        println!(
+            "{who}: acquired, with the token {:?}",
+            guard.fencing_token()
+        );
         tokio::select! {
             () = sleep(Duration::from_millis(200)) => println!("{who}: written"),
             () = guard.lost() => println!("{who}: the lock is lost, and the rest is left undone"),

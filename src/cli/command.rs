@@ -123,16 +123,30 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             report::report(&out, &options)?.exit();
         }
         Command::Lab { only, command } => lab::serve(&only, &command).await?,
-        Command::Report { dir, against, fail_if, options } if against.is_none() && fail_if.is_empty() => {
-            report::report(&dir, &options)?.exit()
-        }
-        Command::Report { dir, against, fail_if, options } => {
-            report::compare(&dir, against.as_deref(), &fail_if, &options)?.exit()
-        }
-        Command::Advise { run, requirements, json } => {
+        Command::Report {
+            dir,
+            against,
+            fail_if,
+            options,
+        } if against.is_none() && fail_if.is_empty() => report::report(&dir, &options)?.exit(),
+        Command::Report {
+            dir,
+            against,
+            fail_if,
+            options,
+        } => report::compare(&dir, against.as_deref(), &fail_if, &options)?.exit(),
+        Command::Advise {
+            run,
+            requirements,
+            json,
+        } => {
             let requirements = Requirements::read(requirements.as_deref())?;
             let advice = advise_and_vary(&report::load(&run)?, &requirements);
-            if json { println!("{}", serde_json::to_string_pretty(&advice)?) } else { advice.print() }
+            if json {
+                println!("{}", serde_json::to_string_pretty(&advice)?)
+            } else {
+                advice.print()
+            }
         }
         Command::Check { dir } => report::check(&dir)?.exit(),
         Command::Reconcile(command) => command.run().await?,

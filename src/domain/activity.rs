@@ -63,7 +63,9 @@ pub struct SkuStock {
     pub stock: i64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema,
+)]
 #[serde(rename_all = "UPPERCASE")]
 #[strum(serialize_all = "UPPERCASE")]
 pub enum ActivityState {
@@ -102,7 +104,18 @@ impl Phase {
 }
 
 /// The protection against a lock holder that writes after its lease has expired.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    Default,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    utoipa::ToSchema,
+)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum Guard {
@@ -133,7 +146,18 @@ pub struct LockTerms {
 }
 
 /// Whether the response to a purchase waits for the database.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    Default,
+    PartialEq,
+    Eq,
+    clap::ValueEnum,
+    Serialize,
+    Deserialize,
+    utoipa::ToSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Booking {
     /// Respond with 201 after the order is written to the database.
@@ -153,7 +177,11 @@ fn yes() -> bool {
 
 impl Default for LockTerms {
     fn default() -> Self {
-        Self { ttl_ms: number::<10_000>(), wait_ms: number::<5_000>(), watchdog: yes() }
+        Self {
+            ttl_ms: number::<10_000>(),
+            wait_ms: number::<5_000>(),
+            watchdog: yes(),
+        }
     }
 }
 
@@ -176,16 +204,37 @@ impl Activity {
 
     fn check_stock(&self) -> Result<(), Refusal> {
         let distinct: HashSet<&Sku> = self.skus.iter().map(|line| &line.sku).collect();
-        require((1..=100).contains(&self.skus.len()), "skus must have 1 to 100 entries")?;
-        require(distinct.len() == self.skus.len(), "skus must not repeat a SKU")?;
-        require(self.skus.iter().all(|line| is_units(line.stock)), "skus[].stock must be 1 to 100,000,000")
+        require(
+            (1..=100).contains(&self.skus.len()),
+            "skus must have 1 to 100 entries",
+        )?;
+        require(
+            distinct.len() == self.skus.len(),
+            "skus must not repeat a SKU",
+        )?;
+        require(
+            self.skus.iter().all(|line| is_units(line.stock)),
+            "skus[].stock must be 1 to 100,000,000",
+        )
     }
 
     fn check_settings(&self) -> Result<(), Refusal> {
-        require(self.opens_at < self.closes_at, "closes_at must be after opens_at")?;
-        require((1..=2_592_000).contains(&self.pay_window_s), "pay_window_s must be 1 to 2,592,000 (30 days)")?;
-        require(is_units(self.units_per_user_max), "units_per_user_max must be 1 to 100,000,000")?;
-        require((1..=256).contains(&self.batch_max), "batch_max must be 1 to 256")?;
+        require(
+            self.opens_at < self.closes_at,
+            "closes_at must be after opens_at",
+        )?;
+        require(
+            (1..=2_592_000).contains(&self.pay_window_s),
+            "pay_window_s must be 1 to 2,592,000 (30 days)",
+        )?;
+        require(
+            is_units(self.units_per_user_max),
+            "units_per_user_max must be 1 to 100,000,000",
+        )?;
+        require(
+            (1..=256).contains(&self.batch_max),
+            "batch_max must be 1 to 256",
+        )?;
 
         if self.booking == Booking::Async {
             self.require_feature(Feature::AsyncBooking, "booking async")?;
@@ -195,8 +244,14 @@ impl Activity {
         }
 
         let lock = self.lock.unwrap_or_default();
-        require((100..=600_000).contains(&lock.ttl_ms), "lock.ttl_ms must be 100 to 600,000")?;
-        require((0..=30_000).contains(&lock.wait_ms), "lock.wait_ms must be 0 to 30,000")
+        require(
+            (100..=600_000).contains(&lock.ttl_ms),
+            "lock.ttl_ms must be 100 to 600,000",
+        )?;
+        require(
+            (0..=30_000).contains(&lock.wait_ms),
+            "lock.wait_ms must be 0 to 30,000",
+        )
     }
 
     fn require_feature(&self, feature: Feature, setting: &str) -> Result<(), Refusal> {
@@ -221,7 +276,11 @@ impl Activity {
 }
 
 fn require(condition: bool, message: &str) -> Result<(), Refusal> {
-    if condition { Ok(()) } else { Err(Refusal::invalid(message)) }
+    if condition {
+        Ok(())
+    } else {
+        Err(Refusal::invalid(message))
+    }
 }
 
 /// Returns whether `number` is a valid quantity. The Lua scripts accept at most nine digits.

@@ -11,7 +11,14 @@ use super::order_state::OrderState;
 /// Each variant defines an RFC 9457 problem. Its name in kebab case is the problem's type, its doc
 /// comment the title, and its error message the detail.
 #[derive(
-    Debug, Clone, thiserror::Error, Serialize, strum::IntoStaticStr, strum::VariantNames, EnumProperty, EnumMessage,
+    Debug,
+    Clone,
+    thiserror::Error,
+    Serialize,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+    EnumProperty,
+    EnumMessage,
 )]
 #[strum(serialize_all = "kebab-case")]
 #[serde(untagged)]
@@ -71,7 +78,9 @@ pub enum Refusal {
     #[strum(props(status = 431))]
     HeaderFieldsTooLarge,
     /// The order is not known
-    #[error("no order of this user has this id; if a purchase was answered with 202, send it again with the same key")]
+    #[error(
+        "no order of this user has this id; if a purchase was answered with 202, send it again with the same key"
+    )]
     #[strum(props(status = 404))]
     OrderNotFound,
     /// It exists already
@@ -171,7 +180,9 @@ fn what_to_do(status: OrderState) -> &'static str {
 
 impl Refusal {
     pub fn invalid(why: impl ToString) -> Self {
-        Self::InvalidRequest { why: why.to_string() }
+        Self::InvalidRequest {
+            why: why.to_string(),
+        }
     }
 
     /// Returns whether the request was decided. Otherwise a retry may have a different outcome.
@@ -213,7 +224,9 @@ impl Refusal {
     }
 
     pub(crate) fn status(&self) -> u16 {
-        self.get_int("status").and_then(|status| u16::try_from(status).ok()).unwrap_or(500)
+        self.get_int("status")
+            .and_then(|status| u16::try_from(status).ok())
+            .unwrap_or(500)
     }
 
     /// Returns the RFC 9457 response body.

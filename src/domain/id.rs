@@ -96,7 +96,10 @@ impl TryFrom<String> for OrderId {
 
     fn try_from(text: String) -> Result<Self, uuid::Error> {
         let (activity, purchase) = text.split_once('.').unwrap_or((&text, ""));
-        Ok(Self { activity: activity.parse()?, purchase: purchase.parse()? })
+        Ok(Self {
+            activity: activity.parse()?,
+            purchase: purchase.parse()?,
+        })
     }
 }
 

@@ -85,7 +85,9 @@ pub struct Correction {
     pub at: Timestamp,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema,
+)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum CorrectionKind {
@@ -105,7 +107,9 @@ impl NewOrder {
             let sum = sums.entry(line.sku).or_default();
             *sum = sum.saturating_add(line.quantity.max(0));
             if !is_units(line.quantity) || !is_units(*sum) {
-                return Err(Refusal::invalid("lines[].quantity must be 1 to 100,000,000"));
+                return Err(Refusal::invalid(
+                    "lines[].quantity must be 1 to 100,000,000",
+                ));
             }
         }
         if sums.is_empty() {
@@ -113,7 +117,11 @@ impl NewOrder {
         }
         let lines = sums.into_iter();
         let lines = lines.map(|(sku, quantity)| Line { sku, quantity });
-        Ok(Self { id, user, lines: lines.collect() })
+        Ok(Self {
+            id,
+            user,
+            lines: lines.collect(),
+        })
     }
 
     /// Returns the total quantity of all lines.
@@ -139,7 +147,11 @@ impl NewOrder {
 
 impl From<&Order> for NewOrder {
     fn from(order: &Order) -> Self {
-        Self { id: order.id, user: order.user_id.clone(), lines: order.lines.clone() }
+        Self {
+            id: order.id,
+            user: order.user_id.clone(),
+            lines: order.lines.clone(),
+        }
     }
 }
 

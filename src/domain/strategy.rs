@@ -7,7 +7,18 @@ use serde::{Deserialize, Serialize};
 
 /// The concurrency control that protects an activity's stock.
 // Reports list the strategies in this order, and use the first as their baseline.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, clap::ValueEnum, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    Hash,
+    clap::ValueEnum,
+    Serialize,
+    Deserialize,
+    utoipa::ToSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 #[derive(strum::Display, strum::EnumIter, strum::EnumString, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
@@ -156,7 +167,12 @@ impl StrategyKind {
             Ordering::Random => "random",
             Ordering::Optimistic => "random; most attempts are retried under contention",
         };
-        Profile { method: spec.method, order, on_failure: spec.on_failure, choose_it_for: spec.use_case }
+        Profile {
+            method: spec.method,
+            order,
+            on_failure: spec.on_failure,
+            choose_it_for: spec.use_case,
+        }
     }
 
     /// Returns whether the critical section relies on a distributed lock. This includes `no-lock`.
@@ -173,6 +189,8 @@ impl StrategyKind {
     ///
     /// The harness defines them, and one of its tests keeps this list equal to its own.
     pub(crate) fn evidence(self) -> impl Iterator<Item = &'static str> {
-        include_str!("strategy/evidence.txt").lines().filter(move |name| name.split('.').nth(1) == Some(self.into()))
+        include_str!("strategy/evidence.txt")
+            .lines()
+            .filter(move |name| name.split('.').nth(1) == Some(self.into()))
     }
 }

@@ -69,9 +69,13 @@ pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
     for row in run.choices() {
         let name = row.name.clone();
         match rules(run, row, requirements) {
-            broken if broken.is_empty() => {
-                ranked.push((row, Choice { name, reasons: reasons(run, row, requirements) }))
-            }
+            broken if broken.is_empty() => ranked.push((
+                row,
+                Choice {
+                    name,
+                    reasons: reasons(run, row, requirements),
+                },
+            )),
             reasons => ruled_out.push(Choice { name, reasons }),
         }
     }
@@ -83,31 +87,84 @@ pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
     if let [(first, choice), others @ ..] = ranked.as_mut_slice() {
         // A capacity that was measured once has no interval; then the crowd's rates decide.
         let sold = |row: &Row| row.figures.get("selling_rate_per_s").copied();
-        let differ = |pair: Option<(Value, Value)>| pair.is_some_and(|(first, other)| first.is_apart(other));
-        let is_apart = |row: &Row| differ(rate(first).zip(rate(row))) || differ(sold(first).zip(sold(row)));
-        let tied = others.iter().filter(|(row, _)| servers(row) == servers(first) && !is_apart(row));
+        let differ =
+            |pair: Option<(Value, Value)>| pair.is_some_and(|(first, other)| first.is_apart(other));
+        let is_apart =
+            |row: &Row| differ(rate(first).zip(rate(row))) || differ(sold(first).zip(sold(row)));
+        let tied = others
+            .iter()
+            .filter(|(row, _)| servers(row) == servers(first) && !is_apart(row));
         let tied: Vec<_> = tied.map(|(_, choice)| choice.name.as_str()).collect();
-        choice.reasons.extend((!tied.is_empty()).then(|| format!("not told apart from {}", tied.join(", "))));
+        choice
+            .reasons
+            .extend((!tied.is_empty()).then(|| format!("not told apart from {}", tied.join(", "))));
     }
     let ranked = ranked.into_iter().map(|(_, choice)| choice).collect();
     let (outcome, requirements) = (run.outcome, requirements.clone());
-    Advice { outcome, requirements, ranked, ruled_out, would_change_it: Vec::new() }
+    Advice {
+        outcome,
+        requirements,
+        ranked,
+        ruled_out,
+        would_change_it: Vec::new(),
+    }
 }
 
 /// The same, with what else would come first if one thing was not required.
 pub fn advise_and_vary(run: &Run, requirements: &Requirements) -> Advice {
     let mut advice = advise(run, requirements);
-    let first = |requirements: &Requirements| Some(advise(run, requirements).ranked.into_iter().next()?.name);
+    let first = |requirements: &Requirements| {
+        Some(advise(run, requirements).ranked.into_iter().next()?.name)
+    };
     let now = first(requirements);
     let (asked, none) = (requirements.clone(), Requirements::default());
-    let all_servers = StrategyKind::iter().flat_map(servers_of).map(|kind| kind.name.to_string()).collect();
+    let all_servers = StrategyKind::iter()
+        .flat_map(servers_of)
+        .map(|kind| kind.name.to_string())
+        .collect();
     let others = [
-        ("with a tenth of the stock", Requirements { stock: asked.stock / 10.0, ..asked.clone() }),
-        ("with ten times the stock", Requirements { stock: asked.stock * 10.0, ..asked.clone() }),
-        ("if the last second may be lost", Requirements { tolerated_loss: Loss::Second, ..asked.clone() }),
-        ("if all servers were operated already", Requirements { servers: all_servers, ..asked.clone() }),
-        ("if buyers need not be served in turn", Requirements { fairness: none.fairness, ..asked.clone() }),
-        ("if sales may stop with a server", Requirements { failover: none.failover, ..asked.clone() }),
+        (
+            "with a tenth of the stock",
+            Requirements {
+                stock: asked.stock / 10.0,
+                ..asked.clone()
+            },
+        ),
+        (
+            "with ten times the stock",
+            Requirements {
+                stock: asked.stock * 10.0,
+                ..asked.clone()
+            },
+        ),
+        (
+            "if the last second may be lost",
+            Requirements {
+                tolerated_loss: Loss::Second,
+                ..asked.clone()
+            },
+        ),
+        (
+            "if all servers were operated already",
+            Requirements {
+                servers: all_servers,
+                ..asked.clone()
+            },
+        ),
+        (
+            "if buyers need not be served in turn",
+            Requirements {
+                fairness: none.fairness,
+                ..asked.clone()
+            },
+        ),
+        (
+            "if sales may stop with a server",
+            Requirements {
+                failover: none.failover,
+                ..asked.clone()
+            },
+        ),
         ("in a single zone", Requirements { zones: 1, ..asked }),
     ];
     for (change, requirements) in others {
@@ -123,14 +180,24 @@ pub fn advise_and_vary(run: &Run, requirements: &Requirements) -> Advice {
 /// What speaks against it.
 fn rules(run: &Run, row: &Row, needs: &Requirements) -> Vec<String> {
     let mut broken = Vec::new();
-    let worst = run.faults_of(row).chain([row]).find(|row| row.worst() == Verdict::Violated);
+    let worst = run
+        .faults_of(row)
+        .chain([row])
+        .find(|row| row.worst() == Verdict::Violated);
     match (run.verdict(row), worst) {
         (Verdict::Ok | Verdict::NotTried, _) => {}
         (Verdict::Violated, Some(worst)) => {
-            let shown = worst.checks.values().find(|finding| finding.verdict == Verdict::Violated);
-            broken.extend(shown.map(|finding| format!("it does not hold: {} ({})", finding.says, worst.name)));
+            let shown = worst
+                .checks
+                .values()
+                .find(|finding| finding.verdict == Verdict::Violated);
+            broken.extend(
+                shown.map(|finding| format!("it does not hold: {} ({})", finding.says, worst.name)),
+            );
         }
-        (Verdict::Unknown | Verdict::Violated, _) => broken.push("it is not proven that it holds".to_string()),
+        (Verdict::Unknown | Verdict::Violated, _) => {
+            broken.push("it is not proven that it holds".to_string())
+        }
     }
     let profile = row.kind().profile();
     match wait_s(run, row, needs) {
@@ -138,7 +205,9 @@ fn rules(run: &Run, row: &Row, needs: &Requirements) -> Vec<String> {
         None if needs.stock > 0.0 => broken.push("how fast it sells was not measured".to_string()),
         Some(wait_s) if wait_s > WAIT_MAX_S => {
             let rate = rate(run, row, needs).map_or(0.0, |rate| rate.value);
-            broken.push(format!("the last buyer would wait {wait_s:.0} s, at {rate:.0} orders/s"));
+            broken.push(format!(
+                "the last buyer would wait {wait_s:.0} s, at {rate:.0} orders/s"
+            ));
         }
         None | Some(_) => {}
     }
@@ -148,10 +217,16 @@ fn rules(run: &Run, row: &Row, needs: &Requirements) -> Vec<String> {
         _ => Loss::Nothing,
     };
     if loses > needs.tolerated_loss {
-        broken.push(format!("an answer survives in the class {} only", run.class(row)));
+        broken.push(format!(
+            "an answer survives in the class {} only",
+            run.class(row)
+        ));
     }
     if needs.fairness && !profile.order.starts_with("first") {
-        let index = row.figure("fairness").map(|index| format!(", fairness {index:.2}")).unwrap_or_default();
+        let index = row
+            .figure("fairness")
+            .map(|index| format!(", fairness {index:.2}"))
+            .unwrap_or_default();
         broken.push(format!("who comes first is not served first{index}"));
     }
     if needs.failover && !sells_on(row) {
@@ -168,10 +243,18 @@ fn reasons(run: &Run, row: &Row, needs: &Requirements) -> Vec<String> {
         reasons.push(format!("oversells nothing: {survived}"));
     }
     reasons.extend(rate(run, row, needs).map(|rate| format!("{rate} orders/s")));
-    reasons.extend(measured(run, row, needs).is_client_bound().then(|| "client-bound".to_string()));
-    reasons.extend(row.figure("cpu_us").map(|cpu| format!("{cpu:.0} µs of CPU per order")));
     reasons.extend(
-        (run.class(row) == "unknown").then(|| "look yourself what an answer of your servers survives".to_string()),
+        measured(run, row, needs)
+            .is_client_bound()
+            .then(|| "client-bound".to_string()),
+    );
+    reasons.extend(
+        row.figure("cpu_us")
+            .map(|cpu| format!("{cpu:.0} µs of CPU per order")),
+    );
+    reasons.extend(
+        (run.class(row) == "unknown")
+            .then(|| "look yourself what an answer of your servers survives".to_string()),
     );
     reasons.push(match new_servers(row, needs).as_slice() {
         [] => "no other server to operate".to_string(),
@@ -186,7 +269,10 @@ fn reasons(run: &Run, row: &Row, needs: &Requirements) -> Vec<String> {
 /// Orders a second: what it can do, or a crowd's rate.
 fn rate(run: &Run, row: &Row, needs: &Requirements) -> Option<Value> {
     let figures = &measured(run, row, needs).figures;
-    figures.get("capacity_per_s").or(figures.get("selling_rate_per_s")).copied()
+    figures
+        .get("capacity_per_s")
+        .or(figures.get("selling_rate_per_s"))
+        .copied()
 }
 
 /// Where its rate was: between zones, if it is spread over some and that was tried.
@@ -199,22 +285,37 @@ fn measured<'a>(run: &'a Run, row: &'a Row, needs: &Requirements) -> &'a Row {
 /// Whether it needs no server beside the database to sell, or a fault that leaves one away shows that it sells on.
 fn sells_on(row: &Row) -> bool {
     let (only, strategies) = (AWAY.map(String::from).to_vec(), vec![row.kind()]);
-    let shown = FaultPlan { only, strategies, profile: Profile::Full, spare: false };
+    let shown = FaultPlan {
+        only,
+        strategies,
+        profile: Profile::Full,
+        spare: false,
+    };
     !row.kind().has_lock() || row.servers().is_empty() || !shown.cells().is_empty()
 }
 
 fn is_between_zones(row: &Row) -> bool {
-    row.trial.varied.as_ref().is_some_and(|(name, value)| name == "rtt_ms" && *value >= ZONES_RTT_MS)
+    row.trial
+        .varied
+        .as_ref()
+        .is_some_and(|(name, value)| name == "rtt_ms" && *value >= ZONES_RTT_MS)
 }
 
 /// How long the last buyer who gets a unit waits, if buyers come as fast as they are said to.
 fn wait_s(run: &Run, row: &Row, needs: &Requirements) -> Option<f64> {
-    let come_s = if needs.peak_rate_per_s > 0.0 { needs.stock / needs.peak_rate_per_s } else { 0.0 };
+    let come_s = if needs.peak_rate_per_s > 0.0 {
+        needs.stock / needs.peak_rate_per_s
+    } else {
+        0.0
+    };
     Some(needs.stock / rate(run, row, needs)?.value - come_s)
 }
 
 fn new_servers(row: &Row, needs: &Requirements) -> Vec<&'static str> {
-    row.servers().into_iter().filter(|name| !needs.servers.iter().any(|known| known == name)).collect()
+    row.servers()
+        .into_iter()
+        .filter(|name| !needs.servers.iter().any(|known| known == name))
+        .collect()
 }
 
 // === impl Requirements ===
@@ -224,7 +325,9 @@ impl Requirements {
     pub fn read(file: Option<&Path>) -> io::Result<Self> {
         match file {
             Some(file) => toml::from_str(&std::fs::read_to_string(file)?).map_err(io::Error::other),
-            None if io::stdin().is_terminal() => Self::ask(&mut io::stdin().lock(), &mut io::stderr()),
+            None if io::stdin().is_terminal() => {
+                Self::ask(&mut io::stdin().lock(), &mut io::stderr())
+            }
             None => Ok(Self::default()),
         }
     }
@@ -232,15 +335,27 @@ impl Requirements {
     /// An empty answer requires nothing. What cannot be read is asked again.
     pub fn ask(answers: &mut impl BufRead, questions: &mut impl Write) -> io::Result<Self> {
         let questions_of = [
-            ("peak_rate_per_s", "How many buyers come each second when the sale opens?"),
+            (
+                "peak_rate_per_s",
+                "How many buyers come each second when the sale opens?",
+            ),
             ("stock", "How many units are sold?"),
             (
                 "tolerated_loss",
                 "What may be lost of confirmed orders in a power cut: \"nothing\", \"second\" or \"all\"?",
             ),
-            ("servers", "Which servers are operated already, such as [\"redis\", \"zookeeper\"]?"),
-            ("fairness", "Must who comes first be served first: true or false?"),
-            ("failover", "Must it sell on while a server beside the database is away: true or false?"),
+            (
+                "servers",
+                "Which servers are operated already, such as [\"redis\", \"zookeeper\"]?",
+            ),
+            (
+                "fairness",
+                "Must who comes first be served first: true or false?",
+            ),
+            (
+                "failover",
+                "Must it sell on while a server beside the database is away: true or false?",
+            ),
             ("zones", "Over how many zones are the servers spread?"),
         ];
         let mut text = String::new();
@@ -280,7 +395,9 @@ impl Advice {
         list("What fits, the best first", &self.ranked);
         list("What does not", &self.ruled_out);
         println!("What would come first instead");
-        self.would_change_it.iter().for_each(|change| println!("  {change}"));
+        self.would_change_it
+            .iter()
+            .for_each(|change| println!("  {change}"));
     }
 }
 
@@ -300,6 +417,13 @@ mod tests {
             ..Requirements::default()
         };
         assert_eq!(needs, expected);
-        assert_eq!(String::from_utf8(said).unwrap().matches("confirmed orders").count(), 2, "asked again");
+        assert_eq!(
+            String::from_utf8(said)
+                .unwrap()
+                .matches("confirmed orders")
+                .count(),
+            2,
+            "asked again"
+        );
     }
 }

@@ -87,7 +87,11 @@ pub enum LabError {
     #[error("{} is not installed: apt install {}", .0.name, .0.packages)]
     NotInstalled(&'static ServerKind),
     #[error("{line} failed on {kind}: {said}")]
-    Failed { kind: &'static str, line: String, said: String },
+    Failed {
+        kind: &'static str,
+        line: String,
+        said: String,
+    },
     #[error("the lab: {0}")]
     Io(#[from] io::Error),
     #[error("the service: {0}")]
@@ -105,7 +109,8 @@ impl Lab {
             tries += 1;
             match std::fs::create_dir(&dir) {
                 Ok(()) => break (network, dir),
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists && tries < NETWORK_TRIES => {}
+                Err(error)
+                    if error.kind() == io::ErrorKind::AlreadyExists && tries < NETWORK_TRIES => {}
                 Err(error) => return Err(error),
             }
         };
@@ -114,12 +119,19 @@ impl Lab {
         reaper.stdin(Stdio::piped()).stderr(Stdio::null());
         // In a group of its own, Ctrl-C does not reach it.
         let reaper = reaper.process_group(0).spawn()?;
-        Ok(Self { dir, network, used: AtomicU32::new(0), shared: Mutex::default(), _reaper: reaper })
+        Ok(Self {
+            dir,
+            network,
+            used: AtomicU32::new(0),
+            shared: Mutex::default(),
+            _reaper: reaper,
+        })
     }
 
     /// The one that all tests of a process share.
     pub fn of_process() -> &'static Self {
-        static LAB: LazyLock<Lab> = LazyLock::new(|| Lab::new().expect("a lab needs bash and a folder"));
+        static LAB: LazyLock<Lab> =
+            LazyLock::new(|| Lab::new().expect("a lab needs bash and a folder"));
         &LAB
     }
 
@@ -140,7 +152,10 @@ impl Lab {
         std::fs::create_dir(&dir)?;
         let (source, library) = (dir.join("clock.c"), dir.join("clock.so"));
         std::fs::write(&source, include_str!("lab/clock.c"))?;
-        let compiled = Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o"]).args([&library, &source]).status()?;
+        let compiled = Command::new("cc")
+            .args(["-O2", "-shared", "-fPIC", "-o"])
+            .args([&library, &source])
+            .status()?;
         match compiled.success() {
             true => Ok(("LD_PRELOAD", library.display().to_string())),
             false => Err(io::Error::other("cc did not compile a clock")),
@@ -158,16 +173,30 @@ impl Lab {
     }
 
     /// Starts the nodes of a kind with these variables, and waits until they serve as one.
-    pub async fn start(&self, kind: &'static ServerKind, env: &[Variable]) -> Result<Vec<Node>, LabError> {
+    pub async fn start(
+        &self,
+        kind: &'static ServerKind,
+        env: &[Variable],
+    ) -> Result<Vec<Node>, LabError> {
         let ips = (0..kind.nodes).map(|_| self.address());
         let ips: Vec<Ipv4Addr> = ips.collect::<io::Result<_>>()?;
         let all: Vec<String> = ips.iter().map(Ipv4Addr::to_string).collect();
         let mut nodes = Vec::new();
         for (ip, n) in ips.into_iter().zip(1..) {
-            let own = [("IP", ip.to_string()), ("N", n.to_string()), ("ALL", all.join(" "))];
+            let own = [
+                ("IP", ip.to_string()),
+                ("N", n.to_string()),
+                ("ALL", all.join(" ")),
+            ];
             let env: Vec<_> = env.iter().cloned().chain(own).collect();
             let dir = self.dir.join(format!("{}-{ip}", kind.name));
-            nodes.push(Node { process: Process::start(prepare(kind, &dir, &env)?)?, kind, ip, dir, env });
+            nodes.push(Node {
+                process: Process::start(prepare(kind, &dir, &env)?)?,
+                kind,
+                ip,
+                dir,
+                env,
+            });
         }
         try_join_all(nodes.iter().map(Node::ready)).await?;
         nodes[0].sh(kind.join).await?;
@@ -184,9 +213,14 @@ impl Node {
     }
 
     fn database_url(&self, name: &str) -> String {
-        let all = self.env.iter().find(|(name, _)| *name == "ALL").map_or("", |(_, all)| all);
+        let all = self
+            .env
+            .iter()
+            .find(|(name, _)| *name == "ALL")
+            .map_or("", |(_, all)| all);
         let url = self.kind.url.replace("$IP", &self.ip.to_string());
-        url.replace("$ALL", &all.replace(' ', ",")).replace("$DATABASE", name)
+        url.replace("$ALL", &all.replace(' ', ","))
+            .replace("$DATABASE", name)
     }
 
     /// An empty database of this server, and its URL.
@@ -213,7 +247,8 @@ impl Node {
             [] => Facts::new(),
             _ => self.facts().await,
         };
-        let count = |name: &&'static str| Some((Cow::Borrowed(*name), facts.get(*name)?.parse().ok()?));
+        let count =
+            |name: &&'static str| Some((Cow::Borrowed(*name), facts.get(*name)?.parse().ok()?));
         self.kind.work.iter().filter_map(count).collect()
     }
 
@@ -252,7 +287,10 @@ impl Node {
 
     async fn run(&self, line: &str, wait_s: &str, env: &[Variable]) -> Result<String, LabError> {
         // If this one is down, a stranger's server on 0.0.0.0 would answer in its place.
-        if !self.process.listens(SocketAddrV4::new(self.ip, self.kind.port)) {
+        if !self
+            .process
+            .listens(SocketAddrV4::new(self.ip, self.kind.port))
+        {
             return Err(self.failed(line, "it does not serve".to_string()));
         }
         self.bash(line, wait_s, env).await
@@ -307,7 +345,9 @@ pub fn option(nodes: &[Node]) -> Variable {
 /// Starts these kinds, and ends them with a command that gets their variables, or with Ctrl-C.
 pub async fn serve(only: &[String], command: &[String]) -> Result<(), LabError> {
     let lab = Lab::new()?;
-    let kinds = server::ALL.iter().filter(|kind| only.iter().any(|name| name == kind.name));
+    let kinds = server::ALL
+        .iter()
+        .filter(|kind| only.iter().any(|name| name == kind.name));
     let nodes = try_join_all(kinds.map(|kind| lab.start(kind, &[]))).await?;
     let options = nodes.iter().map(|nodes| option(nodes));
     let Some((program, arguments)) = command.split_first() else {
@@ -316,7 +356,11 @@ pub async fn serve(only: &[String], command: &[String]) -> Result<(), LabError> 
     };
     let mut command = tokio::process::Command::new(program);
     let status = command.args(arguments).envs(options).status().await?;
-    if status.success() { Ok(()) } else { Err(io::Error::other(format!("{program}: {status}")).into()) }
+    if status.success() {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!("{program}: {status}")).into())
+    }
 }
 
 /// The command that becomes a node; what it prints goes to `log`.
@@ -327,7 +371,13 @@ fn prepare(kind: &ServerKind, dir: &Path, env: &[Variable]) -> io::Result<Comman
     let mut through = vec!["env"];
     if let Some(user) = kind.user.filter(|_| rustix::process::geteuid().is_root()) {
         std::os::unix::fs::chown(dir, Some(NOBODY), Some(NOBODY))?;
-        through = vec!["setpriv", "--regid=nogroup", "--clear-groups", "--reuid", user];
+        through = vec![
+            "setpriv",
+            "--regid=nogroup",
+            "--clear-groups",
+            "--reuid",
+            user,
+        ];
     }
     let mut command = bash(&through, kind.run, dir, env);
     command.stdout(log.try_clone()?).stderr(log);
@@ -337,14 +387,19 @@ fn prepare(kind: &ServerKind, dir: &Path, env: &[Variable]) -> io::Result<Comman
 /// Bash, started through another command. It finds servers where distributions hide them.
 fn bash(through: &[&str], line: &str, dir: &Path, env: &[Variable]) -> Command {
     let path = "PATH=$PATH:/usr/sbin:$(echo /usr/lib/postgresql/*/bin | tr ' ' :)";
-    let is_flashlock = |program: &PathBuf| program.file_name().is_some_and(|name| name == "flashlock");
+    let is_flashlock =
+        |program: &PathBuf| program.file_name().is_some_and(|name| name == "flashlock");
     let running = std::env::current_exe().ok().filter(is_flashlock);
     let mut bash = Command::new(through[0]);
     bash.args(&through[1..])
         .args(["bash", "-c", &format!("{path}\n{line}")])
         .env_clear()
         .envs(running.map(|program| ("FLASHLOCK_BIN", program)))
-        .envs(INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
+        .envs(
+            INHERITED
+                .iter()
+                .filter_map(|name| Some((name, std::env::var_os(name)?))),
+        )
         .envs(env.iter().cloned())
         .envs([("HOME", dir), ("TMPDIR", dir)])
         .env("LC_ALL", "C")

@@ -112,10 +112,13 @@ pub fn load(dir: &Path) -> io::Result<Run> {
     let stored = |name: &str| std::fs::read(dir.join(name));
     let rows = rows(&journal::read(dir)?);
     let outcome = outcome(&rows);
-    let (faults, rows): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row.trial.fault.is_some());
-    let (curves, rows): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row.trial.varied.is_some());
-    let (loads, results): (Vec<_>, Vec<_>) =
-        rows.into_iter().partition(|row| row.trial.lasts_ms.is_some() || row.trial.pay_window_s.is_some());
+    let (faults, rows): (Vec<_>, Vec<_>) =
+        rows.into_iter().partition(|row| row.trial.fault.is_some());
+    let (curves, rows): (Vec<_>, Vec<_>) =
+        rows.into_iter().partition(|row| row.trial.varied.is_some());
+    let (loads, results): (Vec<_>, Vec<_>) = rows
+        .into_iter()
+        .partition(|row| row.trial.lasts_ms.is_some() || row.trial.pay_window_s.is_some());
     Ok(Run {
         outcome,
         plan: serde_json::from_slice(&stored("plan.json")?)?,
@@ -139,11 +142,20 @@ pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
     let mut markdown = format!("# {title}\n\n");
     for section in &sections {
         let Section { title, note, .. } = section;
-        markdown += &format!("## {title}\n\n{note}\n\n{}\n\n", table(section, ASCII_MARKDOWN));
+        markdown += &format!(
+            "## {title}\n\n{note}\n\n{}\n\n",
+            table(section, ASCII_MARKDOWN)
+        );
     }
     std::fs::write(dir.join("report.md"), markdown)?;
-    std::fs::write(dir.join("report.json"), serde_json::to_vec_pretty(&run.json())?)?;
-    std::fs::write(dir.join("faults.json"), serde_json::to_vec_pretty(&matrix::json(&run.faults))?)?;
+    std::fs::write(
+        dir.join("report.json"),
+        serde_json::to_vec_pretty(&run.json())?,
+    )?;
+    std::fs::write(
+        dir.join("faults.json"),
+        serde_json::to_vec_pretty(&matrix::json(&run.faults))?,
+    )?;
     let (lang, bad) = match options.lang {
         Language::En => ("en", BAD.map(String::from)),
         Language::Zh => ("zh", BAD.map(zh::translated)),
@@ -156,7 +168,12 @@ pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
 }
 
 /// Says whether the run in `dir` is better or worse than the one in `baseline`, and whether a figure is beyond a limit.
-pub fn compare(dir: &Path, baseline: Option<&Path>, limits: &[Limit], options: &Options) -> io::Result<Outcome> {
+pub fn compare(
+    dir: &Path,
+    baseline: Option<&Path>,
+    limits: &[Limit],
+    options: &Options,
+) -> io::Result<Outcome> {
     let run = load(dir)?;
     let baseline = baseline.map(load).transpose()?;
     if let Some(baseline) = &baseline {
@@ -169,7 +186,10 @@ pub fn compare(dir: &Path, baseline: Option<&Path>, limits: &[Limit], options: &
     }
     let mut outcome = run.outcome;
     for limit in limits {
-        for broken in limit.broken(&run, baseline.as_ref()).map_err(io::Error::other)? {
+        for broken in limit
+            .broken(&run, baseline.as_ref())
+            .map_err(io::Error::other)?
+        {
             println!("{broken}");
             // What is oversold is not only slow.
             if outcome == Outcome::Held {
@@ -181,13 +201,21 @@ pub fn compare(dir: &Path, baseline: Option<&Path>, limits: &[Limit], options: &
 }
 
 fn print(section: &Section) {
-    println!("{}\n{}\n\n{}\n", section.title, section.note, table(section, TERMINAL));
+    println!(
+        "{}\n{}\n\n{}\n",
+        section.title,
+        section.note,
+        table(section, TERMINAL)
+    );
 }
 
 /// Judges the journals in `dir`, or one of them, and shows what breaks a promise.
 pub fn check(dir: &Path) -> io::Result<Outcome> {
     let trials = journal::read(dir)?;
-    let (begun, count) = (Instant::now(), trials.iter().map(|(_, events)| events.len()).sum::<usize>());
+    let (begun, count) = (
+        Instant::now(),
+        trials.iter().map(|(_, events)| events.len()).sum::<usize>(),
+    );
     for ((trial, events), file) in trials.iter().zip(journal::files(dir)?) {
         let seen = Seen::new(trial, events);
         for check in check::CHECKS {
@@ -197,7 +225,10 @@ pub fn check(dir: &Path) -> io::Result<Outcome> {
             }
         }
     }
-    println!("{count} events judged in {:.1} s", begun.elapsed().as_secs_f64());
+    println!(
+        "{count} events judged in {:.1} s",
+        begun.elapsed().as_secs_f64()
+    );
     let outcome = outcome(&rows(&trials));
     println!("{outcome:?}");
     Ok(outcome)
@@ -212,9 +243,15 @@ pub fn new_folder(command: &str) -> PathBuf {
 fn rows(trials: &[(Trial, Vec<journal::Event>)]) -> Vec<Row> {
     let mut named: BTreeMap<String, Vec<Seen>> = BTreeMap::new();
     for (trial, events) in trials {
-        named.entry(trial.name()).or_default().push(Seen::new(trial, events));
+        named
+            .entry(trial.name())
+            .or_default()
+            .push(Seen::new(trial, events));
     }
-    let mut rows: Vec<_> = named.into_iter().map(|(name, trials)| row(name, &trials)).collect();
+    let mut rows: Vec<_> = named
+        .into_iter()
+        .map(|(name, trials)| row(name, &trials))
+        .collect();
     let place = |row: &Row| StrategyKind::iter().position(|kind| kind == row.kind());
     rows.sort_by_key(|row| (row.trial.fault.clone(), place(row)));
     rows
@@ -255,8 +292,12 @@ fn row(name: String, trials: &[Seen]) -> Row {
 /// As far as there are enough samples beyond.
 fn percentiles(mut waits: Vec<f64>) -> Vec<(f64, f64)> {
     waits.sort_unstable_by(f64::total_cmp);
-    let all = (1..1000).map(|n| f64::from(n) / 1000.0).filter(|q| stats::has_quantile(waits.len(), *q));
-    all.map(|q| (q * 100.0, waits[(waits.len() as f64 * q) as usize])).filter(|(_, wait)| wait.is_finite()).collect()
+    let all = (1..1000)
+        .map(|n| f64::from(n) / 1000.0)
+        .filter(|q| stats::has_quantile(waits.len(), *q));
+    all.map(|q| (q * 100.0, waits[(waits.len() as f64 * q) as usize]))
+        .filter(|(_, wait)| wait.is_finite())
+        .collect()
 }
 
 /// One value for a row, from what each of its trials says.
@@ -276,15 +317,23 @@ fn together(parts: Vec<Part>) -> Option<Value> {
         return None;
     }
     match count {
-        Some(count) => Some(Value { value: count as f64, interval: None }),
+        Some(count) => Some(Value {
+            value: count as f64,
+            interval: None,
+        }),
         None if means.is_empty() => None,
-        None => Some(Value { value: stats::mean(&means), interval: stats::interval(&means) }),
+        None => Some(Value {
+            value: stats::mean(&means),
+            interval: stats::interval(&means),
+        }),
     }
 }
 
 fn outcome(rows: &[Row]) -> Outcome {
-    let (faults, sales): (Vec<&Row>, Vec<&Row>) = rows.iter().partition(|row| row.trial.fault.is_some());
-    let (controls, strategies): (Vec<&Row>, Vec<&Row>) = sales.iter().partition(|row| row.trial.strategy == CONTROL);
+    let (faults, sales): (Vec<&Row>, Vec<&Row>) =
+        rows.iter().partition(|row| row.trial.fault.is_some());
+    let (controls, strategies): (Vec<&Row>, Vec<&Row>) =
+        sales.iter().partition(|row| row.trial.strategy == CONTROL);
     let worst = strategies.iter().map(|row| row.worst()).max();
     let cells: Vec<_> = faults.iter().map(|row| row.as_expected()).collect();
     let is_faults = strategies.is_empty() && controls.is_empty();
@@ -321,7 +370,9 @@ impl Outcome {
     pub fn says(self) -> &'static str {
         match self {
             Self::NotValid => "NOT VALID: what must oversell did not, so this load proves nothing.",
-            Self::Violated => "VIOLATED: a promise was broken where it must hold, or held where it must break.",
+            Self::Violated => {
+                "VIOLATED: a promise was broken where it must hold, or held where it must break."
+            }
             Self::Unknown => "UNKNOWN: not everything could be decided.",
             Self::Held | Self::BeyondLimit => "HELD: no promise was broken where it must hold.",
         }
@@ -340,9 +391,13 @@ impl Row {
     pub fn is_client_bound(&self) -> bool {
         let is_above = |name, max| self.figure(name).is_some_and(|value| value > max);
         // At its limit, a machine is always late.
-        let is_at_limit =
-            self.trial.lasts_ms.is_some() && self.trial.load_percent.is_none_or(|percent| percent > USUAL_LOAD);
-        is_above("buyers_cores", BUYERS_CORES_MAX) || (!is_at_limit && is_above("late_p99_ms", LATE_MAX_MS))
+        let is_at_limit = self.trial.lasts_ms.is_some()
+            && self
+                .trial
+                .load_percent
+                .is_none_or(|percent| percent > USUAL_LOAD);
+        is_above("buyers_cores", BUYERS_CORES_MAX)
+            || (!is_at_limit && is_above("late_p99_ms", LATE_MAX_MS))
     }
 
     /// Whether it sold out wherever no server was lost.
@@ -356,7 +411,10 @@ impl Row {
 
     /// What it needs beside the database.
     pub fn servers(&self) -> Vec<&'static str> {
-        servers_of(self.kind()).iter().map(|kind| kind.name).collect()
+        servers_of(self.kind())
+            .iter()
+            .map(|kind| kind.name)
+            .collect()
     }
 
     pub fn figure(&self, name: &str) -> Option<f64> {
@@ -364,23 +422,36 @@ impl Row {
     }
 
     pub fn worst(&self) -> Verdict {
-        self.checks.values().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown)
+        self.checks
+            .values()
+            .map(|finding| finding.verdict)
+            .max()
+            .unwrap_or(Verdict::Unknown)
     }
 
     /// Whether this is the control without any guard, and it oversold in each sale.
     fn proves_the_load(&self) -> bool {
-        self.trial.strategy == CONTROL && self.trial.guard == "none" && self.oversold_in == self.trials
+        self.trial.strategy == CONTROL
+            && self.trial.guard == "none"
+            && self.oversold_in == self.trials
     }
 
     /// Whether a fault did to it what it had to do. `None` if it is not proven that the fault landed.
     fn as_expected(&self) -> Option<bool> {
         let (oversold, is_answer_right) = self.landed?;
         let cell = self.cell.as_ref()?;
-        let is_right = |(id, finding): (&&str, &Finding)| match cell.breaks.iter().any(|broken| broken == id) {
+        let is_right = |(id, finding): (&&str, &Finding)| match cell
+            .breaks
+            .iter()
+            .any(|broken| broken == id)
+        {
             true => finding.verdict == Verdict::Violated,
             false => finding.verdict < Verdict::Unknown,
         };
-        let is_unknown = self.checks.values().any(|finding| finding.verdict == Verdict::Unknown);
+        let is_unknown = self
+            .checks
+            .values()
+            .any(|finding| finding.verdict == Verdict::Unknown);
         let says = is_answer_right
             && self.recovers()
             && self.checks.iter().all(is_right)
@@ -391,7 +462,8 @@ impl Row {
     /// Whether somebody bought again in time after a fault had struck.
     fn recovers(&self) -> bool {
         let recovery_ms_max = self.cell.as_ref().map_or(0, |cell| cell.recovery_ms_max);
-        self.figure("recovery_ms").is_some_and(|ms| ms <= recovery_ms_max as f64)
+        self.figure("recovery_ms")
+            .is_some_and(|ms| ms <= recovery_ms_max as f64)
     }
 
     /// How many times as fast as another this sells, in the same blocks.
@@ -399,7 +471,10 @@ impl Row {
         let times = |(block, rate): (&u16, &f64)| Some(rate / other.rates.get(block)?);
         let times: Vec<f64> = self.rates.iter().filter_map(times).collect();
         let value = (!times.is_empty()).then(|| stats::mean(&times))?;
-        Some(Value { value, interval: stats::interval(&times) })
+        Some(Value {
+            value,
+            interval: stats::interval(&times),
+        })
     }
 }
 

@@ -26,7 +26,8 @@ pub(crate) fn awake(time: Instant) -> Instant {
     let awake = Instant::now();
     let slept = now().saturating_duration_since(awake);
     // Without what passes between the two readings.
-    time.checked_sub(Duration::from_millis(slept.as_millis() as u64)).unwrap_or(time)
+    time.checked_sub(Duration::from_millis(slept.as_millis() as u64))
+        .unwrap_or(time)
 }
 
 fn since_boot() -> Duration {

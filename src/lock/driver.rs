@@ -46,7 +46,10 @@ struct Takeover {
 // === impl Drivers ===
 
 impl Drivers {
-    pub(crate) fn drive(self: &Arc<Self>, keeper: impl Future<Output = ()> + Send + 'static) -> Driver {
+    pub(crate) fn drive(
+        self: &Arc<Self>,
+        keeper: impl Future<Output = ()> + Send + 'static,
+    ) -> Driver {
         let runtime = Handle::current();
         let id = runtime.id();
         let driven = Arc::new(Driven::new(keeper.boxed(), runtime));
@@ -55,10 +58,20 @@ impl Drivers {
             is_first = true;
             Vec::new()
         };
-        self.lock().entry(id).or_insert_with(begin).push(driven.clone());
+        self.lock()
+            .entry(id)
+            .or_insert_with(begin)
+            .push(driven.clone());
         // Not under that lock: a runtime that is ending drops a new task at once, which takes the lock.
         if is_first {
-            tokio::spawn(Takeover { drivers: self.clone(), runtime: id, has_ended: false }.serve());
+            tokio::spawn(
+                Takeover {
+                    drivers: self.clone(),
+                    runtime: id,
+                    has_ended: false,
+                }
+                .serve(),
+            );
         }
         Driver(Some(driven))
     }
@@ -76,7 +89,10 @@ impl Takeover {
         while !self.has_ended {
             sleep(DRIVEN_MAX).await;
             let mut drivers = self.drivers.lock();
-            let begun = drivers.get_mut(&self.runtime).map(std::mem::take).unwrap_or_default();
+            let begun = drivers
+                .get_mut(&self.runtime)
+                .map(std::mem::take)
+                .unwrap_or_default();
             if begun.is_empty() {
                 drivers.remove(&self.runtime);
                 self.has_ended = true;
@@ -102,7 +118,9 @@ impl Drop for Takeover {
 impl Driver {
     /// Waits for what the keeper will answer. `None`: it has ended without an answer.
     pub(crate) async fn wait<T>(&self, answer: &mut oneshot::Receiver<T>) -> Option<T> {
-        let Some(driven) = &self.0 else { return answer.await.ok() };
+        let Some(driven) = &self.0 else {
+            return answer.await.ok();
+        };
         // Its timers are those of its runtime.
         if !Handle::try_current().is_ok_and(|runtime| runtime.id() == driven.runtime.id()) {
             driven.spawn();
@@ -133,7 +151,12 @@ impl Drop for Driver {
 impl Driven {
     fn new(keeper: BoxFuture<'static, ()>, runtime: Handle) -> Self {
         let keeper = Mutex::new(Some(keeper));
-        Self { keeper, runtime, caller: AtomicWaker::new(), is_woken: AtomicBool::new(false) }
+        Self {
+            keeper,
+            runtime,
+            caller: AtomicWaker::new(),
+            is_woken: AtomicBool::new(false),
+        }
     }
 
     /// Returns whether there is more to do for its caller.
@@ -143,7 +166,9 @@ impl Driven {
         self.is_woken.swap(false, Ordering::AcqRel);
         let waker = waker_ref(self);
         let mut keeper = self.keeper();
-        let polled = keeper.as_mut().map(|keeper| keeper.poll_unpin(&mut Context::from_waker(&waker)));
+        let polled = keeper
+            .as_mut()
+            .map(|keeper| keeper.poll_unpin(&mut Context::from_waker(&waker)));
         if polled != Some(Poll::Pending) {
             *keeper = None;
         }

@@ -47,7 +47,11 @@ impl Observer {
 
     pub(crate) fn see(&self, name: &LockName, owner: &str, kind: impl FnOnce() -> LockEventKind) {
         if let Some(observe) = self.0.get() {
-            observe(&LockEvent { name, owner, kind: kind() });
+            observe(&LockEvent {
+                name,
+                owner,
+                kind: kind(),
+            });
         }
     }
 }

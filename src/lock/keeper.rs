@@ -40,7 +40,11 @@ struct Attempt {
 
 impl Keeper {
     pub(crate) fn new(shared: Arc<Shared>, key: QueueKey) -> Self {
-        Self { shared, key, has_ended: false }
+        Self {
+            shared,
+            key,
+            has_ended: false,
+        }
     }
 
     /// Until the lock is neither held nor waited for.
@@ -64,7 +68,11 @@ impl Keeper {
     }
 
     /// Asks until the lock is granted, or the contender has waited for long enough.
-    async fn contend(&self, contender: &mut Contender, asked: Option<Attempt>) -> Result<(Claim, Lease), AcquireError> {
+    async fn contend(
+        &self,
+        contender: &mut Contender,
+        asked: Option<Attempt>,
+    ) -> Result<(Claim, Lease), AcquireError> {
         let options = contender.options;
         let mut attempt = match asked {
             Some(attempt) => attempt,
@@ -72,7 +80,11 @@ impl Keeper {
         };
         let mut unanswered = None;
         loop {
-            let Attempt { claim, asked_at, answer } = attempt;
+            let Attempt {
+                claim,
+                asked_at,
+                answer,
+            } = attempt;
             attempt = match answer {
                 Ok(Answer::Granted) => {
                     let lease = Lease::granted(asked_at, claim.ttl, options.hold_max);
@@ -90,20 +102,26 @@ impl Keeper {
                     unanswered = None;
                     self.set_taken(true);
                     let until = contender.deadline;
-                    self.ask_again(contender, claim, changed, until).await.ok_or(AcquireError::Busy)?
+                    self.ask_again(contender, claim, changed, until)
+                        .await
+                        .ok_or(AcquireError::Busy)?
                 }
                 Ok(Answer::Wait(changed)) => {
                     unanswered = None;
                     self.set_taken(false);
                     let until = contender.answer_by;
                     let again = self.ask_again(contender, claim, changed, until).await;
-                    again.ok_or_else(|| AcquireError::unknown("it has not said who holds the lock"))?
+                    again.ok_or_else(|| {
+                        AcquireError::unknown("it has not said who holds the lock")
+                    })?
                 }
                 Err(CallError::Unavailable(source)) => {
                     if claim.refusals > 0 {
                         self.abandon(claim);
                     }
-                    return Err(unanswered.map_or(AcquireError::Unavailable(source), AcquireError::Unknown));
+                    return Err(
+                        unanswered.map_or(AcquireError::Unavailable(source), AcquireError::Unknown)
+                    );
                 }
                 Err(CallError::Unanswered(source)) => {
                     self.abandon(claim);
@@ -147,14 +165,20 @@ impl Keeper {
 
     fn new_claim(&self, contender: &Contender) -> Claim {
         let claim = Claim::new(&self.key.1, contender.options.ttl);
-        self.shared.observer.see(&claim.name, &claim.owner, || LockEventKind::Asked);
+        self.shared
+            .observer
+            .see(&claim.name, &claim.owner, || LockEventKind::Asked);
         claim
     }
 
     async fn ask(&self, mut claim: Claim) -> Attempt {
         let asked_at = clock::now();
         let answer = self.shared.backend.acquire(&mut claim).await;
-        Attempt { claim, asked_at, answer }
+        Attempt {
+            claim,
+            asked_at,
+            answer,
+        }
     }
 
     /// Until the lock is released or lost.
@@ -198,7 +222,11 @@ impl Keeper {
                 let mut claim = self.new_claim(&next);
                 let asked_at = clock::now();
                 let (released, answer) = backend.hand_over(&held.claim, &mut claim).await;
-                let attempt = Attempt { claim, asked_at, answer };
+                let attempt = Attempt {
+                    claim,
+                    asked_at,
+                    answer,
+                };
                 (released, Some((next, Some(attempt))))
             }
         };
@@ -206,7 +234,8 @@ impl Keeper {
             self.abandon(held.claim.clone());
         }
         let released = released.map_err(ReleaseError::Pending);
-        let released = released.and_then(|was_held| was_held.then_some(()).ok_or(ReleaseError::NotOwner));
+        let released =
+            released.and_then(|was_held| was_held.then_some(()).ok_or(ReleaseError::NotOwner));
         // Before the answer: who hears of the release may ask at once, and must not find the lock taken.
         self.set_taken(next.is_some());
         if let Some(answer) = answer {

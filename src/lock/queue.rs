@@ -40,9 +40,17 @@ pub(crate) struct Contender {
 // === impl Contender ===
 
 impl Contender {
-    pub(crate) fn new(options: LockOptions, answer: oneshot::Sender<Result<LockGuard, AcquireError>>) -> Self {
+    pub(crate) fn new(
+        options: LockOptions,
+        answer: oneshot::Sender<Result<LockGuard, AcquireError>>,
+    ) -> Self {
         let now = Instant::now();
-        Self { options, deadline: now + options.wait, answer_by: now + options.wait.max(ANSWER_MAX), answer }
+        Self {
+            options,
+            deadline: now + options.wait,
+            answer_by: now + options.wait.max(ANSWER_MAX),
+            answer,
+        }
     }
 
     /// Whether its caller does not wait for the answer any more.

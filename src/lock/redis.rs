@@ -16,7 +16,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use redis::aio::{ConnectionLike, MultiplexedConnection};
-use redis::{AsyncConnectionConfig, FromRedisValue, IntoConnectionInfo, Pipeline, ProtocolVersion, PushInfo, PushKind};
+use redis::{
+    AsyncConnectionConfig, FromRedisValue, IntoConnectionInfo, Pipeline, ProtocolVersion, PushInfo,
+    PushKind,
+};
 use redis::{RedisError, Script, Value, from_redis_value, pipe};
 use tokio::sync::{Mutex as Turns, MutexGuard, broadcast};
 use tokio::time::error::Elapsed;
@@ -55,7 +58,10 @@ pub struct Redis {
 }
 
 /// To put a call into the queue of the connection, before others do.
-type Turn<'a> = (Session<Arc<RedisSession>>, Result<MutexGuard<'a, ()>, Elapsed>);
+type Turn<'a> = (
+    Session<Arc<RedisSession>>,
+    Result<MutexGuard<'a, ()>, Elapsed>,
+);
 
 #[derive(Debug)]
 struct RedisSession {
@@ -92,23 +98,41 @@ struct Lua {
 
 impl Redis {
     /// Connects on first use. `timeout` bounds that, and every answer.
-    pub fn new(url: impl IntoConnectionInfo, prefix: &str, timeout: Duration) -> Result<Self, RedisError> {
+    pub fn new(
+        url: impl IntoConnectionInfo,
+        prefix: &str,
+        timeout: Duration,
+    ) -> Result<Self, RedisError> {
         Ok(Self::of(Master::new(url)?, prefix, timeout))
     }
 
     /// The same for a master that sentinels know.
     pub fn of(master: Master, prefix: &str, timeout: Duration) -> Self {
-        Self::node(master, prefix, timeout, (Arc::new(Mutex::new(vec![String::new()])), 0))
+        Self::node(
+            master,
+            prefix,
+            timeout,
+            (Arc::new(Mutex::new(vec![String::new()])), 0),
+        )
     }
 
     pub(super) fn node(mut master: Master, prefix: &str, timeout: Duration, node: Node) -> Self {
         // RESP3 tells at once that a connection is lost, and carries messages beside answers.
-        let resp3 = master.info.redis_settings().clone().set_protocol(ProtocolVersion::RESP3);
+        let resp3 = master
+            .info
+            .redis_settings()
+            .clone()
+            .set_protocol(ProtocolVersion::RESP3);
         master.info = master.info.set_redis_settings(resp3);
         let process = format!("{:08x}", rand::random::<u32>());
         let offers = format!("{prefix}offers:");
         let channel = format!("{offers}{process}");
-        let target = Arc::new(Target { master, channel, timeout, node });
+        let target = Arc::new(Target {
+            master,
+            channel,
+            timeout,
+            node,
+        });
         Self {
             prefix: prefix.to_string(),
             offers,
@@ -121,11 +145,23 @@ impl Redis {
 
     /// Takes a lock that is free, as most are, without a script. Should the lease end between the two
     /// commands, the answer comes too late to be believed: tokens rise all the same.
-    async fn take_free(&self, session: &RedisSession, claim: &mut Claim) -> Result<bool, CallError> {
+    async fn take_free(
+        &self,
+        session: &RedisSession,
+        claim: &mut Claim,
+    ) -> Result<bool, CallError> {
         let mut take = pipe();
         let tag = self.tag(&claim.name);
-        take.cmd("SET").arg([&tag, "lock"].concat()).arg(&claim.owner).arg("NX").arg("PX").arg(ms(claim.ttl));
-        take.cmd("HINCRBY").arg(tag + "fence").arg(&session.server).arg(1);
+        take.cmd("SET")
+            .arg([&tag, "lock"].concat())
+            .arg(&claim.owner)
+            .arg("NX")
+            .arg("PX")
+            .arg(ms(claim.ttl));
+        take.cmd("HINCRBY")
+            .arg(tag + "fence")
+            .arg(&session.server)
+            .arg(1);
         let (taken, token): (Option<String>, i64) = self.ask(&take).await?;
         claim.token = Some(token);
         Ok(taken.is_some())
@@ -139,13 +175,22 @@ impl Redis {
     ) -> Result<(bool, Answer), CallError> {
         // Before the question: an offer that follows its answer is not missed.
         let mut pushes = session.pushes.subscribe();
-        let args = [&*self.offers, &self.process, previous, &claim.owner, &ms(claim.ttl), &session.server];
+        let args = [
+            &*self.offers,
+            &self.process,
+            previous,
+            &claim.owner,
+            &ms(claim.ttl),
+            &session.server,
+        ];
         let keys = ["lock", "waiting", "fence"];
-        let (released, token, left_ms) =
-            match self.run::<Value>(self.turn().await?, &LOCK, &claim.name, &keys, &args).await? {
-                Value::Int(token) => (true, token, 0),
-                said => from_redis_value::<(bool, i64, i64)>(said).map_err(CallError::unanswered)?,
-            };
+        let (released, token, left_ms) = match self
+            .run::<Value>(self.turn().await?, &LOCK, &claim.name, &keys, &args)
+            .await?
+        {
+            Value::Int(token) => (true, token, 0),
+            said => from_redis_value::<(bool, i64, i64)>(said).map_err(CallError::unanswered)?,
+        };
         claim.token = Some(token);
         if token > 0 {
             return Ok((released, Answer::Granted));
@@ -153,10 +198,13 @@ impl Redis {
         let owner = Value::BulkString(claim.owner.clone().into_bytes());
         let offered = async move {
             // Ends also when the connection is lost, or more was pushed than is kept.
-            let is_other = |push: PushInfo| push.kind == PushKind::Message && !push.data.contains(&owner);
+            let is_other =
+                |push: PushInfo| push.kind == PushKind::Message && !push.data.contains(&owner);
             while pushes.recv().await.is_ok_and(&is_other) {}
         };
-        let pause = u64::try_from(left_ms).unwrap_or(u64::MAX).min(session.wait_max_ms);
+        let pause = u64::try_from(left_ms)
+            .unwrap_or(u64::MAX)
+            .min(session.wait_max_ms);
         let pause = Duration::from_millis(pause + rand::random_range(1..4));
         let wait = async move { drop(timeout(pause, offered).await) };
         Ok((released, Answer::Busy(Box::pin(wait))))
@@ -172,20 +220,40 @@ impl Redis {
         owner: &str,
     ) -> Result<[bool; 3], CallError> {
         let turn = self.turn().await?;
-        let owner = if turn.0.forgets_until(claim.ttl).is_some() { "" } else { owner };
+        let owner = if turn.0.forgets_until(claim.ttl).is_some() {
+            ""
+        } else {
+            owner
+        };
         let is_first = claim.refusals == 0 && previous.is_empty() && !owner.is_empty();
-        if is_first && Instant::now() >= *self.yields_until.lock().unwrap_or_else(PoisonError::into_inner) {
+        if is_first
+            && Instant::now()
+                >= *self
+                    .yields_until
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+        {
             let mut take = pipe();
             let lock = self.tag(&claim.name) + "lock";
-            take.cmd("SET").arg(lock).arg(owner).arg("NX").arg("PX").arg(ms(claim.ttl));
+            take.cmd("SET")
+                .arg(lock)
+                .arg(owner)
+                .arg("NX")
+                .arg("PX")
+                .arg(ms(claim.ttl));
             let [taken]: [Option<String>; 1] = self.ask_in(turn, &take).await?;
             return Ok([false, taken.is_some(), taken.is_none()]);
         }
         let args = [process, previous, owner, &ms(claim.ttl)];
-        let said: u8 = self.run(turn, &VOTE, &claim.name, &["lock", "waiting"], &args).await?;
+        let said: u8 = self
+            .run(turn, &VOTE, &claim.name, &["lock", "waiting"], &args)
+            .await?;
         if said & 8 != 0 {
             let until = Instant::now() + YIELDS;
-            *self.yields_until.lock().unwrap_or_else(PoisonError::into_inner) = until;
+            *self
+                .yields_until
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = until;
         }
         Ok([1, 2, 4].map(|bit| said & bit != 0))
     }
@@ -230,7 +298,11 @@ impl Redis {
         self.ask_in(self.turn().await?, commands).await
     }
 
-    async fn ask_in<T: FromRedisValue>(&self, turn: Turn<'_>, commands: &Pipeline) -> Result<T, CallError> {
+    async fn ask_in<T: FromRedisValue>(
+        &self,
+        turn: Turn<'_>,
+        commands: &Pipeline,
+    ) -> Result<T, CallError> {
         let (session, turn) = turn;
         let mut connection = session.connection.clone();
         let mut answers = connection.req_packed_commands(commands, 0, commands.len());
@@ -245,14 +317,21 @@ impl Redis {
         if is_stale(Ok(&answers)) {
             session.close();
         }
-        let answers = Value::Array(answers).extract_error().and_then(|answers| Ok(from_redis_value(answers)?));
+        let answers = Value::Array(answers)
+            .extract_error()
+            .and_then(|answers| Ok(from_redis_value(answers)?));
         answers.map_err(CallError::unavailable)
     }
 
     /// Renews a lock that has gone to this node of a cluster ahead of its slot.
     async fn renew_ahead(&self, claim: &Claim) -> Result<bool, CallError> {
         let mut calls = pipe();
-        calls.cmd("ASKING").cmd("EVAL").arg(RENEW.source).arg(1).arg(self.tag(&claim.name) + "lock");
+        calls
+            .cmd("ASKING")
+            .cmd("EVAL")
+            .arg(RENEW.source)
+            .arg(1)
+            .arg(self.tag(&claim.name) + "lock");
         calls.arg(&claim.owner).arg(ms(claim.ttl));
         let (_ok, is_mine): (String, bool) = self.ask(&calls).await?;
         Ok(is_mine)
@@ -299,12 +378,26 @@ impl Backend for Redis {
     }
 
     async fn renew(&self, claim: &Claim) -> Result<bool, CallError> {
-        self.run(self.turn().await?, &RENEW, &claim.name, &["lock"], &[&claim.owner, &ms(claim.ttl)]).await
+        self.run(
+            self.turn().await?,
+            &RENEW,
+            &claim.name,
+            &["lock"],
+            &[&claim.owner, &ms(claim.ttl)],
+        )
+        .await
     }
 
     async fn release(&self, claim: &Claim) -> Result<bool, CallError> {
         let args = [&*self.offers, &self.process, &claim.owner];
-        self.run(self.turn().await?, &LOCK, &claim.name, &["lock", "waiting"], &args).await
+        self.run(
+            self.turn().await?,
+            &LOCK,
+            &claim.name,
+            &["lock", "waiting"],
+            &args,
+        )
+        .await
     }
 }
 
@@ -322,7 +415,10 @@ impl RedisSession {
 
 impl Lua {
     fn new(source: &'static str) -> Self {
-        Self { source, hash: Script::new(source).get_hash().to_string() }
+        Self {
+            source,
+            hash: Script::new(source).get_hash().to_string(),
+        }
     }
 }
 
@@ -352,7 +448,11 @@ async fn open(
     let config = config
         .set_connection_timeout(Some(target.timeout.max(CONNECT_TIMEOUT)))
         .set_response_timeout(Some(target.timeout));
-    let mut connection = target.master.connect(&config).await.map_err(CallError::unavailable)?;
+    let mut connection = target
+        .master
+        .connect(&config)
+        .await
+        .map_err(CallError::unavailable)?;
     let mut calls = pipe();
     if let Some(id) = last.as_ref().and_then(|last| last.id.as_ref()) {
         calls.cmd("CLIENT").arg("KILL").arg(id);
@@ -365,9 +465,15 @@ async fn open(
     let answers = connection.req_packed_commands(&calls, 0, count).await;
     // It may refuse one or the other. Without `INFO`, it is trusted to keep what it grants.
     let answers = answers.map_err(CallError::unavailable)?.into_iter();
-    let mut answers = answers.rev().map(|answer| from_redis_value::<String>(answer).unwrap_or_default());
+    let mut answers = answers
+        .rev()
+        .map(|answer| from_redis_value::<String>(answer).unwrap_or_default());
     let [info, client] = [0; 2].map(|_| answers.next().unwrap_or_default());
-    let says = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
+    let says = |name: &str| {
+        info.lines()
+            .find_map(|line| line.strip_prefix(name))
+            .unwrap_or_default()
+    };
     let is_replica = says("role:") == "slave";
     // In a cluster, it names the master of a slot.
     if is_replica && says("cluster_enabled:") != "1" {
@@ -379,11 +485,17 @@ async fn open(
         let mut servers = servers.lock().unwrap_or_else(PoisonError::into_inner);
         servers[*n].clear();
         if !run_id.is_empty() && servers.iter().any(|other| other == run_id) {
-            return Err(CallError::unavailable("another of the URLs leads to the same server"));
+            return Err(CallError::unavailable(
+                "another of the URLs leads to the same server",
+            ));
         }
         servers[*n].push_str(run_id);
     }
-    let field = |name| client.split_ascii_whitespace().find_map(|word| word.strip_prefix(name));
+    let field = |name| {
+        client
+            .split_ascii_whitespace()
+            .find_map(|word| word.strip_prefix(name))
+    };
     let id = field("id=").zip(field("addr="));
     // In whole seconds of the clock: it may say one when a tenth has passed.
     let uptime: Option<u64> = says("uptime_in_seconds:").parse().ok();
@@ -395,7 +507,9 @@ async fn open(
         pushes,
         wait_max_ms: if is_listening { 500 } else { 3 },
         id: id.map(|(id, addr)| ["ID", id, "ADDR", addr].map(str::to_string)),
-        server: [run_id, says("master_replid:")].map(|id| id.get(..8).unwrap_or_default()).concat(),
+        server: [run_id, says("master_replid:")]
+            .map(|id| id.get(..8).unwrap_or_default())
+            .concat(),
         forgot_at: uptime.and_then(|uptime| Instant::now().checked_sub(uptime)),
     }))
 }

@@ -63,7 +63,12 @@ pub struct App {
 }
 
 impl App {
-    pub fn new(store: Store, servers: Servers, receiver: Option<Receiver>, retention: Duration) -> Self {
+    pub fn new(
+        store: Store,
+        servers: Servers,
+        receiver: Option<Receiver>,
+        retention: Duration,
+    ) -> Self {
         Self {
             store,
             servers,
@@ -94,7 +99,9 @@ impl App {
     pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<(), Refusal> {
         let (activity, _) = self.store.activity(id).await?;
         if !self.store.set_state(id, state).await? {
-            return Err(Refusal::ActivityEnded { closes_at: activity.closes_at });
+            return Err(Refusal::ActivityEnded {
+                closes_at: activity.closes_at,
+            });
         }
         self.tell_gate(&*self.sale(id).await?).await;
         Ok(())
@@ -123,10 +130,13 @@ impl App {
         let order = match self.store.order(id).await? {
             Some(order) => Some(order),
             None => {
-                let sale = self.sale(id.activity).await.map_err(|refusal| match refusal {
-                    Refusal::NotFound { .. } => Refusal::OrderNotFound,
-                    refusal => refusal,
-                })?;
+                let sale = self
+                    .sale(id.activity)
+                    .await
+                    .map_err(|refusal| match refusal {
+                        Refusal::NotFound { .. } => Refusal::OrderNotFound,
+                        refusal => refusal,
+                    })?;
                 match sale.accepted(id).await? {
                     // It may have been booked in between.
                     None => self.store.order(id).await?,
@@ -134,7 +144,9 @@ impl App {
                 }
             }
         };
-        order.filter(|order| user.is_none_or(|user| *user == order.user_id)).ok_or(Refusal::OrderNotFound)
+        order
+            .filter(|order| user.is_none_or(|user| *user == order.user_id))
+            .ok_or(Refusal::OrderNotFound)
     }
 
     /// Applies a provider's transaction to an order. What the order cannot take is a refund that is due.
@@ -146,9 +158,10 @@ impl App {
     ) -> Result<(PaymentOutcome, Order), Refusal> {
         match self.order(id, user).await?.status {
             OrderState::Accepted => Err(Refusal::Busy),
-            OrderState::PendingPayment | OrderState::Paid | OrderState::Closed | OrderState::Rejected => {
-                self.store.pay(id, payment).await
-            }
+            OrderState::PendingPayment
+            | OrderState::Paid
+            | OrderState::Closed
+            | OrderState::Rejected => self.store.pay(id, payment).await,
         }
     }
 
@@ -159,15 +172,24 @@ impl App {
 
     /// What an operator should see to.
     pub fn alarms(&self) -> BTreeMap<Uuid, String> {
-        let mut alarms: BTreeMap<_, _> =
-            self.store.unreadable_rows().into_iter().map(|row| (row.activity, row.message)).collect();
+        let mut alarms: BTreeMap<_, _> = self
+            .store
+            .unreadable_rows()
+            .into_iter()
+            .map(|row| (row.activity, row.message))
+            .collect();
         alarms.extend(lock(&self.alarms).clone());
         alarms
     }
 
     /// A sale as this process takes part in it. Most of its terms never change, so they are read once.
     async fn sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
-        let known = self.open_sales.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned();
+        let known = self
+            .open_sales
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&id)
+            .cloned();
         match known {
             Some(sale) => Ok(sale),
             // Boxed: it happens once, and would make the future of every purchase larger.
@@ -178,7 +200,10 @@ impl App {
     async fn join_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
         let (activity, _) = self.store.activity(id).await?;
         let sale = Arc::new(OpenSale::new(activity, &self.store, &self.servers)?);
-        let mut open_sales = self.open_sales.write().unwrap_or_else(PoisonError::into_inner);
+        let mut open_sales = self
+            .open_sales
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
         let late = Timestamp::now() - KEEP_OPEN;
         open_sales.retain(|_, sale| sale.activity.closes_at > late);
         Ok(Arc::clone(open_sales.entry(id).or_insert(sale)))

@@ -22,7 +22,9 @@ pub struct Tokens(Vec<(Scope, [u8; 32])>);
 impl Tokens {
     /// Stores the token of each scope that has one.
     pub fn new(tokens: [(Scope, Option<&String>); 3]) -> Self {
-        let given = tokens.into_iter().filter_map(|(scope, token)| Some((scope, hash(token?))));
+        let given = tokens
+            .into_iter()
+            .filter_map(|(scope, token)| Some((scope, hash(token?))));
         Self(given.collect())
     }
 

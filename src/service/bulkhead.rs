@@ -17,7 +17,11 @@ pub(crate) struct Bulkhead<K> {
 
 impl<K: Eq + Hash> Bulkhead<K> {
     pub(crate) fn new(shared: usize, reserved_per_key: usize) -> Self {
-        Self { shared: Arc::new(Semaphore::new(shared)), reserved_per_key, reserves: Mutex::default() }
+        Self {
+            shared: Arc::new(Semaphore::new(shared)),
+            reserved_per_key,
+            reserves: Mutex::default(),
+        }
     }
 
     /// Waits for a shared permit or for one of the key's own, whichever is free first. Cancel safe.
@@ -31,7 +35,10 @@ impl<K: Eq + Hash> Bulkhead<K> {
 
     /// Takes a permit without waiting. `key` is evaluated only when the shared permits have run out.
     pub(crate) fn try_acquire(&self, key: impl FnOnce() -> K) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.shared).try_acquire_owned().or_else(|_none| self.reserve(key()).try_acquire_owned()).ok()
+        Arc::clone(&self.shared)
+            .try_acquire_owned()
+            .or_else(|_none| self.reserve(key()).try_acquire_owned())
+            .ok()
     }
 
     fn reserve(&self, key: K) -> Arc<Semaphore> {
@@ -54,7 +61,8 @@ mod tests {
     #[test]
     fn a_saturated_key_leaves_other_keys_their_reserve() {
         let bulkhead = Bulkhead::new(3, 2);
-        let take_all = |key| std::iter::from_fn(|| bulkhead.try_acquire(|| key)).collect::<Vec<_>>();
+        let take_all =
+            |key| std::iter::from_fn(|| bulkhead.try_acquire(|| key)).collect::<Vec<_>>();
         let held = take_all("a");
         assert_eq!((held.len(), take_all("b").len()), (5, 2));
 

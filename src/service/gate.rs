@@ -33,11 +33,13 @@ const RESTOCK_MAX: usize = 100;
 /// Activities share the texts of their scripts, and are healed together.
 const SHARES: u8 = 64;
 
-static RESTOCK: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("../../lua/restock.lua")));
+static RESTOCK: LazyLock<Script> =
+    LazyLock::new(|| Script::new(include_str!("../../lua/restock.lua")));
 /// The scripts of all shares. Each is loaded only when the figures of its share are right: `NOSCRIPT` says that Redis
 /// has restarted, or was promoted.
 static ADMIT: LazyLock<Vec<Script>> = LazyLock::new(|| {
-    let text = |share: u8| include_str!("../../lua/admit.lua").replace("@SHARE@", &share.to_string());
+    let text =
+        |share: u8| include_str!("../../lua/admit.lua").replace("@SHARE@", &share.to_string());
     (0..SHARES).map(|share| Script::new(&text(share))).collect()
 });
 
@@ -46,7 +48,11 @@ static ADMIT: LazyLock<Vec<Script>> = LazyLock::new(|| {
 pub trait Admit: Debug + Send + Sync {
     /// Decides on each order, in turn, and keeps those that it admits. `None`: Redis has lost its scripts, and perhaps
     /// more; the gate has to be healed first.
-    async fn admit(&self, gate: &Gate, orders: &[Arc<NewOrder>]) -> RedisResult<Option<Vec<Admission>>>;
+    async fn admit(
+        &self,
+        gate: &Gate,
+        orders: &[Arc<NewOrder>],
+    ) -> RedisResult<Option<Vec<Admission>>>;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +112,13 @@ impl Gate {
     pub fn new(activity: Uuid, redis: Redis) -> Self {
         // One tag for all keys of a share: in a cluster they are on one node, as is its script.
         let key = |name| format!("flashlock:{{{}}}:{activity}:{name}", share(activity));
-        Self { activity, redis, left: key("left"), holds: key("holds"), buyers: key("buyers") }
+        Self {
+            activity,
+            redis,
+            left: key("left"),
+            holds: key("holds"),
+            buyers: key("buyers"),
+        }
     }
 
     /// The gate of another activity in the same Redis.
@@ -141,33 +153,52 @@ impl Gate {
     /// The user has an order that the gate did not admit.
     pub fn remember(&self, user: &UserId, id: OrderId) {
         let mut remember = cmd("HSET");
-        remember.arg(&self.buyers).arg(user.to_string()).arg(id.purchase.to_string());
+        remember
+            .arg(&self.buyers)
+            .arg(user.to_string())
+            .arg(id.purchase.to_string());
         self.send(remember);
     }
 
     /// An order that was admitted and is not booked yet.
     pub async fn hold(&self, id: OrderId) -> Result<Option<Hold>, Refusal> {
         let mut read = pipe();
-        read.cmd("TIME").cmd("HGET").arg(&self.holds).arg(id.purchase.to_string());
-        let (time, record): ((i64, i64), Option<String>) = read.query_async(&mut self.redis.clone()).await?;
+        read.cmd("TIME")
+            .cmd("HGET")
+            .arg(&self.holds)
+            .arg(id.purchase.to_string());
+        let (time, record): ((i64, i64), Option<String>) =
+            read.query_async(&mut self.redis.clone()).await?;
         Ok(record.and_then(|record| self.parse_hold(&id.purchase.to_string(), &record, time)))
     }
 
     /// Whether each of these purchases was admitted and is not booked yet.
     pub async fn are_held(&self, orders: &[Arc<NewOrder>]) -> Result<Vec<bool>, Refusal> {
-        let ids: Vec<String> = orders.iter().map(|order| order.id.purchase.to_string()).collect();
-        let records: Vec<Option<String>> = self.query(cmd("HMGET").arg(&self.holds).arg(ids)).await?;
+        let ids: Vec<String> = orders
+            .iter()
+            .map(|order| order.id.purchase.to_string())
+            .collect();
+        let records: Vec<Option<String>> =
+            self.query(cmd("HMGET").arg(&self.holds).arg(ids)).await?;
         Ok(records.iter().map(Option::is_some).collect())
     }
 
     pub async fn picture(&self) -> Result<Picture, Refusal> {
-        pictures(std::slice::from_ref(self)).await?.pop().ok_or(Refusal::Internal)?
+        pictures(std::slice::from_ref(self))
+            .await?
+            .pop()
+            .ok_or(Refusal::Internal)?
     }
 
     /// Whether this process is the one that heals the share of this gate for the next second.
     pub async fn claim_healing(&self) -> Result<bool, Refusal> {
         let mut claim = cmd("SET");
-        claim.arg(format!("flashlock:{{{}}}:healer", share(self.activity))).arg("").arg("NX").arg("PX").arg(900);
+        claim
+            .arg(format!("flashlock:{{{}}}:healer", share(self.activity)))
+            .arg("")
+            .arg("NX")
+            .arg("PX")
+            .arg(900);
         Ok(self.query::<Option<String>>(&claim).await?.is_some())
     }
 
@@ -178,18 +209,35 @@ impl Gate {
 
     /// Removes all that Redis has of the activity.
     pub async fn remove(&self) -> Result<(), Refusal> {
-        Ok(self.query(cmd("UNLINK").arg(&self.left).arg(&self.holds).arg(&self.buyers)).await?)
+        Ok(self
+            .query(
+                cmd("UNLINK")
+                    .arg(&self.left)
+                    .arg(&self.holds)
+                    .arg(&self.buyers),
+            )
+            .await?)
     }
 
     /// Sets `left` to what the database has and no undecided hold wants, unless units came back since `was` was read.
     /// If buyers took some since, it is only lowered.
     async fn heal(&self, was: Picture, view: &GateView) -> Result<Healed, Refusal> {
-        let mut healed = Healed { holds: was.holds.len(), sells: view.sells, is_right: true, ..Healed::default() };
+        let mut healed = Healed {
+            holds: was.holds.len(),
+            sells: view.sells,
+            is_right: true,
+            ..Healed::default()
+        };
         let known: HashSet<Uuid> = view.orders.iter().map(|order| order.id.purchase).collect();
         let mut want = view.available.clone();
-        for hold in was.holds.iter().filter(|hold| !known.contains(&hold.order.id.purchase)) {
+        for hold in was
+            .holds
+            .iter()
+            .filter(|hold| !known.contains(&hold.order.id.purchase))
+        {
             for line in &hold.order.lines {
-                want.entry(line.sku.clone()).and_modify(|left| *left -= line.quantity);
+                want.entry(line.sku.clone())
+                    .and_modify(|left| *left -= line.quantity);
             }
             // Below zero, the clock of Redis was set back.
             if !(0..=ORPHAN_AGE.as_millis() as i64).contains(&hold.age_ms) {
@@ -197,14 +245,23 @@ impl Gate {
             }
         }
         self.booked(view.orders.iter().filter(|order| order.is_live()));
-        let mut ended: Vec<NewOrder> =
-            view.orders.iter().filter(|order| !order.is_live()).map(NewOrder::from).collect();
+        let mut ended: Vec<NewOrder> = view
+            .orders
+            .iter()
+            .filter(|order| !order.is_live())
+            .map(NewOrder::from)
+            .collect();
         want.values_mut().for_each(|units| *units = (*units).max(0));
-        let is_right = want.iter().all(|(sku, units)| was.left.get(&sku.to_string()) == Some(units));
+        let is_right = want
+            .iter()
+            .all(|(sku, units)| was.left.get(&sku.to_string()) == Some(units));
         if !view.sells || is_right {
             // Their units are in the figure already.
             let held = |order: &NewOrder| was.holds.iter().any(|hold| hold.order.id == order.id);
-            let settled = ended.into_iter().filter(held).map(|order| NewOrder { lines: Vec::new(), ..order });
+            let settled = ended.into_iter().filter(held).map(|order| NewOrder {
+                lines: Vec::new(),
+                ..order
+            });
             self.ended(&settled.collect::<Vec<_>>()).await;
             if !view.sells {
                 self.shut().await?;
@@ -213,17 +270,31 @@ impl Gate {
         }
         // One call must not keep Redis busy for long. The others go first; their units come with the figure.
         let others = ended.split_off(ended.len().min(RESTOCK_MAX)).into_iter();
-        self.ended(&others.map(|order| NewOrder { lines: Vec::new(), ..order }).collect::<Vec<_>>()).await;
+        self.ended(
+            &others
+                .map(|order| NewOrder {
+                    lines: Vec::new(),
+                    ..order
+                })
+                .collect::<Vec<_>>(),
+        )
+        .await;
         // All SKUs or none: what has ended has lines of those that seem right, too.
         let read = |field: String| was.left.get(&field).map(i64::to_string).unwrap_or_default();
         let set = |(sku, units): (&Sku, &i64)| {
-            [sku.to_string(), read(sku.to_string()), read(format!("{sku}#")), units.to_string()]
+            [
+                sku.to_string(),
+                read(sku.to_string()),
+                read(format!("{sku}#")),
+                units.to_string(),
+            ]
         };
         let sets: Vec<_> = want.iter().map(set).collect();
         let replaced = self.restock(&sets, &ended).await?;
         healed.is_right = replaced.iter().all(Option::is_some);
         let set = want.iter().zip(replaced);
-        let set = set.filter_map(|((sku, units), was)| Some((sku, *units, was?.parse::<i64>().ok())));
+        let set =
+            set.filter_map(|((sku, units), was)| Some((sku, *units, was?.parse::<i64>().ok())));
         healed.corrections = set
             .filter(|(_, became, was)| *was != Some(*became))
             .map(|(sku, became, was)| Correction {
@@ -240,14 +311,25 @@ impl Gate {
     }
 
     /// Answers for each SKU the figure that was replaced; `None`: it was not set.
-    async fn restock(&self, sets: &[[String; 4]], ended: &[NewOrder]) -> RedisResult<Vec<Option<String>>> {
+    async fn restock(
+        &self,
+        sets: &[[String; 4]],
+        ended: &[NewOrder],
+    ) -> RedisResult<Vec<Option<String>>> {
         let mut restock = RESTOCK.prepare_invoke();
-        restock.key(&self.left).key(&self.holds).key(&self.buyers).arg(sets.len());
+        restock
+            .key(&self.left)
+            .key(&self.holds)
+            .key(&self.buyers)
+            .arg(sets.len());
         for set in sets {
             restock.arg(set);
         }
         for order in ended {
-            restock.arg(order.id.purchase.to_string()).arg(order.user.to_string()).arg(order.lines.len());
+            restock
+                .arg(order.id.purchase.to_string())
+                .arg(order.user.to_string())
+                .arg(order.lines.len());
             for line in &order.lines {
                 restock.arg(line.sku.to_string()).arg(line.quantity);
             }
@@ -267,11 +349,19 @@ impl Gate {
         command.query_async(&mut self.redis.clone()).await
     }
 
-    fn parse_hold(&self, purchase: &str, record: &str, (now_s, now_us): (i64, i64)) -> Option<Hold> {
+    fn parse_hold(
+        &self,
+        purchase: &str,
+        record: &str,
+        (now_s, now_us): (i64, i64),
+    ) -> Option<Hold> {
         let (admitted_ms, record) = record.split_once(' ')?;
         let (user, lines): (UserId, Vec<Line>) = serde_json::from_str(record).ok()?;
         let admitted_ms: i64 = admitted_ms.parse().ok()?;
-        let id = OrderId { activity: self.activity, purchase: purchase.parse().ok()? };
+        let id = OrderId {
+            activity: self.activity,
+            purchase: purchase.parse().ok()?,
+        };
         Some(Hold {
             order: NewOrder { id, user, lines },
             admitted_at: Timestamp::from_millisecond(admitted_ms).ok()?,
@@ -297,11 +387,17 @@ pub fn share(activity: Uuid) -> u8 {
 
 /// Puts a gate right.
 pub async fn heal(store: &Store, gate: &Gate) -> Result<Healed, Refusal> {
-    heal_all(store, std::slice::from_ref(gate)).await?.pop().ok_or(Refusal::Internal)?
+    heal_all(store, std::slice::from_ref(gate))
+        .await?
+        .pop()
+        .ok_or(Refusal::Internal)?
 }
 
 /// Puts all gates of a share right, and then lets Redis admit for them. Answers what was found of each.
-pub async fn heal_share(store: &Store, gates: &[Gate]) -> Result<Vec<Result<Healed, Refusal>>, Refusal> {
+pub async fn heal_share(
+    store: &Store,
+    gates: &[Gate],
+) -> Result<Vec<Result<Healed, Refusal>>, Refusal> {
     let healed = heal_all(store, gates).await?;
     for (gate, found) in gates.iter().zip(&healed) {
         let is_safe = match found {
@@ -317,7 +413,11 @@ pub async fn heal_share(store: &Store, gates: &[Gate]) -> Result<Vec<Result<Heal
         // With a key, by which a cluster finds the master. A replica must not know the script: once it is the master, its
         // figures may be old, and have to be healed first.
         let mut load = pipe();
-        load.cmd("PERSIST").arg(&gate.left).ignore().load_script(gate.script()).ignore();
+        load.cmd("PERSIST")
+            .arg(&gate.left)
+            .ignore()
+            .load_script(gate.script())
+            .ignore();
         load.query_async::<()>(&mut gate.redis.clone()).await?;
     }
     Ok(healed)
@@ -330,29 +430,46 @@ async fn heal_all(store: &Store, gates: &[Gate]) -> Result<Vec<Result<Healed, Re
     let holds: Vec<Uuid> = holds.map(|hold| hold.order.id.purchase).collect();
     let activities: Vec<Uuid> = gates.iter().map(|gate| gate.activity).collect();
     let views = &store.gate_views(&activities, &holds).await?;
-    let healed = gates.iter().zip(pictures).map(|(gate, picture)| async move {
-        let view = views.get(&gate.activity).ok_or(Refusal::NotFound { what: "activity" })?;
-        gate.heal(picture?, view).await
-    });
+    let healed = gates
+        .iter()
+        .zip(pictures)
+        .map(|(gate, picture)| async move {
+            let view = views
+                .get(&gate.activity)
+                .ok_or(Refusal::NotFound { what: "activity" })?;
+            gate.heal(picture?, view).await
+        });
     Ok(join_all(healed).await)
 }
 
 /// `left` first: what is admitted between the two reads is missing from it when it is to be set.
 async fn pictures(gates: &[Gate]) -> Result<Vec<Result<Picture, Refusal>>, Refusal> {
-    let Some(first) = gates.first() else { return Ok(Vec::new()) };
+    let Some(first) = gates.first() else {
+        return Ok(Vec::new());
+    };
     let mut read = pipe();
     // They come in place of the answers.
     read.ignore_errors();
     for gate in gates {
-        read.cmd("HGETALL").arg(&gate.left).cmd("HGETALL").arg(&gate.holds).cmd("TIME");
+        read.cmd("HGETALL")
+            .arg(&gate.left)
+            .cmd("HGETALL")
+            .arg(&gate.holds)
+            .cmd("TIME");
     }
     type Answer = (HashMap<String, i64>, HashMap<String, String>, (i64, i64));
     let values: Vec<redis::Value> = read.query_async(&mut first.redis.clone()).await?;
     let picture = |(gate, answer): (&Gate, &[redis::Value])| {
         let (left, holds, time): Answer =
-            redis::from_redis_value(redis::Value::Array(answer.to_vec())).map_err(RedisError::from)?;
-        let holds = holds.iter().filter_map(|(purchase, record)| gate.parse_hold(purchase, record, time));
-        Ok(Picture { left, holds: holds.collect() })
+            redis::from_redis_value(redis::Value::Array(answer.to_vec()))
+                .map_err(RedisError::from)?;
+        let holds = holds
+            .iter()
+            .filter_map(|(purchase, record)| gate.parse_hold(purchase, record, time));
+        Ok(Picture {
+            left,
+            holds: holds.collect(),
+        })
     };
     Ok(gates.iter().zip(values.chunks(3)).map(picture).collect())
 }

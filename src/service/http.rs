@@ -36,15 +36,24 @@ pub fn router(app: Arc<App>, access: Access, more: Router<Arc<App>>) -> Router {
     let access = Arc::new(access);
     let operator = Router::new()
         .route("/v1/activities", post(activity::create))
-        .route("/v1/activities/{id}", axum::routing::patch(activity::change))
+        .route(
+            "/v1/activities/{id}",
+            axum::routing::patch(activity::change),
+        )
         .route("/v1/activities/{id}/pause", post(activity::pause))
         .route("/v1/activities/{id}/resume", post(activity::resume))
         .route("/v1/activities/{id}/close", post(activity::close))
-        .route("/v1/activities/{id}/reconciliation", get(activity::books).post(activity::reconcile))
+        .route(
+            "/v1/activities/{id}/reconciliation",
+            get(activity::books).post(activity::reconcile),
+        )
         .route("/v1/activities/{id}/orders", get(order::list))
         .route("/v1/activities/{id}/warm-up", post(activity::read))
         .route("/v1/activities/{id}/open", post(activity::resume))
-        .route("/v1/activities/{id}/reconcile", legacy::with_optional_body(post(legacy::reconcile)))
+        .route(
+            "/v1/activities/{id}/reconcile",
+            legacy::with_optional_body(post(legacy::reconcile)),
+        )
         .route("/v1/outbox/dead", get(operation::dead_letters))
         .route("/v1/outbox/dead/{id}/replay", post(operation::replay))
         .route("/v1/refunds", get(operation::refunds))
@@ -56,11 +65,18 @@ pub fn router(app: Arc<App>, access: Access, more: Router<Arc<App>>) -> Router {
         .route("/v1/activities/{id}/orders", post(order::purchase))
         .route("/v1/orders", get(order::list_of_user))
         .route("/v1/orders/{id}", get(order::read))
-        .route("/v1/orders/{id}/cancel", legacy::with_optional_body(post(order::cancel)))
+        .route(
+            "/v1/orders/{id}/cancel",
+            legacy::with_optional_body(post(order::cancel)),
+        )
         .merge(more);
     let payment = Router::new().route("/v1/orders/{id}/payments", post(order::pay));
-    let public = Router::new().route("/healthz", get(operation::health)).route("/readyz", get(operation::readiness));
-    let public = public.route("/metrics", get(metrics::read)).route("/openapi.json", get(openapi::read));
+    let public = Router::new()
+        .route("/healthz", get(operation::health))
+        .route("/readyz", get(operation::readiness));
+    let public = public
+        .route("/metrics", get(metrics::read))
+        .route("/openapi.json", get(openapi::read));
     let needs = |scope| middleware::from_fn_with_state((Arc::clone(&access), scope), access::check);
     operator
         .route_layer(needs(Scope::Operator))
@@ -144,9 +160,14 @@ impl<C> Page<C> {
 
 /// The header that makes a request safe to repeat.
 fn idempotency_key(headers: &HeaderMap) -> Result<&str, Refusal> {
-    let key = headers.get("idempotency-key").and_then(|key| key.to_str().ok()).unwrap_or_default();
+    let key = headers
+        .get("idempotency-key")
+        .and_then(|key| key.to_str().ok())
+        .unwrap_or_default();
     match (1..=128).contains(&key.len()) {
         true => Ok(key),
-        false => Err(Refusal::invalid("the header Idempotency-Key must have 1 to 128 ASCII characters")),
+        false => Err(Refusal::invalid(
+            "the header Idempotency-Key must have 1 to 128 ASCII characters",
+        )),
     }
 }

@@ -16,18 +16,26 @@ const EXIT_BROKEN_PIPE: i32 = 141;
 
 /// Logs from a background thread, so that requests never wait for stderr. Dropping the guard flushes the log.
 pub(crate) fn start_buffered(format: LogFormat) -> WorkerGuard {
-    let (writer, guard) = NonBlockingBuilder::default().buffered_lines_limit(BUFFERED_LINES).finish(io::stderr());
+    let (writer, guard) = NonBlockingBuilder::default()
+        .buffered_lines_limit(BUFFERED_LINES)
+        .finish(io::stderr());
     start(format, writer);
     guard
 }
 
 /// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused them.
-pub(crate) fn start(format: LogFormat, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
+pub(crate) fn start(
+    format: LogFormat,
+    writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
+) {
     let filter = EnvFilter::try_from_default_env()
         .or_else(|_unset| crate::service::legacy::log_filter())
         .unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
     // The subscriber reports its own write errors with `eprintln!`, which panics when stderr is what failed.
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
+    let log = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(writer)
+        .log_internal_errors(false);
     match format {
         LogFormat::Text => log.with_ansi(io::stderr().is_terminal()).init(),
         LogFormat::Json => log.json().init(),
@@ -35,7 +43,10 @@ pub(crate) fn start(format: LogFormat, writer: impl for<'a> MakeWriter<'a> + Sen
 
     std::panic::set_hook(Box::new(|panic| {
         // The reader of stdout, such as `head`, has closed the pipe.
-        if panic.payload_as_str().is_some_and(|message| message.starts_with("failed printing to stdout")) {
+        if panic
+            .payload_as_str()
+            .is_some_and(|message| message.starts_with("failed printing to stdout"))
+        {
             std::process::exit(EXIT_BROKEN_PIPE);
         }
         tracing::error!("{panic}");

@@ -33,10 +33,14 @@ pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn s
     let receiver = config.receiver(&servers)?;
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);
     let stop = stop_at_signal()?;
-    let listener = TcpListener::bind(config.listen).await.map_err(|error| format!("{}: {error}", config.listen))?;
+    let listener = TcpListener::bind(config.listen)
+        .await
+        .map_err(|error| format!("{}: {error}", config.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
     tokio::spawn(servers.all_redis.clone().watch());
-    let app = Arc::new(App::new(store, servers, receiver, retention).with_relay(&config.extra_webhook_keys()?));
+    let app = Arc::new(
+        App::new(store, servers, receiver, retention).with_relay(&config.extra_webhook_keys()?),
+    );
     app::start_jobs(&app, &stop, config.without_jobs);
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
     let serving = async {
@@ -56,7 +60,10 @@ pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn s
 
 /// Cancelled by SIGTERM or Ctrl-C.
 fn stop_at_signal() -> std::io::Result<CancellationToken> {
-    let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let (mut term, mut int) = (
+        signal(SignalKind::terminate())?,
+        signal(SignalKind::interrupt())?,
+    );
     let stop = CancellationToken::new();
     let stopping = stop.clone();
     tokio::spawn(async move {

@@ -45,14 +45,22 @@ pub(crate) enum Failure {
 #[derive(Clone)]
 pub enum Receiver {
     /// One `POST` per event, signed according to [Standard Webhooks](https://www.standardwebhooks.com).
-    Webhook { client: reqwest::Client, url: String, key: Vec<u8> },
+    Webhook {
+        client: reqwest::Client,
+        url: String,
+        key: Vec<u8>,
+    },
     /// The Redis stream `flashlock:events`.
     Stream(Box<Redis>),
 }
 
 impl SendError {
     fn unreachable(cause: impl std::fmt::Display) -> Self {
-        Self { kind: Failure::Unreachable, message: format!("the receiver is unreachable: {cause}"), retry_after: None }
+        Self {
+            kind: Failure::Unreachable,
+            message: format!("the receiver is unreachable: {cause}"),
+            retry_after: None,
+        }
     }
 }
 
@@ -67,15 +75,21 @@ impl Receiver {
                  its base64 encoding"
             );
         }
-        Ok(Self::Webhook { client: webhook::client()?, url, key })
+        Ok(Self::Webhook {
+            client: webhook::client()?,
+            url,
+            key,
+        })
     }
 
     /// Builds the sink. A webhook also signs with `extra_keys`, for secret rotation.
     pub(crate) fn into_sink(self, extra_keys: &[Vec<u8>]) -> Arc<dyn Sink> {
         match self {
-            Self::Webhook { client, url, key } => {
-                Arc::new(webhook::Webhook { client, url, keys: [&[key], extra_keys].concat() })
-            }
+            Self::Webhook { client, url, key } => Arc::new(webhook::Webhook {
+                client,
+                url,
+                keys: [&[key], extra_keys].concat(),
+            }),
             Self::Stream(redis) => Arc::new(stream::RedisStream(*redis)),
         }
     }

@@ -72,9 +72,13 @@ impl Store {
         migrator.upgrade().await?;
         let dialect = migrator.dialect;
 
-        let legacy_encoding = "SELECT 1 WHERE current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII')";
-        let stores_unicode =
-            dialect != Dialect::Postgres || migrator.rows(dialect.sql(legacy_encoding)).await?.is_empty();
+        let legacy_encoding =
+            "SELECT 1 WHERE current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII')";
+        let stores_unicode = dialect != Dialect::Postgres
+            || migrator
+                .rows(dialect.sql(legacy_encoding))
+                .await?
+                .is_empty();
         if !stores_unicode {
             tracing::warn!(
                 "ids that the database's encoding cannot represent will receive 400; \
@@ -126,10 +130,17 @@ impl Store {
     /// MariaDB would scan the whole table for a DELETE with a subquery.
     async fn delete(&self, table: &str, select: Statement) -> Result<bool, Refusal> {
         let rows = self.rows(select).await?;
-        let ids = rows.iter().map(|row| text(row, "id")).collect::<Result<Vec<_>, _>>()?;
+        let ids = rows
+            .iter()
+            .map(|row| text(row, "id"))
+            .collect::<Result<Vec<_>, _>>()?;
         if !ids.is_empty() {
-            let delete = format!("DELETE FROM {table} WHERE id IN ({})", placeholders(ids.len()));
-            self.execute(bind_all(self.dialect.sql(&delete), &ids)).await?;
+            let delete = format!(
+                "DELETE FROM {table} WHERE id IN ({})",
+                placeholders(ids.len())
+            );
+            self.execute(bind_all(self.dialect.sql(&delete), &ids))
+                .await?;
         }
         Ok(!ids.is_empty())
     }

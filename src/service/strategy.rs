@@ -18,7 +18,9 @@ use async_trait::async_trait;
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Order};
-pub use crate::domain::strategy::{Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind};
+pub use crate::domain::strategy::{
+    Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind,
+};
 use crate::service::config::Servers;
 use crate::service::gate::Admit;
 use crate::service::store::Store;
@@ -36,25 +38,34 @@ pub trait Strategy: Debug + Send + Sync {
 /// Who sells a control oversells, so a service has to be started for it.
 pub fn check_control(servers: &Servers) -> Result<(), Refusal> {
     let why = "this oversells; it is for comparisons, and needs the option --allow-control";
-    if servers.allow_control { Ok(()) } else { Err(Refusal::invalid(why)) }
+    if servers.allow_control {
+        Ok(())
+    } else {
+        Err(Refusal::invalid(why))
+    }
 }
 
 impl StrategyKind {
     /// `InvalidRequest` says what to configure.
     pub fn open(self, servers: &Servers) -> Result<Arc<dyn Strategy>, Refusal> {
         Ok(match self {
-            Self::RedisSetNx | Self::Redlock | Self::Zookeeper | Self::Etcd | Self::DbUniqueInsert => {
-                Arc::new(locked::Locked(servers.lock(self)?))
-            }
+            Self::RedisSetNx
+            | Self::Redlock
+            | Self::Zookeeper
+            | Self::Etcd
+            | Self::DbUniqueInsert => Arc::new(locked::Locked(servers.lock(self)?)),
             Self::Rslock => Arc::new(locked::Locked(servers.rslock(self)?)),
             Self::DbForUpdate => Arc::new(db_for_update::ForUpdate),
             Self::DbVersion => Arc::new(db_version::Version),
-            Self::DbAdvisory => servers.check_advisory(self).map(|()| Arc::new(db_advisory::Advisory))?,
+            Self::DbAdvisory => servers
+                .check_advisory(self)
+                .map(|()| Arc::new(db_advisory::Advisory))?,
             Self::DbConditionalUpdate => Arc::new(db_conditional_update::ConditionalUpdate),
-            Self::RedisLua | Self::RedisWatch => {
-                servers.redis(self).map(|_| Arc::new(db_conditional_update::ConditionalUpdate))?
-            }
-            Self::NoLock => check_control(servers).map(|()| Arc::new(locked::Locked(no_lock::NoLock::default())))?,
+            Self::RedisLua | Self::RedisWatch => servers
+                .redis(self)
+                .map(|_| Arc::new(db_conditional_update::ConditionalUpdate))?,
+            Self::NoLock => check_control(servers)
+                .map(|()| Arc::new(locked::Locked(no_lock::NoLock::default())))?,
         })
     }
 

@@ -53,7 +53,14 @@ async fn nothing_is_left_of_a_killed_lab() {
     let dir = said.find_map(|line| Some(PathBuf::from(line.unwrap().strip_prefix("holds ")?)));
     let dir = dir.unwrap();
     let running = std::fs::read_to_string(dir.join("data/postmaster.pid")).unwrap();
-    let memory = running.lines().nth(6).unwrap().split_whitespace().last().unwrap().to_string();
+    let memory = running
+        .lines()
+        .nth(6)
+        .unwrap()
+        .split_whitespace()
+        .last()
+        .unwrap()
+        .to_string();
     let lab = dir.parent().unwrap();
     assert!(working_in(lab) > 8 && has_memory(&memory));
 
@@ -91,7 +98,11 @@ async fn a_server_of_somebody_else_is_left_alone() {
     let started = lab.start(&server::redis::REDIS, &[]).await;
     let why = started.unwrap_err().to_string();
     assert!(why.contains("Address already in use"), "{why}");
-    assert_eq!(stranger.accept().unwrap_err().kind(), ErrorKind::WouldBlock, "it was asked");
+    assert_eq!(
+        stranger.accept().unwrap_err().kind(),
+        ErrorKind::WouldBlock,
+        "it was asked"
+    );
 }
 
 #[tokio::test]
@@ -119,13 +130,22 @@ async fn databases_have_names_and_servers_have_settings() {
     let postgres = lab.shared(&server::postgres::POSTGRES).await.unwrap();
     let url = postgres[0].create_database("named").await.unwrap();
     assert!(url.contains("/named?"), "{url}");
-    let options = [("OPTIONS", "--maxmemory 7mb --appendfsync always".to_string())];
+    let options = [(
+        "OPTIONS",
+        "--maxmemory 7mb --appendfsync always".to_string(),
+    )];
     let redis = lab.start(&server::redis::REDIS, &options).await.unwrap();
     let facts = redis[0].facts().await;
-    assert_eq!([&*facts["maxmemory"], &*facts["appendfsync"]], ["7340032", "always"]);
+    assert_eq!(
+        [&*facts["maxmemory"], &*facts["appendfsync"]],
+        ["7340032", "always"]
+    );
     let redlock = lab.shared(&server::redis::REDLOCK).await.unwrap();
     let (name, urls) = lab::option(&redlock);
-    assert_eq!((name, urls.split(',').count()), ("FLASHLOCK_REDLOCK_URLS", 5));
+    assert_eq!(
+        (name, urls.split(',').count()),
+        ("FLASHLOCK_REDLOCK_URLS", 5)
+    );
 }
 
 /// How many processes do.
@@ -137,5 +157,7 @@ fn working_in(dir: &Path) -> usize {
 
 fn has_memory(segment: &str) -> bool {
     let segments = std::fs::read_to_string("/proc/sysvipc/shm").unwrap();
-    segments.lines().any(|line| line.split_whitespace().nth(1) == Some(segment))
+    segments
+        .lines()
+        .any(|line| line.split_whitespace().nth(1) == Some(segment))
 }

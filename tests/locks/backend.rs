@@ -74,7 +74,10 @@ pub(crate) const ZOOKEEPER: Backend = Backend {
 /// Three that elect a leader.
 pub(crate) const ENSEMBLE: Backend = Backend {
     name: "zookeeper-ensemble",
-    server: Some(&ServerKind { nodes: 3, ..server::zookeeper::ZOOKEEPER }),
+    server: Some(&ServerKind {
+        nodes: 3,
+        ..server::zookeeper::ZOOKEEPER
+    }),
     ..ZOOKEEPER
 };
 
@@ -92,8 +95,14 @@ pub(crate) const ETCD: Backend = Backend {
 };
 
 #[cfg(feature = "lock-etcd")]
-pub(crate) const ETCD_CLUSTER: Backend =
-    Backend { name: "etcd-cluster", server: Some(&ServerKind { nodes: 3, ..server::etcd::ETCD }), ..ETCD };
+pub(crate) const ETCD_CLUSTER: Backend = Backend {
+    name: "etcd-cluster",
+    server: Some(&ServerKind {
+        nodes: 3,
+        ..server::etcd::ETCD
+    }),
+    ..ETCD
+};
 
 pub(crate) const POSTGRES: Backend = Backend {
     name: "postgres",
@@ -113,7 +122,11 @@ pub(crate) const MARIADB: Backend = Backend {
     ..POSTGRES
 };
 
-pub(crate) const SQLITE: Backend = Backend { name: "sqlite", server: None, ..POSTGRES };
+pub(crate) const SQLITE: Backend = Backend {
+    name: "sqlite",
+    server: None,
+    ..POSTGRES
+};
 
 /// Those that a worker process may be asked for.
 pub(crate) const ALL: &[&Backend] = &[
@@ -144,7 +157,11 @@ impl Backend {
 
 pub(crate) fn pool(url: &str) -> sqlx::AnyPool {
     sqlx::any::install_default_drivers();
-    sqlx::pool::PoolOptions::new().max_connections(4).acquire_timeout(Duration::from_secs(1)).connect_lazy(url).unwrap()
+    sqlx::pool::PoolOptions::new()
+        .max_connections(4)
+        .acquire_timeout(Duration::from_secs(1))
+        .connect_lazy(url)
+        .unwrap()
 }
 
 async fn flush(urls: Vec<String>) {

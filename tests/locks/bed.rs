@@ -21,9 +21,15 @@ use super::backend::{Backend, pool};
 pub(crate) const SOON: Duration = Duration::from_secs(5);
 
 /// Leases that would be noticed if they were left behind.
-pub(crate) const LONG: LockOptions =
-    LockOptions { wait: Duration::from_secs(30), ttl: Duration::from_secs(30), hold_max: Duration::from_secs(60) };
-pub(crate) const SHORT: LockOptions = LockOptions { ttl: Duration::from_secs(2), ..LONG };
+pub(crate) const LONG: LockOptions = LockOptions {
+    wait: Duration::from_secs(30),
+    ttl: Duration::from_secs(30),
+    hold_max: Duration::from_secs(60),
+};
+pub(crate) const SHORT: LockOptions = LockOptions {
+    ttl: Duration::from_secs(2),
+    ..LONG
+};
 
 /// What a line lets through. What it holds back is delivered late, as TCP does after a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +69,12 @@ impl Servers {
     pub(crate) async fn start(backend: &'static Backend) -> Self {
         let lab = Lab::new().unwrap();
         let memory = Path::new("/dev/shm");
-        let dir = if memory.exists() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
+        let dir = if memory.exists() {
+            tempfile::tempdir_in(memory)
+        } else {
+            tempfile::tempdir()
+        }
+        .unwrap();
         let options = [("OPTIONS", backend.options.to_string())];
         let nodes = match backend.server {
             Some(kind) => lab.start(kind, &options).await.unwrap(),
@@ -81,7 +92,13 @@ impl Servers {
                 sqlx::query(log).execute(&pool(&urls[0])).await.unwrap();
             }
         }
-        Self { backend, nodes, urls, lab, dir }
+        Self {
+            backend,
+            nodes,
+            urls,
+            lab,
+            dir,
+        }
     }
 
     /// A file in the directory of these servers.
@@ -191,13 +208,23 @@ async fn connect(client: TcpStream, server: (Ipv4Addr, u16), line: watch::Receiv
     drop((client.set_nodelay(true), server.set_nodelay(true)));
     let (from_client, to_client) = client.into_split();
     let (from_server, to_server) = server.into_split();
-    let requests = pass(from_client, to_server, line.clone(), &[Line::Open, Line::Mute]);
+    let requests = pass(
+        from_client,
+        to_server,
+        line.clone(),
+        &[Line::Open, Line::Mute],
+    );
     let answers = pass(from_server, to_client, line, &[Line::Open]);
     // Both end together, but a request that is held back still arrives.
     select(pin!(requests), pin!(answers)).await;
 }
 
-async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut line: watch::Receiver<Line>, when: &[Line]) {
+async fn pass(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    mut line: watch::Receiver<Line>,
+    when: &[Line],
+) {
     let mut buffer = vec![0; 65536];
     loop {
         let mut cut = line.clone();
@@ -205,7 +232,9 @@ async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut line: watch::
             read = from.read(&mut buffer) => read.unwrap_or(0),
             _ = cut.wait_for(|line| *line == Line::Cut) => return,
         };
-        let now = line.wait_for(|line| when.contains(line) || *line == Line::Cut).await;
+        let now = line
+            .wait_for(|line| when.contains(line) || *line == Line::Cut)
+            .await;
         let is_cut = now.is_ok_and(|now| *now == Line::Cut);
         if read == 0 || is_cut || to.write_all(&buffer[..read]).await.is_err() {
             return;

@@ -87,7 +87,10 @@ pub(crate) async fn busy_at_the_first_question(bed: Bed) {
         let spin = move || while begun_at.elapsed() < Duration::from_millis(300) {};
         let busy: Vec<_> = (0..threads).map(|_| std::thread::spawn(spin)).collect();
         let result = bed.client(LONG).try_acquire(&bed.name).await;
-        assert!(matches!(result, Err(AcquireError::Busy)), "beside {threads} threads: {result:?}");
+        assert!(
+            matches!(result, Err(AcquireError::Busy)),
+            "beside {threads} threads: {result:?}"
+        );
         busy.into_iter().for_each(|thread| thread.join().unwrap());
     }
     guard.release().await.unwrap();
@@ -98,9 +101,11 @@ pub(crate) async fn acquire_dropped_at_any_poll(bed: Bed) {
     for k in 0..=20 {
         // A new client connects first.
         drop(polled(k, bed.client(LONG).acquire(&bed.name)).await);
-        bed.assert_free(&rival, &format!("new client, {k} polls")).await;
+        bed.assert_free(&rival, &format!("new client, {k} polls"))
+            .await;
         drop(polled(k, client.acquire(&bed.name)).await);
-        bed.assert_free(&rival, &format!("free lock, {k} polls")).await;
+        bed.assert_free(&rival, &format!("free lock, {k} polls"))
+            .await;
         for holder in [&client, &rival] {
             // It waits; then the lock comes, from this process or from another, when it has just gone.
             let guard = bed.acquired(holder).await;
@@ -111,19 +116,25 @@ pub(crate) async fn acquire_dropped_at_any_poll(bed: Bed) {
                 drop(timeout(Duration::from_micros(k as u64 * 50), &mut waiter).await);
             }
             drop(waiter);
-            bed.assert_free(&rival, &format!("held lock, {k} polls")).await;
+            bed.assert_free(&rival, &format!("held lock, {k} polls"))
+                .await;
         }
     }
     for us in (0..3000).step_by(100) {
         drop(timeout(Duration::from_micros(us), client.acquire(&bed.name)).await);
-        bed.assert_free(&rival, &format!("dropped after {us} us")).await;
+        bed.assert_free(&rival, &format!("dropped after {us} us"))
+            .await;
     }
 }
 
 /// A `select!` loop polls an acquire once, and is then busy with something else.
 pub(crate) async fn acquire_that_is_not_polled_keeps_nobody_waiting(bed: Bed) {
     let client = bed.client(LONG);
-    let impatient = client.with(LockOptions { wait: Duration::from_millis(300), ttl: SHORT.ttl, ..LONG });
+    let impatient = client.with(LockOptions {
+        wait: Duration::from_millis(300),
+        ttl: SHORT.ttl,
+        ..LONG
+    });
     bed.warm(&client).await;
     let guard = bed.acquired(&client).await;
     let mut paused = [0; 3].map(|_| Box::pin(impatient.acquire(&bed.name)));
@@ -133,14 +144,25 @@ pub(crate) async fn acquire_that_is_not_polled_keeps_nobody_waiting(bed: Bed) {
     // One is granted the lock and does not see it; the others wait in vain, and do not see that.
     guard.release().await.unwrap();
     for rival in [client.clone(), bed.client(LONG)] {
-        let acquired = timeout(bed.backend.lease_max(SHORT.ttl) + SOON, bed.acquired(&rival)).await;
+        let acquired = timeout(
+            bed.backend.lease_max(SHORT.ttl) + SOON,
+            bed.acquired(&rival),
+        )
+        .await;
         acquired.expect("it has to wait").release().await.unwrap();
     }
     for acquiring in paused {
-        assert!(acquiring.await.is_err(), "it was granted a lock that it had lost");
+        assert!(
+            acquiring.await.is_err(),
+            "it was granted a lock that it had lost"
+        );
     }
     // Locks beside it are renewed meanwhile.
-    let other = client.with(SHORT).acquire(&"beside".parse().unwrap()).await.unwrap();
+    let other = client
+        .with(SHORT)
+        .acquire(&"beside".parse().unwrap())
+        .await
+        .unwrap();
     let mut acquiring = Box::pin(client.acquire(&bed.name));
     // On a busy machine, a server may answer within the poll.
     drop(polled_once(acquiring.as_mut()).await);
@@ -164,17 +186,24 @@ pub(crate) async fn guard_dropped(bed: Bed) {
         bed.assert_free(&rival, "guard dropped").await;
         let guard = bed.acquired(&client).await;
         std::thread::spawn(move || drop(guard)).join().unwrap();
-        bed.assert_free(&rival, "guard dropped outside of the runtime").await;
+        bed.assert_free(&rival, "guard dropped outside of the runtime")
+            .await;
         let guard = bed.acquired(&client).await;
         drop(polled(k, guard.release()).await);
-        bed.assert_free(&rival, &format!("release dropped after {k} polls")).await;
+        bed.assert_free(&rival, &format!("release dropped after {k} polls"))
+            .await;
     }
 }
 
 pub(crate) async fn late_release_is_refused(bed: Bed) {
-    let client = bed.client(LockOptions { hold_max: SHORT.ttl, ..SHORT });
+    let client = bed.client(LockOptions {
+        hold_max: SHORT.ttl,
+        ..SHORT
+    });
     let late = bed.acquired(&client).await;
-    timeout(bed.backend.lease_max(SHORT.ttl), late.lost()).await.expect("never renewed");
+    timeout(bed.backend.lease_max(SHORT.ttl), late.lost())
+        .await
+        .expect("never renewed");
     let rival = bed.client(SHORT);
     let guard = bed.acquired(&rival).await;
     assert!(matches!(late.release().await, Err(ReleaseError::NotOwner)));
@@ -185,7 +214,10 @@ pub(crate) async fn late_release_is_refused(bed: Bed) {
 
 /// It has been held for `hold_max`, and its neighbours wait; then it is released, which must not take it from the next holder.
 pub(crate) async fn lost_holder_frees_its_neighbours(bed: Bed) {
-    let client = bed.client(LockOptions { hold_max: SHORT.ttl, ..SHORT });
+    let client = bed.client(LockOptions {
+        hold_max: SHORT.ttl,
+        ..SHORT
+    });
     for _ in 0..2 {
         let hung = bed.acquired(&client).await;
         let waiting = tokio::spawn({
@@ -194,7 +226,10 @@ pub(crate) async fn lost_holder_frees_its_neighbours(bed: Bed) {
         });
         hung.lost().await;
         let released = hung.release().await;
-        assert!(matches!(released, Err(ReleaseError::NotOwner)), "{released:?}");
+        assert!(
+            matches!(released, Err(ReleaseError::NotOwner)),
+            "{released:?}"
+        );
         let guard = timeout(bed.backend.lease_max(SHORT.ttl) + SOON, waiting).await;
         let guard = guard.expect("freed").unwrap();
         bed.assert_refused(&bed.client(SHORT)).await;
@@ -254,7 +289,9 @@ pub(crate) async fn release_wakes_waiters_elsewhere(bed: Bed) {
         });
         sleep(Duration::from_millis(150)).await;
         guard.release().await.unwrap();
-        let woken = timeout(SOON, waiting).await.expect("it waits for the lease to end");
+        let woken = timeout(SOON, waiting)
+            .await
+            .expect("it waits for the lease to end");
         woken.unwrap().release().await.unwrap();
     }
 }
@@ -283,7 +320,10 @@ pub(crate) async fn one_process_does_not_starve_the_others(bed: Bed) {
         guard.release().await.unwrap();
     }
     worker.abort();
-    assert!(in_between < 30, "{in_between} holds while its rival waited ten times");
+    assert!(
+        in_between < 30,
+        "{in_between} holds while its rival waited ten times"
+    );
 }
 
 /// A client in a `static`, used by one runtime per thread, or per test.
@@ -298,7 +338,11 @@ pub(crate) async fn runtimes_do_not_depend_on_each_other(bed: Bed) {
     });
     let late = first.await.unwrap();
     let other = client.acquire(&"other".parse().unwrap()).await.unwrap();
-    let guard = timeout(bed.backend.lease_max(SHORT.ttl) + SOON, bed.acquired(&client)).await;
+    let guard = timeout(
+        bed.backend.lease_max(SHORT.ttl) + SOON,
+        bed.acquired(&client),
+    )
+    .await;
     let guard = guard.expect("its lease ends");
     assert!(!late.is_held());
     assert!(late.release().await.is_err());
@@ -313,14 +357,17 @@ pub(crate) async fn runtimes_do_not_depend_on_each_other(bed: Bed) {
         let (bed, client) = (bed.clone(), client.clone());
         move || {
             let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-            let begun = async { timeout(Duration::from_micros(100), client.acquire(&bed.name)).await };
+            let begun =
+                async { timeout(Duration::from_micros(100), client.acquire(&bed.name)).await };
             drop(runtime.block_on(begun));
             runtime
         }
     });
     let still = still.await.unwrap();
     let acquired = async { while client.acquire(&bed.name).await.is_err() {} };
-    timeout(SOON * 2, acquired).await.expect("it waits for the other");
+    timeout(SOON * 2, acquired)
+        .await
+        .expect("it waits for the other");
     still.shutdown_background();
 }
 
@@ -329,7 +376,11 @@ pub(crate) async fn observer_sees_each_step(bed: Bed) {
     let seen = Arc::new(Mutex::new(Vec::new()));
     client.observe({
         let seen = seen.clone();
-        move |event| seen.lock().unwrap().push((event.owner.to_string(), event.kind))
+        move |event| {
+            seen.lock()
+                .unwrap()
+                .push((event.owner.to_string(), event.kind))
+        }
     });
     // It has to ask again and again.
     let other = bed.acquired(&bed.client(LONG)).await;
@@ -343,11 +394,20 @@ pub(crate) async fn observer_sees_each_step(bed: Bed) {
     let (mut owners, kinds): (Vec<String>, Vec<_>) = seen.lock().unwrap().drain(..).unzip();
     owners.dedup();
     assert_eq!(owners.len(), 1);
-    let [LockEventKind::Asked, LockEventKind::Granted { fencing_token, .. }, renewals @ .., last] = &kinds[..] else {
+    let [
+        LockEventKind::Asked,
+        LockEventKind::Granted { fencing_token, .. },
+        renewals @ ..,
+        last,
+    ] = &kinds[..]
+    else {
         panic!("{kinds:?}");
     };
     assert_eq!(fencing_token.is_some(), bed.backend.has_tokens);
-    assert!(matches!(renewals, [LockEventKind::Renewed { .. }, ..]), "{kinds:?}");
+    assert!(
+        matches!(renewals, [LockEventKind::Renewed { .. }, ..]),
+        "{kinds:?}"
+    );
     assert_eq!(*last, LockEventKind::Released);
 }
 

@@ -14,8 +14,11 @@ use tokio::time::{Instant, sleep, timeout};
 use super::backend;
 use super::bed::{Bed, SOON};
 
-const OPTIONS: LockOptions =
-    LockOptions { wait: Duration::from_secs(4), ttl: Duration::from_secs(1), hold_max: Duration::from_secs(60) };
+const OPTIONS: LockOptions = LockOptions {
+    wait: Duration::from_secs(4),
+    ttl: Duration::from_secs(1),
+    hold_max: Duration::from_secs(60),
+};
 const FAULTS_FOR: Duration = Duration::from_secs(8);
 
 /// Who held it, with which token, from when to when (in nanoseconds).
@@ -37,10 +40,15 @@ fn now_ns() -> i64 {
 #[ignore = "the process that the claims below start"]
 async fn worker() {
     let variable = |name: &str| std::env::var(name).unwrap();
-    let backend = backend::ALL.iter().find(|it| it.name == variable("BACKEND"));
+    let backend = backend::ALL
+        .iter()
+        .find(|it| it.name == variable("BACKEND"));
     let urls: Vec<String> = variable("URLS").split(' ').map(str::to_string).collect();
     let end = Instant::now() + Duration::from_secs_f64(variable("SECONDS").parse().unwrap());
-    let notes = File::options().create(true).append(true).open(variable("NOTES"));
+    let notes = File::options()
+        .create(true)
+        .append(true)
+        .open(variable("NOTES"));
     let notes = Arc::new(Mutex::new(notes.unwrap()));
     let locks = (backend.unwrap().client)(&urls).with(OPTIONS);
     let name: LockName = variable("LOCK").parse().unwrap();
@@ -73,11 +81,19 @@ async fn worker() {
 
 fn start(bed: &Bed, notes: &str, lasts: Duration) -> Process {
     let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "KILL"]).arg(std::env::current_exe().unwrap());
+    command
+        .args(["--pdeathsig", "KILL"])
+        .arg(std::env::current_exe().unwrap());
     command.args(["--exact", "locks::contention::worker", "--ignored"]);
-    command.env("BACKEND", bed.backend.name).env("URLS", bed.servers.urls.join(" "));
-    command.env("SECONDS", lasts.as_secs_f64().to_string()).env("NOTES", notes);
-    command.env("LOCK", bed.name.to_string()).stdout(Stdio::null());
+    command
+        .env("BACKEND", bed.backend.name)
+        .env("URLS", bed.servers.urls.join(" "));
+    command
+        .env("SECONDS", lasts.as_secs_f64().to_string())
+        .env("NOTES", notes);
+    command
+        .env("LOCK", bed.name.to_string())
+        .stdout(Stdio::null());
     Process::start(command).unwrap()
 }
 
@@ -94,7 +110,12 @@ fn checked(bed: &Bed, notes: &str) -> Vec<Hold> {
     let text = std::fs::read_to_string(notes).unwrap();
     let hold = |line: &str| {
         let n: Vec<i64> = line.split(' ').map(|n| n.parse().unwrap()).collect();
-        Hold { process: n[0] as u32, token: n[1], from: n[2], until: n[3] }
+        Hold {
+            process: n[0] as u32,
+            token: n[1],
+            from: n[2],
+            until: n[3],
+        }
     };
     let mut holds: Vec<Hold> = text.lines().map(hold).collect();
     holds.sort_by_key(|hold| hold.from);
@@ -117,10 +138,19 @@ pub(crate) async fn fair(bed: Bed) {
         *counts.entry(hold.process).or_insert(0.0) += 1.0;
     }
     // Jain's index: 1 if all have the same.
-    let (sum, squares) = counts.values().fold((0.0, 0.0), |(sum, squares), n: &f64| (sum + n, squares + n * n));
+    let (sum, squares) = counts.values().fold((0.0, 0.0), |(sum, squares), n: &f64| {
+        (sum + n, squares + n * n)
+    });
     let jain = sum * sum / (4.0 * squares);
-    println!("{}: {} holds by four processes, Jain's index {jain:.2}", bed.backend.name, holds.len());
-    assert!(jain > if bed.backend.is_queue { 0.8 } else { 0.5 }, "{counts:?}");
+    println!(
+        "{}: {} holds by four processes, Jain's index {jain:.2}",
+        bed.backend.name,
+        holds.len()
+    );
+    assert!(
+        jain > if bed.backend.is_queue { 0.8 } else { 0.5 },
+        "{counts:?}"
+    );
 }
 
 /// Servers and processes are killed and frozen in turn, chosen by chance.
@@ -179,6 +209,14 @@ pub(crate) async fn excludes_whatever_fails(bed: Bed) {
     );
     assert!(holds.len() > 20);
     // Nothing stays behind.
-    let rival = bed.client(LockOptions { wait: SOON * 4, ..OPTIONS });
-    timeout(SOON * 4, bed.acquired(&rival)).await.expect("free").release().await.unwrap();
+    let rival = bed.client(LockOptions {
+        wait: SOON * 4,
+        ..OPTIONS
+    });
+    timeout(SOON * 4, bed.acquired(&rival))
+        .await
+        .expect("free")
+        .release()
+        .await
+        .unwrap();
 }

@@ -15,7 +15,9 @@ pub(crate) async fn removed_on_the_server_is_lost(bed: Bed) {
     remove().await;
     let lost = timeout(bed.backend.lease_max(SHORT.ttl), guard.lost()).await;
     lost.expect("it holds what is gone");
-    let other = timeout(SOON, bed.acquired(&rival)).await.expect("it was made again");
+    let other = timeout(SOON, bed.acquired(&rival))
+        .await
+        .expect("it was made again");
     assert!(other.fencing_token() > guard.fencing_token() || !bed.backend.has_tokens);
     assert!(matches!(guard.release().await, Err(ReleaseError::NotOwner)));
     other.release().await.unwrap();
@@ -23,7 +25,10 @@ pub(crate) async fn removed_on_the_server_is_lost(bed: Bed) {
     let guard = bed.acquired(&client).await;
     remove().await;
     let released = guard.release().await;
-    assert!(matches!(released, Err(ReleaseError::NotOwner)), "{released:?}");
+    assert!(
+        matches!(released, Err(ReleaseError::NotOwner)),
+        "{released:?}"
+    );
 }
 
 pub(crate) async fn flushed_scripts_are_loaded_again(bed: Bed) {
@@ -39,7 +44,10 @@ pub(crate) async fn flushed_scripts_are_loaded_again(bed: Bed) {
 }
 
 pub(crate) async fn killed_server_is_named_and_comes_back(bed: Bed) {
-    let client = bed.client(LockOptions { wait: Duration::from_secs(3), ..SHORT });
+    let client = bed.client(LockOptions {
+        wait: Duration::from_secs(3),
+        ..SHORT
+    });
     bed.warm(&client).await;
     bed.each_node(|node| node.process.kill());
     for _ in 0..2 {
@@ -63,9 +71,15 @@ pub(crate) async fn frozen_server_stops_the_holder(bed: Bed) {
         node.process.pause().await;
     }
     let frozen_at = Instant::now();
-    let other = client.with(LockOptions { wait: Duration::from_secs(1), ..SHORT });
+    let other = client.with(LockOptions {
+        wait: Duration::from_secs(1),
+        ..SHORT
+    });
     let error = other.acquire(&"other".parse().unwrap()).await;
-    assert!(!matches!(error, Ok(_) | Err(AcquireError::Busy)), "{error:?}");
+    assert!(
+        !matches!(error, Ok(_) | Err(AcquireError::Busy)),
+        "{error:?}"
+    );
     guard.lost().await;
     assert!(guard.valid_until() < frozen_at + bed.backend.lease_max(SHORT.ttl));
     bed.each_node(|node| node.process.resume());
@@ -94,7 +108,12 @@ pub(crate) async fn one_failed_renewal_loses_nothing(bed: Bed) {
 }
 
 /// Requests are lost, or only their answers; both come late, or never.
-const FAULTS: [(Line, bool); 4] = [(Line::Mute, false), (Line::Mute, true), (Line::Dead, false), (Line::Dead, true)];
+const FAULTS: [(Line, bool); 4] = [
+    (Line::Mute, false),
+    (Line::Mute, true),
+    (Line::Dead, false),
+    (Line::Dead, true),
+];
 
 /// The line fails from now on, for longer than a call may take.
 async fn during(bed: &Bed, (line, is_late): (Line, bool), call: impl Future<Output = ()>) {
@@ -107,7 +126,8 @@ async fn during(bed: &Bed, (line, is_late): (Line, bool), call: impl Future<Outp
         bed.line(Line::Open);
     };
     tokio::join!(heal, call);
-    bed.assert_free(&bed.client(LONG), &format!("{line:?}, late: {is_late}")).await;
+    bed.assert_free(&bed.client(LONG), &format!("{line:?}, late: {is_late}"))
+        .await;
 }
 
 pub(crate) async fn lost_grant_leaves_nothing(bed: Bed) {
@@ -130,7 +150,10 @@ pub(crate) async fn lost_release_leaves_nothing(bed: Bed) {
         let guard = bed.acquired(&bed.remote_client(LONG)).await;
         let call = async {
             let released = guard.release().await;
-            assert!(matches!(released, Err(ReleaseError::Pending(_))), "{released:?}");
+            assert!(
+                matches!(released, Err(ReleaseError::Pending(_))),
+                "{released:?}"
+            );
         };
         during(&bed, fault, call).await;
     }
@@ -147,7 +170,10 @@ pub(crate) async fn lost_hand_over_leaves_nothing(bed: Bed) {
         sleep(Duration::from_millis(100)).await;
         let call = async {
             let released = guard.release().await;
-            assert!(matches!(released, Err(ReleaseError::Pending(_))), "{released:?}");
+            assert!(
+                matches!(released, Err(ReleaseError::Pending(_))),
+                "{released:?}"
+            );
             if let Ok(guard) = waiting.await.unwrap() {
                 assert!(guard.is_held());
                 drop(guard.release().await);
@@ -159,15 +185,23 @@ pub(crate) async fn lost_hand_over_leaves_nothing(bed: Bed) {
 
 pub(crate) async fn cut_off_holder_stops_before_its_rival_starts(bed: Bed) {
     for hold_max in [SHORT.hold_max, SHORT.ttl] {
-        let guard = Arc::new(bed.acquired(&bed.remote_client(LockOptions { hold_max, ..SHORT })).await);
+        let guard = Arc::new(
+            bed.acquired(&bed.remote_client(LockOptions { hold_max, ..SHORT }))
+                .await,
+        );
         if hold_max > SHORT.ttl {
             sleep(SHORT.ttl / 2).await; // It is renewed.
         }
         bed.line(Line::Dead);
         let rival = bed.client(SHORT);
-        let waiting = timeout(bed.backend.lease_max(SHORT.ttl) + SOON, bed.acquired(&rival));
+        let waiting = timeout(
+            bed.backend.lease_max(SHORT.ttl) + SOON,
+            bed.acquired(&rival),
+        );
         let other = waiting.await.expect("the lease ends");
-        let late = guard.valid_until().saturating_duration_since(Instant::now());
+        let late = guard
+            .valid_until()
+            .saturating_duration_since(Instant::now());
         assert!(!guard.is_held(), "both hold it for {late:?}");
         other.release().await.unwrap();
         bed.line(Line::Open);
@@ -175,7 +209,10 @@ pub(crate) async fn cut_off_holder_stops_before_its_rival_starts(bed: Bed) {
 }
 
 pub(crate) async fn expired_on_its_way_is_not_returned(bed: Bed) {
-    let options = LockOptions { ttl: Duration::from_millis(200), ..SHORT };
+    let options = LockOptions {
+        ttl: Duration::from_millis(200),
+        ..SHORT
+    };
     for delay_ms in [150, 195, 205, 400] {
         let client = bed.remote_client(options);
         bed.warm(&client).await;
@@ -186,7 +223,10 @@ pub(crate) async fn expired_on_its_way_is_not_returned(bed: Bed) {
         };
         let (guard, ()) = tokio::join!(bed.acquired(&client), heal);
         let late = Instant::now().saturating_duration_since(guard.valid_until());
-        assert!(guard.is_held() || late < Duration::from_millis(100), "after {delay_ms} ms: over since {late:?}");
+        assert!(
+            guard.is_held() || late < Duration::from_millis(100),
+            "after {delay_ms} ms: over since {late:?}"
+        );
         let rival = bed.client(SHORT).try_acquire(&bed.name).await;
         assert!(rival.is_err() || !guard.is_held());
         drop(guard.release().await);
@@ -195,7 +235,10 @@ pub(crate) async fn expired_on_its_way_is_not_returned(bed: Bed) {
 
 /// Also for those who wait in this process, and have not asked themselves; and where another held the lock before.
 pub(crate) async fn outage_is_not_busy(bed: Bed) {
-    let client = bed.remote_client(LockOptions { wait: Duration::from_millis(2500), ..SHORT });
+    let client = bed.remote_client(LockOptions {
+        wait: Duration::from_millis(2500),
+        ..SHORT
+    });
     bed.warm(&client).await;
     let _rivals_guard = bed.acquired(&bed.client(LONG)).await;
     let ask = || client.acquire(&bed.name);
@@ -206,14 +249,21 @@ pub(crate) async fn outage_is_not_busy(bed: Bed) {
     let (results, ()) = tokio::join!(async { tokio::join!(ask(), ask(), ask(), ask()) }, fail);
     let free = client.acquire(&"free".parse().unwrap()).await;
     for result in <[_; 4]>::from(results).into_iter().chain([free]) {
-        let is_named = matches!(result, Err(AcquireError::Unknown(_) | AcquireError::Unavailable(_)));
+        let is_named = matches!(
+            result,
+            Err(AcquireError::Unknown(_) | AcquireError::Unavailable(_))
+        );
         assert!(is_named, "{result:?}");
     }
     bed.line(Line::Open);
 }
 
 pub(crate) async fn dead_waiter_does_not_block(bed: Bed) {
-    let (holder, dead, rival) = (bed.client(LONG), bed.remote_client(SHORT), bed.client(SHORT));
+    let (holder, dead, rival) = (
+        bed.client(LONG),
+        bed.remote_client(SHORT),
+        bed.client(SHORT),
+    );
     let guard = bed.acquired(&holder).await;
     let dying = tokio::spawn({
         let bed = bed.clone();
@@ -229,7 +279,11 @@ pub(crate) async fn dead_waiter_does_not_block(bed: Bed) {
     sleep(Duration::from_millis(50)).await;
     guard.release().await.unwrap();
     let next = timeout(bed.backend.lease_max(SHORT.ttl) + SOON, waiting).await;
-    next.expect("it waits for the dead").unwrap().release().await.unwrap();
+    next.expect("it waits for the dead")
+        .unwrap()
+        .release()
+        .await
+        .unwrap();
     dying.abort();
 }
 
@@ -248,7 +302,10 @@ pub(crate) async fn minority_away_is_not_noticed(bed: Bed) {
         bed.assert_free(&client, "three of five").await;
     }
     nodes[2].process.kill();
-    let hasty = client.with(LockOptions { wait: Duration::from_secs(1), ..SHORT });
+    let hasty = client.with(LockOptions {
+        wait: Duration::from_secs(1),
+        ..SHORT
+    });
     // Two have said yes: it is not for certain that nothing was acquired.
     let error = hasty.acquire(&bed.name).await.unwrap_err();
     assert!(matches!(error, AcquireError::Unknown(_)), "{error}");
@@ -260,13 +317,20 @@ pub(crate) async fn minority_away_is_not_noticed(bed: Bed) {
 
 /// Its holder hangs, and the connection breaks when the lock is to be taken from it.
 pub(crate) async fn lost_lock_is_freed_once_the_line_is_back(bed: Bed) {
-    let client = bed.remote_client(LockOptions { hold_max: SHORT.ttl, ..SHORT });
+    let client = bed.remote_client(LockOptions {
+        hold_max: SHORT.ttl,
+        ..SHORT
+    });
     std::mem::forget(bed.acquired(&client).await);
     bed.line(Line::Cut);
     sleep(Duration::from_secs(3)).await;
     bed.line(Line::Open);
     let rival = bed.client(LONG);
-    let freed = timeout(bed.backend.lease_max(SHORT.ttl) + SOON, bed.acquired(&rival)).await;
+    let freed = timeout(
+        bed.backend.lease_max(SHORT.ttl) + SOON,
+        bed.acquired(&rival),
+    )
+    .await;
     freed.expect("it is held for ever").release().await.unwrap();
 }
 
@@ -286,7 +350,10 @@ pub(crate) async fn release_during_an_outage_is_noticed(bed: Bed) {
         sleep(Duration::from_millis(300)).await;
         bed.line(Line::Cut);
         bed.line(Line::Open);
-        let woken = timeout(SOON, waiting).await.expect("it sleeps on a free lock").unwrap();
+        let woken = timeout(SOON, waiting)
+            .await
+            .expect("it sleeps on a free lock")
+            .unwrap();
         // It may say that the server did not answer.
         if let Ok(guard) = woken {
             guard.release().await.unwrap();

@@ -26,21 +26,40 @@ async fn forgets(backend: &Backend) {
     let nodes = lab.start(backend.server.unwrap(), &default).await.unwrap();
     let urls: Vec<String> = nodes.iter().map(|node| node.url()).collect();
     let ttl = Duration::from_secs(4);
-    let options = LockOptions { ttl, hold_max: ttl, wait: Duration::from_secs(30) };
+    let options = LockOptions {
+        ttl,
+        hold_max: ttl,
+        wait: Duration::from_secs(30),
+    };
     let client = || (backend.client)(&urls).with(options);
     // What comes back is a counter that was saved some tokens ago.
-    client().acquire(&name()).await.unwrap().release().await.unwrap();
+    client()
+        .acquire(&name())
+        .await
+        .unwrap()
+        .release()
+        .await
+        .unwrap();
     for node in &nodes {
         node.sh("redis-cli -h $IP save").await.unwrap();
     }
-    client().acquire(&name()).await.unwrap().release().await.unwrap();
+    client()
+        .acquire(&name())
+        .await
+        .unwrap()
+        .release()
+        .await
+        .unwrap();
     let guard = client().acquire(&name()).await.unwrap();
     for node in nodes.iter().take(nodes.len() / 2 + 1) {
         node.process.kill();
         node.restart().await.unwrap();
     }
     let undecided = client().try_acquire(&name()).await;
-    assert!(!matches!(undecided, Err(AcquireError::Busy)), "it does not know");
+    assert!(
+        !matches!(undecided, Err(AcquireError::Busy)),
+        "it does not know"
+    );
     let other = client().acquire(&name()).await.unwrap();
     assert!(!guard.is_held(), "{}: two hold the lock", backend.name);
     assert!(other.fencing_token() > guard.fencing_token() || !backend.has_tokens);
@@ -60,7 +79,10 @@ async fn redlock_nodes_that_forgot_their_locks() {
 #[tokio::test]
 async fn redlock_on_one_server() {
     let lab = Lab::new().unwrap();
-    let nodes = lab.start(backend::REDIS.server.unwrap(), &[]).await.unwrap();
+    let nodes = lab
+        .start(backend::REDIS.server.unwrap(), &[])
+        .await
+        .unwrap();
     let urls: Vec<String> = (0..3).map(|n| format!("{}/{n}", nodes[0].url())).collect();
     let client = (backend::REDLOCK.client)(&urls).with(LockOptions::default());
     let refused = client.acquire(&name()).await;
@@ -84,7 +106,9 @@ async fn loses_a_member(backend: &'static Backend) {
                 }
             }
         };
-        timeout(SOON * 3, work).await.expect("it waits for the one that hangs");
+        timeout(SOON * 3, work)
+            .await
+            .expect("it waits for the one that hangs");
         node.process.resume();
         sleep(Duration::from_secs(1)).await;
     }
@@ -116,14 +140,22 @@ async fn etcd_that_forgot_a_login() {
     etcd.auth_enable().await.unwrap();
     let user = ConnectOptions::new().with_user("root", "secret");
     let client = LockClient::new(Etcd::new(&[nodes[0].url()], "locks/", user));
-    client.acquire(&name()).await.unwrap().release().await.unwrap();
+    client
+        .acquire(&name())
+        .await
+        .unwrap()
+        .release()
+        .await
+        .unwrap();
     nodes[0].restart().await.unwrap();
     let again = async {
         while client.acquire(&name()).await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(SOON, again).await.expect("it goes on with the old login");
+    timeout(SOON, again)
+        .await
+        .expect("it goes on with the old login");
 }
 
 /// As soon as there is a master: until then it hears of an outage, and of no holder.
@@ -141,9 +173,15 @@ async fn acquired(client: &LockClient, name: &LockName) -> LockGuard {
 async fn redis_behind_sentinels() {
     let lab = Lab::new().unwrap();
     let nodes = lab.start(&server::redis::SENTINEL, &[]).await.unwrap();
-    let sentinels: Vec<String> = nodes.iter().map(|node| format!("redis://{}:26379", node.ip)).collect();
+    let sentinels: Vec<String> = nodes
+        .iter()
+        .map(|node| format!("redis://{}:26379", node.ip))
+        .collect();
     let client = || {
-        let master = Master::new("redis://flashlock").unwrap().known_to(&sentinels).unwrap();
+        let master = Master::new("redis://flashlock")
+            .unwrap()
+            .known_to(&sentinels)
+            .unwrap();
         LockClient::new(Redis::of(master, "t:", Duration::from_secs(1))).with(LONG)
     };
     let follower = client();
@@ -151,7 +189,9 @@ async fn redis_behind_sentinels() {
     let token = earlier.fencing_token();
     earlier.release().await.unwrap();
     nodes[0].process.pause().await;
-    let guard = timeout(SOON * 6, acquired(&follower, &name())).await.expect("a replica takes over");
+    let guard = timeout(SOON * 6, acquired(&follower, &name()))
+        .await
+        .expect("a replica takes over");
     assert!(guard.fencing_token() > token);
     nodes[0].process.resume();
     // It takes itself for the master until the others tell it.
@@ -171,7 +211,9 @@ async fn redis_behind_sentinels() {
         done";
     nodes[0].sh(follow).await.expect("it follows");
     nodes[0].sh(lead).await.expect("it leads");
-    let guard = timeout(SOON * 6, acquired(&follower, &name())).await.expect("its lock serves");
+    let guard = timeout(SOON * 6, acquired(&follower, &name()))
+        .await
+        .expect("its lock serves");
     assert!(guard.fencing_token() > token);
 }
 
@@ -210,9 +252,16 @@ async fn redis_cluster_that_changes() {
 
     // A slot that moves for longer than a lease, and its lock ahead of it.
     let ttl = Duration::from_secs(1);
-    let guard = client.with(LockOptions { ttl, ..LONG }).acquire(&"b".parse().unwrap()).await.unwrap();
+    let guard = client
+        .with(LockOptions { ttl, ..LONG })
+        .acquire(&"b".parse().unwrap())
+        .await
+        .unwrap();
     let third = nodes[2].sh("redis-cli -h $IP cluster myid").await.unwrap();
-    let begin = format!("redis-cli -e -h $IP cluster setslot 3300 importing {}", from.trim());
+    let begin = format!(
+        "redis-cli -e -h $IP cluster setslot 3300 importing {}",
+        from.trim()
+    );
     nodes[2].sh(&begin).await.unwrap();
     let go_ahead = format!(
         "redis-cli -e -h $IP cluster setslot 3300 migrating {} &&
@@ -225,11 +274,17 @@ async fn redis_cluster_that_changes() {
     assert!(guard.is_held(), "its renewals stay behind");
 
     nodes[1].process.kill();
-    timeout(SOON * 6, work()).await.expect("a replica takes over");
+    timeout(SOON * 6, work())
+        .await
+        .expect("a replica takes over");
     for node in [&nodes[0], &nodes[2]] {
-        let refusals = "redis-cli -h $IP info stats | grep -o 'total_error_replies:.*' | tr -dc 0-9";
+        let refusals =
+            "redis-cli -h $IP info stats | grep -o 'total_error_replies:.*' | tr -dc 0-9";
         let refusals: u32 = node.sh(refusals).await.unwrap().parse().unwrap();
         println!("{refusals} refusals");
-        assert!(refusals < 1000, "it is asked for the lost master without a pause: {refusals} refusals");
+        assert!(
+            refusals < 1000,
+            "it is asked for the lost master without a pause: {refusals} refusals"
+        );
     }
 }

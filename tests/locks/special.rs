@@ -25,7 +25,10 @@ pub(crate) async fn session_that_ended_holds_nothing(bed: Bed) {
     };
     assert!(matches!(old.acquire(&mut claim).await, Ok(Answer::Granted)));
     assert!(old.renew(&claim).await.unwrap());
-    assert!(!new.renew(&claim).await.unwrap(), "it renews what will expire");
+    assert!(
+        !new.renew(&claim).await.unwrap(),
+        "it renews what will expire"
+    );
     let granted = new.acquire(&mut claim).await;
     assert!(granted.is_err(), "{granted:?}");
     assert!(new.release(&claim).await.unwrap());
@@ -35,7 +38,11 @@ pub(crate) async fn session_that_ended_holds_nothing(bed: Bed) {
 pub(crate) async fn user_with_few_rights(bed: Bed) {
     let node = &bed.servers.nodes[0];
     let rights = "~t:* resetchannels +@read +@write +@scripting +time +hello +ping";
-    node.sh(&format!("redis-cli -h $IP acl setuser few on '>rights' {rights}")).await.unwrap();
+    node.sh(&format!(
+        "redis-cli -h $IP acl setuser few on '>rights' {rights}"
+    ))
+    .await
+    .unwrap();
     let url = node.url().replace("redis://", "redis://few:rights@");
     let clients = [0; 2].map(|_| (bed.backend.client)(std::slice::from_ref(&url)).with(LONG));
     let guard = bed.acquired(&clients[0]).await;
@@ -46,12 +53,20 @@ pub(crate) async fn user_with_few_rights(bed: Bed) {
     });
     sleep(Duration::from_millis(100)).await;
     guard.release().await.unwrap();
-    timeout(SOON, waiting).await.expect("woken").unwrap().release().await.unwrap();
+    timeout(SOON, waiting)
+        .await
+        .expect("woken")
+        .unwrap()
+        .release()
+        .await
+        .unwrap();
 }
 
 /// Processes to which this Redis can offer a lock.
 async fn listeners(bed: &Bed) -> usize {
-    let channels = bed.servers.nodes[0].sh("redis-cli -h $IP --raw pubsub channels 't:offers:*'").await;
+    let channels = bed.servers.nodes[0]
+        .sh("redis-cli -h $IP --raw pubsub channels 't:offers:*'")
+        .await;
     channels.unwrap().split_whitespace().count()
 }
 
@@ -66,7 +81,12 @@ pub(crate) async fn dead_waiters_are_skipped(bed: Bed) {
     let dead: Vec<_> = dead.collect();
     let queue = async || {
         let count = "redis-cli -h $IP --raw keys 't:*:waiting' | xargs -rd '\\n' -n 1 redis-cli -h $IP llen";
-        bed.servers.nodes[0].sh(count).await.unwrap().trim().to_string()
+        bed.servers.nodes[0]
+            .sh(count)
+            .await
+            .unwrap()
+            .trim()
+            .to_string()
     };
     let all_wait = async {
         while queue().await != "20" {
@@ -82,7 +102,9 @@ pub(crate) async fn dead_waiters_are_skipped(bed: Bed) {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(SOON, all_gone).await.expect("their connections end");
+    timeout(SOON, all_gone)
+        .await
+        .expect("their connections end");
     guard.release().await.unwrap();
     assert_eq!(queue().await, "0", "it waits for the dead one by one");
     bed.assert_free(&bed.client(LONG), "dead waiters").await;
@@ -92,9 +114,14 @@ pub(crate) async fn dead_waiters_are_skipped(bed: Bed) {
 pub(crate) async fn replica_is_left(bed: Bed) {
     let node = &bed.servers.nodes[0];
     let others = listeners(&bed).await;
-    let client = bed.client(LockOptions { wait: Duration::from_millis(300), ..SHORT });
+    let client = bed.client(LockOptions {
+        wait: Duration::from_millis(300),
+        ..SHORT
+    });
     bed.warm(&client).await;
-    node.sh("redis-cli -h $IP replicaof 127.0.0.1 1").await.unwrap();
+    node.sh("redis-cli -h $IP replicaof 127.0.0.1 1")
+        .await
+        .unwrap();
     let error = client.acquire(&bed.name).await.unwrap_err();
     assert!(matches!(error, AcquireError::Unavailable(_)), "{error}");
     let left = async {
@@ -102,7 +129,9 @@ pub(crate) async fn replica_is_left(bed: Bed) {
             drop(client.acquire(&bed.name).await);
         }
     };
-    timeout(SOON, left).await.expect("it stays with a server that refuses");
+    timeout(SOON, left)
+        .await
+        .expect("it stays with a server that refuses");
     node.sh("redis-cli -h $IP replicaof no one").await.unwrap();
     sleep(Duration::from_millis(600)).await;
     bed.assert_free(&client, "a master again").await;
@@ -115,27 +144,48 @@ pub(crate) async fn lock_wait_is_no_outage(bed: Bed) {
     let guard = bed.acquired(&client).await;
     // The counter's table knows no transactions: it keeps what the failed statement did.
     bed.servers.nodes[0]
-        .sh("mariadb --no-defaults -h $IP -u root --delimiter=/ flashlock -e \"
+        .sh(
+            "mariadb --no-defaults -h $IP -u root --delimiter=/ flashlock -e \"
             CREATE TABLE waits (n INT) ENGINE = MyISAM / INSERT INTO waits VALUES (1) /
             CREATE TRIGGER waits BEFORE UPDATE ON lock_lease FOR EACH ROW
                 IF (SELECT n FROM waits) > 0 THEN
                     UPDATE waits SET n = n - 1;
                     SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205;
-                END IF\"")
+                END IF\"",
+        )
         .await
         .unwrap();
     guard.release().await.expect("repeated");
     let again = "UPDATE waits SET n = 1";
-    sqlx::query(again).execute(&pool(&bed.servers.urls[0])).await.unwrap();
-    client.try_acquire(&bed.name).await.expect("it is free").release().await.unwrap();
-    sqlx::query("DROP TRIGGER waits").execute(&pool(&bed.servers.urls[0])).await.unwrap();
+    sqlx::query(again)
+        .execute(&pool(&bed.servers.urls[0]))
+        .await
+        .unwrap();
+    client
+        .try_acquire(&bed.name)
+        .await
+        .expect("it is free")
+        .release()
+        .await
+        .unwrap();
+    sqlx::query("DROP TRIGGER waits")
+        .execute(&pool(&bed.servers.urls[0]))
+        .await
+        .unwrap();
 }
 
 /// Its address may lead to the new master: then a new connection is all that it takes.
 pub(crate) async fn demoted_master_is_left(bed: Bed) {
-    let one = PoolOptions::new().max_connections(1).connect(&bed.servers.urls[0]).await.unwrap();
+    let one = PoolOptions::new()
+        .max_connections(1)
+        .connect(&bed.servers.urls[0])
+        .await
+        .unwrap();
     let client = LockClient::new(Database::new(one.clone()));
-    sqlx::query("SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY").execute(&one).await.unwrap();
+    sqlx::query("SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY")
+        .execute(&one)
+        .await
+        .unwrap();
     let error = client.acquire(&bed.name).await.unwrap_err();
     assert!(matches!(error, AcquireError::Unavailable(_)), "{error}");
     bed.assert_free(&client, "on a new connection").await;
@@ -153,7 +203,13 @@ pub(crate) async fn old_rows_are_deleted(bed: Bed) {
     // A row that another claim is about to change does not keep the others.
     let mut other = table.begin().await.unwrap();
     if bed.backend.server.is_some() {
-        client.acquire(&name(1)).await.unwrap().release().await.unwrap();
+        client
+            .acquire(&name(1))
+            .await
+            .unwrap()
+            .release()
+            .await
+            .unwrap();
         let change = "UPDATE lock_lease SET is_wanted = 0 WHERE name = 'order-1'";
         sqlx::query(change).execute(&mut *other).await.unwrap();
     }
@@ -162,7 +218,13 @@ pub(crate) async fn old_rows_are_deleted(bed: Bed) {
         sqlx::query(count).fetch_all(&table).await.unwrap().len()
     };
     for n in 2.. {
-        client.acquire(&name(n)).await.unwrap().release().await.unwrap();
+        client
+            .acquire(&name(n))
+            .await
+            .unwrap()
+            .release()
+            .await
+            .unwrap();
         if n % 50 == 0 && count().await == 0 {
             break;
         }

@@ -55,25 +55,42 @@ async fn a_lock_server_that_lost_its_data_blocks_nothing() {
     let lab = Lab::of_process();
     let (redis, zookeeper) = futures::join!(lab.start(&REDIS, &[]), lab.start(&ZOOKEEPER, &[]));
     let (redis, zookeeper) = (redis.expect("Redis"), zookeeper.expect("ZooKeeper"));
-    let shop = &Shop::open_on("postgres", 2, "", &[lab::option(&redis), lab::option(&zookeeper)]).await;
-    let sales = join_all(["redis-set-nx", "zookeeper", "db-unique-insert"].map(async |strategy| {
-        let forgetful = shop.create(strategy, &[("tea", 50)], json!({"pay_window_s": 12})).await;
-        join_all((0..10).map(async |n| {
-            let (activity, user) = (&forgetful, &format!("u{n}"));
-            for key in ["1", "2", "3"] {
-                let order = shop.buy(n, activity, user, key, "tea").await;
-                assert_eq!(order, "201 PENDING_PAYMENT", "{strategy}");
-                if key != "3" {
-                    assert_eq!(shop.cancel(n, &order.id(), user).await, "200 CLOSED", "{strategy}");
-                }
-            }
-        }))
-        .await;
-        let order = shop.buy(0, &forgetful, "before", "1", "tea").await.id();
-        (strategy, forgetful, order)
-    }))
+    let shop = &Shop::open_on(
+        "postgres",
+        2,
+        "",
+        &[lab::option(&redis), lab::option(&zookeeper)],
+    )
     .await;
-    redis[0].sh("redis-cli -h $IP FLUSHALL").await.expect("Redis forgets");
+    let sales = join_all(
+        ["redis-set-nx", "zookeeper", "db-unique-insert"].map(async |strategy| {
+            let forgetful = shop
+                .create(strategy, &[("tea", 50)], json!({"pay_window_s": 12}))
+                .await;
+            join_all((0..10).map(async |n| {
+                let (activity, user) = (&forgetful, &format!("u{n}"));
+                for key in ["1", "2", "3"] {
+                    let order = shop.buy(n, activity, user, key, "tea").await;
+                    assert_eq!(order, "201 PENDING_PAYMENT", "{strategy}");
+                    if key != "3" {
+                        assert_eq!(
+                            shop.cancel(n, &order.id(), user).await,
+                            "200 CLOSED",
+                            "{strategy}"
+                        );
+                    }
+                }
+            }))
+            .await;
+            let order = shop.buy(0, &forgetful, "before", "1", "tea").await.id();
+            (strategy, forgetful, order)
+        }),
+    )
+    .await;
+    redis[0]
+        .sh("redis-cli -h $IP FLUSHALL")
+        .await
+        .expect("Redis forgets");
     shop.execute("DELETE FROM lock_lease").await;
     zookeeper[0].process.kill();
     std::fs::remove_dir_all(zookeeper[0].dir.join("data")).expect("its data");
@@ -81,7 +98,11 @@ async fn a_lock_server_that_lost_its_data_blocks_nothing() {
     join_all(sales.iter().map(async |(strategy, activity, order)| {
         // The server is back, and grants its lock.
         let other = &shop.create(strategy, &[("tea", 1)], json!({})).await;
-        assert_eq!(shop.buy(0, other, "a", "1", "tea").await, "201 PENDING_PAYMENT", "{strategy}");
+        assert_eq!(
+            shop.buy(0, other, "a", "1", "tea").await,
+            "201 PENDING_PAYMENT",
+            "{strategy}"
+        );
         for n in 0..4 {
             let (user, is_blocked) = (&format!("after{n}"), AtomicBool::new(false));
             let click = async |attempt| {
@@ -90,13 +111,25 @@ async fn a_lock_server_that_lost_its_data_blocks_nothing() {
                 answer
             };
             let order = final_answer(click).await;
-            assert!(!is_blocked.into_inner() && order.status < 300, "{strategy}: {order:?}");
-            assert_eq!(shop.pay(0, &order.id(), user, &order.id()).await, "200 APPLIED", "{strategy}");
+            assert!(
+                !is_blocked.into_inner() && order.status < 300,
+                "{strategy}: {order:?}"
+            );
+            assert_eq!(
+                shop.pay(0, &order.id(), user, &order.id()).await,
+                "200 APPLIED",
+                "{strategy}"
+            );
         }
-        assert_eq!(shop.cancel(0, order, "before").await, "200 CLOSED", "{strategy}");
-        eventually(&format!("{strategy}: the others are closed by time"), async || {
-            shop.live_orders(activity).await == 4
-        })
+        assert_eq!(
+            shop.cancel(0, order, "before").await,
+            "200 CLOSED",
+            "{strategy}"
+        );
+        eventually(
+            &format!("{strategy}: the others are closed by time"),
+            async || shop.live_orders(activity).await == 4,
+        )
         .await;
         assert_eq!(shop.check_books(activity).await, [46], "{strategy}");
     }))

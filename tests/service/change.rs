@@ -15,7 +15,12 @@ async fn patch(shop: &Shop, activity: &str, key: &str, body: &Value) -> Answer {
 /// Reads the newest activity from the list and from its own route, which must agree.
 async fn newest(shop: &Shop) -> Value {
     let listed = shop.get(0, "/v1/activities").await.body["items"][0].clone();
-    assert_eq!(listed, shop.get(0, &format!("/v1/activities/{}", text(&listed["id"]))).await.body);
+    assert_eq!(
+        listed,
+        shop.get(0, &format!("/v1/activities/{}", text(&listed["id"])))
+            .await
+            .body
+    );
     listed
 }
 
@@ -23,12 +28,22 @@ async fn newest(shop: &Shop) -> Value {
 async fn a_key_applies_its_whole_change_once() {
     for database in DATABASES {
         let shop = &Shop::open(database, 1, "").await;
-        let activity = &shop.create("db-conditional-update", &[("tea", 5), ("cup", 5)], json!({})).await;
+        let activity = &shop
+            .create(
+                "db-conditional-update",
+                &[("tea", 5), ("cup", 5)],
+                json!({}),
+            )
+            .await;
         let add = |sku: &str, units: i64| json!([{"sku": sku, "units": units}]);
         let first = json!({"closes_at": "2998-01-01T00:00:00Z", "add": add("tea", 50)});
         let second = json!({"closes_at": "2999-01-01T00:00:00Z"});
         for (key, body) in [("k1", &first), ("k2", &second), ("k1", &first)] {
-            assert_eq!(patch(shop, activity, key, body).await.status, 200, "{database}");
+            assert_eq!(
+                patch(shop, activity, key, body).await.status,
+                200,
+                "{database}"
+            );
         }
         for (key, body) in [
             ("k1", &json!({"add": add("cup", 50)})),
@@ -36,59 +51,117 @@ async fn a_key_applies_its_whole_change_once() {
             ("k1", &second),
             ("k2", &first),
         ] {
-            assert_eq!(patch(shop, activity, key, body).await, "422 idempotency-key-reused", "{database} {body}");
+            assert_eq!(
+                patch(shop, activity, key, body).await,
+                "422 idempotency-key-reused",
+                "{database} {body}"
+            );
         }
         let status = newest(shop).await;
         assert_eq!(status["closes_at"], second["closes_at"], "{database}");
-        assert_eq!(status["skus"], json!([{"sku": "tea", "stock": 55}, {"sku": "cup", "stock": 5}]), "{database}");
+        assert_eq!(
+            status["skus"],
+            json!([{"sku": "tea", "stock": 55}, {"sku": "cup", "stock": 5}]),
+            "{database}"
+        );
 
-        let rivals =
-            ["tea", "cup"].map(async |sku| patch(shop, activity, "k3", &json!({"add": add(sku, 1)})).await.status);
+        let rivals = ["tea", "cup"].map(async |sku| {
+            patch(shop, activity, "k3", &json!({"add": add(sku, 1)}))
+                .await
+                .status
+        });
         let mut statuses = join_all(rivals).await;
         statuses.sort();
         assert_eq!(statuses, [200, 422], "{database}");
 
         shop.set(0, activity, "close").await;
-        assert_eq!(patch(shop, activity, "k1", &first).await.status, 200, "{database}");
-        assert_eq!(shop.check_books(activity).await.iter().sum::<i64>(), 61, "{database}");
+        assert_eq!(
+            patch(shop, activity, "k1", &first).await.status,
+            200,
+            "{database}"
+        );
+        assert_eq!(
+            shop.check_books(activity).await.iter().sum::<i64>(),
+            61,
+            "{database}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_completes_an_interrupted_change() {
     let shop = &Shop::open("postgres", 1, "").await;
-    let activity = &shop.create("db-conditional-update", &[("cup", 5), ("tea", 5)], json!({})).await;
+    let activity = &shop
+        .create(
+            "db-conditional-update",
+            &[("cup", 5), ("tea", 5)],
+            json!({}),
+        )
+        .await;
     let mut blocker = shop.pool.begin().await.unwrap();
-    sqlx::query("SELECT 1 FROM activity_sku WHERE sku = 'tea' FOR UPDATE").execute(&mut *blocker).await.unwrap();
+    sqlx::query("SELECT 1 FROM activity_sku WHERE sku = 'tea' FOR UPDATE")
+        .execute(&mut *blocker)
+        .await
+        .unwrap();
 
     let add = json!([{"sku": "cup", "units": 1}, {"sku": "tea", "units": 1}]);
     let change = json!({"closes_at": "2999-01-01T00:00:00Z", "add": add});
     assert_eq!(
-        shop.send(Method::PATCH, 0, &format!("/v1/activities/{activity}"), "k", &change).await,
+        shop.send(
+            Method::PATCH,
+            0,
+            &format!("/v1/activities/{activity}"),
+            "k",
+            &change
+        )
+        .await,
         "503 outcome-unknown"
     );
     drop(blocker);
-    assert_eq!(patch(shop, activity, "k", &change).await.body["closes_at"], change["closes_at"]);
+    assert_eq!(
+        patch(shop, activity, "k", &change).await.body["closes_at"],
+        change["closes_at"]
+    );
     assert_eq!(shop.check_books(activity).await, [6, 6]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn responses_show_the_effective_phase_and_a_typo_cannot_end_a_sale() {
     let shop = &Shop::open("sqlite", 1, "").await;
-    shop.create("db-version", &[("tea", 5)], json!({"opens_at": "2999-01-01T00:00:00Z"})).await;
+    shop.create(
+        "db-version",
+        &[("tea", 5)],
+        json!({"opens_at": "2999-01-01T00:00:00Z"}),
+    )
+    .await;
     assert_eq!(newest(shop).await["phase"], "SCHEDULED");
 
     let window = json!({"opens_at": "2000-01-01T00:00:00Z", "closes_at": "2999-01-01T00:00:00Z"});
     let activity = &shop.create("db-version", &[("tea", 5)], window).await;
-    let refused = patch(shop, activity, "k", &json!({"closes_at": "2001-01-01T00:00:00Z"})).await;
-    assert!(refused == "400 invalid-request" && text(&refused.body["detail"]).contains("/close"), "{refused:?}");
+    let refused = patch(
+        shop,
+        activity,
+        "k",
+        &json!({"closes_at": "2001-01-01T00:00:00Z"}),
+    )
+    .await;
+    assert!(
+        refused == "400 invalid-request" && text(&refused.body["detail"]).contains("/close"),
+        "{refused:?}"
+    );
     assert_eq!(shop.set(0, activity, "pause").await.body["phase"], "PAUSED");
     assert_eq!(shop.set(0, activity, "resume").await.body["phase"], "OPEN");
 
     let soon = || json!({"closes_at": Timestamp::now() + SignedDuration::from_secs(1)});
-    eventually("the end moves", async || patch(shop, activity, "k", &soon()).await.status == 200).await;
+    eventually("the end moves", async || {
+        patch(shop, activity, "k", &soon()).await.status == 200
+    })
+    .await;
     let path = &format!("/v1/activities/{activity}");
-    eventually("it ends", async || shop.get(0, path).await.body["phase"] == "ENDED").await;
+    eventually("it ends", async || {
+        shop.get(0, path).await.body["phase"] == "ENDED"
+    })
+    .await;
     assert_eq!(newest(shop).await["state"], "OPEN");
     assert_eq!(shop.set(0, activity, "close").await.body["phase"], "CLOSED");
 }
@@ -97,7 +170,11 @@ async fn responses_show_the_effective_phase_and_a_typo_cannot_end_a_sale() {
 async fn every_accepted_time_is_read_back_as_it_was_confirmed() {
     for database in DATABASES {
         let shop = &Shop::open(database, 1, "").await;
-        for opens_at in [Timestamp::MIN, "1969-12-31T23:59:59.9995Z".parse().unwrap(), Timestamp::now()] {
+        for opens_at in [
+            Timestamp::MIN,
+            "1969-12-31T23:59:59.9995Z".parse().unwrap(),
+            Timestamp::now(),
+        ] {
             let settings = json!({
                 "strategy": "redis-lua", "skus": [{"sku": "tea", "stock": 1}], "opens_at": opens_at, "closes_at": Timestamp::MAX,
             });
@@ -106,7 +183,11 @@ async fn every_accepted_time_is_read_back_as_it_was_confirmed() {
             for field in ["id", "opens_at", "closes_at"] {
                 assert_eq!(read[field], created.body[field], "{database}: {created:?}");
             }
-            assert_eq!(shop.buy(0, &created.id(), "ann", "1", "tea").await.status, 201, "{database}");
+            assert_eq!(
+                shop.buy(0, &created.id(), "ann", "1", "tea").await.status,
+                201,
+                "{database}"
+            );
         }
     }
 }

@@ -35,14 +35,21 @@ async fn released_routes_are_served() {
         let response = shop.send(Method::TRACE, 0, &path, "", &Value::Null).await;
 
         assert_eq!(response, "405 method-not-allowed", "{path} is not served");
-        assert!(response.header("allow").contains(&operation.method), "{} {path} is not served", operation.method);
+        assert!(
+            response.header("allow").contains(&operation.method),
+            "{} {path} is not served",
+            operation.method
+        );
     }
 }
 
 #[tokio::test]
 async fn released_operations_keep_their_ids_fields_and_enum_values() {
     let released = Contract::of(&RELEASED.json("openapi.json"));
-    assert_nothing_removed(&released.guarantees, &Contract::of(&current_openapi().await).guarantees);
+    assert_nothing_removed(
+        &released.guarantees,
+        &Contract::of(&current_openapi().await).guarantees,
+    );
 }
 
 #[tokio::test]
@@ -54,21 +61,36 @@ async fn released_requests_need_no_new_input() {
 
 #[tokio::test]
 async fn released_problem_types_keep_their_statuses() {
-    assert_nothing_removed(&problems(&RELEASED.json("openapi.json")), &problems(&current_openapi().await));
+    assert_nothing_removed(
+        &problems(&RELEASED.json("openapi.json")),
+        &problems(&current_openapi().await),
+    );
 }
 
 async fn current_openapi() -> Value {
-    Shop::open("sqlite", 1, "").await.get(0, "/openapi.json").await.body
+    Shop::open("sqlite", 1, "")
+        .await
+        .get(0, "/openapi.json")
+        .await
+        .body
 }
 
 #[tokio::test]
 async fn released_flags_are_accepted() {
-    for unknown in ["unknown", "serve --unknown", "serve --unknown VALUE", "serve --log-format=unknown"] {
+    for unknown in [
+        "unknown",
+        "serve --unknown",
+        "serve --unknown VALUE",
+        "serve --log-format=unknown",
+    ] {
         assert!(!is_accepted(unknown).await, "the probe accepts `{unknown}`");
     }
 
     for usage in RELEASED.read("flags.txt").lines() {
-        assert!(is_accepted(usage).await, "`flashlock {usage}` is no longer accepted");
+        assert!(
+            is_accepted(usage).await,
+            "`flashlock {usage}` is no longer accepted"
+        );
     }
 }
 
@@ -76,7 +98,12 @@ async fn released_flags_are_accepted() {
 async fn is_accepted(usage: &str) -> bool {
     // The parser validates the arguments before `--help`, and the subcommand never runs.
     let arguments = usage.trim_end_matches(" VALUE").split(' ');
-    let output = flashlock().args(arguments).arg("--help").output().await.expect("the binary runs");
+    let output = flashlock()
+        .args(arguments)
+        .arg("--help")
+        .output()
+        .await
+        .expect("the binary runs");
 
     if usage.ends_with(" VALUE") {
         String::from_utf8_lossy(&output.stderr).contains("a value is required")
@@ -87,7 +114,10 @@ async fn is_accepted(usage: &str) -> bool {
 
 #[tokio::test]
 async fn released_environment_variables_are_read() {
-    assert!(!is_read("UNRELATED").await, "the service fails to start regardless of the variable");
+    assert!(
+        !is_read("UNRELATED").await,
+        "the service fails to start regardless of the variable"
+    );
 
     for variable in RELEASED.read("variables.txt").lines() {
         assert!(is_read(variable).await, "{variable} is no longer read");
@@ -97,7 +127,10 @@ async fn released_environment_variables_are_read() {
 /// Returns whether `serve` refuses to start when `variable` is neither valid UTF-8 nor a usable path.
 async fn is_read(variable: &str) -> bool {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let address = format!("{}:8080", Lab::of_process().address().expect("a free address"));
+    let address = format!(
+        "{}:8080",
+        Lab::of_process().address().expect("a free address")
+    );
     let mut service = flashlock()
         .arg("serve")
         .current_dir(&directory)
@@ -112,7 +145,10 @@ async fn is_read(variable: &str) -> bool {
         if let Some(status) = service.try_wait().expect("the process can be polled") {
             return !status.success();
         }
-        assert!(started.elapsed() < WAIT_MAX, "with {variable}, the service neither listens nor exits");
+        assert!(
+            started.elapsed() < WAIT_MAX,
+            "with {variable}, the service neither listens nor exits"
+        );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     false
@@ -129,9 +165,18 @@ async fn released_metrics_keep_their_names_types_and_labels() {
     let released = metrics(&RELEASED.read("metrics.txt"));
 
     // Most metrics appear only after their first sample, so the test has to cause each of them.
-    let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis starts");
+    let redis = Lab::of_process()
+        .start(&REDIS, &[])
+        .await
+        .expect("Redis starts");
     let shop = Shop::open_on("postgres", 1, "--event-stream", &[lab::option(&redis)]).await;
-    let activity = shop.create("no-lock", &[("tea", 10_000)], json!({"guard": "fence", "batch_max": 1})).await;
+    let activity = shop
+        .create(
+            "no-lock",
+            &[("tea", 10_000)],
+            json!({"guard": "fence", "batch_max": 1}),
+        )
+        .await;
     let order = shop.buy(0, &activity, "first", "k1", "tea").await.id();
     shop.cancel(0, &order, "first").await;
 
@@ -139,10 +184,16 @@ async fn released_metrics_keep_their_names_types_and_labels() {
     let mut current = BTreeSet::new();
     while !released.is_subset(&current) && started.elapsed() < WAIT_MAX {
         // Concurrent purchases without a lock overtake each other's fencing tokens.
-        join_all((0..8).map(async |_| shop.click(0, &activity, &Uuid::new_v4().to_string(), "k1", "tea").await)).await;
+        join_all((0..8).map(async |_| {
+            shop.click(0, &activity, &Uuid::new_v4().to_string(), "k1", "tea")
+                .await
+        }))
+        .await;
         tokio::time::sleep(POLL_INTERVAL).await;
 
-        let scrape = shop.services[0].sh("curl -fs http://$IP:8080/metrics").await;
+        let scrape = shop.services[0]
+            .sh("curl -fs http://$IP:8080/metrics")
+            .await;
         current = metrics(&scrape.expect("the service exports metrics"));
     }
     assert_nothing_removed(&released, &current);
@@ -171,5 +222,10 @@ fn assert_nothing_removed(released: &BTreeSet<String>, current: &BTreeSet<String
     assert!(!released.is_empty(), "the snapshot is empty");
 
     let removed: Vec<&str> = released.difference(current).map(String::as_str).collect();
-    assert!(removed.is_empty(), "removed since {}:\n{}", RELEASED.release, removed.join("\n"));
+    assert!(
+        removed.is_empty(),
+        "removed since {}:\n{}",
+        RELEASED.release,
+        removed.join("\n")
+    );
 }

@@ -40,7 +40,12 @@ impl Setup {
         let recorded = Arc::clone(&posts);
         let router = axum::Router::new().fallback(move |headers: HeaderMap, body: String| {
             let event: Value = serde_json::from_str(&body).unwrap();
-            let post = Post { user: text(&event["data"]["user_id"]), kind: text(&event["type"]), headers, body };
+            let post = Post {
+                user: text(&event["data"]["user_id"]),
+                kind: text(&event["type"]),
+                headers,
+                body,
+            };
             recorded.lock().unwrap().push(post.clone());
             respond(post)
         });
@@ -49,26 +54,52 @@ impl Setup {
         tokio::spawn(async { axum::serve(listener, router).await });
 
         let shop = Shop::open(database, 1, "").await;
-        let activity = shop.create("db-conditional-update", &[("tea", 1000)], json!({})).await;
-        Self { shop, activity, url, posts }
+        let activity = shop
+            .create("db-conditional-update", &[("tea", 1000)], json!({}))
+            .await;
+        Self {
+            shop,
+            activity,
+            url,
+            posts,
+        }
     }
 
     async fn start_relay(&mut self, secret: &str) {
-        self.shop.start_service(&[("OPTIONS", format!("--webhook-url {} --webhook-secret {secret}", self.url))]).await;
+        self.shop
+            .start_service(&[(
+                "OPTIONS",
+                format!("--webhook-url {} --webhook-secret {secret}", self.url),
+            )])
+            .await;
     }
 
     async fn buy(&self, prefix: &str, count: usize) -> Vec<String> {
-        let buy = async |n| self.shop.buy(0, &self.activity, &format!("{prefix}{n}"), "1", "tea").await.id();
+        let buy = async |n| {
+            self.shop
+                .buy(0, &self.activity, &format!("{prefix}{n}"), "1", "tea")
+                .await
+                .id()
+        };
         join_all((0..count).map(buy)).await
     }
 
     async fn wait_for_outbox(&self, condition: &str, count: i64) {
         let select = format!("SELECT COUNT(*) FROM outbox WHERE {condition}");
-        eventually(&format!("{select} is {count}"), async || self.shop.number(&select).await == count).await;
+        eventually(&format!("{select} is {count}"), async || {
+            self.shop.number(&select).await == count
+        })
+        .await;
     }
 
     fn kinds(&self, user: &str) -> Vec<String> {
-        self.posts.lock().unwrap().iter().filter(|post| post.user == user).map(|post| post.kind.clone()).collect()
+        self.posts
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|post| post.user == user)
+            .map(|post| post.kind.clone())
+            .collect()
     }
 }
 
@@ -108,7 +139,11 @@ async fn events_that_hang_do_not_block_later_ones() {
     setup.start_relay("secret").await;
 
     setup.wait_for_outbox("TRUE", 10).await;
-    assert_eq!(setup.shop.number("SELECT MAX(attempts) FROM outbox").await, 0, "none has timed out yet");
+    assert_eq!(
+        setup.shop.number("SELECT MAX(attempts) FROM outbox").await,
+        0,
+        "none has timed out yet"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,36 +152,64 @@ async fn an_orders_events_are_delivered_in_sequence() {
     for database in DATABASES {
         IS_REPAIRED.store(false, Ordering::Relaxed);
         let mut setup = Setup::new(database, |post| async move {
-            let fails = post.user == "u0" && post.kind == "order.created" && !IS_REPAIRED.load(Ordering::Relaxed);
-            if fails { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::OK }
+            let fails = post.user == "u0"
+                && post.kind == "order.created"
+                && !IS_REPAIRED.load(Ordering::Relaxed);
+            if fails {
+                StatusCode::INTERNAL_SERVER_ERROR
+            } else {
+                StatusCode::OK
+            }
         })
         .await;
         for (n, order) in setup.buy("u", 10).await.iter().enumerate() {
             setup.shop.pay(0, order, &format!("u{n}"), order).await;
         }
-        setup.shop.execute("UPDATE outbox SET next_at = 0 WHERE payload LIKE '%order.paid%'").await;
+        setup
+            .shop
+            .execute("UPDATE outbox SET next_at = 0 WHERE payload LIKE '%order.paid%'")
+            .await;
         setup.shop.execute("UPDATE outbox SET refusals = 9").await;
         setup.start_relay("secret").await;
         setup.start_relay("secret").await;
 
         setup.wait_for_outbox("next_at IS NOT NULL", 1).await;
         for n in 1..10 {
-            assert_eq!(setup.kinds(&format!("u{n}")), ["order.created", "order.paid"], "{database}");
+            assert_eq!(
+                setup.kinds(&format!("u{n}")),
+                ["order.created", "order.paid"],
+                "{database}"
+            );
         }
         assert_eq!(setup.kinds("u0"), ["order.created"], "{database}");
 
         IS_REPAIRED.store(true, Ordering::Relaxed);
         let dead = text(&setup.shop.get(0, "/v1/outbox/dead").await.body["items"][0]["id"]);
-        setup.shop.post(0, &format!("/v1/outbox/dead/{dead}/replay"), "", &Value::Null).await;
+        setup
+            .shop
+            .post(
+                0,
+                &format!("/v1/outbox/dead/{dead}/replay"),
+                "",
+                &Value::Null,
+            )
+            .await;
         setup.wait_for_outbox("TRUE", 0).await;
-        assert_eq!(setup.kinds("u0"), ["order.created", "order.created", "order.paid"], "{database}");
+        assert_eq!(
+            setup.kinds("u0"),
+            ["order.created", "order.created", "order.paid"],
+            "{database}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retry_after_is_honoured_with_jitter_and_is_no_rejection() {
     let mut setup = Setup::new("sqlite", |post| async move {
-        (post.user[..3].parse::<StatusCode>().unwrap(), [("retry-after", "36000")])
+        (
+            post.user[..3].parse::<StatusCode>().unwrap(),
+            [("retry-after", "36000")],
+        )
     })
     .await;
     setup.buy("429", 3).await;
@@ -154,8 +217,19 @@ async fn retry_after_is_honoured_with_jitter_and_is_no_rejection() {
     let earliest = Timestamp::now().as_millisecond() + 36_000_000;
     setup.start_relay("secret").await;
 
-    setup.wait_for_outbox(&format!("attempts = 1 AND refusals = 0 AND next_at >= {earliest}"), 6).await;
-    assert!(setup.shop.number("SELECT MAX(next_at) - MIN(next_at) FROM outbox").await > 60_000);
+    setup
+        .wait_for_outbox(
+            &format!("attempts = 1 AND refusals = 0 AND next_at >= {earliest}"),
+            6,
+        )
+        .await;
+    assert!(
+        setup
+            .shop
+            .number("SELECT MAX(next_at) - MIN(next_at) FROM outbox")
+            .await
+            > 60_000
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,18 +237,27 @@ async fn a_rejected_event_is_retried_for_three_days() {
     let mut setup = Setup::new("sqlite", |_| async { StatusCode::INTERNAL_SERVER_ERROR }).await;
     setup.buy("u", 10).await;
     // Each event stands at a different step of the schedule.
-    setup.shop.execute("UPDATE outbox SET refusals = rowid - 1").await;
+    setup
+        .shop
+        .execute("UPDATE outbox SET refusals = rowid - 1")
+        .await;
     setup.start_relay("secret").await;
 
     setup.wait_for_outbox("attempts > 0", 10).await;
     setup.wait_for_outbox("next_at IS NULL", 1).await;
-    let hours = setup.shop.number("SELECT SUM(next_at / 1000 - unixepoch()) / 3600 FROM outbox").await;
+    let hours = setup
+        .shop
+        .number("SELECT SUM(next_at / 1000 - unixepoch()) / 3600 FROM outbox")
+        .await;
     assert!((72..90).contains(&hours), "{hours}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_secret_adds_a_signature_and_a_plain_one_logs_a_warning() {
-    for (secret, keys) in [("whsec_bmV3IQ,whsec_b2xkIQ==", &["new!", "old!"][..]), ("plain,text", &["plain,text"])] {
+    for (secret, keys) in [
+        ("whsec_bmV3IQ,whsec_b2xkIQ==", &["new!", "old!"][..]),
+        ("plain,text", &["plain,text"]),
+    ] {
         let mut setup = Setup::new("sqlite", |_| async {}).await;
         setup.buy("u", 1).await;
         setup.start_relay(secret).await;
@@ -184,10 +267,24 @@ async fn each_secret_adds_a_signature_and_a_plain_one_logs_a_warning() {
         let header = |name: &str| post.headers[name].to_str().unwrap();
         let signatures = keys.iter().map(|key| {
             let mut mac = Hmac::<sha2::Sha256>::new_from_slice(key.as_bytes()).unwrap();
-            mac.update(format!("{}.{}.{}", header("webhook-id"), header("webhook-timestamp"), post.body).as_bytes());
+            mac.update(
+                format!(
+                    "{}.{}.{}",
+                    header("webhook-id"),
+                    header("webhook-timestamp"),
+                    post.body
+                )
+                .as_bytes(),
+            );
             format!("v1,{}", BASE64_STANDARD.encode(mac.finalize().into_bytes()))
         });
-        assert_eq!(header("webhook-signature"), signatures.collect::<Vec<_>>().join(" "));
-        assert_eq!(setup.shop.services[1].log().contains("whsec_"), secret.starts_with("plain"));
+        assert_eq!(
+            header("webhook-signature"),
+            signatures.collect::<Vec<_>>().join(" ")
+        );
+        assert_eq!(
+            setup.shop.services[1].log().contains("whsec_"),
+            secret.starts_with("plain")
+        );
     }
 }

@@ -31,14 +31,21 @@ struct Receiver {
 
 impl Receiver {
     async fn start() -> (Arc<Self>, String) {
-        let receiver = Arc::new(Self { status: AtomicU16::new(200), ..Self::default() });
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let receiver = Arc::new(Self {
+            status: AtomicU16::new(200),
+            ..Self::default()
+        });
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a port");
         let options = format!(
             "--webhook-url http://{}/hook --webhook-secret whsec_{}",
             listener.local_addr().expect("an address"),
             BASE64_STANDARD.encode(KEY)
         );
-        let router = axum::Router::new().route("/hook", axum::routing::post(receive)).with_state(Arc::clone(&receiver));
+        let router = axum::Router::new()
+            .route("/hook", axum::routing::post(receive))
+            .with_state(Arc::clone(&receiver));
         let router = router.route("/login", axum::routing::any(async || "please log in"));
         tokio::spawn(async { axum::serve(listener, router).await });
         (receiver, options)
@@ -46,8 +53,12 @@ impl Receiver {
 
     fn types(&self, user: &str) -> Vec<String> {
         let taken = self.taken.lock().unwrap();
-        let mine = taken.values().filter(|(event, _)| event["data"]["user_id"] == user);
-        let mut types: Vec<_> = mine.map(|(event, times)| format!("{} {times}", text(&event["type"]))).collect();
+        let mine = taken
+            .values()
+            .filter(|(event, _)| event["data"]["user_id"] == user);
+        let mut types: Vec<_> = mine
+            .map(|(event, times)| format!("{} {times}", text(&event["type"])))
+            .collect();
         types.sort();
         types
     }
@@ -55,30 +66,57 @@ impl Receiver {
     /// When the first event of this type happened.
     fn time(&self, kind: &str) -> jiff::Timestamp {
         let taken = self.taken.lock().unwrap();
-        let (event, _) = taken.values().find(|(event, _)| event["type"] == kind).expect("an event");
+        let (event, _) = taken
+            .values()
+            .find(|(event, _)| event["type"] == kind)
+            .expect("an event");
         text(&event["timestamp"]).parse().expect("a time")
     }
 }
 
-async fn receive(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body: String) -> (StatusCode, HeaderMap) {
+async fn receive(
+    State(receiver): State<Arc<Receiver>>,
+    headers: HeaderMap,
+    body: String,
+) -> (StatusCode, HeaderMap) {
     let header = |name: &str| headers[name].to_str().unwrap().to_string();
     let mut mac = Hmac::<Sha256>::new_from_slice(KEY).unwrap();
-    mac.update(format!("{}.{}.{body}", header("webhook-id"), header("webhook-timestamp")).as_bytes());
+    mac.update(
+        format!(
+            "{}.{}.{body}",
+            header("webhook-id"),
+            header("webhook-timestamp")
+        )
+        .as_bytes(),
+    );
     let signature = format!("v1,{}", BASE64_STANDARD.encode(mac.finalize().into_bytes()));
     if header("webhook-signature") != signature {
         return (StatusCode::UNAUTHORIZED, HeaderMap::new());
     }
     let event: Value = serde_json::from_str(&body).unwrap();
     // It never takes what concerns this user.
-    let status = if event["data"]["user_id"] == "poison" { 500 } else { receiver.status.load(Ordering::Relaxed) };
+    let status = if event["data"]["user_id"] == "poison" {
+        500
+    } else {
+        receiver.status.load(Ordering::Relaxed)
+    };
     if status == 200 || status == SILENT {
-        receiver.taken.lock().unwrap().entry(header("webhook-id")).or_insert((event, 0)).1 += 1;
+        receiver
+            .taken
+            .lock()
+            .unwrap()
+            .entry(header("webhook-id"))
+            .or_insert((event, 0))
+            .1 += 1;
     }
     if status == SILENT {
         std::future::pending::<()>().await;
     }
     let location = [(header::LOCATION, "/login".parse().unwrap())];
-    (StatusCode::from_u16(status).unwrap(), location.into_iter().collect())
+    (
+        StatusCode::from_u16(status).unwrap(),
+        location.into_iter().collect(),
+    )
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,15 +124,32 @@ async fn a_web_hook_gets_each_event_once_it_takes_it() {
     for database in DATABASES {
         let (receiver, options) = Receiver::start().await;
         let shop = &Shop::open(database, 2, &options).await;
-        let activity = &shop.create("db-conditional-update", &[("tea", 99)], json!({})).await;
+        let activity = &shop
+            .create("db-conditional-update", &[("tea", 99)], json!({}))
+            .await;
         let buy = async |user: &str| shop.buy(0, activity, user, "1", "tea").await.id();
         shop.cancel(0, &buy("a").await, "a").await;
         shop.pay(0, &buy("b").await, "b", "1").await;
-        eventually("all four", async || receiver.types("a").len() + receiver.types("b").len() == 4).await;
-        assert_eq!(receiver.types("a"), ["order.closed 1", "order.created 1"], "{database}");
-        assert_eq!(receiver.types("b"), ["order.created 1", "order.paid 1"], "{database}");
+        eventually("all four", async || {
+            receiver.types("a").len() + receiver.types("b").len() == 4
+        })
+        .await;
+        assert_eq!(
+            receiver.types("a"),
+            ["order.closed 1", "order.created 1"],
+            "{database}"
+        );
+        assert_eq!(
+            receiver.types("b"),
+            ["order.created 1", "order.paid 1"],
+            "{database}"
+        );
         let paid_at = shop.number("SELECT created_at FROM payment").await;
-        assert_eq!(receiver.time("order.paid").as_millisecond(), paid_at, "{database}");
+        assert_eq!(
+            receiver.time("order.paid").as_millisecond(),
+            paid_at,
+            "{database}"
+        );
 
         // A redirect to a login page is no delivery, and what is never taken stands in nobody's way.
         receiver.status.store(302, Ordering::Relaxed);
@@ -102,17 +157,38 @@ async fn a_web_hook_gets_each_event_once_it_takes_it() {
         let refused = "SELECT COUNT(*) FROM outbox WHERE refusals > 0";
         eventually("both are refused", async || shop.number(refused).await == 2).await;
         receiver.status.store(200, Ordering::Relaxed);
-        eventually("the first is taken later", async || receiver.types("c") == ["order.created 1"]).await;
+        eventually("the first is taken later", async || {
+            receiver.types("c") == ["order.created 1"]
+        })
+        .await;
 
         // Ten refusals are a dead letter, which is kept until an operator sends it again.
-        shop.execute("UPDATE outbox SET refusals = 9, next_at = 0").await;
+        shop.execute("UPDATE outbox SET refusals = 9, next_at = 0")
+            .await;
         let dead = async || shop.get(0, "/v1/outbox/dead").await.body["items"].clone();
-        eventually("it is dead", async || dead().await[0]["order_id"] == *poison).await;
-        assert!(text(&dead().await[0]["last_error"]).contains("500"), "{database}");
+        eventually("it is dead", async || {
+            dead().await[0]["order_id"] == *poison
+        })
+        .await;
+        assert!(
+            text(&dead().await[0]["last_error"]).contains("500"),
+            "{database}"
+        );
         let replay = format!("/v1/outbox/dead/{}/replay", text(&dead().await[0]["id"]));
-        assert_eq!(shop.post(0, &replay, "", &Value::Null).await.status, 204, "{database}");
-        assert_eq!(shop.post(0, &replay, "", &Value::Null).await, "404 not-found", "{database}");
-        eventually("it is tried again", async || shop.number(refused).await == 1).await;
+        assert_eq!(
+            shop.post(0, &replay, "", &Value::Null).await.status,
+            204,
+            "{database}"
+        );
+        assert_eq!(
+            shop.post(0, &replay, "", &Value::Null).await,
+            "404 not-found",
+            "{database}"
+        );
+        eventually("it is tried again", async || {
+            shop.number(refused).await == 1
+        })
+        .await;
     }
 }
 
@@ -122,19 +198,29 @@ async fn events_wait_for_a_receiver_that_is_away() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
     let mut shop = Shop::open_on("sqlite", 1, "--event-stream", &[lab::option(&redis)]).await;
     redis[0].process.kill();
-    let activity = &shop.create("db-conditional-update", &[("tea", 9)], json!({})).await;
+    let activity = &shop
+        .create("db-conditional-update", &[("tea", 9)], json!({}))
+        .await;
     let order = shop.buy(0, activity, "a", "1", "tea").await.id();
-    eventually("it is tried", async || shop.number("SELECT attempts FROM outbox").await > 0).await;
+    eventually("it is tried", async || {
+        shop.number("SELECT attempts FROM outbox").await > 0
+    })
+    .await;
     // After a day, too, the next attempt is a minute away at most.
-    shop.execute("UPDATE outbox SET attempts = 1000, refusals = 0, last_error = NULL, next_at = 0").await;
+    shop.execute("UPDATE outbox SET attempts = 1000, refusals = 0, last_error = NULL, next_at = 0")
+        .await;
     let failed = "SELECT COUNT(*) FROM outbox WHERE last_error <> '' AND refusals = 0 \
                   AND next_at < unixepoch() * 1000 + 65000";
     eventually("it has failed", async || shop.number(failed).await == 1).await;
     // Nor are events deleted with what is old, though they are due.
-    let old = &shop.create("db-conditional-update", &[("tea", 9)], json!({})).await;
+    let old = &shop
+        .create("db-conditional-update", &[("tea", 9)], json!({}))
+        .await;
     shop.set(0, old, "close").await;
     eventually("the jobs are through with it", async || {
-        shop.number("SELECT COUNT(*) FROM activity WHERE settled_at IS NOT NULL").await == 1
+        shop.number("SELECT COUNT(*) FROM activity WHERE settled_at IS NOT NULL")
+            .await
+            == 1
     })
     .await;
     shop.execute(
@@ -143,9 +229,12 @@ async fn events_wait_for_a_receiver_that_is_away() {
          SELECT printf('%08x-0000-4000-8000-000000000000', n), n, '{}', 0 FROM numbers",
     )
     .await;
-    shop.start_service(&[("OPTIONS", "--event-stream --retention-days 0".to_string())]).await;
-    eventually("the old sale is deleted", async || shop.get(0, &format!("/v1/activities/{old}")).await.status == 404)
+    shop.start_service(&[("OPTIONS", "--event-stream --retention-days 0".to_string())])
         .await;
+    eventually("the old sale is deleted", async || {
+        shop.get(0, &format!("/v1/activities/{old}")).await.status == 404
+    })
+    .await;
     assert_eq!(shop.number("SELECT COUNT(*) FROM outbox").await, 3001);
     redis[0].restart().await.expect("Redis");
     eventually("it is delivered", async || {
@@ -153,8 +242,14 @@ async fn events_wait_for_a_receiver_that_is_away() {
         shop.number("SELECT COUNT(*) FROM outbox").await == 0
     })
     .await;
-    let stream = redis[0].sh("redis-cli -h $IP XRANGE flashlock:events - +").await.expect("a stream");
-    assert!(stream.contains(&order) && stream.contains("order.created"), "{stream}");
+    let stream = redis[0]
+        .sh("redis-cli -h $IP XRANGE flashlock:events - +")
+        .await
+        .expect("a stream");
+    assert!(
+        stream.contains(&order) && stream.contains("order.created"),
+        "{stream}"
+    );
 }
 
 /// The receiver has the event, and its sender dies or stands still: another sends it again once the claim is over.
@@ -162,11 +257,16 @@ async fn events_wait_for_a_receiver_that_is_away() {
 async fn an_event_whose_sender_is_gone_is_sent_again() {
     let (receiver, options) = Receiver::start().await;
     let mut shop = Shop::open("postgres", 1, &options).await;
-    let activity = shop.create("db-conditional-update", &[("tea", 9)], json!({})).await;
+    let activity = shop
+        .create("db-conditional-update", &[("tea", 9)], json!({}))
+        .await;
     for (n, user) in ["killed", "frozen"].into_iter().enumerate() {
         receiver.status.store(SILENT, Ordering::Relaxed);
         shop.buy_at(n, &activity, user, "1", "tea").await;
-        eventually("it is taken", async || receiver.types(user) == ["order.created 1"]).await;
+        eventually("it is taken", async || {
+            receiver.types(user) == ["order.created 1"]
+        })
+        .await;
         let sender = &shop.services[n].process;
         if user == "frozen" {
             sender.pause().await
@@ -176,8 +276,15 @@ async fn an_event_whose_sender_is_gone_is_sent_again() {
         receiver.status.store(200, Ordering::Relaxed);
         shop.start_service(&[]).await;
         // Half a minute later.
-        shop.execute("UPDATE outbox SET next_at = next_at - 30000").await;
-        eventually("it comes again", async || receiver.types(user) == ["order.created 2"]).await;
-        eventually("it is delivered", async || shop.number("SELECT COUNT(*) FROM outbox").await == 0).await;
+        shop.execute("UPDATE outbox SET next_at = next_at - 30000")
+            .await;
+        eventually("it comes again", async || {
+            receiver.types(user) == ["order.created 2"]
+        })
+        .await;
+        eventually("it is delivered", async || {
+            shop.number("SELECT COUNT(*) FROM outbox").await == 0
+        })
+        .await;
     }
 }

@@ -26,9 +26,16 @@ async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.expect("PostgreSQL");
     let at = lab.address().expect("an address");
-    let tap = Tap::start(at, postgres[0].ip, POSTGRES.port).await.expect("a tap");
-    let url = shop.database_url().replace(&postgres[0].ip.to_string(), &at.to_string());
-    let options = ("OPTIONS", "--allow-control --without-jobs --lock-journal locks".to_string());
+    let tap = Tap::start(at, postgres[0].ip, POSTGRES.port)
+        .await
+        .expect("a tap");
+    let url = shop
+        .database_url()
+        .replace(&postgres[0].ip.to_string(), &at.to_string());
+    let options = (
+        "OPTIONS",
+        "--allow-control --without-jobs --lock-journal locks".to_string(),
+    );
     shop.start_service(&[(POSTGRES.option, url), options]).await;
     (shop.services.len() - 1, tap)
 }
@@ -37,23 +44,52 @@ async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_may_have_a_wrong_clock() {
     let mut shop = Shop::open("postgres", 1, "").await;
-    shop.start_service(&[Lab::of_process().own_clock().expect("a C compiler")]).await;
-    shop.services[1].sh("echo 180 >ahead_s").await.expect("it is set on");
+    shop.start_service(&[Lab::of_process().own_clock().expect("a C compiler")])
+        .await;
+    shop.services[1]
+        .sh("echo 180 >ahead_s")
+        .await
+        .expect("it is set on");
     let date = async |service: usize| {
-        let healthy = reqwest::get(format!("{}/healthz", shop.services[service].url())).await.expect("an answer");
-        healthy.headers()["date"].to_str().expect("a text").to_string()
+        let healthy = reqwest::get(format!("{}/healthz", shop.services[service].url()))
+            .await
+            .expect("an answer");
+        healthy.headers()["date"]
+            .to_str()
+            .expect("a text")
+            .to_string()
     };
-    assert_ne!(date(0).await[..22], date(1).await[..22], "the second is ahead");
-    let (soon, now) = (jiff::Timestamp::now() + jiff::SignedDuration::from_secs(100), jiff::Timestamp::now());
+    assert_ne!(
+        date(0).await[..22],
+        date(1).await[..22],
+        "the second is ahead"
+    );
+    let (soon, now) = (
+        jiff::Timestamp::now() + jiff::SignedDuration::from_secs(100),
+        jiff::Timestamp::now(),
+    );
     let later = soon + jiff::SignedDuration::from_secs(100);
     for (strategy, booking) in [("db-conditional-update", "sync"), ("redis-lua", "async")] {
-        let terms = json!({"booking": booking, "pay_window_s": 60, "opens_at": now, "closes_at": soon});
+        let terms =
+            json!({"booking": booking, "pay_window_s": 60, "opens_at": now, "closes_at": soon});
         let open = &shop.create(strategy, &[("tea", 5)], terms).await;
-        let not_yet = &shop.create(strategy, &[("tea", 5)], json!({"opens_at": soon, "closes_at": later})).await;
+        let not_yet = &shop
+            .create(
+                strategy,
+                &[("tea", 5)],
+                json!({"opens_at": soon, "closes_at": later}),
+            )
+            .await;
         for service in [0, 1] {
-            let order = shop.buy_at(service, open, &format!("u{service}"), "1", "tea").await;
+            let order = shop
+                .buy_at(service, open, &format!("u{service}"), "1", "tea")
+                .await;
             assert!(order.status < 300, "{strategy}: {order:?}");
-            assert_eq!(shop.click(service, not_yet, "a", "1", "tea").await, "409 activity-not-open", "{strategy}");
+            assert_eq!(
+                shop.click(service, not_yet, "a", "1", "tea").await,
+                "409 activity-not-open",
+                "{strategy}"
+            );
         }
         // Neither process closes orders early, or books them twice.
         tokio::time::sleep(Duration::from_secs(3)).await;
@@ -66,28 +102,54 @@ async fn a_process_may_have_a_wrong_clock() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_database_clock_may_step_back() {
     let lab = Lab::of_process();
-    let postgres = lab.start(&POSTGRES, &[lab.own_clock().expect("a C compiler")]).await.expect("PostgreSQL");
-    postgres[0].sh("echo 120 >ahead_s").await.expect("it is set on");
+    let postgres = lab
+        .start(&POSTGRES, &[lab.own_clock().expect("a C compiler")])
+        .await
+        .expect("PostgreSQL");
+    postgres[0]
+        .sh("echo 120 >ahead_s")
+        .await
+        .expect("it is set on");
     let shop = Shop::open_on("postgres", 2, "", &[lab::option(&postgres)]).await;
     let opens_at = json!({"opens_at": jiff::Timestamp::now()});
-    let activity = &shop.create("db-conditional-update", &[("tea", 1)], opens_at).await;
+    let activity = &shop
+        .create("db-conditional-update", &[("tea", 1)], opens_at)
+        .await;
     let first = shop.buy(0, activity, "first", "1", "tea").await;
     assert_eq!(first, "201 PENDING_PAYMENT");
-    assert_eq!(shop.click(1, activity, "late", "1", "tea").await, "409 sold-out");
+    assert_eq!(
+        shop.click(1, activity, "late", "1", "tea").await,
+        "409 sold-out"
+    );
     assert_eq!(shop.cancel(0, &first.id(), "first").await.status, 200);
-    postgres[0].sh("echo 0 >ahead_s").await.expect("it is set back");
-    assert_eq!(shop.buy(0, activity, "second", "1", "tea").await, "201 PENDING_PAYMENT");
-    assert_eq!(shop.click(1, activity, "second", "1", "tea").await, "200 PENDING_PAYMENT");
-    assert_eq!(shop.click(1, activity, "late", "2", "tea").await, "409 sold-out");
+    postgres[0]
+        .sh("echo 0 >ahead_s")
+        .await
+        .expect("it is set back");
+    assert_eq!(
+        shop.buy(0, activity, "second", "1", "tea").await,
+        "201 PENDING_PAYMENT"
+    );
+    assert_eq!(
+        shop.click(1, activity, "second", "1", "tea").await,
+        "200 PENDING_PAYMENT"
+    );
+    assert_eq!(
+        shop.click(1, activity, "late", "2", "tea").await,
+        "409 sold-out"
+    );
 }
 
 /// The last that happened to a lock of this service, as its journal says.
 fn last_step(service: &Node) -> Option<Step> {
     let journal = std::fs::read_to_string(service.dir.join("locks")).expect("a journal");
-    let mut steps = journal.lines().map(|line| match serde_json::from_str(line).expect("a whole line") {
-        Event(_, _, What::Lock(lock)) => lock.step,
-        event => panic!("{event:?}"),
-    });
+    let mut steps =
+        journal.lines().map(
+            |line| match serde_json::from_str(line).expect("a whole line") {
+                Event(_, _, What::Lock(lock)) => lock.step,
+                event => panic!("{event:?}"),
+            },
+        );
     steps.rfind(|step| !matches!(step, Step::Called { .. } | Step::Returned))
 }
 
@@ -102,44 +164,72 @@ async fn a_purchase_survives_kill_9_at_every_point() {
         victims.push((strategy, booking, victim, tap));
     }
     let shop = &shop;
-    join_all(victims.iter().map(async |(strategy, booking, victim, tap)| {
-        let terms = if *strategy == "redis-lua" || *strategy == "redis-watch" {
-            json!({"booking": booking})
-        } else {
-            json!({"lock": {"ttl_ms": 1000}})
-        };
-        let terms = if strategy.starts_with("db-") && *strategy != "db-unique-insert" { json!({}) } else { terms };
-        let activity = &shop.create(strategy, &[("tea", 9)], terms).await;
-        for (n, (point, is_carried_out)) in [(INSERT, false), (COMMIT, false), (COMMIT, true)].into_iter().enumerate() {
-            let context = format!("{strategy} {booking} at {} {is_carried_out}", point[point.len() - 1]);
-            let (user, process) = (&format!("u{n}"), &shop.services[*victim].process);
-            let strike = async {
-                tap.keep(Point::Request(point)).await;
-                process.pause().await;
-                if is_carried_out {
-                    assert_eq!(tap.release().await, "COMMIT", "{context}");
+    join_all(
+        victims
+            .iter()
+            .map(async |(strategy, booking, victim, tap)| {
+                let terms = if *strategy == "redis-lua" || *strategy == "redis-watch" {
+                    json!({"booking": booking})
                 } else {
-                    tap.cut();
+                    json!({"lock": {"ttl_ms": 1000}})
+                };
+                let terms = if strategy.starts_with("db-") && *strategy != "db-unique-insert" {
+                    json!({})
+                } else {
+                    terms
+                };
+                let activity = &shop.create(strategy, &[("tea", 9)], terms).await;
+                for (n, (point, is_carried_out)) in
+                    [(INSERT, false), (COMMIT, false), (COMMIT, true)]
+                        .into_iter()
+                        .enumerate()
+                {
+                    let context = format!(
+                        "{strategy} {booking} at {} {is_carried_out}",
+                        point[point.len() - 1]
+                    );
+                    let (user, process) = (&format!("u{n}"), &shop.services[*victim].process);
+                    let strike = async {
+                        tap.keep(Point::Request(point)).await;
+                        process.pause().await;
+                        if is_carried_out {
+                            assert_eq!(tap.release().await, "COMMIT", "{context}");
+                        } else {
+                            tap.cut();
+                        }
+                        process.kill();
+                    };
+                    let (lost, ()) =
+                        futures::join!(shop.click(*victim, activity, user, "1", "tea"), strike);
+                    // On a busy machine it may have said before that it does not know.
+                    assert!(
+                        lost.status >= 500 || *booking == "async",
+                        "{context}: {lost:?}"
+                    );
+                    let is_held = matches!(
+                        last_step(&shop.services[*victim]),
+                        Some(Step::Granted { .. } | Step::Renewed { .. })
+                    );
+                    let is_in_journal = [
+                        "redis-set-nx",
+                        "redlock",
+                        "zookeeper",
+                        "etcd",
+                        "db-unique-insert",
+                    ]
+                    .contains(strategy);
+                    assert_eq!(is_held, is_in_journal, "{context}");
+                    let order = shop.buy_at(0, activity, user, "1", "tea").await;
+                    assert!(order.status < 300, "{context}: {order:?}");
+                    eventually(&format!("{context}: it is booked"), async || {
+                        shop.state(&order.id()).await == "200 PENDING_PAYMENT"
+                    })
+                    .await;
+                    shop.services[*victim].restart().await.expect("the victim");
                 }
-                process.kill();
-            };
-            let (lost, ()) = futures::join!(shop.click(*victim, activity, user, "1", "tea"), strike);
-            // On a busy machine it may have said before that it does not know.
-            assert!(lost.status >= 500 || *booking == "async", "{context}: {lost:?}");
-            let is_held =
-                matches!(last_step(&shop.services[*victim]), Some(Step::Granted { .. } | Step::Renewed { .. }));
-            let is_in_journal = ["redis-set-nx", "redlock", "zookeeper", "etcd", "db-unique-insert"].contains(strategy);
-            assert_eq!(is_held, is_in_journal, "{context}");
-            let order = shop.buy_at(0, activity, user, "1", "tea").await;
-            assert!(order.status < 300, "{context}: {order:?}");
-            eventually(&format!("{context}: it is booked"), async || {
-                shop.state(&order.id()).await == "200 PENDING_PAYMENT"
-            })
-            .await;
-            shop.services[*victim].restart().await.expect("the victim");
-        }
-        assert_eq!(shop.rest(activity).await, [6], "{strategy} {booking}");
-    }))
+                assert_eq!(shop.rest(activity).await, [6], "{strategy} {booking}");
+            }),
+    )
     .await;
 }
 
@@ -150,7 +240,13 @@ async fn nothing_is_sold_once_a_sale_is_closed() {
     let (victim, tap) = start_victim(&mut shop).await;
     let set = async |activity: &str, to: &str| shop.set(0, activity, to).await.status;
     // The others have locked the stock by then, and `close` waits for them.
-    for strategy in ["db-conditional-update", "db-version", "redis-set-nx", "db-unique-insert", "redis-lua"] {
+    for strategy in [
+        "db-conditional-update",
+        "db-version",
+        "redis-set-nx",
+        "db-unique-insert",
+        "redis-lua",
+    ] {
         let activity = &shop.create(strategy, &[("tea", 9)], json!({})).await;
         let close = async {
             tap.keep(Point::Request(INSERT)).await;
@@ -162,8 +258,13 @@ async fn nothing_is_sold_once_a_sale_is_closed() {
         assert_eq!(shop.check_books(activity).await, [9], "{strategy}");
     }
     for (then, end) in [("resume", "200 PENDING_PAYMENT"), ("close", "200 REJECTED")] {
-        let activity = &shop.create("redis-lua", &[("tea", 9)], json!({"booking": "async"})).await;
-        eventually("the gate is filled", async || shop.books(activity).await["gate"]["tea"] == 9).await;
+        let activity = &shop
+            .create("redis-lua", &[("tea", 9)], json!({"booking": "async"}))
+            .await;
+        eventually("the gate is filled", async || {
+            shop.books(activity).await["gate"]["tea"] == 9
+        })
+        .await;
         let (mut user, mut promised) = (String::new(), Answer::default());
         for n in 0..20 {
             user = format!("a{n}");
@@ -181,7 +282,10 @@ async fn nothing_is_sold_once_a_sale_is_closed() {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         assert_eq!(promised, "202 ACCEPTED");
-        assert_eq!(shop.click(0, activity, "b", "1", "tea").await, "503 activity-paused");
+        assert_eq!(
+            shop.click(0, activity, "b", "1", "tea").await,
+            "503 activity-paused"
+        );
         // Longer than what was left behind stays untouched.
         for _ in 0..50 {
             assert_eq!(shop.state(&promised.id()).await, "200 ACCEPTED", "{then}");
@@ -189,7 +293,11 @@ async fn nothing_is_sold_once_a_sale_is_closed() {
         }
         assert_eq!(set(activity, then).await, 200);
         eventually(then, async || shop.state(&promised.id()).await == end).await;
-        assert_eq!(shop.click(0, activity, &user, "1", "tea").await, end, "the same key");
+        assert_eq!(
+            shop.click(0, activity, &user, "1", "tea").await,
+            end,
+            "the same key"
+        );
     }
 }
 
@@ -198,13 +306,17 @@ async fn nothing_is_sold_once_a_sale_is_closed() {
 async fn an_order_that_came_late_into_the_database_is_found_by_all() {
     let mut shop = Shop::open("postgres", 1, "").await;
     let (victim, tap) = start_victim(&mut shop).await;
-    let activity = &shop.create("db-conditional-update", &[("tea", 2)], json!({})).await;
+    let activity = &shop
+        .create("db-conditional-update", &[("tea", 2)], json!({}))
+        .await;
     let others = async {
         tap.keep(Point::Request(COMMIT)).await;
         // Its service gives up after 6 s.
         let begun = std::time::Instant::now();
         for n in (0..20).take_while(|_| begun.elapsed() < Duration::from_secs(3)) {
-            let refused = shop.click(0, activity, &format!("u{n}"), "1", "tea=3").await;
+            let refused = shop
+                .click(0, activity, &format!("u{n}"), "1", "tea=3")
+                .await;
             assert_eq!(refused, "409 sold-out");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -212,9 +324,18 @@ async fn an_order_that_came_late_into_the_database_is_found_by_all() {
     };
     let (order, ()) = futures::join!(shop.click(victim, activity, "a", "1", "tea=2"), others);
     assert_eq!(order, "201 PENDING_PAYMENT");
-    assert_eq!(shop.click(0, activity, "a", "1", "tea=2").await, "200 PENDING_PAYMENT");
-    assert_eq!(shop.click(0, activity, "a", "2", "tea").await, "409 already-purchased");
-    assert_eq!(shop.click(0, activity, "b", "1", "tea").await, "409 sold-out");
+    assert_eq!(
+        shop.click(0, activity, "a", "1", "tea=2").await,
+        "200 PENDING_PAYMENT"
+    );
+    assert_eq!(
+        shop.click(0, activity, "a", "2", "tea").await,
+        "409 already-purchased"
+    );
+    assert_eq!(
+        shop.click(0, activity, "b", "1", "tea").await,
+        "409 sold-out"
+    );
 }
 
 /// It holds the stock's row, or the lock, and says nothing any more.
@@ -222,13 +343,26 @@ async fn an_order_that_came_late_into_the_database_is_found_by_all() {
 async fn a_frozen_process_does_not_block_the_others() {
     join_all(["postgres", "mariadb"].map(async |database| {
         let shop = &Shop::open(database, 2, "").await;
-        let activity = &shop.create("db-for-update", &[("tea", 100_000)], json!({"batch_max": 1})).await;
-        let row = format!("SELECT 1 FROM activity_sku WHERE activity_id = '{activity}' FOR UPDATE SKIP LOCKED");
-        let (frozen, next, is_caught) = (&shop.services[0].process, AtomicUsize::new(0), AtomicBool::new(false));
+        let activity = &shop
+            .create(
+                "db-for-update",
+                &[("tea", 100_000)],
+                json!({"batch_max": 1}),
+            )
+            .await;
+        let row = format!(
+            "SELECT 1 FROM activity_sku WHERE activity_id = '{activity}' FOR UPDATE SKIP LOCKED"
+        );
+        let (frozen, next, is_caught) = (
+            &shop.services[0].process,
+            AtomicUsize::new(0),
+            AtomicBool::new(false),
+        );
         let crowd = join_all((0..16).map(async |_| {
             while !is_caught.load(Ordering::Relaxed) {
                 let user = next.fetch_add(1, Ordering::Relaxed);
-                shop.click(0, activity, &format!("u{user}"), "1", "tea").await;
+                shop.click(0, activity, &format!("u{user}"), "1", "tea")
+                    .await;
             }
         }));
         let freeze = async {
@@ -256,16 +390,36 @@ async fn a_frozen_process_does_not_block_the_others() {
 async fn orders_that_cannot_be_closed_hold_up_no_others() {
     let shop = &Shop::open("postgres", 1, "").await;
     let mut last = String::new();
-    for strategy in ["db-unique-insert", "db-unique-insert", "db-unique-insert", "db-conditional-update"] {
+    for strategy in [
+        "db-unique-insert",
+        "db-unique-insert",
+        "db-unique-insert",
+        "db-conditional-update",
+    ] {
         let has_lock = strategy == "db-unique-insert";
-        let terms = if has_lock { json!({"lock": {"wait_ms": 30_000}}) } else { json!({}) };
+        let terms = if has_lock {
+            json!({"lock": {"wait_ms": 30_000}})
+        } else {
+            json!({})
+        };
         last = shop.create(strategy, &[("tea", 1)], terms).await;
-        assert_eq!(shop.buy(0, &last, "a", "1", "tea").await, "201 PENDING_PAYMENT");
+        assert_eq!(
+            shop.buy(0, &last, "a", "1", "tea").await,
+            "201 PENDING_PAYMENT"
+        );
     }
-    shop.execute("UPDATE lock_lease SET expires_at = expires_at + 600000").await;
+    shop.execute("UPDATE lock_lease SET expires_at = expires_at + 600000")
+        .await;
     shop.execute("UPDATE orders SET due_at = 1").await;
-    eventually("the last one is closed", async || shop.live_orders(&last).await == 0).await;
-    assert_eq!(shop.number("SELECT COUNT(*) FROM orders WHERE live_key IS NOT NULL").await, 3);
+    eventually("the last one is closed", async || {
+        shop.live_orders(&last).await == 0
+    })
+    .await;
+    assert_eq!(
+        shop.number("SELECT COUNT(*) FROM orders WHERE live_key IS NOT NULL")
+            .await,
+        3
+    );
 }
 
 /// The connections that a service has fall silent, one server after the other. New ones work, so it sells on.
@@ -279,17 +433,22 @@ async fn silent_connections_are_given_up() {
         for kind in [database, &REDIS, &ZOOKEEPER] {
             let nodes = lab.shared(kind).await.expect("a server");
             let link = Link::to(&nodes[0]).await;
-            let direct =
-                if kind.name == database.name { (kind.option, shop.database_url()) } else { lab::option(&nodes) };
+            let direct = if kind.name == database.name {
+                (kind.option, shop.database_url())
+            } else {
+                lab::option(&nodes)
+            };
             env.push(link.option(&nodes[0], direct));
             links.push((kind.name, link));
         }
         shop.start_service(&env).await;
         let shop = &shop;
-        let sales = join_all(
-            strategies(database.name)
-                .map(async |strategy| (strategy, shop.create(strategy, &[("tea", 1000)], json!({})).await)),
-        )
+        let sales = join_all(strategies(database.name).map(async |strategy| {
+            (
+                strategy,
+                shop.create(strategy, &[("tea", 1000)], json!({})).await,
+            )
+        }))
         .await;
         for (name, link) in &links {
             for how in [Break::Silence, Break::Cut] {
@@ -314,18 +473,43 @@ async fn silent_connections_are_given_up() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_only_database_is_away_and_not_an_error() {
     let shop = &Shop::open("postgres", 1, "").await;
-    let activity = &shop.create("db-conditional-update", &[("tea", 100)], json!({})).await;
-    assert_eq!(shop.buy(0, activity, "a", "1", "tea").await, "201 PENDING_PAYMENT");
+    let activity = &shop
+        .create("db-conditional-update", &[("tea", 100)], json!({}))
+        .await;
+    assert_eq!(
+        shop.buy(0, activity, "a", "1", "tea").await,
+        "201 PENDING_PAYMENT"
+    );
     let name = shop.database_url();
-    let name = name.rsplit('/').next().and_then(|name| name.split('?').next()).expect("a name");
-    let postgres = Lab::of_process().shared(&POSTGRES).await.expect("PostgreSQL");
-    let run =
-        async |sql: &str| postgres[0].sh(&format!("psql -h $IP -U flashlock postgres -c \"{sql}\"")).await.unwrap();
-    run(&format!("ALTER DATABASE {name} SET default_transaction_read_only = on")).await;
-    run(&format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{name}'")).await;
+    let name = name
+        .rsplit('/')
+        .next()
+        .and_then(|name| name.split('?').next())
+        .expect("a name");
+    let postgres = Lab::of_process()
+        .shared(&POSTGRES)
+        .await
+        .expect("PostgreSQL");
+    let run = async |sql: &str| {
+        postgres[0]
+            .sh(&format!("psql -h $IP -U flashlock postgres -c \"{sql}\""))
+            .await
+            .unwrap()
+    };
+    run(&format!(
+        "ALTER DATABASE {name} SET default_transaction_read_only = on"
+    ))
+    .await;
+    run(&format!(
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{name}'"
+    ))
+    .await;
     let click = async |n: usize| shop.click(0, activity, &format!("u{n}"), "1", "tea").await;
     let answers: Vec<Answer> = join_all((0..30).map(click)).await;
-    assert!(answers.iter().all(|answer| answer.status == 503), "{answers:?}");
+    assert!(
+        answers.iter().all(|answer| answer.status == 503),
+        "{answers:?}"
+    );
     run(&format!("ALTER DATABASE {name} RESET ALL")).await;
     join_all((0..30).map(async |n| {
         let order = shop.buy(0, activity, &format!("u{n}"), "1", "tea").await;
@@ -338,7 +522,12 @@ async fn a_read_only_database_is_away_and_not_an_error() {
 const STOCK: usize = 120;
 
 /// Eight buyers at a time buy all of it, whatever fails meanwhile. Answers their orders.
-async fn sell_out(shop: &Shop, activity: &str, answered: &AtomicUsize, context: &str) -> Vec<String> {
+async fn sell_out(
+    shop: &Shop,
+    activity: &str,
+    answered: &AtomicUsize,
+    context: &str,
+) -> Vec<String> {
     let next = &AtomicUsize::new(0);
     let bought = join_all((0..8).map(async |_| {
         let mut bought = Vec::new();
@@ -366,19 +555,29 @@ async fn a_sale_goes_on_when_servers_come_back() {
         (&REDIS, "--appendonly no"),
         (&ZOOKEEPER, ""),
         (&POSTGRES, ""),
-        (&MARIADB, "--transaction-isolation=REPEATABLE-READ --max-prepared-stmt-count=1500"),
+        (
+            &MARIADB,
+            "--transaction-isolation=REPEATABLE-READ --max-prepared-stmt-count=1500",
+        ),
     ];
-    let start = async |(kind, options): (_, &str)| lab.start(kind, &[("OPTIONS", options.to_string())]).await;
+    let start = async |(kind, options): (_, &str)| {
+        lab.start(kind, &[("OPTIONS", options.to_string())]).await
+    };
     let servers = &try_join_all(kinds.map(start)).await.expect("servers");
     join_all(servers[2..].iter().map(async |database| {
-        let own: Vec<_> = [&servers[0], &servers[1], database].map(|nodes| lab::option(nodes)).into();
+        let own: Vec<_> = [&servers[0], &servers[1], database]
+            .map(|nodes| lab::option(nodes))
+            .into();
         let shop = &Shop::open_on(database[0].kind.name, 2, "", &own).await;
         let sales = strategies(database[0].kind.name).map(|strategy| (strategy, json!({})));
         let sales = sales.chain([("redis-lua", json!({"booking": "async"}))]);
         let answered = &AtomicUsize::new(0);
         let fail = async {
             for (n, nodes) in [database, &servers[0], &servers[1]].into_iter().enumerate() {
-                eventually("the sale is on", async || answered.load(Ordering::Relaxed) > (n + 1) * STOCK).await;
+                eventually("the sale is on", async || {
+                    answered.load(Ordering::Relaxed) > (n + 1) * STOCK
+                })
+                .await;
                 nodes[0].process.kill();
                 if nodes[0].kind.name == ZOOKEEPER.name {
                     let _gone = std::fs::remove_dir_all(nodes[0].dir.join("data"));
@@ -395,7 +594,8 @@ async fn a_sale_goes_on_when_servers_come_back() {
                 let state = shop.state(order).await;
                 // What was accepted when Redis lost its memory may be gone: the answer says to send it again.
                 let is_kept = state == "200 PENDING_PAYMENT"
-                    || context.contains("async") && ["200 REJECTED", "404 order-not-found"].contains(&state.as_str());
+                    || context.contains("async")
+                        && ["200 REJECTED", "404 order-not-found"].contains(&state.as_str());
                 assert!(is_kept, "{context}: {order} is {state}");
             }
         }));
@@ -407,24 +607,38 @@ async fn a_sale_goes_on_when_servers_come_back() {
 /// Sells out with each strategy on Redis, which changes meanwhile. `change` gets the id of the first sale.
 async fn sell_out_while(shop: &Shop, change: impl AsyncFnOnce(&str)) {
     let strategies = ["redis-lua", "redis-watch", "redis-set-nx"];
-    let create = async |strategy| shop.create(strategy, &[("tea", STOCK as i64)], json!({})).await;
+    let create = async |strategy| {
+        shop.create(strategy, &[("tea", STOCK as i64)], json!({}))
+            .await
+    };
     let sales = &join_all(strategies.map(create)).await;
     let answered = &AtomicUsize::new(0);
     let change = async {
-        eventually("the sale is on", async || answered.load(Ordering::Relaxed) > STOCK / 2).await;
+        eventually("the sale is on", async || {
+            answered.load(Ordering::Relaxed) > STOCK / 2
+        })
+        .await;
         change(&sales[0]).await;
     };
-    let sell = join_all(sales.iter().zip(strategies).map(async |(activity, strategy)| {
-        sell_out(shop, activity, answered, strategy).await;
-        assert_eq!(shop.rest(activity).await, [0], "{strategy}");
-    }));
+    let sell = join_all(
+        sales
+            .iter()
+            .zip(strategies)
+            .map(async |(activity, strategy)| {
+                sell_out(shop, activity, answered, strategy).await;
+                assert_eq!(shop.rest(activity).await, [0], "{strategy}");
+            }),
+    );
     futures::join!(change, sell);
 }
 
 /// Its sentinel dies with it, and the two others promote a replica.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_goes_on_when_sentinel_names_another_master() {
-    let nodes = &Lab::of_process().start(&SENTINEL, &[]).await.expect("Sentinel");
+    let nodes = &Lab::of_process()
+        .start(&SENTINEL, &[])
+        .await
+        .expect("Sentinel");
     let shop = &Shop::open_on("postgres", 2, "", &[lab::option(nodes)]).await;
     sell_out_while(shop, async |_| nodes[0].process.kill()).await;
 }
@@ -432,7 +646,10 @@ async fn a_sale_goes_on_when_sentinel_names_another_master() {
 /// Three masters and three replicas: the slot of a gate moves to another master, which is killed then.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_goes_on_while_a_redis_cluster_changes() {
-    let nodes = &Lab::of_process().start(&REPLICATED, &[]).await.expect("a cluster");
+    let nodes = &Lab::of_process()
+        .start(&REPLICATED, &[])
+        .await
+        .expect("a cluster");
     let urls: Vec<String> = nodes[..3].iter().map(Node::url).collect();
     let shop = &Shop::open_on("postgres", 2, "", &[(REDIS.option, urls.join(","))]).await;
     sell_out_while(shop, async |sale| {

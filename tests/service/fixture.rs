@@ -19,7 +19,10 @@ pub struct Fixture {
 
 impl Fixture {
     pub fn path(self, name: &str) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(self.release).join(name)
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/fixtures")
+            .join(self.release)
+            .join(name)
     }
 
     pub fn read(self, name: &str) -> String {
@@ -44,13 +47,25 @@ impl Fixture {
 
 /// Executes the output of `sqlite3 .dump`, `pg_dump --inserts` or `mariadb-dump --hex-blob`.
 async fn load_dump(url: &str, dump: &str) {
-    let url = if url.starts_with("sqlite:") { format!("{url}?mode=rwc") } else { url.to_string() };
+    let url = if url.starts_with("sqlite:") {
+        format!("{url}?mode=rwc")
+    } else {
+        url.to_string()
+    };
 
     // Lines such as `\restrict` are psql commands, which the server does not understand.
-    let statements: Vec<&str> = dump.lines().filter(|line| !line.starts_with('\\')).collect();
+    let statements: Vec<&str> = dump
+        .lines()
+        .filter(|line| !line.starts_with('\\'))
+        .collect();
 
     // A dump changes session settings, so its connection must not return to a pool.
-    let mut connection = AnyConnection::connect(&url).await.expect("the new database accepts connections");
-    sqlx::raw_sql(AssertSqlSafe(statements.join("\n"))).execute(&mut connection).await.expect("the dump loads");
+    let mut connection = AnyConnection::connect(&url)
+        .await
+        .expect("the new database accepts connections");
+    sqlx::raw_sql(AssertSqlSafe(statements.join("\n")))
+        .execute(&mut connection)
+        .await
+        .expect("the dump loads");
     connection.close().await.expect("the connection closes");
 }

@@ -11,7 +11,13 @@ use super::shop::{DATABASES, Shop, text};
 async fn a_purchase_that_makes_no_sense_is_refused() {
     for database in DATABASES {
         let shop = &Shop::open(database, 1, "").await;
-        let activity = &shop.create("db-conditional-update", &[("tea", 9), ("cup", 9)], json!({})).await;
+        let activity = &shop
+            .create(
+                "db-conditional-update",
+                &[("tea", 9), ("cup", 9)],
+                json!({}),
+            )
+            .await;
         let path = &format!("/v1/activities/{activity}/orders");
         let line = |sku: Value, quantity: Value| json!({"user_id": "a", "lines": [{"sku": sku, "quantity": quantity}]});
         let user = |user: Value| json!({"user_id": user, "lines": [{"sku": "tea", "quantity": 1}]});
@@ -58,24 +64,51 @@ async fn a_purchase_that_makes_no_sense_is_refused() {
         .await;
         let good = user(json!("a"));
         for key in [String::new(), "k".repeat(129)] {
-            assert_eq!(shop.post(0, path, &key, &good).await, "400 invalid-request", "{database} {key:?}");
+            assert_eq!(
+                shop.post(0, path, &key, &good).await,
+                "400 invalid-request",
+                "{database} {key:?}"
+            );
         }
         let unknown = activity.replace(|_: char| true, "0");
-        for id in ["0", "../..", "%00", "'", &unknown, "00000000-0000-0000-0000-000000000000"] {
-            let refused = shop.post(0, &format!("/v1/activities/{id}/orders"), "1", &good).await;
-            assert!([400, 404, 405].contains(&refused.status), "{database} {id}: {refused:?}");
+        for id in [
+            "0",
+            "../..",
+            "%00",
+            "'",
+            &unknown,
+            "00000000-0000-0000-0000-000000000000",
+        ] {
+            let refused = shop
+                .post(0, &format!("/v1/activities/{id}/orders"), "1", &good)
+                .await;
+            assert!(
+                [400, 404, 405].contains(&refused.status),
+                "{database} {id}: {refused:?}"
+            );
             for path in ["orders", "activities"] {
                 let refused = shop.get(0, &format!("/v1/{path}/{id}")).await;
-                assert!([400, 404].contains(&refused.status), "{database} {path} {id}: {refused:?}");
+                assert!(
+                    [400, 404].contains(&refused.status),
+                    "{database} {path} {id}: {refused:?}"
+                );
             }
         }
         assert_eq!(shop.check_books(activity).await, [9, 9], "{database}");
         // The limits themselves are fine, and a key means one purchase.
         let longest = "ü".repeat(64);
-        let order = shop.click(0, activity, &longest, &"k".repeat(128), "tea=5 tea=4").await;
+        let order = shop
+            .click(0, activity, &longest, &"k".repeat(128), "tea=5 tea=4")
+            .await;
         assert_eq!(order, "201 PENDING_PAYMENT", "{database}");
-        assert_eq!(order.body["lines"], json!([{"sku": "tea", "quantity": 9}]), "{database}");
-        let reused = shop.click(0, activity, &longest, &"k".repeat(128), "cup").await;
+        assert_eq!(
+            order.body["lines"],
+            json!([{"sku": "tea", "quantity": 9}]),
+            "{database}"
+        );
+        let reused = shop
+            .click(0, activity, &longest, &"k".repeat(128), "cup")
+            .await;
         assert_eq!(reused, "422 idempotency-key-reused", "{database}");
     }
 }
@@ -110,13 +143,23 @@ async fn an_activity_that_makes_no_sense_is_refused() {
     ];
     for change in changes {
         let mut activity = good.clone();
-        activity.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-        assert_eq!(shop.post(0, "/v1/activities", "", &activity).await, "400 invalid-request", "{change}");
+        activity
+            .as_object_mut()
+            .unwrap()
+            .extend(change.as_object().unwrap().clone());
+        assert_eq!(
+            shop.post(0, "/v1/activities", "", &activity).await,
+            "400 invalid-request",
+            "{change}"
+        );
     }
     let made = shop.post(0, "/v1/activities", "", &good).await;
     let mut again = good.clone();
     again["id"] = made.body["id"].clone();
-    assert_eq!(shop.post(0, "/v1/activities", "", &again).await, "409 activity-exists");
+    assert_eq!(
+        shop.post(0, "/v1/activities", "", &again).await,
+        "409 activity-exists"
+    );
     let path = &format!("/v1/activities/{}", made.id());
     let changes = [
         json!({"closes_at": "2000-01-01T00:00:00Z"}),
@@ -130,10 +173,18 @@ async fn an_activity_that_makes_no_sense_is_refused() {
     ];
     let change = async |key, change: &Value| shop.send(Method::PATCH, 0, path, key, change).await;
     for refused in changes {
-        assert_eq!(change("1", &refused).await, "400 invalid-request", "{refused}");
+        assert_eq!(
+            change("1", &refused).await,
+            "400 invalid-request",
+            "{refused}"
+        );
     }
     let now = shop.get(0, path).await.body;
-    assert_eq!((&now["skus"], &now["closes_at"]), (&made.body["skus"], &made.body["closes_at"]), "none is half done");
+    assert_eq!(
+        (&now["skus"], &now["closes_at"]),
+        (&made.body["skus"], &made.body["closes_at"]),
+        "none is half done"
+    );
     // The same key adds the same units once, however much was corrected since.
     let add = |units: i64| json!({"add": [{"sku": "tea", "units": units}]});
     assert_eq!(change("1", &add(5)).await.status, 200);
@@ -146,8 +197,17 @@ async fn an_activity_that_makes_no_sense_is_refused() {
     assert_eq!(change("1", &add(5)).await.body["skus"][0]["stock"], 6);
     assert_eq!(change("1", &add(6)).await, "422 idempotency-key-reused");
     for query in ["limit=0", "limit=1001", "limit=x", "cursor=x", "page=2"] {
-        for path in ["/v1/activities", "/v1/refunds", "/v1/outbox/dead", &format!("{path}/orders")] {
-            assert_eq!(shop.get(0, &format!("{path}?{query}")).await, "400 invalid-request", "{path} {query}");
+        for path in [
+            "/v1/activities",
+            "/v1/refunds",
+            "/v1/outbox/dead",
+            &format!("{path}/orders"),
+        ] {
+            assert_eq!(
+                shop.get(0, &format!("{path}?{query}")).await,
+                "400 invalid-request",
+                "{path} {query}"
+            );
         }
     }
 }
@@ -192,8 +252,16 @@ async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
             "/provider /provider_txn",
         ),
     ];
-    let mut values =
-        vec![json!(0), json!(1), json!(1.5), json!(100_000_001), json!(true), json!([]), json!("a b"), json!("a\n")];
+    let mut values = vec![
+        json!(0),
+        json!(1),
+        json!(1.5),
+        json!(100_000_001),
+        json!(true),
+        json!([]),
+        json!("a b"),
+        json!("a\n"),
+    ];
     values.extend([0, 1, 64, 65, 128, 129, 255, 256].map(|length| json!("x".repeat(length))));
 
     for (method, route, id, valid, pointers) in requests {
@@ -206,8 +274,14 @@ async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
                 let mut body = valid.clone();
                 *body.pointer_mut(pointer).unwrap() = value.clone();
                 let key = uuid::Uuid::new_v4().to_string();
-                let response = shop.send(method.clone(), 0, &route.replace("{id}", id), &key, &body).await;
-                assert_eq!(response.status == 400, validate(&body).is_err(), "{body}: {response:?}");
+                let response = shop
+                    .send(method.clone(), 0, &route.replace("{id}", id), &key, &body)
+                    .await;
+                assert_eq!(
+                    response.status == 400,
+                    validate(&body).is_err(),
+                    "{body}: {response:?}"
+                );
                 let field = pointer.rsplit('/').next().unwrap();
                 assert!(
                     response.status != 400 || text(&response.body["detail"]).contains(field),

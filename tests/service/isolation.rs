@@ -64,27 +64,64 @@ async fn an_unreadable_order_is_reported_and_skipped() {
         }
         let (_, row_id) = orders[2].split_once('.').unwrap();
         // On MariaDB, this is what 222d87d wrote to a latin1 database.
-        let damage =
-            if database == "mariadb" { "user_id = x'6A6F73E9', live_key = x'6A6F73E9'" } else { "user_id = ''" };
-        shop.execute(&format!("UPDATE orders SET {damage} WHERE id = '{row_id}'")).await;
+        let damage = if database == "mariadb" {
+            "user_id = x'6A6F73E9', live_key = x'6A6F73E9'"
+        } else {
+            "user_id = ''"
+        };
+        shop.execute(&format!("UPDATE orders SET {damage} WHERE id = '{row_id}'"))
+            .await;
 
-        let late = join_all((0..20).map(async |n| shop.click(0, activity, &format!("u{n}"), "1", "tea").await));
+        let late = join_all(
+            (0..20).map(async |n| shop.click(0, activity, &format!("u{n}"), "1", "tea").await),
+        );
         let (late, _) = futures::join!(late, shop.click(0, activity, "josé", "1", "tea"));
-        assert!(late.iter().all(|response| *response == "409 sold-out"), "{database}: {late:?}");
+        assert!(
+            late.iter().all(|response| *response == "409 sold-out"),
+            "{database}: {late:?}"
+        );
         assert_eq!(shop.state(&orders[2]).await, "500 internal", "{database}");
-        assert_eq!(pages(shop, &format!("/v1/activities/{activity}/orders")).await.len(), 4, "{database}");
+        assert_eq!(
+            pages(shop, &format!("/v1/activities/{activity}/orders"))
+                .await
+                .len(),
+            4,
+            "{database}"
+        );
 
         shop.execute("UPDATE orders SET due_at = 0").await;
-        eventually("the other orders expire", async || shop.live_orders(activity).await == 1).await;
+        eventually("the other orders expire", async || {
+            shop.live_orders(activity).await == 1
+        })
+        .await;
         assert_eq!(shop.rest(activity).await, [4], "{database}");
         let alarm = shop.get(0, "/readyz").await.body["alarms"][activity].to_string();
-        assert!(alarm.contains(row_id) && alarm.contains("user_id"), "{database}: {alarm}");
-        let metrics = shop.services[0].sh("curl -fs http://$IP:8080/metrics").await.unwrap();
-        assert!(metrics.contains("\nflashlock_unreadable_rows 1\n"), "{database}");
+        assert!(
+            alarm.contains(row_id) && alarm.contains("user_id"),
+            "{database}: {alarm}"
+        );
+        let metrics = shop.services[0]
+            .sh("curl -fs http://$IP:8080/metrics")
+            .await
+            .unwrap();
+        assert!(
+            metrics.contains("\nflashlock_unreadable_rows 1\n"),
+            "{database}"
+        );
 
         if database == "mariadb" {
-            let documented = include_str!("../../docs/upgrading.md").split("```sql").nth(1).unwrap();
-            shop.execute(&documented.split(';').next().unwrap().replace("REPORTED_ID", row_id)).await;
+            let documented = include_str!("../../docs/upgrading.md")
+                .split("```sql")
+                .nth(1)
+                .unwrap();
+            shop.execute(
+                &documented
+                    .split(';')
+                    .next()
+                    .unwrap()
+                    .replace("REPORTED_ID", row_id),
+            )
+            .await;
             assert_eq!(shop.cancel(0, &orders[2], "josé").await, "200 CLOSED");
         }
     }
@@ -95,7 +132,9 @@ async fn lists_and_jobs_continue_past_unreadable_rows_of_any_table() {
     let shop = &Shop::open("postgres", 1, "").await;
     let mut activities = Vec::new();
     for _ in 0..5 {
-        let activity = shop.create("db-conditional-update", &[("tea", 5)], json!({})).await;
+        let activity = shop
+            .create("db-conditional-update", &[("tea", 5)], json!({}))
+            .await;
         let order = shop.buy(0, &activity, "ann", "1", "tea").await.id();
         shop.cancel(0, &order, "ann").await;
         shop.pay(0, &order, "ann", &order).await;
@@ -104,16 +143,24 @@ async fn lists_and_jobs_continue_past_unreadable_rows_of_any_table() {
     shop.execute("UPDATE outbox SET next_at = NULL").await;
 
     for (table, damage, list, readable) in [
-        ("activity", "strategy = 'x', terms = '{\"unknown\": 1,' || substr(terms, 2)", "/v1/activities", 3),
+        (
+            "activity",
+            "strategy = 'x', terms = '{\"unknown\": 1,' || substr(terms, 2)",
+            "/v1/activities",
+            3,
+        ),
         ("payment", "order_id = 'x'", "/v1/refunds", 3),
         ("outbox", "payload = 'x'", "/v1/outbox/dead", 8),
     ] {
         let rows = format!("SELECT id FROM {table} ORDER BY id LIMIT 2 OFFSET 1");
-        shop.execute(&format!("UPDATE {table} SET {damage} WHERE id IN ({rows})")).await;
+        shop.execute(&format!("UPDATE {table} SET {damage} WHERE id IN ({rows})"))
+            .await;
         assert_eq!(pages(shop, list).await.len(), readable, "{table}");
     }
 
     shop.execute("UPDATE activity_sku SET available = 0").await;
-    eventually("the stock is reconciled", async || shop.books(&activities[4]).await["stock"][0]["available"] == 5)
-        .await;
+    eventually("the stock is reconciled", async || {
+        shop.books(&activities[4]).await["stock"][0]["available"] == 5
+    })
+    .await;
 }

@@ -26,16 +26,24 @@ pub enum Break {
 impl Link {
     pub async fn to(server: &Node) -> Self {
         let at = Lab::of_process().address().expect("an address");
-        let listener = TcpListener::bind((at, server.kind.port)).await.expect("a port");
+        let listener = TcpListener::bind((at, server.kind.port))
+            .await
+            .expect("a port");
         let broken = watch::Sender::new(Break::Cut);
         let target = watch::Sender::new((server.ip, server.kind.port));
-        let link = Self { at, broken: broken.clone(), target: target.clone() };
+        let link = Self {
+            at,
+            broken: broken.clone(),
+            target: target.clone(),
+        };
         tokio::spawn(async move {
             while let Ok((mut client, _)) = listener.accept().await {
                 let mut broken = broken.subscribe();
                 let server = *target.borrow();
                 tokio::spawn(async move {
-                    let Ok(mut server) = TcpStream::connect(server).await else { return };
+                    let Ok(mut server) = TcpStream::connect(server).await else {
+                        return;
+                    };
                     tokio::select! {
                         _ended = copy_bidirectional(&mut client, &mut server) => {}
                         _ = broken.changed() => if *broken.borrow() == Break::Silence { pending().await }
@@ -57,6 +65,9 @@ impl Link {
 
     /// The variable with which a service goes this way.
     pub fn option(&self, server: &Node, (name, url): Variable) -> Variable {
-        (name, url.replace(&server.ip.to_string(), &self.at.to_string()))
+        (
+            name,
+            url.replace(&server.ip.to_string(), &self.at.to_string()),
+        )
     }
 }

@@ -15,33 +15,74 @@ async fn the_service_keeps_selling_when_stderr_is_closed_full_or_stalled() {
     let (_, closed) = std::io::pipe().unwrap();
     let (_never_read, stalled) = std::io::pipe().unwrap();
     let full = File::create("/dev/full").unwrap();
-    let http = flashlock::tls::http_client().timeout(Duration::from_secs(20)).build().unwrap();
+    let http = flashlock::tls::http_client()
+        .timeout(Duration::from_secs(20))
+        .build()
+        .unwrap();
 
-    for (name, stderr) in [("closed", Stdio::from(closed)), ("full", full.into()), ("stalled", stalled.into())] {
+    for (name, stderr) in [
+        ("closed", Stdio::from(closed)),
+        ("full", full.into()),
+        ("stalled", stalled.into()),
+    ] {
         let dir = tempfile::tempdir().unwrap();
         let address = format!("{}:8080", Lab::of_process().address().unwrap());
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashlock"));
-        command.args(["serve", "--listen", &address]).env_clear().env("RUST_LOG", "flashlock=debug");
-        let _service = command.current_dir(&dir).stderr(stderr).kill_on_drop(true).spawn().unwrap();
-        eventually(name, async || http.get(format!("http://{address}/healthz")).send().await.is_ok()).await;
+        command
+            .args(["serve", "--listen", &address])
+            .env_clear()
+            .env("RUST_LOG", "flashlock=debug");
+        let _service = command
+            .current_dir(&dir)
+            .stderr(stderr)
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        eventually(name, async || {
+            http.get(format!("http://{address}/healthz"))
+                .send()
+                .await
+                .is_ok()
+        })
+        .await;
 
         // Each path is logged. Together they exceed a pipe's buffer several times.
         for _ in 0..50 {
-            http.get(format!("http://{address}/{}", "x".repeat(8000))).send().await.expect(name);
+            http.get(format!("http://{address}/{}", "x".repeat(8000)))
+                .send()
+                .await
+                .expect(name);
         }
 
         let url = format!("http://{address}/v1/activities");
-        let settings = json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 1}]});
-        let activity: Value = http.post(&url).json(&settings).send().await.expect(name).json().await.unwrap();
-        let purchase = http.post(format!("{url}/{}/orders", text(&activity["id"]))).header("idempotency-key", "1");
+        let settings =
+            json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 1}]});
+        let activity: Value = http
+            .post(&url)
+            .json(&settings)
+            .send()
+            .await
+            .expect(name)
+            .json()
+            .await
+            .unwrap();
+        let purchase = http
+            .post(format!("{url}/{}/orders", text(&activity["id"])))
+            .header("idempotency-key", "1");
         let cart = json!({"user_id": "ann", "lines": [{"sku": "tea", "quantity": 1}]});
-        assert_eq!(purchase.json(&cart).send().await.expect(name).status(), 201, "{name}");
+        assert_eq!(
+            purchase.json(&cart).send().await.expect(name).status(),
+            201,
+            "{name}"
+        );
     }
 }
 
 #[tokio::test]
 async fn an_error_keeps_its_exit_code_when_stderr_is_full() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashlock"));
-    command.args(["migrate", "--database-url", "nonsense"]).stderr(File::create("/dev/full").unwrap());
+    command
+        .args(["migrate", "--database-url", "nonsense"])
+        .stderr(File::create("/dev/full").unwrap());
     assert_eq!(command.status().await.unwrap().code(), Some(2));
 }

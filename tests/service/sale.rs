@@ -13,15 +13,23 @@ use super::shop::{DATABASES, Shop, WAIT_MAX, everywhere};
 async fn a_crowd_at_two_services_buys_exactly_what_there_is() {
     everywhere(async |shop, strategy, context| {
         for batch_max in [1, 64] {
-            let activity = &shop.create(strategy, &[("tea", 10)], json!({"batch_max": batch_max})).await;
+            let activity = &shop
+                .create(strategy, &[("tea", 10)], json!({"batch_max": batch_max}))
+                .await;
             // Everybody clicks twice, at two services, and once more when all is over.
-            let click = async |n: usize| shop.buy(n, activity, &format!("u{}", n / 2), "k", "tea").await;
+            let click = async |n: usize| {
+                shop.buy(n, activity, &format!("u{}", n / 2), "k", "tea")
+                    .await
+            };
             let answers = join_all((0..32).map(click)).await;
             let mut bought = HashSet::new();
             for (n, pair) in answers.chunks(2).enumerate() {
                 let same = click(2 * n).await;
                 let named = pair.iter().filter_map(|answer| answer.body["id"].as_str());
-                assert!(named.clone().all(|id| same.body["id"] == id), "{context}: {pair:?} {same:?}");
+                assert!(
+                    named.clone().all(|id| same.body["id"] == id),
+                    "{context}: {pair:?} {same:?}"
+                );
                 bought.extend(named.map(str::to_string));
             }
             assert_eq!(bought.len(), 10, "{context}");
@@ -36,14 +44,26 @@ async fn a_crowd_at_two_services_buys_exactly_what_there_is() {
 async fn a_user_has_one_live_order() {
     everywhere(async |shop, strategy, context| {
         let activity = &shop.create(strategy, &[("tea", 100)], json!({})).await;
-        let clicks =
-            (0..30).map(async |n| shop.buy(n / 3, activity, &format!("u{}", n % 3), &format!("k{n}"), "tea=2").await);
+        let clicks = (0..30).map(async |n| {
+            shop.buy(
+                n / 3,
+                activity,
+                &format!("u{}", n % 3),
+                &format!("k{n}"),
+                "tea=2",
+            )
+            .await
+        });
         let answers = join_all(clicks).await;
         let booked = answers.iter().filter(|answer| answer.status < 300).count();
         let is_refused = |body: &serde_json::Value| {
-            body["type"] == "/problems/already-purchased" && body["order_status"] == "PENDING_PAYMENT"
+            body["type"] == "/problems/already-purchased"
+                && body["order_status"] == "PENDING_PAYMENT"
         };
-        let refused = answers.iter().filter(|answer| is_refused(&answer.body)).count();
+        let refused = answers
+            .iter()
+            .filter(|answer| is_refused(&answer.body))
+            .count();
         assert_eq!((booked, refused), (3, 27), "{context}: {answers:?}");
         assert_eq!(shop.check_books(activity).await, [94], "{context}");
     })
@@ -54,11 +74,20 @@ async fn a_user_has_one_live_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cart_is_sold_whole_or_not_at_all() {
     everywhere(async |shop, strategy, context| {
-        let activity = &shop.create(strategy, &[("cup", 5), ("Tea", 15)], json!({})).await;
+        let activity = &shop
+            .create(strategy, &[("cup", 5), ("Tea", 15)], json!({}))
+            .await;
         let carts = ["cup Tea=2", "Tea=2 cup"];
-        let clicks = (0..40).map(async |n| shop.buy(n / 2, activity, &format!("u{n}"), "k", carts[n % 2]).await);
+        let clicks = (0..40).map(async |n| {
+            shop.buy(n / 2, activity, &format!("u{n}"), "k", carts[n % 2])
+                .await
+        });
         let answers = join_all(clicks).await;
-        assert_eq!(answers.iter().filter(|answer| answer.status < 300).count(), 5, "{context}: {answers:?}");
+        assert_eq!(
+            answers.iter().filter(|answer| answer.status < 300).count(),
+            5,
+            "{context}: {answers:?}"
+        );
         assert_eq!(shop.check_books(activity).await, [5, 0], "{context}");
     })
     .await;
@@ -68,7 +97,10 @@ async fn a_cart_is_sold_whole_or_not_at_all() {
 async fn without_a_lock_it_oversells_and_a_fence_stops_that() {
     for database in DATABASES {
         let mut shop = Shop::open(database, 2, "").await;
-        let mut controls = vec![shop.create("db-unique-insert", &[("tea", 20)], json!({"guard": "none"})).await];
+        let mut controls = vec![
+            shop.create("db-unique-insert", &[("tea", 20)], json!({"guard": "none"}))
+                .await,
+        ];
         for (guard, oversells) in [("none", true), ("fence", false)] {
             let mut sold = Vec::new();
             for batch_max in [1, 64] {
@@ -76,19 +108,39 @@ async fn without_a_lock_it_oversells_and_a_fence_stops_that() {
                 let activity = &shop.create("no-lock", &[("tea", 10)], terms).await;
                 controls.push(activity.clone());
                 // Once: with a fence alone most of them are in vain.
-                join_all((0..100).map(async |n| shop.click(n, activity, &format!("u{n}"), "k", "tea").await)).await;
+                join_all(
+                    (0..100)
+                        .map(async |n| shop.click(n, activity, &format!("u{n}"), "k", "tea").await),
+                )
+                .await;
                 sold.push(shop.live_orders(activity).await);
             }
-            assert_eq!(sold.iter().any(|sold| *sold > 10), oversells, "{database} {guard}: {sold:?}");
+            assert_eq!(
+                sold.iter().any(|sold| *sold > 10),
+                oversells,
+                "{database} {guard}: {sold:?}"
+            );
         }
         // A service that was not started for it sells none of them.
         shop.start_service(&[("OPTIONS", String::new())]).await;
         for activity in controls {
-            assert_eq!(shop.click(2, &activity, "late", "k", "tea").await, "400 invalid-request", "{database}");
+            assert_eq!(
+                shop.click(2, &activity, "late", "k", "tea").await,
+                "400 invalid-request",
+                "{database}"
+            );
         }
         let strategies = shop.get(2, "/v1/strategies").await.body;
-        let no_lock = strategies.as_array().into_iter().flatten().find(|strategy| strategy["name"] == "no-lock");
-        assert_eq!(no_lock.expect("it is listed")["available"], false, "{database}");
+        let no_lock = strategies
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|strategy| strategy["name"] == "no-lock");
+        assert_eq!(
+            no_lock.expect("it is listed")["available"],
+            false,
+            "{database}"
+        );
     }
 }
 
@@ -104,7 +156,10 @@ async fn a_refusal_is_true_when_it_is_given() {
                 if bought.load(Ordering::Relaxed) > 10 {
                     break;
                 }
-                assert!(begun.elapsed() < WAIT_MAX, "{context}: units do not come back");
+                assert!(
+                    begun.elapsed() < WAIT_MAX,
+                    "{context}: units do not come back"
+                );
                 let user = &format!("u{buyer}-{n}");
                 let order = shop.buy(buyer, activity, user, "k", "tea").await;
                 if order.status >= 300 {
@@ -114,9 +169,17 @@ async fn a_refusal_is_true_when_it_is_given() {
                 bought.fetch_add(1, Ordering::Relaxed);
                 for service in [buyer + 1, buyer] {
                     let same = shop.buy(service, activity, user, "k", "tea").await;
-                    assert_eq!((same.status, same.id()), (200, order.id()), "{context}: {same:?}");
+                    assert_eq!(
+                        (same.status, same.id()),
+                        (200, order.id()),
+                        "{context}: {same:?}"
+                    );
                 }
-                assert_eq!(shop.cancel(buyer + 1, &order.id(), user).await, "200 CLOSED", "{context}");
+                assert_eq!(
+                    shop.cancel(buyer + 1, &order.id(), user).await,
+                    "200 CLOSED",
+                    "{context}"
+                );
             }
         });
         join_all(buyers).await;
@@ -130,7 +193,9 @@ async fn a_refusal_is_true_when_it_is_given() {
 async fn a_process_that_comes_late_knows_every_buyer() {
     const ORDERS: i64 = 30_000;
     let mut shop = Shop::open("sqlite", 1, "").await;
-    let activity = shop.create("db-conditional-update", &[("tea", ORDERS)], json!({})).await;
+    let activity = shop
+        .create("db-conditional-update", &[("tea", ORDERS)], json!({}))
+        .await;
     shop.execute(&format!(
         "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {ORDERS}) \
          INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at) \
@@ -138,13 +203,18 @@ async fn a_process_that_comes_late_knows_every_buyer() {
          '[{{\"sku\":\"tea\",\"quantity\":1}}]', unixepoch() * 1000 - {ORDERS} + n FROM numbers"
     ))
     .await;
-    shop.execute("UPDATE activity_sku SET available = 0, version = version + 1").await;
+    shop.execute("UPDATE activity_sku SET available = 0, version = version + 1")
+        .await;
     shop.start_service(&[]).await;
     for n in 0..5 {
         let buyers = (ORDERS - 20..ORDERS).map(async |user| {
-            let known = shop.buy_at(1, &activity, &format!("u{user}"), "new", "tea").await;
+            let known = shop
+                .buy_at(1, &activity, &format!("u{user}"), "new", "tea")
+                .await;
             assert_eq!(known, "409 already-purchased", "{n}");
-            let stranger = shop.buy_at(1, &activity, &format!("stranger{user}"), "1", "tea").await;
+            let stranger = shop
+                .buy_at(1, &activity, &format!("stranger{user}"), "1", "tea")
+                .await;
             assert_eq!(stranger, "409 sold-out", "{n}");
         });
         join_all(buyers).await;

@@ -9,40 +9,73 @@ use serde_json::json;
 use super::life::pages;
 use super::shop::{Shop, text};
 
-const USERS: [&str; 8] = ["张三", "李四", "josé", "jose", "JOSE", "😀", "a\\\"'b ", "null"];
+const USERS: [&str; 8] = [
+    "张三", "李四", "josé", "jose", "JOSE", "😀", "a\\\"'b ", "null",
+];
 
 async fn check_round_trips(url: String, context: &str) {
     let shop = &Shop::open_on("", 1, "", &[(POSTGRES.option, url)]).await;
     for strategy in ["redis-lua", "db-unique-insert"] {
-        let activity = &shop.create(strategy, &[("tea", 10), ("TEA", 10)], json!({})).await;
+        let activity = &shop
+            .create(strategy, &[("tea", 10), ("TEA", 10)], json!({}))
+            .await;
         for user in USERS {
             let order = shop.buy(0, activity, user, "1", "tea").await;
             assert_eq!(order, "201 PENDING_PAYMENT", "{context}: {user}");
             let created_at: Timestamp = text(&order.body["created_at"]).parse().unwrap();
-            assert_eq!(created_at.duration_since(Timestamp::now()).as_mins(), 0, "{context}");
-            assert_eq!(shop.buy(0, activity, user, "2", "tea").await, "409 already-purchased", "{context}: {user}");
+            assert_eq!(
+                created_at.duration_since(Timestamp::now()).as_mins(),
+                0,
+                "{context}"
+            );
+            assert_eq!(
+                shop.buy(0, activity, user, "2", "tea").await,
+                "409 already-purchased",
+                "{context}: {user}"
+            );
 
-            let paid = shop.pay(0, &order.id(), user, &format!("{strategy}{user}")).await;
+            let paid = shop
+                .pay(0, &order.id(), user, &format!("{strategy}{user}"))
+                .await;
             assert_eq!(paid.body["order"]["user_id"], user, "{context}: {paid:?}");
             if strategy == "redis-lua" {
-                assert_eq!(shop.pay(0, &order.id(), user, user).await, "200 REFUND_DUE", "{context}");
+                assert_eq!(
+                    shop.pay(0, &order.id(), user, user).await,
+                    "200 REFUND_DUE",
+                    "{context}"
+                );
             }
         }
         assert_eq!(shop.rest(activity).await, [10, 2], "{context}");
     }
 
     let refunds = pages(shop, "/v1/refunds").await;
-    sqlx::raw_sql("START TRANSACTION; UPDATE outbox SET next_at = NULL; COMMIT").execute(&shop.pool).await.unwrap();
+    sqlx::raw_sql("START TRANSACTION; UPDATE outbox SET next_at = NULL; COMMIT")
+        .execute(&shop.pool)
+        .await
+        .unwrap();
     let events = pages(shop, "/v1/outbox/dead").await;
     for user in USERS {
-        assert!(refunds.iter().any(|refund| refund["provider_txn"] == user), "{context}: {user}");
-        assert!(events.iter().any(|event| event["payload"]["data"]["user_id"] == user), "{context}: {user}");
+        assert!(
+            refunds.iter().any(|refund| refund["provider_txn"] == user),
+            "{context}: {user}"
+        );
+        assert!(
+            events
+                .iter()
+                .any(|event| event["payload"]["data"]["user_id"] == user),
+            "{context}: {user}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ids_round_trip_under_any_mariadb_defaults() {
-    let server = Lab::of_process().start(&MARIADB, &[]).await.unwrap().remove(0);
+    let server = Lab::of_process()
+        .start(&MARIADB, &[])
+        .await
+        .unwrap()
+        .remove(0);
     // The changes accumulate.
     let changes = [
         "character_set_server = latin1",
@@ -51,12 +84,28 @@ async fn ids_round_trip_under_any_mariadb_defaults() {
          default_storage_engine = MyISAM, completion_type = 'CHAIN', tx_isolation = 'SERIALIZABLE', sql_select_limit = 1",
     ];
     for (n, change) in changes.into_iter().enumerate() {
-        server.sh(&format!("mariadb --no-defaults -h $IP -u root -e \"SET GLOBAL {change}\"")).await.unwrap();
-        check_round_trips(server.create_database(&format!("defaults{n}")).await.unwrap(), change).await;
+        server
+            .sh(&format!(
+                "mariadb --no-defaults -h $IP -u root -e \"SET GLOBAL {change}\""
+            ))
+            .await
+            .unwrap();
+        check_round_trips(
+            server
+                .create_database(&format!("defaults{n}"))
+                .await
+                .unwrap(),
+            change,
+        )
+        .await;
     }
-    let engines =
-        "SELECT GROUP_CONCAT(DISTINCT engine) FROM information_schema.tables WHERE table_schema = 'defaults2'";
-    let engines = server.sh(&format!("mariadb --no-defaults -h $IP -u root -Ne \"{engines}\"")).await.unwrap();
+    let engines = "SELECT GROUP_CONCAT(DISTINCT engine) FROM information_schema.tables WHERE table_schema = 'defaults2'";
+    let engines = server
+        .sh(&format!(
+            "mariadb --no-defaults -h $IP -u root -Ne \"{engines}\""
+        ))
+        .await
+        .unwrap();
     assert_eq!(engines.trim(), "InnoDB");
 }
 
@@ -79,14 +128,26 @@ async fn ids_round_trip_under_other_postgres_defaults() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_id_that_postgres_cannot_encode_is_refused_before_it_is_accepted() {
-    let shop = &Shop::open_on("", 1, "", &[(POSTGRES.option, postgres_database("latin1").await)]).await;
-    let activity = &shop.create("redis-lua", &[("tea", 10)], json!({"booking": "async"})).await;
+    let shop = &Shop::open_on(
+        "",
+        1,
+        "",
+        &[(POSTGRES.option, postgres_database("latin1").await)],
+    )
+    .await;
+    let activity = &shop
+        .create("redis-lua", &[("tea", 10)], json!({"booking": "async"}))
+        .await;
     shop.rest(activity).await;
     shop.buy(0, activity, "first", "1", "tea").await;
 
-    let responses = join_all(["张三", "josé", "zoë"].map(|user| shop.buy(0, activity, user, "1", "tea"))).await;
+    let responses =
+        join_all(["张三", "josé", "zoë"].map(|user| shop.buy(0, activity, user, "1", "tea"))).await;
     assert_eq!(responses[0], "400 invalid-request");
-    assert_eq!(shop.pay(0, &responses[1].id(), "josé", "1").await, "200 APPLIED");
+    assert_eq!(
+        shop.pay(0, &responses[1].id(), "josé", "1").await,
+        "200 APPLIED"
+    );
     assert_eq!(shop.rest(activity).await, [7]);
     assert!(shop.services[0].log().contains("ENCODING 'UTF8'"));
 }

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use flashlock::lab::{self, Lab, Node, Variable};
 use flashlock::server::redis::{REDIS, REDLOCK};
-use flashlock::server::{etcd::ETCD, flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER};
+use flashlock::server::{
+    etcd::ETCD, flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER,
+};
 use futures::future::join_all;
 use reqwest::{Client, Method, header::HeaderMap};
 use serde_json::{Value, json};
@@ -47,7 +49,8 @@ pub fn strategies(database: &str) -> impl Iterator<Item = &'static str> {
 pub async fn everywhere(claim: impl AsyncFn(&Shop, &'static str, &str)) {
     for database in DATABASES {
         let shop = Shop::open(database, 2, "").await;
-        let claim = async |strategy| claim(&shop, strategy, &format!("{database} {strategy}")).await;
+        let claim =
+            async |strategy| claim(&shop, strategy, &format!("{database} {strategy}")).await;
         join_all(strategies(database).map(claim)).await;
     }
 }
@@ -70,9 +73,15 @@ pub struct Answer {
 
 impl Answer {
     pub fn brief(&self) -> String {
-        let words = ["type", "outcome", "status"].into_iter().filter_map(|name| self.body[name].as_str());
-        let word = words.map(|word| word.trim_start_matches("/problems/")).next();
-        format!("{} {}", self.status, word.unwrap_or_default()).trim_end().to_string()
+        let words = ["type", "outcome", "status"]
+            .into_iter()
+            .filter_map(|name| self.body[name].as_str());
+        let word = words
+            .map(|word| word.trim_start_matches("/problems/"))
+            .next();
+        format!("{} {}", self.status, word.unwrap_or_default())
+            .trim_end()
+            .to_string()
     }
 
     pub fn id(&self) -> String {
@@ -80,7 +89,10 @@ impl Answer {
     }
 
     pub fn header(&self, name: &str) -> &str {
-        self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+        self.headers
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
     }
 }
 
@@ -97,17 +109,29 @@ impl Shop {
     }
 
     /// The same with servers of its own, for tests that break them.
-    pub async fn open_on(database: &str, services: usize, options: &str, servers: &[Variable]) -> Self {
+    pub async fn open_on(
+        database: &str,
+        services: usize,
+        options: &str,
+        servers: &[Variable],
+    ) -> Self {
         static SHOPS: AtomicU32 = AtomicU32::new(0);
         sqlx::any::install_default_drivers();
         let name = format!("shop{}", SHOPS.fetch_add(1, Ordering::Relaxed));
         let lab = Lab::of_process();
         let file = tempfile::tempdir().expect("a directory");
-        let url = match (servers.iter().find(|(name, _)| *name == POSTGRES.option), database) {
+        let url = match (
+            servers.iter().find(|(name, _)| *name == POSTGRES.option),
+            database,
+        ) {
             (Some((_, url)), _) => url.clone(),
             (None, "sqlite") => format!("sqlite:{}/sale.db", file.path().display()),
             (None, _) => {
-                let kind = if database == "postgres" { &POSTGRES } else { &MARIADB };
+                let kind = if database == "postgres" {
+                    &POSTGRES
+                } else {
+                    &MARIADB
+                };
                 let nodes = lab.shared(kind).await.expect("a database server");
                 nodes[0].create_database(&name).await.expect("a database")
             }
@@ -138,33 +162,67 @@ impl Shop {
     /// One more service on the same database; `env` goes before the variables of the others.
     pub async fn start_service(&mut self, env: &[Variable]) {
         let env: Vec<_> = self.env.iter().chain(env).cloned().collect();
-        let service = Lab::of_process().start(&FLASHLOCK, &env).await.expect("a service");
+        let service = Lab::of_process()
+            .start(&FLASHLOCK, &env)
+            .await
+            .expect("a service");
         self.services.extend(service.into_iter().map(Arc::new));
     }
 
     /// An activity without limits; `terms` add to that.
     pub async fn create(&self, strategy: &str, skus: &[(&str, i64)], terms: Value) -> String {
-        let skus: Vec<_> = skus.iter().map(|(sku, stock)| json!({"sku": sku, "stock": stock})).collect();
+        let skus: Vec<_> = skus
+            .iter()
+            .map(|(sku, stock)| json!({"sku": sku, "stock": stock}))
+            .collect();
         let mut activity = json!({"strategy": strategy, "skus": skus, "limits": false});
-        activity.as_object_mut().expect("an object").extend(terms.as_object().expect("an object").clone());
-        let created = final_answer(async |_| self.post(0, "/v1/activities", "", &activity).await).await;
+        activity
+            .as_object_mut()
+            .expect("an object")
+            .extend(terms.as_object().expect("an object").clone());
+        let created =
+            final_answer(async |_| self.post(0, "/v1/activities", "", &activity).await).await;
         assert_eq!(created.status, 201, "{created:?}");
         created.id()
     }
 
     /// One request, once.
-    pub async fn send(&self, method: Method, service: usize, path: &str, key: &str, body: &Value) -> Answer {
-        let url = format!("{}{path}", self.services[service % self.services.len()].url());
-        let request = self.http.request(method, url).timeout(Duration::from_secs(20));
-        let request = if key.is_empty() { request } else { request.header("idempotency-key", key) };
-        let request = if body.is_null() { request } else { request.json(body) };
+    pub async fn send(
+        &self,
+        method: Method,
+        service: usize,
+        path: &str,
+        key: &str,
+        body: &Value,
+    ) -> Answer {
+        let url = format!(
+            "{}{path}",
+            self.services[service % self.services.len()].url()
+        );
+        let request = self
+            .http
+            .request(method, url)
+            .timeout(Duration::from_secs(20));
+        let request = if key.is_empty() {
+            request
+        } else {
+            request.header("idempotency-key", key)
+        };
+        let request = if body.is_null() {
+            request
+        } else {
+            request.json(body)
+        };
         match request.send().await {
             Ok(answer) => Answer {
                 status: answer.status().as_u16(),
                 headers: answer.headers().clone(),
                 body: answer.json().await.unwrap_or_default(),
             },
-            Err(_is_gone) => Answer { status: 502, ..Answer::default() },
+            Err(_is_gone) => Answer {
+                status: 502,
+                ..Answer::default()
+            },
         }
     }
 
@@ -173,32 +231,67 @@ impl Shop {
     }
 
     pub async fn get(&self, service: usize, path: &str) -> Answer {
-        self.send(Method::GET, service, path, "", &Value::Null).await
+        self.send(Method::GET, service, path, "", &Value::Null)
+            .await
     }
 
     /// Clicks once, for one unit of each SKU that is named (`tea cup`), or for more (`tea=2`).
-    pub async fn click(&self, service: usize, activity: &str, user: &str, key: &str, cart: &str) -> Answer {
+    pub async fn click(
+        &self,
+        service: usize,
+        activity: &str,
+        user: &str,
+        key: &str,
+        cart: &str,
+    ) -> Answer {
         let line = |line: &str| {
             let (sku, quantity) = line.split_once('=').unwrap_or((line, "1"));
             json!({"sku": sku, "quantity": quantity.parse::<i64>().expect("a number")})
         };
         let lines: Vec<_> = cart.split_whitespace().map(line).collect();
         let path = format!("/v1/activities/{activity}/orders");
-        self.post(service, &path, key, &json!({"user_id": user, "lines": lines})).await
+        self.post(
+            service,
+            &path,
+            key,
+            &json!({"user_id": user, "lines": lines}),
+        )
+        .await
     }
 
     /// Buys as a real buyer does: the same key again, at another service, until the answer is final.
-    pub async fn buy(&self, service: usize, activity: &str, user: &str, key: &str, cart: &str) -> Answer {
-        final_answer(async |attempt| self.click(service + attempt, activity, user, key, cart).await).await
+    pub async fn buy(
+        &self,
+        service: usize,
+        activity: &str,
+        user: &str,
+        key: &str,
+        cart: &str,
+    ) -> Answer {
+        final_answer(async |attempt| {
+            self.click(service + attempt, activity, user, key, cart)
+                .await
+        })
+        .await
     }
 
     /// The same, always at this service.
-    pub async fn buy_at(&self, service: usize, activity: &str, user: &str, key: &str, cart: &str) -> Answer {
+    pub async fn buy_at(
+        &self,
+        service: usize,
+        activity: &str,
+        user: &str,
+        key: &str,
+        cart: &str,
+    ) -> Answer {
         final_answer(async |_| self.click(service, activity, user, key, cart).await).await
     }
 
     pub async fn cancel(&self, service: usize, order: &str, user: &str) -> Answer {
-        let (path, of) = (&format!("/v1/orders/{order}/cancel"), &json!({"user_id": user}));
+        let (path, of) = (
+            &format!("/v1/orders/{order}/cancel"),
+            &json!({"user_id": user}),
+        );
         final_answer(async |attempt| self.post(service + attempt, path, "", of).await).await
     }
 
@@ -211,7 +304,8 @@ impl Shop {
     /// `to`: pause, resume or close.
     pub async fn set(&self, service: usize, activity: &str, to: &str) -> Answer {
         let path = &format!("/v1/activities/{activity}/{to}");
-        final_answer(async |attempt| self.post(service + attempt, path, "", &Value::Null).await).await
+        final_answer(async |attempt| self.post(service + attempt, path, "", &Value::Null).await)
+            .await
     }
 
     /// What became of an order.
@@ -221,19 +315,28 @@ impl Shop {
 
     /// The first column of the first row; 0 without a row.
     pub async fn number(&self, sql: &str) -> i64 {
-        let row = sqlx::query(AssertSqlSafe(sql.to_string())).fetch_optional(&self.pool).await;
+        let row = sqlx::query(AssertSqlSafe(sql.to_string()))
+            .fetch_optional(&self.pool)
+            .await;
         row.expect("is executed").map_or(0, |row| row.get(0))
     }
 
     pub async fn execute(&self, sql: &str) {
-        sqlx::query(AssertSqlSafe(sql.to_string())).execute(&self.pool).await.expect("is executed");
+        sqlx::query(AssertSqlSafe(sql.to_string()))
+            .execute(&self.pool)
+            .await
+            .expect("is executed");
     }
 
     /// Keeps everybody else from the stock until it is dropped.
     pub async fn lock_stock(&self, activity: &str) -> Transaction<'static, Any> {
         let mut tx = self.pool.begin().await.expect("a transaction");
-        let select = format!("SELECT 1 FROM activity_sku WHERE activity_id = '{activity}' FOR UPDATE");
-        sqlx::query(AssertSqlSafe(select)).fetch_all(&mut *tx).await.expect("rows");
+        let select =
+            format!("SELECT 1 FROM activity_sku WHERE activity_id = '{activity}' FOR UPDATE");
+        sqlx::query(AssertSqlSafe(select))
+            .fetch_all(&mut *tx)
+            .await
+            .expect("rows");
         tx
     }
 
@@ -244,14 +347,18 @@ impl Shop {
     }
 
     pub async fn books(&self, activity: &str) -> Value {
-        self.get(0, &format!("/v1/activities/{activity}/reconciliation")).await.body
+        self.get(0, &format!("/v1/activities/{activity}/reconciliation"))
+            .await
+            .body
     }
 
     /// `total = available + held` for each SKU; answers what is available.
     pub async fn check_books(&self, activity: &str) -> Vec<i64> {
         let books = self.books(activity).await;
         let number = |book: &Value, name: &str| book[name].as_i64().expect("a number");
-        let stock = books["stock"].as_array().unwrap_or_else(|| panic!("{books}"));
+        let stock = books["stock"]
+            .as_array()
+            .unwrap_or_else(|| panic!("{books}"));
         let available = stock.iter().map(|book| {
             let (total, available) = (number(book, "total"), number(book, "available"));
             assert_eq!(total, available + number(book, "held"), "{books}");
@@ -265,7 +372,10 @@ impl Drop for Shop {
     /// A job whose statement a database refuses tries again for ever, and nobody notices.
     fn drop(&mut self) {
         let logs: Vec<_> = self.services.iter().map(|service| service.log()).collect();
-        let refused = logs.iter().flat_map(|log| log.lines()).find(|line| line.contains("refused a statement"));
+        let refused = logs
+            .iter()
+            .flat_map(|log| log.lines())
+            .find(|line| line.contains("refused a statement"));
         assert!(refused.is_none() || std::thread::panicking(), "{refused:?}");
     }
 }
@@ -282,12 +392,17 @@ impl Shop {
         loop {
             let books = self.books(activity).await;
             let stock = books["stock"].as_array().into_iter().flatten();
-            let mut figures = stock.map(|book| (book["sku"].as_str().unwrap_or_default(), &book["available"]));
-            let is_right = books["gate"].is_null() || figures.all(|(sku, units)| books["gate"][sku] == *units);
+            let mut figures =
+                stock.map(|book| (book["sku"].as_str().unwrap_or_default(), &book["available"]));
+            let is_right =
+                books["gate"].is_null() || figures.all(|(sku, units)| books["gate"][sku] == *units);
             if is_right && books["holds"] == json!([]) {
                 return self.check_books(activity).await;
             }
-            assert!(begun.elapsed() < WAIT_MAX, "{activity} is not at rest: {books}");
+            assert!(
+                begun.elapsed() < WAIT_MAX,
+                "{activity} is not at rest: {books}"
+            );
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
@@ -317,5 +432,8 @@ pub async fn eventually(what: &str, is_so: impl AsyncFn() -> bool) {
 }
 
 pub fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_else(|| panic!("no text: {value}")).to_string()
+    value
+        .as_str()
+        .unwrap_or_else(|| panic!("no text: {value}"))
+        .to_string()
 }

@@ -21,12 +21,16 @@ const STOCK: i64 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_law_holds_through_kills_cuts_and_pauses() {
-    let number = |name, or: u64| std::env::var(name).map_or(or, |text| text.parse().expect("a number"));
-    let (length, seed) =
-        (Duration::from_secs(number("SOAK_S", 30)), number("SOAK_SEED", rand::random_range(0..10_000)));
+    let number =
+        |name, or: u64| std::env::var(name).map_or(or, |text| text.parse().expect("a number"));
+    let (length, seed) = (
+        Duration::from_secs(number("SOAK_S", 30)),
+        number("SOAK_SEED", rand::random_range(0..10_000)),
+    );
     println!("SOAK_SEED={seed}");
     let lab = Lab::of_process();
-    let servers = try_join_all([&POSTGRES, &REDIS, &ZOOKEEPER].map(|kind| lab.start(kind, &[]))).await;
+    let servers =
+        try_join_all([&POSTGRES, &REDIS, &ZOOKEEPER].map(|kind| lab.start(kind, &[]))).await;
     let servers = &servers.expect("servers");
     let direct: Vec<_> = servers.iter().map(|nodes| lab::option(nodes)).collect();
     let mut shop = Shop::open_on("postgres", 1, "", &direct).await;
@@ -35,17 +39,29 @@ async fn every_law_holds_through_kills_cuts_and_pauses() {
     for _ in 0..2 {
         let own = join_all(servers.iter().map(|nodes| Link::to(&nodes[0]))).await;
         let env = own.iter().zip(servers).zip(&direct);
-        let env: Vec<_> = env.map(|((link, nodes), direct)| link.option(&nodes[0], direct.clone())).collect();
+        let env: Vec<_> = env
+            .map(|((link, nodes), direct)| link.option(&nodes[0], direct.clone()))
+            .collect();
         shop.start_service(&env).await;
         links.extend(own);
     }
     let shop = &shop;
-    let sales =
-        strategies("postgres").map(|strategy| (strategy, json!({"pay_window_s": 3, "units_per_user_max": 1000})));
-    let sales =
-        sales.chain([("redis-lua", json!({"pay_window_s": 3, "units_per_user_max": 1000, "booking": "async"}))]);
+    let sales = strategies("postgres").map(|strategy| {
+        (
+            strategy,
+            json!({"pay_window_s": 3, "units_per_user_max": 1000}),
+        )
+    });
+    let sales = sales.chain([(
+        "redis-lua",
+        json!({"pay_window_s": 3, "units_per_user_max": 1000, "booking": "async"}),
+    )]);
     let sales = &join_all(sales.map(async |(strategy, terms)| {
-        (strategy, shop.create(strategy, &[("cup", STOCK), ("tea", STOCK)], terms).await)
+        (
+            strategy,
+            shop.create(strategy, &[("cup", STOCK), ("tea", STOCK)], terms)
+                .await,
+        )
     }))
     .await;
 
@@ -55,7 +71,15 @@ async fn every_law_holds_through_kills_cuts_and_pauses() {
         while !is_over.load(Ordering::Relaxed) {
             let n = users.fetch_add(1, Ordering::Relaxed);
             let ((_, activity), user) = (&sales[n % sales.len()], &format!("u{n}"));
-            let order = shop.buy(buyer, activity, user, "1", ["cup tea=2", "tea=2 cup", "tea", "cup"][n / 7 % 4]).await;
+            let order = shop
+                .buy(
+                    buyer,
+                    activity,
+                    user,
+                    "1",
+                    ["cup tea=2", "tea=2 cup", "tea", "cup"][n / 7 % 4],
+                )
+                .await;
             if order.status >= 300 {
                 assert_eq!(order, "409 sold-out", "{user}");
                 continue;
@@ -83,7 +107,10 @@ async fn every_law_holds_through_kills_cuts_and_pauses() {
         let (mut random, begun) = (StdRng::seed_from_u64(seed), Instant::now());
         while begun.elapsed() < length {
             let pause = Duration::from_millis(random.random_range(100..4000));
-            let (server, victim) = (&servers[random.random_range(0..3)][0], &shop.services[random.random_range(1..3)]);
+            let (server, victim) = (
+                &servers[random.random_range(0..3)][0],
+                &shop.services[random.random_range(1..3)],
+            );
             match random.random_range(0..6) {
                 0 => victim.restart().await.expect("a service"),
                 1 => {
@@ -99,7 +126,10 @@ async fn every_law_holds_through_kills_cuts_and_pauses() {
                 }
                 4 => links[random.random_range(0..links.len())].fail(Break::Silence),
                 _ if server.kind.name == REDIS.name => {
-                    server.sh("redis-cli -h $IP FLUSHALL; redis-cli -h $IP SCRIPT FLUSH").await.expect("Redis");
+                    server
+                        .sh("redis-cli -h $IP FLUSHALL; redis-cli -h $IP SCRIPT FLUSH")
+                        .await
+                        .expect("Redis");
                 }
                 _ => links[random.random_range(0..links.len())].fail(Break::Cut),
             }
@@ -110,18 +140,31 @@ async fn every_law_holds_through_kills_cuts_and_pauses() {
     let (confirmed, ()) = futures::join!(buyers, faults);
 
     let confirmed: BTreeMap<_, _> = confirmed.into_iter().flatten().collect();
-    println!("{} users, {} orders", users.load(Ordering::Relaxed), confirmed.len());
+    println!(
+        "{} users, {} orders",
+        users.load(Ordering::Relaxed),
+        confirmed.len()
+    );
     assert!(confirmed.len() > BUYERS, "hardly anything was sold");
     let pending = "SELECT COUNT(*) FROM orders WHERE state = 'PENDING_PAYMENT'";
-    eventually("what nobody has paid is closed", async || shop.number(pending).await == 0).await;
+    eventually("what nobody has paid is closed", async || {
+        shop.number(pending).await == 0
+    })
+    .await;
     for (strategy, activity) in sales {
         let left = shop.rest(activity).await;
         let units = "SELECT CAST(COALESCE(SUM(CASE kind WHEN 'DEDUCT' THEN quantity ELSE -quantity END), 0) AS BIGINT) \
                      FROM stock_ledger JOIN orders ON id = order_id WHERE activity_id";
         let sold = shop.number(&format!("{units} = '{activity}'")).await;
-        assert_eq!(2 * STOCK - sold, left.iter().sum::<i64>(), "{strategy}: what was taken and what came back");
+        assert_eq!(
+            2 * STOCK - sold,
+            left.iter().sum::<i64>(),
+            "{strategy}: what was taken and what came back"
+        );
         // What is left can be sold, to the last unit.
-        let rest = format!("cup={} tea={}", left[0], left[1]).replace("cup=0 ", "").replace(" tea=0", "");
+        let rest = format!("cup={} tea={}", left[0], left[1])
+            .replace("cup=0 ", "")
+            .replace(" tea=0", "");
         if left.iter().sum::<i64>() > 0 {
             let last = shop.buy(0, activity, "last", "1", &rest).await;
             assert!(last.status < 300, "{strategy}: {last:?}");
@@ -135,12 +178,19 @@ async fn every_law_holds_through_kills_cuts_and_pauses() {
             "CLOSED" => &["200 CLOSED"],
             _ => &["200 CLOSED", "200 REJECTED", "404 order-not-found"],
         };
-        assert!(may_be.contains(&is.as_str()), "{order} was {state}, and is {is}");
+        assert!(
+            may_be.contains(&is.as_str()),
+            "{order} was {state}, and is {is}"
+        );
     }
     let twice = "SELECT COUNT(*) FROM (SELECT 1 FROM orders WHERE live_key IS NOT NULL GROUP BY activity_id, user_id \
                  HAVING COUNT(*) > 1) AS twice";
     assert_eq!(shop.number(twice).await, 0, "users with two orders");
     let silent = "SELECT COUNT(*) FROM orders WHERE NOT EXISTS (SELECT 1 FROM outbox WHERE order_id LIKE '%' || orders.id \
                   AND payload LIKE '%\"status\":\"' || state || '\"%')";
-    assert_eq!(shop.number(silent).await, 0, "orders whose last change was not announced");
+    assert_eq!(
+        shop.number(silent).await,
+        0,
+        "orders whose last change was not announced"
+    );
 }

@@ -25,7 +25,10 @@ fn certify(node: &Node) {
         Issuer::new(terms, key)
     };
     let (ca, _other) = (authority("ca"), authority("other"));
-    for (file, name) in [("server", node.ip.to_string()), ("client", "flashlock".to_string())] {
+    for (file, name) in [
+        ("server", node.ip.to_string()),
+        ("client", "flashlock".to_string()),
+    ] {
         let mut terms = CertificateParams::new([name.clone()]).expect("a name");
         terms.distinguished_name.push(DnType::CommonName, name);
         let key = KeyPair::generate().expect("a key");
@@ -44,7 +47,11 @@ fn write(dir: &Path, name: &str, text: &str) {
 }
 
 async fn start(kind: &'static flashlock::server::ServerKind) -> Node {
-    let node = Lab::of_process().start(kind, &[]).await.expect("a server").remove(0);
+    let node = Lab::of_process()
+        .start(kind, &[])
+        .await
+        .expect("a server")
+        .remove(0);
     certify(&node);
     node
 }
@@ -59,9 +66,14 @@ fn system(node: &Node) -> String {
 async fn check_sale(service: &Service, strategies: &[&str]) {
     for strategy in strategies {
         let terms = json!({"strategy": strategy, "skus": [{"sku": "tea", "stock": 5}]});
-        let (status, activity) = service.send(Method::POST, "/v1/activities", "", terms).await;
+        let (status, activity) = service
+            .send(Method::POST, "/v1/activities", "", terms)
+            .await;
         assert_eq!(status, 201, "{strategy} {activity}");
-        let path = format!("/v1/activities/{}/orders", activity["id"].as_str().expect("an id"));
+        let path = format!(
+            "/v1/activities/{}/orders",
+            activity["id"].as_str().expect("an id")
+        );
         let order = json!({"user_id": "ann", "lines": [{"sku": "tea", "quantity": 1}]});
         let (status, order) = service.send(Method::POST, &path, "", order).await;
         assert_eq!(status, 201, "{strategy} {order} {}", service.log());
@@ -69,7 +81,11 @@ async fn check_sale(service: &Service, strategies: &[&str]) {
 }
 
 async fn warnings(service: &Service) -> String {
-    service.send(Method::GET, "/readyz", "", Value::Null).await.1["servers"].to_string()
+    service
+        .send(Method::GET, "/readyz", "", Value::Null)
+        .await
+        .1["servers"]
+        .to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,7 +95,9 @@ async fn redis_by_tls() {
                tls-ca-cert-file ca.pem tls-auth-clients yes tls-port 6380";
     node.sh(tls).await.expect("Redis takes TLS");
     let dir = node.dir.display();
-    let url = |ca: &str, rest: &str| format!("rediss://{}:6380?sslrootcert={dir}/{ca}.pem{rest}", node.ip);
+    let url = |ca: &str, rest: &str| {
+        format!("rediss://{}:6380?sslrootcert={dir}/{ca}.pem{rest}", node.ip)
+    };
     let client = format!("&sslcert={dir}/client.pem&sslkey={dir}/client.key");
     let service = Service::start(&system(&node), &["--redis-url", &url("ca", &client)]).await;
     assert_eq!(warnings(&service).await, "{}");
@@ -90,13 +108,22 @@ async fn redis_by_tls() {
             --tls-replication yes --tls-cert-file server.pem --tls-key-file server.key --tls-ca-cert-file ca.pem
         until redis-cli -h $IP -p 26379 --tls --cert client.pem --key client.key --cacert ca.pem ping; do sleep 0.05; done";
     node.sh(sentinel).await.expect("a sentinel");
-    let by_name = format!("rediss-sentinel://shop:a,b@{}/1?sslrootcert={dir}/ca.pem{client}#flashlock", node.ip);
+    let by_name = format!(
+        "rediss-sentinel://shop:a,b@{}/1?sslrootcert={dir}/ca.pem{client}#flashlock",
+        node.ip
+    );
     let service = Service::start(&system(&node), &["--redis-url", &by_name]).await;
     assert_eq!(warnings(&service).await, "{}");
     check_sale(&service, &["redis-set-nx", "redis-lua"]).await;
-    let keys = node.sh("redis-cli -h $IP -n 1 dbsize").await.expect("a number");
+    let keys = node
+        .sh("redis-cli -h $IP -n 1 dbsize")
+        .await
+        .expect("a number");
     assert_ne!(keys.trim(), "0");
-    for (url, why) in [(url("other", &client), "UnknownIssuer"), (url("ca", ""), "ertificate")] {
+    for (url, why) in [
+        (url("other", &client), "UnknownIssuer"),
+        (url("ca", ""), "ertificate"),
+    ] {
         let service = Service::start(&system(&node), &["--redis-url", &url]).await;
         let said = warnings(&service).await;
         assert!(said.contains("unknown") && said.contains(why), "{said}");
@@ -120,12 +147,17 @@ async fn postgres_by_tls() {
     let dir = node.dir.display();
     let url = |ca: &str, rest: &str| {
         let host = node.ip;
-        format!("postgres://flashlock@{host}/flashlock?sslmode=verify-full&sslrootcert={dir}/{ca}.pem{rest}")
+        format!(
+            "postgres://flashlock@{host}/flashlock?sslmode=verify-full&sslrootcert={dir}/{ca}.pem{rest}"
+        )
     };
     let client = format!("&sslcert={dir}/client.pem&sslkey={dir}/client.key");
     let service = Service::start(&system(&node), &["--database-url", &url("ca", &client)]).await;
     check_sale(&service, &["db-conditional-update", "db-unique-insert"]).await;
-    for (url, why) in [(url("other", &client), "UnknownIssuer"), (url("ca", ""), "certificate")] {
+    for (url, why) in [
+        (url("other", &client), "UnknownIssuer"),
+        (url("ca", ""), "certificate"),
+    ] {
         let said = refusal(&system(&node), &["--database-url", &url]).await;
         assert!(said.contains(why), "{said}");
     }
@@ -135,30 +167,46 @@ async fn postgres_by_tls() {
 async fn mariadb_by_tls() {
     let node = start(&MARIADB).await;
     let dir = node.dir.display();
-    let conf = format!("{}\nssl-cert={dir}/server.pem\nssl-key={dir}/server.key\nssl-ca={dir}/ca.pem\n", MARIADB.conf);
+    let conf = format!(
+        "{}\nssl-cert={dir}/server.pem\nssl-key={dir}/server.key\nssl-ca={dir}/ca.pem\n",
+        MARIADB.conf
+    );
     write(&node.dir, "conf", &conf);
     node.restart().await.expect("MariaDB starts again");
     let tls = "mariadb --no-defaults -h $IP -u root -e \"SET GLOBAL require_secure_transport = ON;
                CREATE USER shop REQUIRE SUBJECT '/CN=flashlock'; GRANT ALL ON flashlock.* TO shop\"";
     node.sh(tls).await.expect("MariaDB takes TLS");
     let url = |ca: &str, rest: &str| {
-        format!("mysql://shop@{}/flashlock?ssl-mode=VERIFY_IDENTITY&ssl-ca={dir}/{ca}.pem{rest}", node.ip)
+        format!(
+            "mysql://shop@{}/flashlock?ssl-mode=VERIFY_IDENTITY&ssl-ca={dir}/{ca}.pem{rest}",
+            node.ip
+        )
     };
     let client = format!("&ssl-cert={dir}/client.pem&ssl-key={dir}/client.key");
     let service = Service::start(&system(&node), &["--database-url", &url("ca", &client)]).await;
     check_sale(&service, &["db-conditional-update", "db-unique-insert"]).await;
     // A primary that became a replica is away, and the service has no defect.
     let set = async |read_only: &str| {
-        let set = format!("mariadb --no-defaults -h $IP -u root --ssl -e 'SET GLOBAL read_only = {read_only}'");
+        let set = format!(
+            "mariadb --no-defaults -h $IP -u root --ssl -e 'SET GLOBAL read_only = {read_only}'"
+        );
         node.sh(&set).await.expect("is set");
     };
     set("ON").await;
     let terms = json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 5}]});
-    let (status, refused) = service.send(Method::POST, "/v1/activities", "", terms).await;
-    assert_eq!((status.as_u16(), &refused["type"]), (503, &json!("/problems/unavailable")));
+    let (status, refused) = service
+        .send(Method::POST, "/v1/activities", "", terms)
+        .await;
+    assert_eq!(
+        (status.as_u16(), &refused["type"]),
+        (503, &json!("/problems/unavailable"))
+    );
     set("OFF").await;
     check_sale(&service, &["db-conditional-update"]).await;
-    for (url, why) in [(url("other", &client), "UnknownIssuer"), (url("ca", ""), "Access denied")] {
+    for (url, why) in [
+        (url("other", &client), "UnknownIssuer"),
+        (url("ca", ""), "Access denied"),
+    ] {
         let said = refusal(&system(&node), &["--database-url", &url]).await;
         assert!(said.contains(why), "{said}");
     }
@@ -166,41 +214,68 @@ async fn mariadb_by_tls() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redis_is_named_that_may_lose_stock_or_says_nothing() {
-    let node = Lab::of_process().start(&REDIS, &[]).await.expect("Redis").remove(0);
+    let node = Lab::of_process()
+        .start(&REDIS, &[])
+        .await
+        .expect("Redis")
+        .remove(0);
     let service = Service::start("", &["--redis-url", &node.url()]).await;
     assert_eq!(warnings(&service).await, "{}");
     let blind = format!("redis://blind:x@{}", node.ip);
     for (settings, url, why) in [
         ("config set appendonly no", node.url(), "appendonly"),
-        ("config set maxmemory-policy allkeys-lru", node.url(), "allkeys-lru"),
-        ("acl setuser blind on nopass '~*' '&*' +@all -info -config", blind, "unknown"),
+        (
+            "config set maxmemory-policy allkeys-lru",
+            node.url(),
+            "allkeys-lru",
+        ),
+        (
+            "acl setuser blind on nopass '~*' '&*' +@all -info -config",
+            blind,
+            "unknown",
+        ),
         ("ping", "redis://127.0.0.1:1".to_string(), "unknown"),
     ] {
-        node.sh(&format!("redis-cli -e -h $IP {settings}")).await.expect("settings");
+        node.sh(&format!("redis-cli -e -h $IP {settings}"))
+            .await
+            .expect("settings");
         let service = Service::start("", &["--redis-url", &url]).await;
         let said = warnings(&service).await;
-        assert!(said.contains(why) && service.log().contains(why), "{said} {}", service.log());
+        assert!(
+            said.contains(why) && service.log().contains(why),
+            "{said} {}",
+            service.log()
+        );
     }
 }
 
 /// There is no old Redis to install: this one says that it is.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_redis_is_refused_at_the_start() {
-    let node = Lab::of_process().start(&REDIS, &[]).await.expect("Redis").remove(0);
+    let node = Lab::of_process()
+        .start(&REDIS, &[])
+        .await
+        .expect("Redis")
+        .remove(0);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             let (mut from_client, mut to_client) = client.into_split();
-            let server = TcpStream::connect((node.ip, REDIS.port)).await.expect("Redis");
+            let server = TcpStream::connect((node.ip, REDIS.port))
+                .await
+                .expect("Redis");
             let (mut from_server, mut to_server) = server.into_split();
             tokio::spawn(async move { copy(&mut from_client, &mut to_server).await });
             tokio::spawn(async move {
                 let mut bytes = vec![0; 1 << 16];
                 while let Ok(length @ 1..) = from_server.read(&mut bytes).await {
-                    let said =
-                        String::from_utf8_lossy(&bytes[..length]).replace("redis_version:7.", "redis_version:6.");
-                    to_client.write_all(said.as_bytes()).await.expect("is passed on");
+                    let said = String::from_utf8_lossy(&bytes[..length])
+                        .replace("redis_version:7.", "redis_version:6.");
+                    to_client
+                        .write_all(said.as_bytes())
+                        .await
+                        .expect("is passed on");
                 }
             });
         }

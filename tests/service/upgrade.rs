@@ -37,18 +37,34 @@ impl Sale {
         println!("restoring {database}");
 
         // All fixtures use the same activity ids, so they cannot share a Redis.
-        let server = Lab::of_process().start(&REDIS, &[]).await.expect("Redis starts");
+        let server = Lab::of_process()
+            .start(&REDIS, &[])
+            .await
+            .expect("Redis starts");
         let client = redis::Client::open(server[0].url()).expect("the URL is valid");
         let config = redis::AsyncConnectionConfig::new().set_response_timeout(Some(WAIT_MAX));
-        let mut redis = client.get_multiplexed_async_connection_with_config(&config).await.expect("Redis connects");
+        let mut redis = client
+            .get_multiplexed_async_connection_with_config(&config)
+            .await
+            .expect("Redis connects");
 
-        let hashes: BTreeMap<String, BTreeMap<String, String>> = RELEASED.json(&format!("{database}.redis.json"));
+        let hashes: BTreeMap<String, BTreeMap<String, String>> =
+            RELEASED.json(&format!("{database}.redis.json"));
         for (key, fields) in hashes {
-            redis.hset_multiple(key, &Vec::from_iter(fields)).await.expect("the hash is restored");
+            redis
+                .hset_multiple(key, &Vec::from_iter(fields))
+                .await
+                .expect("the hash is restored");
         }
 
-        let shop = RELEASED.restore(database, options, &[lab::option(&server)]).await;
-        Self { shop, redis, _redis_server: server }
+        let shop = RELEASED
+            .restore(database, options, &[lab::option(&server)])
+            .await;
+        Self {
+            shop,
+            redis,
+            _redis_server: server,
+        }
     }
 
     /// Moves pending deadlines so that the service appears to have been killed a minute ago, whatever today's date is.
@@ -56,16 +72,36 @@ impl Sale {
         let killed_at_ms = self.shop.number("SELECT MAX(created_at) FROM orders").await;
         let shift_ms = jiff::Timestamp::now().as_millisecond() - 60_000 - killed_at_ms;
 
-        let deadlines = format!("pay_deadline = pay_deadline + {shift_ms}, due_at = due_at + {shift_ms}");
-        self.shop.execute(&format!("UPDATE orders SET {deadlines} WHERE state = 'PENDING_PAYMENT'")).await;
-        self.shop.execute(&format!("UPDATE outbox SET next_at = next_at + {shift_ms}")).await;
-        self.shop.execute(&format!("UPDATE activity SET settled_at = settled_at + {shift_ms}")).await;
+        let deadlines =
+            format!("pay_deadline = pay_deadline + {shift_ms}, due_at = due_at + {shift_ms}");
+        self.shop
+            .execute(&format!(
+                "UPDATE orders SET {deadlines} WHERE state = 'PENDING_PAYMENT'"
+            ))
+            .await;
+        self.shop
+            .execute(&format!("UPDATE outbox SET next_at = next_at + {shift_ms}"))
+            .await;
+        self.shop
+            .execute(&format!(
+                "UPDATE activity SET settled_at = settled_at + {shift_ms}"
+            ))
+            .await;
     }
 
     /// Returns the payloads in the event stream by event id.
     async fn delivered_events(&self) -> BTreeMap<String, String> {
-        let stream = self.redis.clone().xrange_all("flashlock:events").await.expect("the stream is readable");
-        stream.ids.iter().filter_map(|entry| entry.get("id").zip(entry.get("payload"))).collect()
+        let stream = self
+            .redis
+            .clone()
+            .xrange_all("flashlock:events")
+            .await
+            .expect("the stream is readable");
+        stream
+            .ids
+            .iter()
+            .filter_map(|entry| entry.get("id").zip(entry.get("payload")))
+            .collect()
     }
 }
 
@@ -75,9 +111,12 @@ async fn released_data_reads_as_it_did_before_the_upgrade() {
         let mut sale = Sale::restore(database, "--without-jobs").await;
         sale.shop.start_service(&[]).await;
 
-        let responses: BTreeMap<String, Value> = RELEASED.json(&format!("{database}.responses.json"));
+        let responses: BTreeMap<String, Value> =
+            RELEASED.json(&format!("{database}.responses.json"));
         for (path, recorded) in responses {
-            let mut current = final_answer(async |_| sale.shop.get(0, &path).await).await.body;
+            let mut current = final_answer(async |_| sale.shop.get(0, &path).await)
+                .await
+                .body;
             // The order of holds is unspecified.
             if let Some(Value::Array(holds)) = current.get_mut("holds") {
                 holds.sort_by_key(|hold| text(&hold["id"]));
@@ -96,8 +135,14 @@ async fn a_released_sale_finishes_with_exact_books() {
         sale.shop.start_service(&[]).await;
         let shop = &sale.shop;
 
-        eventually("the accepted orders are booked", async || shop.live_orders(GATED).await == 3).await;
-        eventually("the overdue order is closed", async || shop.live_orders(EXPIRING).await == 0).await;
+        eventually("the accepted orders are booked", async || {
+            shop.live_orders(GATED).await == 3
+        })
+        .await;
+        eventually("the overdue order is closed", async || {
+            shop.live_orders(EXPIRING).await == 0
+        })
+        .await;
         assert_eq!(shop.rest(EXPIRING).await, [10]);
 
         replay_purchases(shop).await;
@@ -105,30 +150,64 @@ async fn a_released_sale_finishes_with_exact_books() {
         replay_restock(shop).await;
         settle_open_orders(shop).await;
 
-        assert_eq!(shop.buy(0, CLOSED, "late", "k1", "tea").await, "410 activity-ended");
-        assert_eq!(shop.click(0, PAUSED, "late", "k1", "tea").await, "503 activity-paused");
+        assert_eq!(
+            shop.buy(0, CLOSED, "late", "k1", "tea").await,
+            "410 activity-ended"
+        );
+        assert_eq!(
+            shop.click(0, PAUSED, "late", "k1", "tea").await,
+            "503 activity-paused"
+        );
         assert_eq!(shop.set(0, PAUSED, "resume").await.status, 200);
 
         for (activity, units_left) in [(PLAIN, 12), (FENCED, 10), (GATED, 6), (PAUSED, 9)] {
             sell_out(shop, activity, units_left).await;
         }
-        assert_eq!(shop.number("SELECT COUNT(*) FROM correction WHERE kind = 'stock'").await, 0);
+        assert_eq!(
+            shop.number("SELECT COUNT(*) FROM correction WHERE kind = 'stock'")
+                .await,
+            0
+        );
     }
 }
 
 async fn replay_purchases(shop: &Shop) {
-    assert_eq!(shop.buy(0, PLAIN, "pending", "k1", "tea=2").await, "200 PENDING_PAYMENT");
-    assert_eq!(shop.buy(0, PLAIN, "pending", "k1", "tea").await, "422 idempotency-key-reused");
-    assert_eq!(shop.buy(0, PLAIN, "pending", "k2", "tea").await, "409 already-purchased");
+    assert_eq!(
+        shop.buy(0, PLAIN, "pending", "k1", "tea=2").await,
+        "200 PENDING_PAYMENT"
+    );
+    assert_eq!(
+        shop.buy(0, PLAIN, "pending", "k1", "tea").await,
+        "422 idempotency-key-reused"
+    );
+    assert_eq!(
+        shop.buy(0, PLAIN, "pending", "k2", "tea").await,
+        "409 already-purchased"
+    );
     assert_eq!(shop.buy(0, PLAIN, "张三", "k1", "tea").await, "200 PAID");
-    assert_eq!(shop.buy(0, PLAIN, "cancelled", "k1", "tea").await, "200 CLOSED");
-    assert_eq!(shop.buy(0, EXPIRING, "expired", "k1", "tea").await, "200 CLOSED");
+    assert_eq!(
+        shop.buy(0, PLAIN, "cancelled", "k1", "tea").await,
+        "200 CLOSED"
+    );
+    assert_eq!(
+        shop.buy(0, EXPIRING, "expired", "k1", "tea").await,
+        "200 CLOSED"
+    );
 
     // A replay may receive 202 until the gate has dropped its hold.
     shop.rest(GATED).await;
-    assert_eq!(shop.buy(0, GATED, "accepted", "k1", "tea=2").await, "200 PENDING_PAYMENT");
-    assert_eq!(shop.buy(0, GATED, "李四", "k1", "tea").await, "200 PENDING_PAYMENT");
-    assert_eq!(shop.buy(0, GATED, "booked", "k2", "tea").await, "200 REJECTED");
+    assert_eq!(
+        shop.buy(0, GATED, "accepted", "k1", "tea=2").await,
+        "200 PENDING_PAYMENT"
+    );
+    assert_eq!(
+        shop.buy(0, GATED, "李四", "k1", "tea").await,
+        "200 PENDING_PAYMENT"
+    );
+    assert_eq!(
+        shop.buy(0, GATED, "booked", "k2", "tea").await,
+        "200 REJECTED"
+    );
 }
 
 async fn replay_payments(shop: &Shop) {
@@ -137,7 +216,10 @@ async fn replay_payments(shop: &Shop) {
     assert_eq!(shop.pay(0, &paid, "张三", "refunded").await, "200 REFUNDED");
 
     let cancelled = shop.buy(0, PLAIN, "cancelled", "k1", "tea").await.id();
-    assert_eq!(shop.pay(0, &cancelled, "cancelled", "refund-due").await, "200 REFUND_DUE");
+    assert_eq!(
+        shop.pay(0, &cancelled, "cancelled", "refund-due").await,
+        "200 REFUND_DUE"
+    );
     assert_eq!(shop.number("SELECT COUNT(*) FROM payment").await, 3);
 }
 
@@ -145,22 +227,31 @@ async fn replay_restock(shop: &Shop) {
     let path = format!("/v1/activities/{PLAIN}");
     let change = json!({"add": [{"sku": "tea", "units": 5}]});
 
-    let replayed = final_answer(async |_| shop.send(Method::PATCH, 0, &path, "restock", &change).await).await;
+    let replayed =
+        final_answer(async |_| shop.send(Method::PATCH, 0, &path, "restock", &change).await).await;
     assert_eq!(replayed.status, 200, "{replayed:?}");
-    assert_eq!(shop.books(PLAIN).await["stock"][0]["total"], 15, "the replay added stock again");
+    assert_eq!(
+        shop.books(PLAIN).await["stock"][0]["total"],
+        15,
+        "the replay added stock again"
+    );
 }
 
 /// Pays one old order, cancels another, and completes the due refund.
 async fn settle_open_orders(shop: &Shop) {
     let pending = shop.buy(0, PLAIN, "pending", "k1", "tea=2").await.id();
-    assert_eq!(shop.pay(0, &pending, "pending", "after-upgrade").await, "200 APPLIED");
+    assert_eq!(
+        shop.pay(0, &pending, "pending", "after-upgrade").await,
+        "200 APPLIED"
+    );
 
     let fenced = shop.buy(0, FENCED, "josé", "k1", "tea").await;
     assert_eq!(fenced, "200 PENDING_PAYMENT");
     assert_eq!(shop.cancel(0, &fenced.id(), "josé").await, "200 CLOSED");
 
     let refund = text(&shop.get(0, "/v1/refunds").await.body["items"][0]["id"]);
-    shop.post(0, &format!("/v1/refunds/{refund}/done"), "", &Value::Null).await;
+    shop.post(0, &format!("/v1/refunds/{refund}/done"), "", &Value::Null)
+        .await;
     assert_eq!(shop.get(0, "/v1/refunds").await.body["items"], json!([]));
 }
 
@@ -169,13 +260,21 @@ async fn sell_out(shop: &Shop, activity: &str, units_left: i64) {
     assert_eq!(shop.rest(activity).await, [units_left], "{activity}");
     let orders_before = shop.live_orders(activity).await;
 
-    let purchases = (0..16).map(async |n| shop.buy(n, activity, &format!("new{n}"), "k1", "tea").await);
+    let purchases =
+        (0..16).map(async |n| shop.buy(n, activity, &format!("new{n}"), "k1", "tea").await);
     for response in join_all(purchases).await {
-        assert!(response.status < 300 || response == "409 sold-out", "{activity}: {response:?}");
+        assert!(
+            response.status < 300 || response == "409 sold-out",
+            "{activity}: {response:?}"
+        );
     }
 
     assert_eq!(shop.rest(activity).await, [0], "{activity}");
-    assert_eq!(shop.live_orders(activity).await, orders_before + units_left, "{activity}");
+    assert_eq!(
+        shop.live_orders(activity).await,
+        orders_before + units_left,
+        "{activity}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -183,19 +282,38 @@ async fn released_events_are_delivered_unchanged() {
     for database in DATABASES {
         let mut sale = Sale::restore(database, "--event-stream").await;
         sale.move_deadlines_to_today().await;
-        let outbox = sqlx::query("SELECT id, payload FROM outbox").fetch_all(&sale.shop.pool).await;
+        let outbox = sqlx::query("SELECT id, payload FROM outbox")
+            .fetch_all(&sale.shop.pool)
+            .await;
         let outbox = outbox.expect("the outbox is readable");
-        assert!(outbox.len() > 1, "the fixture has a dead letter and unsent events");
+        assert!(
+            outbox.len() > 1,
+            "the fixture has a dead letter and unsent events"
+        );
         sale.shop.start_service(&[]).await;
 
         let dead_letter = text(&sale.shop.get(0, "/v1/outbox/dead").await.body["items"][0]["id"]);
-        let replayed = sale.shop.post(0, &format!("/v1/outbox/dead/{dead_letter}/replay"), "", &Value::Null).await;
+        let replayed = sale
+            .shop
+            .post(
+                0,
+                &format!("/v1/outbox/dead/{dead_letter}/replay"),
+                "",
+                &Value::Null,
+            )
+            .await;
         assert!(replayed.status < 300, "{replayed:?}");
 
         for row in outbox {
             let id: String = row.get("id");
-            eventually("the event is delivered", async || sale.delivered_events().await.contains_key(&id)).await;
-            assert_eq!(sale.delivered_events().await[&id], row.get::<String, _>("payload"));
+            eventually("the event is delivered", async || {
+                sale.delivered_events().await.contains_key(&id)
+            })
+            .await;
+            assert_eq!(
+                sale.delivered_events().await[&id],
+                row.get::<String, _>("payload")
+            );
         }
     }
 }
@@ -216,19 +334,35 @@ fn a_released_run_gives_the_recorded_results() {
     assert_includes(&report, &RELEASED.json("report.json"), "report");
 
     let requirements = RELEASED.path("requirements.toml").display().to_string();
-    let advice = flashlock(run, &["advise", "--run", ".", "--requirements", &requirements, "--json"]);
+    let advice = flashlock(
+        run,
+        &[
+            "advise",
+            "--run",
+            ".",
+            "--requirements",
+            &requirements,
+            "--json",
+        ],
+    );
     let advice = serde_json::from_str(&advice).expect("the advice is JSON");
     assert_includes(&advice, &RELEASED.json("advice.json"), "advice");
 
     let violations = flashlock(run, &["check", "."]);
     for journal in RELEASED.read("violations.txt").lines() {
-        assert!(violations.contains(journal), "`check` finds no violation in {journal}:\n{violations}");
+        assert!(
+            violations.contains(journal),
+            "`check` finds no violation in {journal}:\n{violations}"
+        );
     }
 }
 
 /// Runs a subcommand that must succeed and returns its standard output.
 fn flashlock(directory: &Path, arguments: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_flashlock")).current_dir(directory).args(arguments).output();
+    let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
+        .current_dir(directory)
+        .args(arguments)
+        .output();
     let output = output.expect("the binary runs");
     assert!(output.status.success(), "{arguments:?}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
@@ -239,7 +373,9 @@ fn assert_includes(current: &Value, recorded: &Value, path: &str) {
     match (current, recorded) {
         (Value::Object(current), Value::Object(recorded)) => {
             for (name, recorded) in recorded {
-                let current = current.get(name).unwrap_or_else(|| panic!("{path}.{name} is missing in {current:?}"));
+                let current = current
+                    .get(name)
+                    .unwrap_or_else(|| panic!("{path}.{name} is missing in {current:?}"));
                 assert_includes(current, recorded, &format!("{path}.{name}"));
             }
         }
@@ -251,7 +387,10 @@ fn assert_includes(current: &Value, recorded: &Value, path: &str) {
         (Value::Number(current), Value::Number(recorded)) => {
             let current = current.as_f64().expect("a finite number");
             let recorded = recorded.as_f64().expect("a finite number");
-            assert!((current - recorded).abs() <= 1e-9 * recorded.abs(), "{path} is {current}, but was {recorded}");
+            assert!(
+                (current - recorded).abs() <= 1e-9 * recorded.abs(),
+                "{path} is {current}, but was {recorded}"
+            );
         }
         _ => assert_eq!(current, recorded, "{path}"),
     }

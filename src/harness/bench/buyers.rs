@@ -59,7 +59,9 @@ impl<'a> Buyers<'a> {
             sale,
             trial,
             came: AtomicUsize::new(0),
-            refused: (0..trial.skus.max(1)).map(|_| AtomicBool::new(false)).collect(),
+            refused: (0..trial.skus.max(1))
+                .map(|_| AtomicBool::new(false))
+                .collect(),
             refusals_from: AtomicU64::new(0),
             is_slow: AtomicBool::new(false),
             sold: AtomicU32::new(0),
@@ -78,13 +80,20 @@ impl<'a> Buyers<'a> {
 
         let begun = begin(Phase::Selling).await;
         // What has sold twice its stock would sell for ever.
-        let is_over = || self.is_sold_out() || self.sold.load(Ordering::Relaxed) >= 2 * self.trial.stock;
-        let is_too_much = || self.trial.arrivals == Arrivals::Stairs && self.is_slow.load(Ordering::Relaxed);
-        let sale_max = if self.trial.strategy == CONTROL { CONTROL_MAX } else { SALE_MAX };
+        let is_over =
+            || self.is_sold_out() || self.sold.load(Ordering::Relaxed) >= 2 * self.trial.stock;
+        let is_too_much =
+            || self.trial.arrivals == Arrivals::Stairs && self.is_slow.load(Ordering::Relaxed);
+        let sale_max = if self.trial.strategy == CONTROL {
+            CONTROL_MAX
+        } else {
+            SALE_MAX
+        };
         let time_max = self.trial.lasts_ms.map_or(sale_max, Duration::from_millis);
         let is_answered = AtomicBool::new(false);
         let sell = async {
-            self.come(|| !is_over() && !is_too_much() && lasts(begun, time_max)).await;
+            self.come(|| !is_over() && !is_too_much() && lasts(begun, time_max))
+                .await;
             is_answered.store(true, Ordering::Relaxed);
         };
         let look = async {
@@ -120,33 +129,57 @@ impl<'a> Buyers<'a> {
     }
 
     fn is_sold_out(&self) -> bool {
-        self.refused.iter().all(|refused| refused.load(Ordering::Relaxed))
+        self.refused
+            .iter()
+            .all(|refused| refused.load(Ordering::Relaxed))
     }
 
     /// Those of purchases that are under way, too.
     fn forget_refusals(&self) {
         self.refusals_from.store(now(), Ordering::Relaxed);
-        self.refused.iter().for_each(|refused| refused.store(false, Ordering::Relaxed));
+        self.refused
+            .iter()
+            .for_each(|refused| refused.store(false, Ordering::Relaxed));
     }
 
     /// New buyers come while that is so, at the trial's rate or as a crowd in which the next takes the place of who
     /// was answered, and all get their answers.
     async fn come(&self, goes_on: impl Fn() -> bool) {
         let (arrive, at_once) = match self.trial.rate {
-            Some(rate) => (arrivals(self.trial.arrivals, rate, self.trial.seed).left_stream(), OPEN_MAX),
-            None => (stream::repeat_with(now).right_stream(), self.trial.crowd.into()),
+            Some(rate) => (
+                arrivals(self.trial.arrivals, rate, self.trial.seed).left_stream(),
+                OPEN_MAX,
+            ),
+            None => (
+                stream::repeat_with(now).right_stream(),
+                self.trial.crowd.into(),
+            ),
         };
         let (accepted, orders) = mpsc::unbounded();
         let come = async move {
             let arrive = arrive.take_while(|_| ready(goes_on()));
-            arrive.for_each_concurrent(at_once, |due| self.buy(due, &accepted)).await;
+            arrive
+                .for_each_concurrent(at_once, |due| self.buy(due, &accepted))
+                .await;
         };
         // A few at a time: a crowd that asks after its orders would be a load of its own.
-        let follow = orders.for_each_concurrent(FOLLOWED_MAX, async |Accepted { user, key, due, order }| {
-            if self.shop.is_booked(self.sale, &user, key, due, &order).await {
-                self.add_booked(user, order);
-            }
-        });
+        let follow = orders.for_each_concurrent(
+            FOLLOWED_MAX,
+            async |Accepted {
+                       user,
+                       key,
+                       due,
+                       order,
+                   }| {
+                if self
+                    .shop
+                    .is_booked(self.sale, &user, key, due, &order)
+                    .await
+                {
+                    self.add_booked(user, order);
+                }
+            },
+        );
         join(come, follow).await;
     }
 
@@ -155,14 +188,27 @@ impl<'a> Buyers<'a> {
         let user = format!("u{n}");
         // What is not sold out yet, by turns.
         let skus = (n..n + self.refused.len()).map(|sku| sku % self.refused.len());
-        let sku = skus.clone().find(|sku| !self.refused[*sku].load(Ordering::Relaxed));
+        let sku = skus
+            .clone()
+            .find(|sku| !self.refused[*sku].load(Ordering::Relaxed));
         let sku = sku.unwrap_or(n % self.refused.len());
         let click = async |key: u8| {
             let via = n + usize::from(key);
-            match self.shop.buy_sku(self.sale, via, &user, key, due, sku).await {
-                (Answer::Booked | Answer::Replayed, Some(order)) => self.add_booked(user.clone(), order),
+            match self
+                .shop
+                .buy_sku(self.sale, via, &user, key, due, sku)
+                .await
+            {
+                (Answer::Booked | Answer::Replayed, Some(order)) => {
+                    self.add_booked(user.clone(), order)
+                }
                 (Answer::Accepted, Some(order)) => {
-                    let _open = accepted.unbounded_send(Accepted { user: user.clone(), key, due, order });
+                    let _open = accepted.unbounded_send(Accepted {
+                        user: user.clone(),
+                        key,
+                        due,
+                        order,
+                    });
                 }
                 (Answer::SoldOut, _) if due >= self.refusals_from.load(Ordering::Relaxed) => {
                     self.refused[sku].store(true, Ordering::Relaxed);
@@ -182,17 +228,35 @@ impl<'a> Buyers<'a> {
 
     fn add_booked(&self, user: String, order: String) {
         self.sold.fetch_add(1, Ordering::Relaxed);
-        self.booked.lock().expect("nothing panics while it is held").push((user, order));
+        self.booked
+            .lock()
+            .expect("nothing panics while it is held")
+            .push((user, order));
     }
 
     async fn change_some(&self) {
-        let booked = self.booked.lock().expect("nothing panics while it is held").clone();
+        let booked = self
+            .booked
+            .lock()
+            .expect("nothing panics while it is held")
+            .clone();
         let change = async |(n, (user, order)): (usize, (String, String))| match n % CHANGED_EVERY {
-            0 => self.shop.change(self.sale, n, "cancel", &user, &order).await,
-            1 => self.shop.change(self.sale, n, "payments", &user, &order).await,
+            0 => {
+                self.shop
+                    .change(self.sale, n, "cancel", &user, &order)
+                    .await
+            }
+            1 => {
+                self.shop
+                    .change(self.sale, n, "payments", &user, &order)
+                    .await
+            }
             _ => {}
         };
-        stream::iter(booked).enumerate().for_each_concurrent(usize::from(self.trial.crowd), change).await;
+        stream::iter(booked)
+            .enumerate()
+            .for_each_concurrent(usize::from(self.trial.crowd), change)
+            .await;
     }
 }
 
@@ -223,8 +287,13 @@ fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64>
         let begun = now();
         let mut due = begun;
         while arrive.unbounded_send(due).is_ok() {
-            let apart = if arrivals == Arrivals::Constant { 1.0 } else { -rng.random::<f64>().ln() };
-            due += (apart / rate_at(arrivals, rate, Duration::from_nanos(due - begun)) * 1e9) as u64;
+            let apart = if arrivals == Arrivals::Constant {
+                1.0
+            } else {
+                -rng.random::<f64>().ln()
+            };
+            due +=
+                (apart / rate_at(arrivals, rate, Duration::from_nanos(due - begun)) * 1e9) as u64;
             std::thread::sleep(Duration::from_nanos(due.saturating_sub(now())));
         }
     });

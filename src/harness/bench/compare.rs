@@ -21,7 +21,9 @@ use crate::harness::bench::shop::{Sale, Shop};
 use crate::harness::bench::stats;
 use crate::harness::lab::distance::Distance;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
-use crate::harness::server::{self, ServerKind, mariadb::MARIADB, postgres::POSTGRES, redis::REDIS};
+use crate::harness::server::{
+    self, ServerKind, mariadb::MARIADB, postgres::POSTGRES, redis::REDIS,
+};
 
 const SERVICES: usize = 2;
 /// More than anybody buys while a load lasts.
@@ -45,7 +47,11 @@ pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
     let lab = Lab::new()?;
     let mut market = Market::open(&lab, plan, out).await?;
     let time_max = Duration::from_secs(plan.time_max_s);
-    let crowds_max = if plan.capacity_blocks > 0 { time_max / 2 } else { time_max };
+    let crowds_max = if plan.capacity_blocks > 0 {
+        time_max / 2
+    } else {
+        time_max
+    };
     for block in 0..plan.blocks {
         let trials = plan.trials(block);
         // The first one warms up what all share, and counts for nothing.
@@ -70,7 +76,10 @@ pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
         market.shop.revive().await?;
     }
     let faults = async {
-        if plan.database != Database::Postgres || plan.vary.is_some() || plan.servers == Servers::Config {
+        if plan.database != Database::Postgres
+            || plan.vary.is_some()
+            || plan.servers == Servers::Config
+        {
             return Ok(());
         }
         // A crowd does not show what a lock is worth: its holders never stand still.
@@ -113,16 +122,36 @@ impl<'a> Market<'a> {
         }
         let start = async |kind: &&'static ServerKind| {
             let is_database = database.is_some_and(|database| database.name == kind.name);
-            let class = if is_database { &plan.database_durability } else { &plan.lock_durability };
-            let options = class.as_ref().map(|class| ("OPTIONS", kind.keeps(class).to_string()));
+            let class = if is_database {
+                &plan.database_durability
+            } else {
+                &plan.lock_durability
+            };
+            let options = class
+                .as_ref()
+                .map(|class| ("OPTIONS", kind.keeps(class).to_string()));
             lab.start(kind, options.as_slice()).await
         };
         let is_own = plan.servers == Servers::Config;
-        if is_own && plan.vary.as_ref().is_some_and(|vary| ["rtt_ms", "hold_ms"].contains(&vary.name.as_str())) {
-            return Err(io::Error::other("rtt_ms and hold_ms can be varied with the lab's own servers only").into());
+        if is_own
+            && plan
+                .vary
+                .as_ref()
+                .is_some_and(|vary| ["rtt_ms", "hold_ms"].contains(&vary.name.as_str()))
+        {
+            return Err(io::Error::other(
+                "rtt_ms and hold_ms can be varied with the lab's own servers only",
+            )
+            .into());
         }
         let (servers, mut env) = match is_own {
-            true => (Vec::new(), kinds.iter().map(|kind| from_config(kind)).collect::<Result<_, _>>()?),
+            true => (
+                Vec::new(),
+                kinds
+                    .iter()
+                    .map(|kind| from_config(kind))
+                    .collect::<Result<_, _>>()?,
+            ),
             false => {
                 let servers = try_join_all(kinds.iter().map(start)).await?;
                 let env: Vec<_> = servers.iter().map(|nodes| lab::option(nodes)).collect();
@@ -136,11 +165,18 @@ impl<'a> Market<'a> {
             for node in servers.iter().flat_map(|nodes| nodes.iter()) {
                 let at = lab.address()?;
                 distance.lead(at, node.ip, node.kind.port)?;
-                let mut urls = env.iter_mut().filter(|(option, _)| *option == node.kind.option);
-                urls.by_ref().for_each(|(_, url)| *url = replace_ip(url, &node.ip.to_string(), &at.to_string()));
+                let mut urls = env
+                    .iter_mut()
+                    .filter(|(option, _)| *option == node.kind.option);
+                urls.by_ref().for_each(|(_, url)| {
+                    *url = replace_ip(url, &node.ip.to_string(), &at.to_string())
+                });
             }
         }
-        let file = format!("sqlite:{}", std::path::absolute(out)?.join("sale.db").display());
+        let file = format!(
+            "sqlite:{}",
+            std::path::absolute(out)?.join("sale.db").display()
+        );
         if database.is_none() {
             env.push((POSTGRES.option, file.clone()));
         }
@@ -150,43 +186,89 @@ impl<'a> Market<'a> {
             Database::Sqlite => &["sqlite"],
         };
         let is_meant = |url: &str| schemes.iter().any(|scheme| url.starts_with(scheme));
-        if !env.iter().any(|(option, url)| *option == POSTGRES.option && is_meant(url)) {
+        if !env
+            .iter()
+            .any(|(option, url)| *option == POSTGRES.option && is_meant(url))
+        {
             let why = format!("{} is not of --database {}", POSTGRES.option, plan.database);
             return Err(io::Error::other(why).into());
         }
         let shop = Shop::start(lab, plan.services_max(SERVICES), &env).await?;
-        let url = |kind: &ServerKind| env.iter().find(|(option, _)| *option == kind.option).map(|(_, url)| url.clone());
-        let (database, redis) = (url(&POSTGRES).unwrap_or(file), url(&REDIS).unwrap_or_default());
-        if plan.vary.as_ref().is_some_and(|vary| vary.name == "hold_ms") {
+        let url = |kind: &ServerKind| {
+            env.iter()
+                .find(|(option, _)| *option == kind.option)
+                .map(|(_, url)| url.clone())
+        };
+        let (database, redis) = (
+            url(&POSTGRES).unwrap_or(file),
+            url(&REDIS).unwrap_or_default(),
+        );
+        if plan
+            .vary
+            .as_ref()
+            .is_some_and(|vary| vary.name == "hold_ms")
+        {
             if plan.database != Database::Postgres {
-                return Err(io::Error::other("hold_ms can be varied with --database postgres only").into());
+                return Err(io::Error::other(
+                    "hold_ms can be varied with --database postgres only",
+                )
+                .into());
             }
             servers[0][0].sh(HOLD).await?;
         }
         let (begun, rates) = (Instant::now(), HashMap::new());
         let (sold, block_begun, longest_block) = (Vec::new(), begun, Duration::ZERO);
-        Ok(Self { plan, out, database, redis, servers, distance, shop, sold, rates, begun, block_begun, longest_block })
+        Ok(Self {
+            plan,
+            out,
+            database,
+            redis,
+            servers,
+            distance,
+            shop,
+            sold,
+            rates,
+            begun,
+            block_begun,
+            longest_block,
+        })
     }
 
     async fn sell(&mut self, trial: Trial) -> Result<(), LabError> {
-        let few = trial.processes.map(|count| Shop::of(self.shop.services[..usize::from(count)].to_vec()));
+        let few = trial
+            .processes
+            .map(|count| Shop::of(self.shop.services[..usize::from(count)].to_vec()));
         let few = few.transpose()?;
         let shop = few.as_ref().unwrap_or(&self.shop);
         self.distance.set_round_trip(0.0);
         let (activity, journal) = (shop.open(&trial).await?, Journal::default());
         if trial.hold_ms > 0.0 {
-            let hold = [("ACTIVITY", activity.to_string()), ("S", (trial.hold_ms / 1e3).to_string())];
+            let hold = [
+                ("ACTIVITY", activity.to_string()),
+                ("S", (trial.hold_ms / 1e3).to_string()),
+            ];
             self.servers[0][0].sh_with(HOLD_ONE, &hold).await?;
         }
         self.distance.set_round_trip(trial.rtt_ms);
-        let sale = Sale { activity, journal: &journal };
-        Buyers::new(shop, &sale, &trial).sell_out(&used(&trial, &self.servers)).await;
+        let sale = Sale {
+            activity,
+            journal: &journal,
+        };
+        Buyers::new(shop, &sale, &trial)
+            .sell_out(&used(&trial, &self.servers))
+            .await;
         self.shop.revive().await?;
         let events = journal.events();
         let seen = Seen::new(&trial, &events);
-        let name = if trial.arrivals == Arrivals::Stairs { "capacity_per_s" } else { "selling_rate_per_s" };
+        let name = if trial.arrivals == Arrivals::Stairs {
+            "capacity_per_s"
+        } else {
+            "selling_rate_per_s"
+        };
         if !seen.is_void()
-            && let Some(Part::Mean(Some(rate))) = figure::all().find(|f| f.name == name).map(|f| (f.of)(&seen))
+            && let Some(Part::Mean(Some(rate))) = figure::all()
+                .find(|f| f.name == name)
+                .map(|f| (f.of)(&seen))
         {
             self.rates.entry(trial.name()).or_default().push(rate);
         }
@@ -197,17 +279,34 @@ impl<'a> Market<'a> {
     /// Looks for the highest rate that it keeps up with, and measures how long buyers wait below that.
     async fn load(&mut self, trial: Trial) -> Result<(), LabError> {
         let mean = |rates: Option<&Vec<f64>>| rates.map(|rates| stats::mean(rates));
-        let Some(rate) = mean(self.rates.get(&trial.way())) else { return Ok(()) };
+        let Some(rate) = mean(self.rates.get(&trial.way())) else {
+            return Ok(());
+        };
         let (longest, from) = STAIRS;
         let lasts_ms = |time: Duration| u64::try_from(time.as_millis()).ok();
-        let trial = Trial { stock: PLENTY, lasts_ms: lasts_ms(longest), rate: Some(rate * from), ..trial };
-        let stairs = Trial { arrivals: Arrivals::Stairs, ..trial.clone() };
+        let trial = Trial {
+            stock: PLENTY,
+            lasts_ms: lasts_ms(longest),
+            rate: Some(rate * from),
+            ..trial
+        };
+        let stairs = Trial {
+            arrivals: Arrivals::Stairs,
+            ..trial.clone()
+        };
         let name = stairs.name();
         self.sell(stairs).await?;
-        let Some(capacity) = mean(self.rates.get(&name)).filter(|rate| *rate > 0.0) else { return Ok(()) };
+        let Some(capacity) = mean(self.rates.get(&name)).filter(|rate| *rate > 0.0) else {
+            return Ok(());
+        };
         for (percent, time) in LOADS {
             let rate = Some(capacity * f64::from(percent) / 100.0);
-            let load = Trial { load_percent: Some(percent), lasts_ms: lasts_ms(time), rate, ..trial.clone() };
+            let load = Trial {
+                load_percent: Some(percent),
+                lasts_ms: lasts_ms(time),
+                rate,
+                ..trial.clone()
+            };
             self.sell(load).await?;
         }
         Ok(())
@@ -218,15 +317,33 @@ impl<'a> Market<'a> {
         let shop = &self.shop;
         let sell = async |trial: Trial| {
             let (rate, pay_window_s) = (None, Some(PAY_WINDOW_S));
-            let trial = Trial { stock: FEW, crowd: 2, rate, pay_window_s, ..trial };
+            let trial = Trial {
+                stock: FEW,
+                crowd: 2,
+                rate,
+                pay_window_s,
+                ..trial
+            };
             let (activity, journal) = (shop.open(&trial).await?, Journal::default());
-            let sale = Sale { activity, journal: &journal };
+            let sale = Sale {
+                activity,
+                journal: &journal,
+            };
             let buyers = Buyers::new(shop, &sale, &trial);
             buyers.sell_out(&[]).await;
             let is_paid = |Event(_, _, what): &Event| {
-                what.try_as_change_ref().is_some_and(|change| change.kind == "payments" && change.is_done)
+                what.try_as_change_ref()
+                    .is_some_and(|change| change.kind == "payments" && change.is_done)
             };
-            shop.settle(activity, journal.events().iter().filter(|event| is_paid(event)).count()).await;
+            shop.settle(
+                activity,
+                journal
+                    .events()
+                    .iter()
+                    .filter(|event| is_paid(event))
+                    .count(),
+            )
+            .await;
             buyers.buy_rest().await;
             Ok::<_, LabError>((trial, activity, journal))
         };
@@ -238,14 +355,27 @@ impl<'a> Market<'a> {
     async fn end_block(&mut self, name: &str, skip: usize) -> Result<(), LabError> {
         self.distance.set_round_trip(0.0);
         // A gate may be wrong for a moment, and is not healed any more once the services have ended.
-        let gates = self.sold.iter().filter(|(trial, ..)| GATES.contains(&trial.strategy.as_str()));
+        let gates = self
+            .sold
+            .iter()
+            .filter(|(trial, ..)| GATES.contains(&trial.strategy.as_str()));
         join_all(gates.map(|(_, activity, _)| self.shop.settle(*activity, usize::MAX))).await;
         self.shop.rest().await;
-        let sales = self.sold.iter().map(|(_, activity, journal)| Sale { activity: *activity, journal });
+        let sales = self.sold.iter().map(|(_, activity, journal)| Sale {
+            activity: *activity,
+            journal,
+        });
         rest::read(&self.database, &sales.collect::<Vec<_>>()).await?;
         for (n, (trial, activity, journal)) in self.sold.drain(..).enumerate().skip(skip) {
             if GATES.contains(&trial.strategy.as_str()) {
-                rest::read_gate(&self.redis, &Sale { activity, journal: &journal }).await?;
+                rest::read_gate(
+                    &self.redis,
+                    &Sale {
+                        activity,
+                        journal: &journal,
+                    },
+                )
+                .await?;
             }
             journal.write(&self.out.join(format!("{name}-{n:02}.jsonl")), &trial)?;
         }
@@ -271,13 +401,14 @@ const HOLD: &str = "psql -h $IP -U flashlock flashlock -Xq -v ON_ERROR_STOP=1 <<
         'BEGIN PERFORM pg_sleep(s) FROM hold WHERE activity_id = NEW.activity_id; RETURN NEW; END';
     CREATE TRIGGER hold BEFORE UPDATE OF available ON activity_sku FOR EACH ROW EXECUTE FUNCTION hold();
 END";
-const HOLD_ONE: &str =
-    r#"psql -h $IP -U flashlock flashlock -Xq -v of="$ACTIVITY" -v s="$S" <<<"INSERT INTO hold VALUES (:'of', :s)""#;
+const HOLD_ONE: &str = r#"psql -h $IP -U flashlock flashlock -Xq -v of="$ACTIVITY" -v s="$S" <<<"INSERT INTO hold VALUES (:'of', :s)""#;
 
 /// Not the beginning of a longer address.
 pub fn replace_ip(urls: &str, ip: &str, by: &str) -> String {
     let urls = urls.split(',').map(|url| match url.split_once(ip) {
-        Some((before, after)) if !after.starts_with(|c: char| c.is_ascii_digit()) => format!("{before}{by}{after}"),
+        Some((before, after)) if !after.starts_with(|c: char| c.is_ascii_digit()) => {
+            format!("{before}{by}{after}")
+        }
         _ => url.to_string(),
     });
     urls.collect::<Vec<_>>().join(",")
@@ -286,25 +417,39 @@ pub fn replace_ip(urls: &str, ip: &str, by: &str) -> String {
 /// Where servers are that are not the lab's.
 fn from_config(kind: &ServerKind) -> io::Result<Variable> {
     let missing = || {
-        let why = format!("--servers config needs {}, or --strategies that do without it", kind.option);
+        let why = format!(
+            "--servers config needs {}, or --strategies that do without it",
+            kind.option
+        );
         io::Error::other(why)
     };
-    Ok((kind.option, std::env::var(kind.option).map_err(|_unset| missing())?))
+    Ok((
+        kind.option,
+        std::env::var(kind.option).map_err(|_unset| missing())?,
+    ))
 }
 
 /// The servers that take part in a trial.
 fn used<'a>(trial: &Trial, servers: &'a [Vec<Node>]) -> Vec<&'a Node> {
     let kinds = servers_of(trial.kind());
-    let is_used =
-        |node: &&Node| node.kind.option == POSTGRES.option || kinds.iter().any(|kind| kind.name == node.kind.name);
-    servers.iter().flat_map(|nodes| nodes.iter()).filter(is_used).collect()
+    let is_used = |node: &&Node| {
+        node.kind.option == POSTGRES.option || kinds.iter().any(|kind| kind.name == node.kind.name)
+    };
+    servers
+        .iter()
+        .flat_map(|nodes| nodes.iter())
+        .filter(is_used)
+        .collect()
 }
 
 /// Makes a folder for a run, with its plan in it. What another run has left would be judged as part of this one.
 pub fn begin(out: &Path, plan: &impl Serialize) -> io::Result<()> {
     std::fs::create_dir_all(out)?;
     if std::fs::read_dir(out)?.next().is_some() {
-        let why = format!("{} is not empty: name a new folder for this run", out.display());
+        let why = format!(
+            "{} is not empty: name a new folder for this run",
+            out.display()
+        );
         return Err(io::Error::other(why));
     }
     std::fs::write(out.join("plan.json"), serde_json::to_vec_pretty(plan)?)
@@ -312,7 +457,11 @@ pub fn begin(out: &Path, plan: &impl Serialize) -> io::Result<()> {
 
 /// Leaves in `out` what the machine and these servers say of themselves.
 pub async fn describe(out: &Path, servers: &[Vec<Node>]) -> Result<(), LabError> {
-    let machine = tokio::process::Command::new("bash").args(["-c", server::MACHINE]).current_dir(out).output().await?;
+    let machine = tokio::process::Command::new("bash")
+        .args(["-c", server::MACHINE])
+        .current_dir(out)
+        .output()
+        .await?;
     let machine = server::facts(&String::from_utf8_lossy(&machine.stdout));
     let mut environment = BTreeMap::from([("machine", machine)]);
     for nodes in servers {

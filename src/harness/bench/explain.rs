@@ -16,7 +16,11 @@ const SHOWN_MAX: usize = 40;
 /// Several lines of text; `file` is where the trial's journal is.
 pub fn explain(seen: &Seen, check: &Check, finding: &Finding, file: &Path) -> String {
     let (trial, events) = (seen.trial, seen.events);
-    let begun = events.iter().map(|Event(at, ..)| *at).min().unwrap_or_default();
+    let begun = events
+        .iter()
+        .map(|Event(at, ..)| *at)
+        .min()
+        .unwrap_or_default();
     let proof: BTreeSet<usize> = finding.lines.iter().map(|line| line - 2).collect();
     let mut text = format!(
         "{}, block {}: {} was violated, {}\n  {}\n",
@@ -35,9 +39,19 @@ pub fn explain(seen: &Seen, check: &Check, finding: &Finding, file: &Path) -> St
     let mut line: Vec<usize> = (0..events.len()).filter(is_told).collect();
     line.sort_by_key(|n| events[*n].0);
     let place = |n: &usize| line.iter().position(|at| at == n);
-    let (first, last) = (proof.iter().filter_map(place).min(), proof.iter().filter_map(place).max());
-    let struck = line.iter().position(|n| matches!(events[*n].2, What::Struck));
-    let from = first.into_iter().chain(struck).min().unwrap_or_default().saturating_sub(AROUND);
+    let (first, last) = (
+        proof.iter().filter_map(place).min(),
+        proof.iter().filter_map(place).max(),
+    );
+    let struck = line
+        .iter()
+        .position(|n| matches!(events[*n].2, What::Struck));
+    let from = first
+        .into_iter()
+        .chain(struck)
+        .min()
+        .unwrap_or_default()
+        .saturating_sub(AROUND);
     let to = last.map_or(line.len(), |last| (last + 1 + AROUND).min(line.len()));
     let shown = &line[from.min(to)..to];
     let left_out = shown.len().saturating_sub(SHOWN_MAX);
@@ -49,7 +63,12 @@ pub fn explain(seen: &Seen, check: &Check, finding: &Finding, file: &Path) -> St
         let Event(time, by, what) = &events[*at];
         let mark = if proof.contains(at) { '>' } else { ' ' };
         let at_ms = (time - begun) as f64 / 1e6;
-        let _in_memory = writeln!(text, "{mark} {at_ms:>9.1} ms  line {:<5} {by:<9} {}", at + 2, say(what));
+        let _in_memory = writeln!(
+            text,
+            "{mark} {at_ms:>9.1} ms  line {:<5} {by:<9} {}",
+            at + 2,
+            say(what)
+        );
     }
     let _in_memory = writeln!(text, "  judge it again: flashlock check {}", file.display());
     text
@@ -58,13 +77,34 @@ pub fn explain(seen: &Seen, check: &Check, finding: &Finding, file: &Path) -> St
 fn say(what: &What) -> String {
     match what {
         What::Call(call) => {
-            let order = call.order.as_ref().map(|order| format!(", order {order}")).unwrap_or_default();
-            format!("{} asks with key {}, and the answer is {:?}{order}", call.user, call.key, call.answer)
+            let order = call
+                .order
+                .as_ref()
+                .map(|order| format!(", order {order}"))
+                .unwrap_or_default();
+            format!(
+                "{} asks with key {}, and the answer is {:?}{order}",
+                call.user, call.key, call.answer
+            )
         }
-        What::Change(Change { kind, order, is_done, .. }) => {
-            format!("{kind} of {order}: {}", if *is_done { "done" } else { "refused" })
+        What::Change(Change {
+            kind,
+            order,
+            is_done,
+            ..
+        }) => {
+            format!(
+                "{kind} of {order}: {}",
+                if *is_done { "done" } else { "refused" }
+            )
         }
-        What::Write(StockWrite { was, became, fence: [generation, token], buyers, .. }) => {
+        What::Write(StockWrite {
+            was,
+            became,
+            fence: [generation, token],
+            buyers,
+            ..
+        }) => {
             format!("{buyers} wrote the stock: {was} → {became}, fence {generation}/{token}")
         }
         What::Lock(LockStep { owner, step, .. }) => {
@@ -72,7 +112,9 @@ fn say(what: &What) -> String {
             match step {
                 Step::Called { .. } => format!("{owner} calls for the lock"),
                 Step::Returned => format!("{owner} has its answer"),
-                Step::Granted { token: Some(token), .. } => format!("{owner} has the lock, token {token}"),
+                Step::Granted {
+                    token: Some(token), ..
+                } => format!("{owner} has the lock, token {token}"),
                 Step::Granted { token: None, .. } => format!("{owner} has the lock"),
                 Step::Asked => format!("{owner} asks for the lock"),
                 Step::Renewed { .. } => format!("{owner} has renewed its lease"),
@@ -84,12 +126,21 @@ fn say(what: &What) -> String {
         What::Struck => "THE FAULT STRIKES".to_string(),
         What::Healed => "it is put right, and the buyer goes on".to_string(),
         What::Fault(said) => said.to_string(),
-        What::Landed { sold, waiting, oversold, .. } => {
+        What::Landed {
+            sold,
+            waiting,
+            oversold,
+            ..
+        } => {
             format!("rivals bought {sold}, {waiting} wait, {oversold} must be oversold")
         }
         What::Stock { total, available } => format!("in the end {available} of {total} are left"),
-        What::Gate { left, holds } => format!("in the end the gate has {left} left, and {holds} that are not booked"),
-        What::Order { user, state, units, .. } => format!("in the end the order of {user} is {state}, {units} units"),
+        What::Gate { left, holds } => {
+            format!("in the end the gate has {left} left, and {holds} that are not booked")
+        }
+        What::Order {
+            user, state, units, ..
+        } => format!("in the end the order of {user} is {state}, {units} units"),
         What::Phase(phase) => format!("{phase:?}"),
         What::Died => "ended, though nothing had ended it".to_string(),
         What::Work(_) | What::Look { .. } => "worked".to_string(),

@@ -123,7 +123,10 @@ const FAULT: Fault = Fault {
 
 /// What those have in common in which a lock's server forgets. They strike before the first renewal, which would find
 /// the lock gone.
-const FORGETTING: Fault = Fault { lease_ms: 10_000, ..FAULT };
+const FORGETTING: Fault = Fault {
+    lease_ms: 10_000,
+    ..FAULT
+};
 
 /// How the servers are started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -198,11 +201,23 @@ const fn cells(
     answer: &'static str,
     why: &'static str,
 ) -> Cells {
-    Cells { profile, strategies, guards, at, expect, answer, why }
+    Cells {
+        profile,
+        strategies,
+        guards,
+        at,
+        expect,
+        answer,
+        why,
+    }
 }
 
 const fn in_database(name: &'static str, point: Point) -> Place {
-    Place { name, on: Way::Database, point }
+    Place {
+        name,
+        on: Way::Database,
+        point,
+    }
 }
 
 /// Before the victim has anything that others could wait for.
@@ -215,11 +230,29 @@ const COMMIT: Place = in_database("commit", Point::Request(&[tag::WRITE_STOCK, t
 const COMMITTED: Place = in_database("committed", Point::Answer(&[tag::WRITE_STOCK, tag::COMMIT]));
 
 /// With a lock that another than the stock's row keeps.
-pub const LOCKS: &[&str] = &["redis-set-nx", "redlock", "rslock", "zookeeper", "etcd", "db-unique-insert"];
+pub const LOCKS: &[&str] = &[
+    "redis-set-nx",
+    "redlock",
+    "rslock",
+    "zookeeper",
+    "etcd",
+    "db-unique-insert",
+];
 /// Those that renew their leases.
-const RENEWED: &[&str] = &["redis-set-nx", "redlock", "zookeeper", "etcd", "db-unique-insert"];
+const RENEWED: &[&str] = &[
+    "redis-set-nx",
+    "redlock",
+    "zookeeper",
+    "etcd",
+    "db-unique-insert",
+];
 pub const GATES: &[&str] = &["redis-lua", "redis-watch"];
-const IN_DATABASE: &[&str] = &["db-conditional-update", "db-version", "db-for-update", "db-advisory"];
+const IN_DATABASE: &[&str] = &[
+    "db-conditional-update",
+    "db-version",
+    "db-for-update",
+    "db-advisory",
+];
 /// Of strategies that have none.
 const UNGUARDED: &[&str] = &["none"];
 
@@ -256,10 +289,20 @@ impl Cell {
 }
 
 fn all() -> impl Iterator<Item = Cell> {
-    let cells = ALL.iter().flat_map(|fault| fault.cells.iter().map(move |of| (*fault, of)));
+    let cells = ALL
+        .iter()
+        .flat_map(|fault| fault.cells.iter().map(move |of| (*fault, of)));
     cells.flat_map(|(fault, of)| {
-        let guarded = of.strategies.iter().flat_map(|strategy| of.guards.iter().map(move |guard| (strategy, guard)));
-        guarded.map(move |(strategy, guard)| Cell { fault, strategy, guard, of })
+        let guarded = of
+            .strategies
+            .iter()
+            .flat_map(|strategy| of.guards.iter().map(move |guard| (strategy, guard)));
+        guarded.map(move |(strategy, guard)| Cell {
+            fault,
+            strategy,
+            guard,
+            of,
+        })
     })
 }
 
@@ -276,7 +319,8 @@ pub fn cells_that_hold(strategy: StrategyKind) -> Vec<String> {
 /// Whether a name means a cell: its own, or the beginning of it.
 fn means(name: &str, cell: &Cell) -> bool {
     let own = cell.name();
-    own.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    own.strip_prefix(name)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 fn known_cell(name: &str) -> Result<String, String> {
@@ -284,30 +328,47 @@ fn known_cell(name: &str) -> Result<String, String> {
         return Ok(name.to_string());
     }
     let faults: Vec<_> = ALL.iter().map(|fault| fault.name).collect();
-    Err(format!("there is no such cell; the faults are {}", faults.join(", ")))
+    Err(format!(
+        "there is no such cell; the faults are {}",
+        faults.join(", ")
+    ))
 }
 
 impl FaultPlan {
     /// What tells a lock with a guard from one without.
     pub fn holder_pause(strategies: Vec<StrategyKind>) -> Self {
         let only = vec![holder_pause::HOLDER_PAUSE.name.to_string()];
-        Self { only, strategies, profile: Profile::Quick, spare: false }
+        Self {
+            only,
+            strategies,
+            profile: Profile::Quick,
+            spare: false,
+        }
     }
 
     pub fn cells(&self) -> Vec<Cell> {
         let its = || {
             let is_its = |s: &StrategyKind, cell: &Cell| cell.strategy == <&str>::from(s);
-            all().filter(move |cell| self.strategies.is_empty() || self.strategies.iter().any(|s| is_its(s, cell)))
+            all().filter(move |cell| {
+                self.strategies.is_empty() || self.strategies.iter().any(|s| is_its(s, cell))
+            })
         };
-        let is_in_profile = |cell: &Cell| self.profile == Profile::Full || cell.of.profile == Profile::Quick;
+        let is_in_profile =
+            |cell: &Cell| self.profile == Profile::Full || cell.of.profile == Profile::Quick;
         // Who names what the profile has nothing of wants it all the same.
-        let is_left_out = |name: &str| !its().any(|cell| means(name, &cell) && is_in_profile(&cell));
+        let is_left_out =
+            |name: &str| !its().any(|cell| means(name, &cell) && is_in_profile(&cell));
         let is_asked = |cell: &Cell| match self.only.as_slice() {
             [] => is_in_profile(cell),
-            names => names.iter().any(|name| means(name, cell) && (is_in_profile(cell) || is_left_out(name))),
+            names => names
+                .iter()
+                .any(|name| means(name, cell) && (is_in_profile(cell) || is_left_out(name))),
         };
         let mut spared = HashSet::new();
-        its().filter(is_asked).filter(|cell| !self.spare || spared.insert(cell.fault.name)).collect()
+        its()
+            .filter(is_asked)
+            .filter(|cell| !self.spare || spared.insert(cell.fault.name))
+            .collect()
     }
 }
 
@@ -329,7 +390,11 @@ const SPARED_MAX: usize = 6;
 pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
     let mut stages: Vec<(Setup, Vec<(usize, Cell)>)> = Vec::new();
     for (n, cell) in plan.cells().into_iter().enumerate() {
-        let its = if plan.spare { Setup::Plain } else { cell.fault.setup };
+        let its = if plan.spare {
+            Setup::Plain
+        } else {
+            cell.fault.setup
+        };
         let is_its = |(setup, cells): &&mut (Setup, Vec<(usize, Cell)>)| {
             let has_room = !plan.spare || cells.len() < SPARED_MAX;
             *setup == its && cells[0].1.strategy == cell.strategy && has_room
@@ -347,7 +412,9 @@ pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabErro
             Ok(stage) => stage,
             // Without its servers, a strategy is unknown; the others are not.
             Err(why) => {
-                return cells.iter().try_for_each(|(n, cell)| Ok(stage::give_up(cell, &why, &file(*n))?));
+                return cells
+                    .iter()
+                    .try_for_each(|(n, cell)| Ok(stage::give_up(cell, &why, &file(*n))?));
             }
         };
         for (n, cell) in cells {
@@ -359,7 +426,10 @@ pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabErro
         stage.close().await;
         Ok(())
     });
-    stream::iter(played).buffer_unordered(STAGES_MAX).try_collect().await
+    stream::iter(played)
+        .buffer_unordered(STAGES_MAX)
+        .try_collect()
+        .await
 }
 
 #[cfg(test)]
@@ -382,7 +452,11 @@ mod tests {
         for strategy in StrategyKind::iter().filter(|strategy| *strategy != StrategyKind::NoLock) {
             assert!(cells_that_hold(strategy).len() > 2, "{strategy}");
             let published: Vec<_> = strategy.evidence().collect();
-            assert_eq!(published, cells_that_hold(strategy), "update src/domain/strategy/evidence.txt");
+            assert_eq!(
+                published,
+                cells_that_hold(strategy),
+                "update src/domain/strategy/evidence.txt"
+            );
         }
     }
 
@@ -390,9 +464,19 @@ mod tests {
     fn a_cell_is_found_by_its_name() {
         let plan = |only: &[&str], profile| {
             let only = only.iter().map(|name| name.to_string()).collect();
-            FaultPlan { only, strategies: Vec::new(), profile, spare: false }.cells().len()
+            FaultPlan {
+                only,
+                strategies: Vec::new(),
+                profile,
+                spare: false,
+            }
+            .cells()
+            .len()
         };
-        assert_eq!(plan(&["holder_pause.redis-set-nx.lease.commit"], Profile::Quick), 1);
+        assert_eq!(
+            plan(&["holder_pause.redis-set-nx.lease.commit"], Profile::Quick),
+            1
+        );
         assert!(plan(&[], Profile::Quick) < plan(&[], Profile::Full));
     }
 }

@@ -76,7 +76,15 @@ pub const LATENCY: &[Figure] = &[
 pub const CAPACITY: Figure = row("capacity_per_s", "orders/s at most", |s| Mean(capacity(s)));
 
 /// Everything but the buyers.
-const ALL_SERVERS: &[&str] = &["flashlock", "postgres", "mariadb", "redis", "redlock", "zookeeper", "etcd"];
+const ALL_SERVERS: &[&str] = &[
+    "flashlock",
+    "postgres",
+    "mariadb",
+    "redis",
+    "redlock",
+    "zookeeper",
+    "etcd",
+];
 const DATABASES: &[&str] = &["postgres", "mariadb"];
 
 #[rustfmt::skip]
@@ -115,32 +123,41 @@ pub const ANSWERS: &[Figure] = &[
 ];
 
 pub fn all() -> impl Iterator<Item = &'static Figure> {
-    [SPEED, LATENCY, &[CAPACITY], COST, ANSWERS, IMPACT, HOLDS].into_iter().flatten()
+    [SPEED, LATENCY, &[CAPACITY], COST, ANSWERS, IMPACT, HOLDS]
+        .into_iter()
+        .flatten()
 }
 
 /// Servers that are not the lab's do not say how much they work.
 fn all_say(seen: &Seen) -> bool {
     let say = |names| seen.work(Phase::Selling, names, "cpu_us").is_some();
     let has_lock_server = !servers_of(seen.trial.kind()).is_empty();
-    (seen.trial.database == Database::Sqlite || say(DATABASES)) && (!has_lock_server || say(LOCK_SERVERS))
+    (seen.trial.database == Database::Sqlite || say(DATABASES))
+        && (!has_lock_server || say(LOCK_SERVERS))
 }
 
 fn per_order(seen: &Seen, names: &[&str], unit: &str) -> Part {
-    let work = seen.work(Phase::Selling, names, unit).filter(|_| seen.is_sold_out());
+    let work = seen
+        .work(Phase::Selling, names, unit)
+        .filter(|_| seen.is_sold_out());
     Mean(work.map(|work| work / seen.booked()))
 }
 
 /// How many processor cores the buyers kept busy. They have one at most.
 fn buyers_cores(seen: &Seen) -> Option<f64> {
-    let cores = seen.work(Phase::Selling, &["buyers"], "cpu_us")? / 1e6 / seen.lasts_s(Phase::Selling)?;
+    let cores =
+        seen.work(Phase::Selling, &["buyers"], "cpu_us")? / 1e6 / seen.lasts_s(Phase::Selling)?;
     Some(cores).filter(|cores| cores.is_finite())
 }
 
 /// How long each of these answers took, in milliseconds, from when the purchase was due, or was sent.
 fn answers(seen: &Seen, answer: Answer, from: fn(&Call) -> u64) -> Vec<f64> {
-    let calls = [Phase::Selling, Phase::Refusing].into_iter().flat_map(|phase| seen.calls_in(phase));
+    let calls = [Phase::Selling, Phase::Refusing]
+        .into_iter()
+        .flat_map(|phase| seen.calls_in(phase));
     let of = calls.filter(|(_, call)| call.answer == answer);
-    of.map(|(at, call)| (at - from(call)) as f64 / 1e6).collect()
+    of.map(|(at, call)| (at - from(call)) as f64 / 1e6)
+        .collect()
 }
 
 fn looks(seen: &Seen) -> Vec<f64> {
@@ -153,46 +170,72 @@ fn looks(seen: &Seen) -> Vec<f64> {
 
 /// How fast a gate lets buyers in, whose orders are booked later.
 fn accepted_per_s(seen: &Seen) -> Option<f64> {
-    let accepted = || seen.calls_in(Phase::Selling).filter(|(_, call)| call.answer == Accepted);
-    let time_ns = accepted().map(|(at, _)| at).max()? - accepted().map(|(_, call)| call.due).min()?;
+    let accepted = || {
+        seen.calls_in(Phase::Selling)
+            .filter(|(_, call)| call.answer == Accepted)
+    };
+    let time_ns =
+        accepted().map(|(at, _)| at).max()? - accepted().map(|(_, call)| call.due).min()?;
     Some(accepted().count() as f64 / time_ns as f64 * 1e9)
 }
 
 /// Jain's index: 1 if all waited as long as each other, 1/n if one of n waited for all.
 fn fairness(waits: &[f64]) -> Option<f64> {
-    let (sum, squares) = waits.iter().fold((0.0, 0.0), |(sum, squares), wait| (sum + wait, squares + wait * wait));
+    let (sum, squares) = waits.iter().fold((0.0, 0.0), |(sum, squares), wait| {
+        (sum + wait, squares + wait * wait)
+    });
     Some(sum * sum / squares / waits.len() as f64).filter(|index| index.is_finite())
 }
 
 /// Buyers a second, as they came.
 fn offered(seen: &Seen) -> Option<f64> {
     let due = || seen.calls_in(Phase::Selling).map(|(_, call)| call.due);
-    let purchases: std::collections::HashSet<_> =
-        seen.calls_in(Phase::Selling).map(|(_, call)| (&call.user, call.key)).collect();
+    let purchases: std::collections::HashSet<_> = seen
+        .calls_in(Phase::Selling)
+        .map(|(_, call)| (&call.user, call.key))
+        .collect();
     let time_s = (due().max()? - due().min()?) as f64 / 1e9;
-    seen.trial.rate.map(|_| purchases.len() as f64 / time_s).filter(|rate| rate.is_finite())
+    seen.trial
+        .rate
+        .map(|_| purchases.len() as f64 / time_s)
+        .filter(|rate| rate.is_finite())
 }
 
 /// The highest rate with which it kept up: waits are short, and the queue does not grow.
 fn capacity(seen: &Seen) -> Option<f64> {
-    let rate = seen.trial.rate.filter(|_| seen.trial.arrivals == Arrivals::Stairs)?;
-    let begun = seen.calls_in(Phase::Selling).map(|(_, call)| call.due).min()?;
+    let rate = seen
+        .trial
+        .rate
+        .filter(|_| seen.trial.arrivals == Arrivals::Stairs)?;
+    let begun = seen
+        .calls_in(Phase::Selling)
+        .map(|(_, call)| call.due)
+        .min()?;
     let stair = |at: u64| ((at - begun) / STAIR.as_nanos() as u64) as u32;
     let mut waits: BTreeMap<u32, Vec<f64>> = BTreeMap::new();
     let mut answered: BTreeMap<u32, f64> = BTreeMap::new();
-    for (at, call) in seen.calls_in(Phase::Selling).filter(|(_, call)| call.answer == Booked) {
-        waits.entry(stair(call.due)).or_default().push((at - call.due) as f64 / 1e6);
+    for (at, call) in seen
+        .calls_in(Phase::Selling)
+        .filter(|(_, call)| call.answer == Booked)
+    {
+        waits
+            .entry(stair(call.due))
+            .or_default()
+            .push((at - call.due) as f64 / 1e6);
         *answered.entry(stair(at)).or_default() += 1.0;
     }
     // The last one was not whole.
     waits.pop_last();
     let keeps_up = |(stair, waits): &(&u32, &Vec<f64>)| {
         let answered = answered.get(stair).copied().unwrap_or_default();
-        stats::quantile((*waits).clone(), KEPT_UP) <= WAIT_MAX_MS && answered >= ANSWERED_MIN * waits.len() as f64
+        stats::quantile((*waits).clone(), KEPT_UP) <= WAIT_MAX_MS
+            && answered >= ANSWERED_MIN * waits.len() as f64
     };
     // With none, it is zero: left out, the other blocks would only look better.
     let highest = waits.iter().rfind(keeps_up);
-    Some(highest.map_or(0.0, |(stair, _)| rate_at(Arrivals::Stairs, rate, STAIR * *stair)))
+    Some(highest.map_or(0.0, |(stair, _)| {
+        rate_at(Arrivals::Stairs, rate, STAIR * *stair)
+    }))
 }
 
 #[cfg(test)]
@@ -205,11 +248,25 @@ mod tests {
         let call = |&(user, due, at, answer): &(u64, u64, u64, Answer)| {
             let (due, user) = (due * 1_000_000, format!("u{user}"));
             let order = Some(format!("activity.{user}"));
-            Event(at * 1_000_000, "buyer".into(), What::Call(Call { due, sent: due, user, key: 0, answer, order }))
+            Event(
+                at * 1_000_000,
+                "buyer".into(),
+                What::Call(Call {
+                    due,
+                    sent: due,
+                    user,
+                    key: 0,
+                    answer,
+                    order,
+                }),
+            )
         };
         let phase = |phase| Event(0, "buyers".into(), What::Phase(phase));
         let begun = [phase(Phase::Selling)].into_iter();
-        begun.chain(answers.iter().map(call)).chain([phase(Phase::Over)]).collect()
+        begun
+            .chain(answers.iter().map(call))
+            .chain([phase(Phase::Over)])
+            .collect()
     }
 
     /// Who has to ask again is among the slowest, and who never gets an answer is the slowest of all.
@@ -233,14 +290,21 @@ mod tests {
     /// 100 buyers in the first second, 120 in the next, 144, 172, 207: from the fourth on they wait too long.
     #[test]
     fn capacity_is_the_last_rate_that_it_keeps_up_with() {
-        let buyers = [100, 120, 144, 172, 207].into_iter().zip(0..).flat_map(|(count, stair)| {
-            let wait = if stair < 3 { 5 } else { 400 };
-            (0..count).map(move |n| {
-                let due = stair * 1000 + n * 1000 / count;
-                (stair * 1000 + n, due, due + wait, Booked)
-            })
-        });
-        let trial = Trial { rate: Some(100.0), arrivals: Arrivals::Stairs, ..Trial::default() };
+        let buyers = [100, 120, 144, 172, 207]
+            .into_iter()
+            .zip(0..)
+            .flat_map(|(count, stair)| {
+                let wait = if stair < 3 { 5 } else { 400 };
+                (0..count).map(move |n| {
+                    let due = stair * 1000 + n * 1000 / count;
+                    (stair * 1000 + n, due, due + wait, Booked)
+                })
+            });
+        let trial = Trial {
+            rate: Some(100.0),
+            arrivals: Arrivals::Stairs,
+            ..Trial::default()
+        };
         let events = sale(&buyers.collect::<Vec<_>>());
         let capacity = capacity(&Seen::new(&trial, &events)).unwrap();
         assert!((capacity - 144.0).abs() < 1e-9, "{capacity}");

@@ -36,10 +36,18 @@ pub fn holds(seen: &Seen) -> Vec<Hold> {
     let mut holds = Vec::new();
     let end = |(mut hold, valid_until): (Hold, u64), at: u64| {
         hold.is_late = at > valid_until;
-        hold.ended = if looks_at_clock { at.min(valid_until) } else { at }.max(hold.granted);
+        hold.ended = if looks_at_clock {
+            at.min(valid_until)
+        } else {
+            at
+        }
+        .max(hold.granted);
         hold
     };
-    let steps = seen.events.iter().filter_map(|Event(at, _, what)| Some((*at, what.try_as_lock_ref()?)));
+    let steps = seen
+        .events
+        .iter()
+        .filter_map(|Event(at, _, what)| Some((*at, what.try_as_lock_ref()?)));
     let mut steps: Vec<_> = steps.collect();
     steps.sort_by_key(|(at, _)| *at);
     let mut last = 0;
@@ -50,12 +58,27 @@ pub fn holds(seen: &Seen) -> Vec<Hold> {
             Step::Asked => drop(asked.insert(owner, at)),
             Step::Granted { token, valid_until } => {
                 let asked = asked.remove(owner.as_str()).unwrap_or(at);
-                open.insert(owner, (Hold { asked, granted: at, ended: at, token, is_late: false }, valid_until));
+                open.insert(
+                    owner,
+                    (
+                        Hold {
+                            asked,
+                            granted: at,
+                            ended: at,
+                            token,
+                            is_late: false,
+                        },
+                        valid_until,
+                    ),
+                );
             }
             Step::Renewed { valid_until } => {
-                open.entry(owner).and_modify(|(_, until)| *until = valid_until.max(*until));
+                open.entry(owner)
+                    .and_modify(|(_, until)| *until = valid_until.max(*until));
             }
-            Step::Lost | Step::Released => holds.extend(open.remove(owner.as_str()).map(|hold| end(hold, at))),
+            Step::Lost | Step::Released => {
+                holds.extend(open.remove(owner.as_str()).map(|hold| end(hold, at)))
+            }
         }
     }
     // Whose process died held it until then at most, and its lease at most.
@@ -73,7 +96,9 @@ fn figure(seen: &Seen, of: impl Fn(&[Hold]) -> f64) -> Option<f64> {
 /// L1, L2: for how long two or more believed at the same time that they held the lock.
 pub fn overlap_ms(holds: &[Hold]) -> f64 {
     let begins = holds.iter().map(|hold| (hold.granted, 1));
-    let mut moves: Vec<(u64, i32)> = begins.chain(holds.iter().map(|hold| (hold.ended, -1))).collect();
+    let mut moves: Vec<(u64, i32)> = begins
+        .chain(holds.iter().map(|hold| (hold.ended, -1)))
+        .collect();
     moves.sort_unstable();
     let (mut holders, mut overlap, mut last) = (0, 0, 0);
     for (at, change) in moves {
@@ -85,7 +110,10 @@ pub fn overlap_ms(holds: &[Hold]) -> f64 {
 
 /// L3: those whose token is no higher than that of one that was granted before they asked.
 pub fn overtaking(holds: &[Hold]) -> Vec<Hold> {
-    let mut by_grant: Vec<(u64, i64)> = holds.iter().filter_map(|hold| Some((hold.granted, hold.token?))).collect();
+    let mut by_grant: Vec<(u64, i64)> = holds
+        .iter()
+        .filter_map(|hold| Some((hold.granted, hold.token?)))
+        .collect();
     by_grant.sort_unstable();
     let mut by_question = holds.to_vec();
     by_question.sort_unstable_by_key(|hold| hold.asked);
@@ -114,13 +142,15 @@ mod tests {
     use crate::harness::bench::journal::What;
 
     fn hold() -> impl Strategy<Value = Hold> {
-        (0..40_u64, 0..5_u64, 0..10_u64, prop::option::of(0..20_i64)).prop_map(|(asked, wait, time, token)| Hold {
-            asked,
-            granted: asked + wait,
-            ended: asked + wait + time,
-            token,
-            is_late: false,
-        })
+        (0..40_u64, 0..5_u64, 0..10_u64, prop::option::of(0..20_i64)).prop_map(
+            |(asked, wait, time, token)| Hold {
+                asked,
+                granted: asked + wait,
+                ended: asked + wait + time,
+                token,
+                is_late: false,
+            },
+        )
     }
 
     proptest! {
@@ -142,10 +172,17 @@ mod tests {
     #[test]
     fn a_sleeping_holder_overlaps() {
         let step = |at: u64, owner: &str, step| {
-            let lock = LockStep { name: "sale".to_string(), owner: owner.to_string(), step };
+            let lock = LockStep {
+                name: "sale".to_string(),
+                owner: owner.to_string(),
+                step,
+            };
             Event(at * 1_000_000, "service".into(), What::Lock(lock))
         };
-        let granted = |token, until: u64| Step::Granted { token: Some(token), valid_until: until * 1_000_000 };
+        let granted = |token, until: u64| Step::Granted {
+            token: Some(token),
+            valid_until: until * 1_000_000,
+        };
         let events = [
             step(0, "a", Step::Asked),
             step(1, "a", granted(1, 1000)),
@@ -155,9 +192,15 @@ mod tests {
             step(1601, "b", Step::Released),
         ];
         let overlap = |guard: &str| {
-            let trial = crate::harness::bench::plan::Trial { guard: guard.to_string(), ..Default::default() };
+            let trial = crate::harness::bench::plan::Trial {
+                guard: guard.to_string(),
+                ..Default::default()
+            };
             overlap_ms(&holds(&Seen::new(&trial, &events)))
         };
-        assert_eq!([overlap("none"), overlap("fence"), overlap("lease")], [399.0, 399.0, 0.0]);
+        assert_eq!(
+            [overlap("none"), overlap("fence"), overlap("lease")],
+            [399.0, 399.0, 0.0]
+        );
     }
 }

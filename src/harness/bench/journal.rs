@@ -47,13 +47,25 @@ pub enum What {
     Fault(Text),
     /// The fault hit where it was meant to: rivals have `sold` or are `waiting`, and so many units must be
     /// oversold in the end. The database may have said something else to the victim than it had to.
-    Landed { sold: i64, waiting: i64, oversold: i64, is_answer_right: bool },
+    Landed {
+        sold: i64,
+        waiting: i64,
+        oversold: i64,
+        is_answer_right: bool,
+    },
     /// A SKU, read from rest.
     Stock { total: i64, available: i64 },
     /// What the gate would still admit, and how many orders it has admitted that are not booked, read from rest.
     Gate { left: i64, holds: i64 },
     /// An order, read from rest; `units` by the ledger, `events` that wait in the outbox.
-    Order { id: String, user: String, state: String, is_live: bool, units: i64, events: i64 },
+    Order {
+        id: String,
+        user: String,
+        state: String,
+        is_live: bool,
+        units: i64,
+        events: i64,
+    },
     /// Nothing is missing before this line.
     End,
 }
@@ -150,11 +162,17 @@ impl Journal {
 
     /// One that was written down elsewhere.
     pub fn add_event(&self, event: Event) {
-        self.0.lock().expect("nothing panics while it is held").push(event);
+        self.0
+            .lock()
+            .expect("nothing panics while it is held")
+            .push(event);
     }
 
     pub fn events(&self) -> Vec<Event> {
-        self.0.lock().expect("nothing panics while it is held").clone()
+        self.0
+            .lock()
+            .expect("nothing panics while it is held")
+            .clone()
     }
 
     /// A trial's file has the trial in its first line, and is there as a whole or not at all.

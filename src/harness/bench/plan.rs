@@ -58,7 +58,18 @@ pub enum Servers {
 }
 
 /// Where orders are booked.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize, strum::Display)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    Default,
+    PartialEq,
+    Eq,
+    clap::ValueEnum,
+    Serialize,
+    Deserialize,
+    strum::Display,
+)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum Database {
@@ -194,7 +205,10 @@ pub struct Vary {
 }
 
 fn rate(text: &str) -> Result<f64, String> {
-    let rate = text.parse().ok().filter(|rate| (0.1..=100_000.0).contains(rate));
+    let rate = text
+        .parse()
+        .ok()
+        .filter(|rate| (0.1..=100_000.0).contains(rate));
     rate.ok_or_else(|| "a rate is 0.1 to 100,000 buyers a second".to_string())
 }
 
@@ -209,12 +223,24 @@ impl FromStr for Vary {
             "stock" => (20.0, 1_000_000.0),
             "skus" => (1.0, 20.0),
             "processes" => (1.0, 8.0),
-            _ => return Err("what varies is rtt_ms, hold_ms, crowd, stock, skus or processes".to_string()),
+            _ => {
+                return Err(
+                    "what varies is rtt_ms, hold_ms, crowd, stock, skus or processes".to_string(),
+                );
+            }
         };
-        let value = |value: &str| value.parse().ok().filter(|value| (min..=max).contains(value));
+        let value = |value: &str| {
+            value
+                .parse()
+                .ok()
+                .filter(|value| (min..=max).contains(value))
+        };
         let values = values.split(',').map(value).collect::<Option<Vec<f64>>>();
         let values = values.ok_or_else(|| format!("{name} is {min} to {max}"))?;
-        Ok(Self { name: name.to_string(), values })
+        Ok(Self {
+            name: name.to_string(),
+            values,
+        })
     }
 }
 
@@ -225,26 +251,50 @@ impl Plan {
             subjects.extend(StrategyKind::iter());
         }
         subjects.retain(|strategy| *strategy != StrategyKind::NoLock);
-        subjects.retain(|strategy| self.database != Database::Sqlite || *strategy != StrategyKind::DbAdvisory);
+        subjects.retain(|strategy| {
+            self.database != Database::Sqlite || *strategy != StrategyKind::DbAdvisory
+        });
         subjects.push(StrategyKind::NoLock);
         subjects
     }
 
     pub fn services_max(&self, default: usize) -> usize {
-        let varied = self.vary.iter().filter(|vary| vary.name == "processes").flat_map(|vary| &vary.values);
+        let varied = self
+            .vary
+            .iter()
+            .filter(|vary| vary.name == "processes")
+            .flat_map(|vary| &vary.values);
         varied.map(|count| *count as usize).max().unwrap_or(default)
     }
 
     /// The trials of a block, those of a curve beside the others, in an order of its own: mirrored blocks beat with what
     /// disturbs a machine now and then, and a strategy that always comes first is measured with its place.
     pub fn trials(&self, block: u16) -> Vec<Trial> {
-        let mut trials: Vec<Trial> = self.subjects().into_iter().flat_map(|s| self.ways(s, block)).collect();
-        trials.push(Trial { is_twin: true, ..trials[0].clone() });
+        let mut trials: Vec<Trial> = self
+            .subjects()
+            .into_iter()
+            .flat_map(|s| self.ways(s, block))
+            .collect();
+        trials.push(Trial {
+            is_twin: true,
+            ..trials[0].clone()
+        });
         if let Some(Vary { name, values }) = &self.vary {
-            let at = |trial: &Trial| values.iter().map(|value| trial.at(name, *value)).collect::<Vec<_>>();
+            let at = |trial: &Trial| {
+                values
+                    .iter()
+                    .map(|value| trial.at(name, *value))
+                    .collect::<Vec<_>>()
+            };
             // Of the control no curve is drawn.
             let is_drawn = |trial: &&Trial| trial.strategy != CONTROL;
-            trials.extend(trials.iter().filter(is_drawn).flat_map(at).collect::<Vec<_>>());
+            trials.extend(
+                trials
+                    .iter()
+                    .filter(is_drawn)
+                    .flat_map(at)
+                    .collect::<Vec<_>>(),
+            );
         }
         trials.shuffle(&mut StdRng::seed_from_u64(self.seed + u64::from(block)));
         trials
@@ -258,11 +308,25 @@ impl Plan {
         let has_none = self.guards.contains(&none[0]);
         // Fenced holders without a lock overtake each other until time is up: once is enough.
         let is_enough = is_control && (block > 0 || self.vary.is_some() || !has_none);
-        let guards = if strategy.has_lock() && !is_enough { self.guards.as_slice() } else { &none };
+        let guards = if strategy.has_lock() && !is_enough {
+            self.guards.as_slice()
+        } else {
+            &none
+        };
         // What oversells one purchase at a time is proof enough.
-        let batches = if is_control { &self.batch_max[..1] } else { &self.batch_max };
-        let bookings = if strategy.has_gate() { self.booking.as_slice() } else { &[Booking::Sync] };
-        let ways = bookings.iter().flat_map(|booking| batches.iter().map(move |batch_max| (*booking, *batch_max)));
+        let batches = if is_control {
+            &self.batch_max[..1]
+        } else {
+            &self.batch_max
+        };
+        let bookings = if strategy.has_gate() {
+            self.booking.as_slice()
+        } else {
+            &[Booking::Sync]
+        };
+        let ways = bookings
+            .iter()
+            .flat_map(|booking| batches.iter().map(move |batch_max| (*booking, *batch_max)));
         let trial = |guard: &String, (booking, batch_max)| Trial {
             block,
             strategy: strategy.to_string(),
@@ -271,7 +335,11 @@ impl Plan {
             booking,
             batch_max,
             // Each buyer writes over the others: of a large stock, it would not come to the end.
-            stock: if is_control { self.stock.min(CONTROL_STOCK_MAX) } else { self.stock },
+            stock: if is_control {
+                self.stock.min(CONTROL_STOCK_MAX)
+            } else {
+                self.stock
+            },
             skus: 1,
             crowd: self.crowd,
             rate: self.rate,
@@ -282,14 +350,22 @@ impl Plan {
         // Of a lock without a guard, a quick run wants to know whether it is safe, and not how fast it is.
         let has_time = self.profile != Profile::Quick || block == 0 || guards.len() < 2;
         let guards = guards.iter().filter(|guard| has_time || *guard != "none");
-        ways.flat_map(|way| guards.clone().map(move |guard| trial(guard, way))).collect()
+        ways.flat_map(|way| guards.clone().map(move |guard| trial(guard, way)))
+            .collect()
     }
 
     /// Of each strategy the way that the service would take by itself: its capacity is looked for.
     pub fn defaults(&self, block: u16) -> Vec<Trial> {
-        let subjects = self.subjects().into_iter().filter(|strategy| *strategy != StrategyKind::NoLock);
-        let is_sync = |trial: &Trial| trial.booking == Booking::Sync || !self.booking.contains(&Booking::Sync);
-        let mut trials: Vec<_> = subjects.filter_map(|s| self.ways(s, block).into_iter().rfind(is_sync)).collect();
+        let subjects = self
+            .subjects()
+            .into_iter()
+            .filter(|strategy| *strategy != StrategyKind::NoLock);
+        let is_sync = |trial: &Trial| {
+            trial.booking == Booking::Sync || !self.booking.contains(&Booking::Sync)
+        };
+        let mut trials: Vec<_> = subjects
+            .filter_map(|s| self.ways(s, block).into_iter().rfind(is_sync))
+            .collect();
         trials.shuffle(&mut StdRng::seed_from_u64(self.seed + u64::from(block)));
         trials
     }
@@ -302,9 +378,21 @@ impl Trial {
 
     /// How it sells, whatever the load.
     pub fn way(&self) -> String {
-        let guard = if self.guard == "none" { String::new() } else { format!(" + {}", self.guard) };
-        let batch = if self.batch_max > 1 { format!(", batch {}", self.batch_max) } else { String::new() };
-        let booking = if self.booking == Booking::Async { ", async" } else { "" };
+        let guard = if self.guard == "none" {
+            String::new()
+        } else {
+            format!(" + {}", self.guard)
+        };
+        let batch = if self.batch_max > 1 {
+            format!(", batch {}", self.batch_max)
+        } else {
+            String::new()
+        };
+        let booking = if self.booking == Booking::Async {
+            ", async"
+        } else {
+            ""
+        };
         format!("{}{guard}{batch}{booking}", self.strategy)
     }
 
@@ -316,15 +404,30 @@ impl Trial {
             None if self.lasts_ms.is_some() => ", stairs".to_string(),
             None => String::new(),
         };
-        let varied = self.varied.as_ref().map(|(name, value)| format!(", {name} {value}")).unwrap_or_default();
-        let fault = self.fault.as_ref().map(|fault| format!(", {fault}")).unwrap_or_default();
-        let unpaid = if self.pay_window_s.is_some() { ", unpaid" } else { "" };
+        let varied = self
+            .varied
+            .as_ref()
+            .map(|(name, value)| format!(", {name} {value}"))
+            .unwrap_or_default();
+        let fault = self
+            .fault
+            .as_ref()
+            .map(|fault| format!(", {fault}"))
+            .unwrap_or_default();
+        let unpaid = if self.pay_window_s.is_some() {
+            ", unpaid"
+        } else {
+            ""
+        };
         format!("{}{twin}{load}{varied}{fault}{unpaid}", self.way())
     }
 
     /// The same, elsewhere on a curve.
     fn at(&self, name: &str, value: f64) -> Self {
-        let mut trial = Self { varied: Some((name.to_string(), value)), ..self.clone() };
+        let mut trial = Self {
+            varied: Some((name.to_string(), value)),
+            ..self.clone()
+        };
         match name {
             "rtt_ms" => trial.rtt_ms = value,
             "hold_ms" => trial.hold_ms = value,
@@ -351,12 +454,21 @@ mod tests {
     /// The twin of the first trial is the first trial, its guard included.
     #[test]
     fn the_twin_is_the_first() {
-        let plan = plan(&["--strategies", "redis-set-nx,db-version", "--guards", "fence"]).unwrap();
+        let plan = plan(&[
+            "--strategies",
+            "redis-set-nx,db-version",
+            "--guards",
+            "fence",
+        ])
+        .unwrap();
         let trials = plan.trials(0);
         let twin = trials.iter().find(|trial| trial.is_twin).unwrap();
         assert_eq!(twin.name(), "redis-set-nx + fence (again)");
         assert_eq!(trials.len(), 4, "with the control");
-        assert!(trials.iter().any(|trial| trial.name() == CONTROL), "which has no guard");
+        assert!(
+            trials.iter().any(|trial| trial.name() == CONTROL),
+            "which has no guard"
+        );
     }
 
     #[test]

@@ -31,10 +31,18 @@ pub struct Order<'a> {
 
 impl<'a> Seen<'a> {
     pub fn new(trial: &'a Trial, events: &'a [Event]) -> Self {
-        let mut seen = Self { trial, events, phases: Vec::new(), finals: HashMap::new() };
+        let mut seen = Self {
+            trial,
+            events,
+            phases: Vec::new(),
+            finals: HashMap::new(),
+        };
         let phase = |(at, event): (usize, &Event)| Some((*event.2.try_as_phase_ref()?, at));
         seen.phases = events.iter().enumerate().filter_map(phase).collect();
-        seen.finals = seen.calls().map(|(at, _, call)| ((call.user.as_str(), call.key), (at, call))).collect();
+        seen.finals = seen
+            .calls()
+            .map(|(at, _, call)| ((call.user.as_str(), call.key), (at, call)))
+            .collect();
         seen
     }
 
@@ -45,7 +53,9 @@ impl<'a> Seen<'a> {
 
     /// Whether a server or a service ended by itself: what was measured then says nothing.
     pub fn is_void(&self) -> bool {
-        self.events.iter().any(|Event(_, _, what)| matches!(what, What::Died))
+        self.events
+            .iter()
+            .any(|Event(_, _, what)| matches!(what, What::Died))
     }
 
     /// Each with its place among the events and the time of its answer.
@@ -57,8 +67,12 @@ impl<'a> Seen<'a> {
     pub fn calls_in(&self, phase: Phase) -> impl Iterator<Item = (u64, &'a Call)> + use<'a> {
         let begin = self.phases.iter().position(|(known, _)| *known == phase);
         let from = begin.map_or(self.events.len(), |n| self.phases[n].1);
-        let to = begin.and_then(|n| self.phases.get(n + 1)).map_or(self.events.len(), |(_, at)| *at);
-        self.calls().filter(move |(n, _, _)| (from..to).contains(n)).map(|(_, at, call)| (at, call))
+        let to = begin
+            .and_then(|n| self.phases.get(n + 1))
+            .map_or(self.events.len(), |(_, at)| *at);
+        self.calls()
+            .filter(move |(n, _, _)| (from..to).contains(n))
+            .map(|(_, at, call)| (at, call))
     }
 
     /// The last answer to each purchase.
@@ -67,44 +81,64 @@ impl<'a> Seen<'a> {
     }
 
     pub fn answers(&self, answer: Answer) -> usize {
-        self.calls().filter(|(_, _, call)| call.answer == answer).count()
+        self.calls()
+            .filter(|(_, _, call)| call.answer == answer)
+            .count()
     }
 
     /// Changes that give a unit back.
     pub fn returns(&self) -> impl Iterator<Item = (u64, &'a Change)> {
-        let changes = self.events.iter().filter_map(|Event(at, _, what)| Some((*at, what.try_as_change_ref()?)));
+        let changes = self
+            .events
+            .iter()
+            .filter_map(|Event(at, _, what)| Some((*at, what.try_as_change_ref()?)));
         changes.filter(|(_, change)| change.kind != "payments")
     }
 
     /// Committed writes of the stock in their order, each with its place among the events.
     pub fn writes(&self) -> impl Iterator<Item = (usize, &'a StockWrite)> + use<'a> {
-        self.events.iter().enumerate().filter_map(|(n, Event(_, _, what))| Some((n, what.try_as_write_ref()?)))
+        self.events
+            .iter()
+            .enumerate()
+            .filter_map(|(n, Event(_, _, what))| Some((n, what.try_as_write_ref()?)))
     }
 
     /// The cell of the matrix of faults that this is.
     pub fn cell(&self) -> Option<&'a Cell> {
-        self.events.iter().find_map(|Event(_, _, what)| what.try_as_cell_ref())
+        self.events
+            .iter()
+            .find_map(|Event(_, _, what)| what.try_as_cell_ref())
     }
 
     /// What a witness saw of the fault.
     pub fn fault(&self) -> Option<&'a str> {
-        self.events.iter().find_map(|Event(_, _, what)| what.try_as_fault_ref()).map(AsRef::as_ref)
+        self.events
+            .iter()
+            .find_map(|Event(_, _, what)| what.try_as_fault_ref())
+            .map(AsRef::as_ref)
     }
 
     /// How much a fault that landed must oversell, and whether the database said to the victim what it had to.
     pub fn landed(&self) -> Option<(i64, bool)> {
         self.events.iter().find_map(|Event(_, _, what)| match what {
-            What::Landed { oversold, is_answer_right, .. } => Some((*oversold, *is_answer_right)),
+            What::Landed {
+                oversold,
+                is_answer_right,
+                ..
+            } => Some((*oversold, *is_answer_right)),
             _ => None,
         })
     }
 
     /// Total and available units of all SKUs, as they were found at rest.
     pub fn stock(&self) -> Option<(i64, i64)> {
-        let skus = self.events.iter().filter_map(|Event(_, _, what)| match what {
-            What::Stock { total, available } => Some((*total, *available)),
-            _ => None,
-        });
+        let skus = self
+            .events
+            .iter()
+            .filter_map(|Event(_, _, what)| match what {
+                What::Stock { total, available } => Some((*total, *available)),
+                _ => None,
+            });
         skus.reduce(|all, sku| (all.0 + sku.0, all.1 + sku.1))
     }
 
@@ -117,40 +151,75 @@ impl<'a> Seen<'a> {
     }
 
     pub fn orders(&self) -> impl Iterator<Item = Order<'a>> + use<'a> {
-        self.events.iter().enumerate().filter_map(|(at, Event(_, _, what))| match what {
-            What::Order { id, user, state, is_live, units, events } => {
-                let (is_live, units, events) = (*is_live, *units, *events);
-                Some(Order { at, id, user, state, is_live, units, events })
-            }
-            _ => None,
-        })
+        self.events
+            .iter()
+            .enumerate()
+            .filter_map(|(at, Event(_, _, what))| match what {
+                What::Order {
+                    id,
+                    user,
+                    state,
+                    is_live,
+                    units,
+                    events,
+                } => {
+                    let (is_live, units, events) = (*is_live, *units, *events);
+                    Some(Order {
+                        at,
+                        id,
+                        user,
+                        state,
+                        is_live,
+                        units,
+                        events,
+                    })
+                }
+                _ => None,
+            })
     }
 
     pub fn is_sold_out(&self) -> bool {
-        self.calls_in(Phase::Selling).any(|(_, call)| call.answer == SoldOut)
+        self.calls_in(Phase::Selling)
+            .any(|(_, call)| call.answer == SoldOut)
     }
 
     /// When the first buyer wanted to buy, and when the last unit of the first sale was answered.
     fn selling(&self) -> Option<(u64, u64)> {
         let is_booked = |(_, call): &(u64, &Call)| matches!(call.answer, Booked | Replayed);
-        let begun = self.calls_in(Phase::Selling).map(|(_, call)| call.due).min()?;
-        let ended = self.calls_in(Phase::Selling).filter(is_booked).map(|(at, _)| at).max()?;
+        let begun = self
+            .calls_in(Phase::Selling)
+            .map(|(_, call)| call.due)
+            .min()?;
+        let ended = self
+            .calls_in(Phase::Selling)
+            .filter(is_booked)
+            .map(|(at, _)| at)
+            .max()?;
         Some((begun, ended)).filter(|_| self.is_sold_out())
     }
 
     /// From the first click until the last unit was sold.
     pub fn selling_s(&self) -> Option<f64> {
-        self.selling().map(|(begun, ended)| (ended - begun) as f64 / 1e9)
+        self.selling()
+            .map(|(begun, ended)| (ended - begun) as f64 / 1e9)
     }
 
     /// Orders that were confirmed while it sold.
     pub fn booked(&self) -> f64 {
-        let confirmed = self.calls_in(Phase::Selling).filter(|(_, call)| matches!(call.answer, Booked | Replayed));
-        confirmed.map(|(_, call)| &call.order).collect::<HashSet<_>>().len() as f64
+        let confirmed = self
+            .calls_in(Phase::Selling)
+            .filter(|(_, call)| matches!(call.answer, Booked | Replayed));
+        confirmed
+            .map(|(_, call)| &call.order)
+            .collect::<HashSet<_>>()
+            .len() as f64
     }
 
     pub fn refused_per_s(&self) -> Option<f64> {
-        let refused: Vec<_> = self.calls_in(Phase::Refusing).filter(|(_, call)| call.answer == SoldOut).collect();
+        let refused: Vec<_> = self
+            .calls_in(Phase::Refusing)
+            .filter(|(_, call)| call.answer == SoldOut)
+            .collect();
         let begun = refused.iter().map(|(_, call)| call.due).min()?;
         let ended = refused.iter().map(|(at, _)| *at).max()?;
         Some(refused.len() as f64 / ((ended - begun) as f64 / 1e9)).filter(|rate| rate.is_normal())
@@ -164,7 +233,9 @@ impl<'a> Seen<'a> {
             let wait = waits.entry((&call.user, call.key)).or_insert(f64::INFINITY);
             match call.answer {
                 Booked | Replayed => *wait = wait.min((at - call.due) as f64 / 1e6),
-                SoldOut | Answer::AlreadyBought => drop(waits.remove(&(call.user.as_str(), call.key))),
+                SoldOut | Answer::AlreadyBought => {
+                    waits.remove(&(call.user.as_str(), call.key));
+                }
                 Answer::Accepted | Answer::Busy | Answer::Open | Answer::Unexpected => {}
             }
         }
@@ -174,8 +245,12 @@ impl<'a> Seen<'a> {
     /// How much later than it was due each purchase was first sent, in milliseconds.
     pub fn late(&self) -> Vec<f64> {
         let mut seen = HashSet::new();
-        let first = self.calls().filter(|(_, _, call)| seen.insert((&call.user, call.key)));
-        first.map(|(_, _, call)| (call.sent - call.due) as f64 / 1e6).collect()
+        let first = self
+            .calls()
+            .filter(|(_, _, call)| seen.insert((&call.user, call.key)));
+        first
+            .map(|(_, _, call)| (call.sent - call.due) as f64 / 1e6)
+            .collect()
     }
 
     pub fn lasts_s(&self, phase: Phase) -> Option<f64> {
@@ -194,18 +269,30 @@ impl<'a> Seen<'a> {
                 What::Work(work) if names.contains(&by.as_ref()) => work.get(unit).copied(),
                 _ => None,
             };
-            events.iter().filter_map(of).fold((0, 0), |(said, sum), count| (said + 1, sum + count))
+            events
+                .iter()
+                .filter_map(of)
+                .fold((0, 0), |(said, sum), count| (said + 1, sum + count))
         };
-        let ((said, from), (say, to)) = (count(&self.events[before..begun]), count(&self.events[begun..ended]));
+        let ((said, from), (say, to)) = (
+            count(&self.events[before..begun]),
+            count(&self.events[begun..ended]),
+        );
         let done = (said > 0 && said == say).then_some(to)?.checked_sub(from)?;
         Some(done as f64)
     }
 
     /// How many units were sold by then: seconds since the first click, and units.
     pub fn sold_over_time(&self) -> Vec<(f64, f64)> {
-        let Some((begun, _)) = self.selling() else { return Vec::new() };
-        let booked = self.calls_in(Phase::Selling).filter(|(_, call)| call.answer == Booked);
+        let Some((begun, _)) = self.selling() else {
+            return Vec::new();
+        };
+        let booked = self
+            .calls_in(Phase::Selling)
+            .filter(|(_, call)| call.answer == Booked);
         let at = booked.map(|(at, _)| (at - begun) as f64 / 1e9);
-        at.zip(1..).map(|(s, units)| (s, f64::from(units))).collect()
+        at.zip(1..)
+            .map(|(s, units)| (s, f64::from(units)))
+            .collect()
     }
 }

@@ -18,7 +18,9 @@ use crate::harness::bench::plan::servers_of;
 use crate::harness::lab::tap::Tap;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::zookeeper::{ENSEMBLE, ZOOKEEPER};
-use crate::harness::server::{etcd::ETCD, flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS, says};
+use crate::harness::server::{
+    etcd::ETCD, flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS, says,
+};
 
 pub use play::give_up;
 
@@ -75,9 +77,20 @@ struct Now {
 
 impl Stage {
     pub async fn open(lab: &Lab, strategy: &str, setup: Setup) -> Result<Self, LabError> {
-        let env = if setup == Setup::OwnClock { vec![lab.own_clock()?] } else { Vec::new() };
-        let kind = strategy.parse().ok().and_then(|strategy| servers_of(strategy).first().copied());
-        let kind = if setup == Setup::Ensemble { Some(&ENSEMBLE) } else { kind };
+        let env = if setup == Setup::OwnClock {
+            vec![lab.own_clock()?]
+        } else {
+            Vec::new()
+        };
+        let kind = strategy
+            .parse()
+            .ok()
+            .and_then(|strategy| servers_of(strategy).first().copied());
+        let kind = if setup == Setup::Ensemble {
+            Some(&ENSEMBLE)
+        } else {
+            kind
+        };
         let lock_servers = async {
             match kind {
                 Some(kind) => lab.start(kind, &env).await,
@@ -95,9 +108,11 @@ impl Stage {
         };
 
         let zookeeper = match lock_servers.first() {
-            Some(node) if node.kind.url == ZOOKEEPER.url => {
-                Some(Client::connect(&lab::option(&lock_servers).1).await.map_err(other)?)
-            }
+            Some(node) if node.kind.url == ZOOKEEPER.url => Some(
+                Client::connect(&lab::option(&lock_servers).1)
+                    .await
+                    .map_err(other)?,
+            ),
             Some(_) | None => None,
         };
 
@@ -118,13 +133,21 @@ impl Stage {
                 ("FLASHLOCK_ALLOW_CONTROL", "true".to_string()),
                 ("FLASHLOCK_LOCK_JOURNAL", lock_journal.display().to_string()),
             ];
-            let env: Vec<_> = servers.into_iter().chain(all).chain(more.iter().cloned()).collect();
+            let env: Vec<_> = servers
+                .into_iter()
+                .chain(all)
+                .chain(more.iter().cloned())
+                .collect();
             Ok::<_, LabError>(Arc::new(lab.start(&FLASHLOCK, &env).await?.remove(0)))
         };
         // Only a gate needs the jobs, which would correct the stock before all can be seen that a fault has done. They are
         // the rival's, so that each of the victim's requests belongs to its purchase.
         let without_jobs = ("FLASHLOCK_WITHOUT_JOBS", "true".to_string());
-        let of_rival = if GATES.contains(&strategy) { Vec::new() } else { vec![without_jobs.clone()] };
+        let of_rival = if GATES.contains(&strategy) {
+            Vec::new()
+        } else {
+            vec![without_jobs.clone()]
+        };
         let mut of_victim = [vec![without_jobs], env].concat();
         if let Setup::Planted(mistake) = setup {
             of_victim.push(("FLASHLOCK_PLANT", mistake.to_string()));
@@ -134,9 +157,16 @@ impl Stage {
         let tap = taps.remove(0);
         sqlx::any::install_default_drivers();
         let sql = AnyPool::connect(&database.url()).await.map_err(other)?;
-        sqlx::raw_sql(SEE_WRITES).execute(&sql).await.map_err(other)?;
-        let now =
-            Now { activity: String::new(), way: Way::Database, lease: Duration::ZERO, kept_since: Instant::now() };
+        sqlx::raw_sql(SEE_WRITES)
+            .execute(&sql)
+            .await
+            .map_err(other)?;
+        let now = Now {
+            activity: String::new(),
+            way: Way::Database,
+            lease: Duration::ZERO,
+            kept_since: Instant::now(),
+        };
         Ok(Self {
             database,
             sql,
@@ -188,24 +218,37 @@ impl Stage {
 impl Stage {
     /// Asks the database for lines of text, in SQL whose first parameter is the activity.
     pub async fn ask(&self, sql: &'static str) -> Result<String, LabError> {
-        let lines = sqlx::query_scalar::<_, String>(sql).bind(&self.now.activity).fetch_all(&self.sql);
+        let lines = sqlx::query_scalar::<_, String>(sql)
+            .bind(&self.now.activity)
+            .fetch_all(&self.sql);
         Ok(lines.await.map_err(other)?.join("\n"))
     }
 
     /// Runs a line beside one of the lock's servers. It may name $ACTIVITY.
     pub async fn on_lock(&self, n: usize, line: &str) -> Result<String, LabError> {
-        self.lock_servers[n].sh_with(line, &[("ACTIVITY", self.now.activity.clone())]).await
+        self.lock_servers[n]
+            .sh_with(line, &[("ACTIVITY", self.now.activity.clone())])
+            .await
     }
 
     /// The same while that server is dead.
     pub async fn beside_lock(&self, n: usize, line: &str) -> Result<String, LabError> {
-        self.lock_servers[n].sh_at_rest(line, &[("ACTIVITY", self.now.activity.clone())]).await
+        self.lock_servers[n]
+            .sh_at_rest(line, &[("ACTIVITY", self.now.activity.clone())])
+            .await
     }
 
     pub async fn on_replica(&self, line: &str) -> Result<String, LabError> {
-        let Some(replica) = &self.replica else { return Ok(String::new()) };
+        let Some(replica) = &self.replica else {
+            return Ok(String::new());
+        };
         let master = self.lock_servers[0].ip.to_string();
-        replica.sh_with(line, &[("ACTIVITY", self.now.activity.clone()), ("MASTER", master)]).await
+        replica
+            .sh_with(
+                line,
+                &[("ACTIVITY", self.now.activity.clone()), ("MASTER", master)],
+            )
+            .await
     }
 
     /// Starts those servers again that are dead, and wakes those that stand still.
@@ -220,7 +263,11 @@ impl Stage {
     }
 
     pub fn dead(&self) -> String {
-        let dead = self.lock_servers.iter().filter(|node| node.process.ended().is_some()).count();
+        let dead = self
+            .lock_servers
+            .iter()
+            .filter(|node| node.process.ended().is_some())
+            .count();
         format!("{dead} of {} dead", self.lock_servers.len())
     }
 
@@ -250,12 +297,23 @@ impl Stage {
     /// Who holds the lock, as its servers say.
     pub async fn holder(&self) -> Result<String, LabError> {
         if self.lock_servers.is_empty() {
-            return self.ask("SELECT owner::text FROM lock_lease WHERE name = $1 AND owner <> ''").await;
+            return self
+                .ask("SELECT owner::text FROM lock_lease WHERE name = $1 AND owner <> ''")
+                .await;
         }
         if let Some(zookeeper) = &self.zookeeper {
-            return Ok(self.nodes(zookeeper).await?.into_iter().next().unwrap_or_default());
+            return Ok(self
+                .nodes(zookeeper)
+                .await?
+                .into_iter()
+                .next()
+                .unwrap_or_default());
         }
-        let ask = if self.lock_servers[0].kind.name == ETCD.name { ETCD_HOLDER } else { REDIS_HOLDER };
+        let ask = if self.lock_servers[0].kind.name == ETCD.name {
+            ETCD_HOLDER
+        } else {
+            REDIS_HOLDER
+        };
         let all = (0..self.lock_servers.len()).map(|n| self.on_lock(n, ask));
         Ok(try_join_all(all).await?.concat().replace('\n', " "))
     }
@@ -265,12 +323,17 @@ impl Stage {
         let directory = format!("/flashlock/{}", self.now.activity);
         let mut nodes = zookeeper.list_children(&directory).await.map_err(other)?;
         nodes.sort_by_key(|name| name.rsplit('-').next().map(String::from));
-        Ok(nodes.into_iter().map(|name| format!("{directory}/{name}")).collect())
+        Ok(nodes
+            .into_iter()
+            .map(|name| format!("{directory}/{name}"))
+            .collect())
     }
 
     /// Deletes the node of who holds the lock.
     pub async fn delete_holder(&self) -> Result<(), LabError> {
-        let Some(zookeeper) = &self.zookeeper else { return Ok(()) };
+        let Some(zookeeper) = &self.zookeeper else {
+            return Ok(());
+        };
         match self.nodes(zookeeper).await?.first() {
             Some(node) => zookeeper.delete(node, None).await.map_err(other),
             None => Ok(()),
@@ -281,7 +344,10 @@ impl Stage {
     pub async fn leader(&self) -> usize {
         loop {
             let facts = join_all(self.lock_servers.iter().map(Node::facts)).await;
-            if let Some(leader) = facts.iter().position(|facts| says(facts, "zk_server_state") == "leader") {
+            if let Some(leader) = facts
+                .iter()
+                .position(|facts| says(facts, "zk_server_state") == "leader")
+            {
                 return leader;
             }
             sleep(Duration::from_millis(50)).await;
@@ -290,28 +356,48 @@ impl Stage {
 
     /// The servers by whose clocks the lock expires.
     pub fn clocked(&self) -> &[Node] {
-        if self.lock_servers.is_empty() { std::slice::from_ref(&self.database) } else { &self.lock_servers }
+        if self.lock_servers.is_empty() {
+            std::slice::from_ref(&self.database)
+        } else {
+            &self.lock_servers
+        }
     }
 
     /// By how many minutes the clocks of the lock's servers are ahead of ours.
     pub async fn clocks(&self) -> Result<String, LabError> {
         let said = if let Some(zookeeper) = &self.zookeeper {
             // It stamps what is written.
-            let written = zookeeper.set_data("/flashlock", b"", None).await.map_err(other)?;
+            let written = zookeeper
+                .set_data("/flashlock", b"", None)
+                .await
+                .map_err(other)?;
             vec![(written.mtime / 1000).to_string()]
         } else if self.lock_servers.is_empty() {
             let ask = "SELECT EXTRACT(EPOCH FROM clock_timestamp())::bigint::text WHERE $1 <> ''";
             vec![self.ask(ask).await?]
         } else {
-            try_join_all(self.lock_servers.iter().map(|node| node.sh("redis-cli -h $IP time | head -n 1"))).await?
+            try_join_all(
+                self.lock_servers
+                    .iter()
+                    .map(|node| node.sh("redis-cli -h $IP time | head -n 1")),
+            )
+            .await?
         };
-        Ok(format!("{:?} minutes ahead", said.iter().map(|said| minutes_ahead(said)).collect::<Vec<i64>>()))
+        Ok(format!(
+            "{:?} minutes ahead",
+            said.iter()
+                .map(|said| minutes_ahead(said))
+                .collect::<Vec<i64>>()
+        ))
     }
 
     /// The same of the victim's, by the date of its answers.
     pub async fn victim_clock(&self) -> Result<String, LabError> {
         let ask = r#"date +%s -d "$(curl -si http://$IP:8080/healthz | tr -d '\r' | sed -n 's/^date: //p')""#;
-        Ok(format!("{} minutes ahead", minutes_ahead(&self.victim.sh(ask).await?)))
+        Ok(format!(
+            "{} minutes ahead",
+            minutes_ahead(&self.victim.sh(ask).await?)
+        ))
     }
 
     /// Sets the clocks of these on by a minute.

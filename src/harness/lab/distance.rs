@@ -25,7 +25,9 @@ impl Distance {
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 if let Ok(server) = TcpStream::connect((server, port)) {
-                    let _closed = distance.pass(&client, &server).and_then(|()| distance.pass(&server, &client));
+                    let _closed = distance
+                        .pass(&client, &server)
+                        .and_then(|()| distance.pass(&server, &client));
                 }
             }
         });

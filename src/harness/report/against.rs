@@ -11,7 +11,13 @@ use crate::harness::server::says;
 /// What both runs must have been asked for.
 const SAME_PLAN: &[&str] = &["stock", "crowd", "rate", "arrivals", "database", "vary"];
 const SAME_MACHINE: &[&str] = &["cpu", "cores"];
-const COMPARED: &[&str] = &["selling_rate_per_s", "capacity_per_s", "answers_per_s_after", "booked_p50_ms", "cpu_us"];
+const COMPARED: &[&str] = &[
+    "selling_rate_per_s",
+    "capacity_per_s",
+    "answers_per_s_after",
+    "booked_p50_ms",
+    "cpu_us",
+];
 
 /// Runs under other loads, on other machines or in other durability classes say nothing of each other.
 pub(super) fn check_comparable(run: &Run, baseline: &Run) -> Result<(), String> {
@@ -20,20 +26,40 @@ pub(super) fn check_comparable(run: &Run, baseline: &Run) -> Result<(), String> 
             return Err(format!("not comparable: {which} is not valid"));
         }
     }
-    let machine = |run: &Run, fact| run.environment.get("machine").map(|machine| says(machine, fact).to_string());
+    let machine = |run: &Run, fact| {
+        run.environment
+            .get("machine")
+            .map(|machine| says(machine, fact).to_string())
+    };
     let is_same = |(row, old): (&Row, &Row)| run.durability(row) == baseline.durability(old);
-    let plans = SAME_PLAN.iter().map(|name| (*name, run.plan[name] == baseline.plan[name]));
-    let machines = SAME_MACHINE.iter().map(|fact| (*fact, machine(run, fact) == machine(baseline, fact)));
+    let plans = SAME_PLAN
+        .iter()
+        .map(|name| (*name, run.plan[name] == baseline.plan[name]));
+    let machines = SAME_MACHINE
+        .iter()
+        .map(|fact| (*fact, machine(run, fact) == machine(baseline, fact)));
     let classes = [("durability", pairs(run, baseline).all(is_same))];
-    let other: Vec<_> =
-        plans.chain(machines).chain(classes).filter(|(_, is_same)| !is_same).map(|(name, _)| name).collect();
-    if other.is_empty() { Ok(()) } else { Err(format!("not comparable: another {}", other.join(", "))) }
+    let other: Vec<_> = plans
+        .chain(machines)
+        .chain(classes)
+        .filter(|(_, is_same)| !is_same)
+        .map(|(name, _)| name)
+        .collect();
+    if other.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("not comparable: another {}", other.join(", ")))
+    }
 }
 
 pub(super) fn section(run: &Run, baseline: &Run) -> Section {
     let band = [run, baseline].map(|run| run.band().and_then(|(_, itself)| itself.interval));
-    let band = band.into_iter().map(|band| band.map(|[low, high]| high.max(1.0 / low)));
-    let band = band.into_iter().try_fold(1.0_f64, |widest, band| Some(widest.max(band?)));
+    let band = band
+        .into_iter()
+        .map(|band| band.map(|[low, high]| high.max(1.0 / low)));
+    let band = band
+        .into_iter()
+        .try_fold(1.0_f64, |widest, band| Some(widest.max(band?)));
     let pairs = pairs(run, baseline).filter(|(row, _)| !row.trial.is_twin);
     let rows = pairs.flat_map(|(row, old)| {
         COMPARED.iter().filter_map(move |name| {
@@ -43,17 +69,31 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
                 Some(new) => (cell(&times(new, old)), says_of(name, times(new, old), band)),
                 None => ("–".to_string(), "worse"),
             };
-            Some(vec![row.name.clone(), name.to_string(), times, says.to_string()])
+            Some(vec![
+                row.name.clone(),
+                name.to_string(),
+                times,
+                says.to_string(),
+            ])
         })
     });
     let note = "Each figure as a multiple of the baseline's. A difference has to be larger than what a strategy differs from itself in either run.";
-    Section::new("How does it compare with the baseline?", note, ["figure", "times", ""], rows)
+    Section::new(
+        "How does it compare with the baseline?",
+        note,
+        ["figure", "times", ""],
+        rows,
+    )
 }
 
 fn says_of(name: &str, times: Value, band: Option<f64>) -> &'static str {
     // Of waits and of work, less is better.
     let is_cost = name.ends_with("_ms") || name.ends_with("_us");
-    let (if_more, if_less) = if is_cost { ("worse", "improved") } else { ("improved", "worse") };
+    let (if_more, if_less) = if is_cost {
+        ("worse", "improved")
+    } else {
+        ("improved", "worse")
+    };
     match (band, times.interval) {
         (Some(band), Some([low, _])) if low > band => if_more,
         (Some(band), Some([_, high])) if high < 1.0 / band => if_less,
@@ -76,7 +116,10 @@ fn times(new: &Value, old: &Value) -> Value {
     let half = |of: &Value| of.interval.map(|[low, high]| (high / low).ln() / 2.0);
     let half = half(new).zip(half(old)).map(|(new, old)| new.hypot(old));
     let interval = half.map(|half| [value / half.exp(), value * half.exp()]);
-    Value { value, interval: interval.filter(|ends| ends.iter().all(|end| end.is_finite())) }
+    Value {
+        value,
+        interval: interval.filter(|ends| ends.iter().all(|end| end.is_finite())),
+    }
 }
 
 /// What a figure must not be, as `redis-lua.selling_rate_per_s < 0.9 * baseline`.
@@ -98,7 +141,8 @@ impl FromStr for Limit {
             let (of, bound) = text.split_once(['<', '>'])?;
             let (strategy, figure) = of.trim().split_once('.')?;
             let factors = bound.split('*').map(str::trim);
-            let (relative, numbers): (Vec<_>, Vec<_>) = factors.partition(|factor| *factor == "baseline");
+            let (relative, numbers): (Vec<_>, Vec<_>) =
+                factors.partition(|factor| *factor == "baseline");
             let bound = match numbers.as_slice() {
                 [] => 1.0,
                 [number] => number.parse().ok()?,
@@ -114,7 +158,9 @@ impl FromStr for Limit {
                 is_relative: !relative.is_empty(),
             })
         };
-        parse().ok_or_else(|| "write it as 'redis-lua.selling_rate_per_s < 0.9 * baseline'".to_string())
+        parse().ok_or_else(|| {
+            "write it as 'redis-lua.selling_rate_per_s < 0.9 * baseline'".to_string()
+        })
     }
 }
 
@@ -124,15 +170,26 @@ impl Limit {
         let is_usual = |row: &Row| match row.trial.lasts_ms {
             None => row.trial.pay_window_s.is_none(),
             // Stairs end where it is too much: only their capacity says something.
-            Some(_) => row.trial.load_percent == Some(USUAL_LOAD) || self.figure == "capacity_per_s",
+            Some(_) => {
+                row.trial.load_percent == Some(USUAL_LOAD) || self.figure == "capacity_per_s"
+            }
         };
-        let is_it = |row: &&Row| row.name == self.strategy || (row.trial.strategy == self.strategy && is_usual(row));
-        let rows = run.results.iter().chain(&run.loads).filter(is_it).filter(|row| !row.trial.is_twin);
+        let is_it = |row: &&Row| {
+            row.name == self.strategy || (row.trial.strategy == self.strategy && is_usual(row))
+        };
+        let rows = run
+            .results
+            .iter()
+            .chain(&run.loads)
+            .filter(is_it)
+            .filter(|row| !row.trial.is_twin);
         let old = |row: &Row| {
             let (_, old) = pairs(run, baseline?).find(|(new, _)| new.name == row.name)?;
             old.figure(&self.figure)
         };
-        let rows: Vec<_> = rows.map(|row| (row, row.figure(&self.figure), old(row))).collect();
+        let rows: Vec<_> = rows
+            .map(|row| (row, row.figure(&self.figure), old(row)))
+            .collect();
         if rows.iter().all(|(_, value, old)| value.or(*old).is_none()) {
             return Err(format!("{}: this run has no such figure", self.text));
         }
@@ -142,18 +199,28 @@ impl Limit {
                 (Some(value), _) => value,
                 (None, None) => continue,
                 (None, Some(old)) => {
-                    broken.push(format!("{}: {} has none, and the baseline has {old:.1}", self.text, row.name));
+                    broken.push(format!(
+                        "{}: {} has none, and the baseline has {old:.1}",
+                        self.text, row.name
+                    ));
                     continue;
                 }
             };
             let of = match old {
                 _ if !self.is_relative => 1.0,
-                _ if baseline.is_none() => return Err(format!("{}: it needs --against", self.text)),
-                old => old.ok_or_else(|| format!("{}: the baseline has no such figure", self.text))?,
+                _ if baseline.is_none() => {
+                    return Err(format!("{}: it needs --against", self.text));
+                }
+                old => {
+                    old.ok_or_else(|| format!("{}: the baseline has no such figure", self.text))?
+                }
             };
             let bound = self.bound * of;
             if (self.is_below && value < bound) || (!self.is_below && value > bound) {
-                broken.push(format!("{}: {} has {value:.1}, and the limit is {bound:.1}", self.text, row.name));
+                broken.push(format!(
+                    "{}: {} has {value:.1}, and the limit is {bound:.1}",
+                    self.text, row.name
+                ));
             }
         }
         Ok(broken)

@@ -26,7 +26,9 @@ pub(super) fn json(rows: &[Row]) -> Json {
 fn cell(row: &Row) -> Json {
     let name = row.cell.as_ref().map_or("", |cell| &cell.name);
     let parts: Vec<_> = name.split('.').collect();
-    let [fault, strategy, guard, point] = parts[..] else { return Json::Null };
+    let [fault, strategy, guard, point] = parts[..] else {
+        return Json::Null;
+    };
     let figure = |name| row.figures.get(name).map(|figure| figure.value);
     json!({
         "cell": name,
@@ -51,7 +53,12 @@ fn cell(row: &Row) -> Json {
 
 /// What had to come of a cell. How many it has to oversell is known once rivals have bought.
 pub(super) fn expected(row: &Row) -> String {
-    match (row.cell.as_ref().is_some_and(|cell| !cell.breaks.is_empty()), row.landed) {
+    match (
+        row.cell
+            .as_ref()
+            .is_some_and(|cell| !cell.breaks.is_empty()),
+        row.landed,
+    ) {
         (false, _) => "ok".to_string(),
         (true, Some((oversold, _))) if oversold > 0 => format!("violated({oversold})"),
         (true, _) => "violated".to_string(),
@@ -85,10 +92,15 @@ impl Strip {
     pub(super) fn of(seen: &Seen) -> Option<Self> {
         let (struck, healed) = struck(seen)?;
         let since = |at: u64| (at as f64 - struck as f64) / 1e6;
-        let sold = seen.calls().filter(|(_, _, call)| call.answer == Answer::Booked);
+        let sold = seen
+            .calls()
+            .filter(|(_, _, call)| call.answer == Answer::Booked);
         Some(Self {
             healed: since(healed),
-            holds: holds(seen).iter().map(|hold| (since(hold.granted), since(hold.ended))).collect(),
+            holds: holds(seen)
+                .iter()
+                .map(|hold| (since(hold.granted), since(hold.ended)))
+                .collect(),
             sold: sold.map(|(_, at, _)| since(at)).collect(),
         })
     }
@@ -96,13 +108,27 @@ impl Strip {
 
 /// A strip for each cell: the fault in grey, holders of the lock as bars, orders as ticks.
 pub(super) fn strips(rows: &[&Row]) -> String {
-    let strips: Vec<_> = rows.iter().filter_map(|row| Some((row, row.strip.as_ref()?))).collect();
+    let strips: Vec<_> = rows
+        .iter()
+        .filter_map(|row| Some((row, row.strip.as_ref()?)))
+        .collect();
     let height = HEIGHT * strips.len() as f64;
     let mut svg = format!(
         "<details open><summary>Each cell over time: the fault in grey, who has the lock as bars, orders as ticks</summary>\
          <svg viewBox='0 0 {WIDTH} {height}' role='img'><title>Faults over time</title>"
     );
-    for (n, (row, Strip { healed, holds, sold })) in strips.into_iter().enumerate() {
+    for (
+        n,
+        (
+            row,
+            Strip {
+                healed,
+                holds,
+                sold,
+            },
+        ),
+    ) in strips.into_iter().enumerate()
+    {
         let top = HEIGHT * n as f64;
         let (from, to) = (-AROUND_MS.0, healed + AROUND_MS.1);
         let x = |ms: f64| (ms.clamp(from, to) - from) / (to - from) * WIDTH;
@@ -117,15 +143,30 @@ pub(super) fn strips(rows: &[&Row]) -> String {
             row.name
         );
         let mut lanes = [f64::MIN; LANES];
-        for (begun, ended) in holds.iter().filter(|(begun, ended)| is_shown(*begun, *ended)) {
-            let lane = lanes.iter().position(|until| until <= begun).unwrap_or(LANES - 1);
+        for (begun, ended) in holds
+            .iter()
+            .filter(|(begun, ended)| is_shown(*begun, *ended))
+        {
+            let lane = lanes
+                .iter()
+                .position(|until| until <= begun)
+                .unwrap_or(LANES - 1);
             lanes[lane] = *ended;
             let y = top + 20.0 + 5.0 * lane as f64;
-            let _in_memory =
-                write!(svg, "<path class='line c{lane}' d='M{:.1} {y}H{:.1}'/>", x(*begun), x(*ended) + 1.0);
+            let _in_memory = write!(
+                svg,
+                "<path class='line c{lane}' d='M{:.1} {y}H{:.1}'/>",
+                x(*begun),
+                x(*ended) + 1.0
+            );
         }
         for at in sold.iter().filter(|at| is_shown(**at, **at)) {
-            let _in_memory = write!(svg, "<path class='line c2' d='M{:.1} {}v7'/>", x(*at), top + 35.0);
+            let _in_memory = write!(
+                svg,
+                "<path class='line c2' d='M{:.1} {}v7'/>",
+                x(*at),
+                top + 35.0
+            );
         }
     }
     svg + "</svg></details>"

@@ -32,25 +32,34 @@ pub struct Run {
 impl Run {
     /// What can be chosen: no control, and nothing twice.
     pub fn choices(&self) -> impl Iterator<Item = &Row> {
-        self.results.iter().filter(|row| row.trial.strategy != CONTROL && !row.trial.is_twin)
+        self.results
+            .iter()
+            .filter(|row| row.trial.strategy != CONTROL && !row.trial.is_twin)
     }
 
     /// How far the first strategy differs from itself, as a factor in both directions, with the row that this is.
     pub fn band(&self) -> Option<(&Row, Value)> {
         let twin = self.results.iter().find(|row| row.trial.is_twin)?;
-        let first = self.results.iter().find(|row| !row.trial.is_twin && row.trial.way() == twin.trial.way())?;
+        let first = self
+            .results
+            .iter()
+            .find(|row| !row.trial.is_twin && row.trial.way() == twin.trial.way())?;
         Some((first, twin.times(first)?))
     }
 
     /// What was measured of a way to sell at so many percent of its capacity.
     pub fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
-        let is_it = |load: &&Row| load.trial.load_percent == Some(load_percent) && load.trial.way() == row.trial.way();
+        let is_it = |load: &&Row| {
+            load.trial.load_percent == Some(load_percent) && load.trial.way() == row.trial.way()
+        };
         self.loads.iter().find(is_it)
     }
 
     /// Where its capacity was measured.
     pub fn stairs(&self, row: &Row) -> Option<&Row> {
-        let has_it = |load: &&Row| load.figures.contains_key("capacity_per_s") && load.trial.way() == row.trial.way();
+        let has_it = |load: &&Row| {
+            load.figures.contains_key("capacity_per_s") && load.trial.way() == row.trial.way()
+        };
         self.loads.iter().find(has_it)
     }
 
@@ -60,15 +69,19 @@ impl Run {
 
     /// What faults did to this strategy with this guard, whatever else it was asked for.
     pub fn faults_of<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
-        let is_of =
-            |fault: &&Row| (&fault.trial.strategy, &fault.trial.guard) == (&row.trial.strategy, &row.trial.guard);
+        let is_of = |fault: &&Row| {
+            (&fault.trial.strategy, &fault.trial.guard) == (&row.trial.strategy, &row.trial.guard)
+        };
         self.faults.iter().filter(is_of)
     }
 
     /// The faults that landed, and in which it sold no more than there was.
     pub fn survived<'a>(&'a self, row: &'a Row) -> Vec<&'a str> {
         let is_survived = |fault: &&Row| fault.landed.is_some() && fault.checks["S1"].count == 0;
-        self.faults_of(row).filter(is_survived).filter_map(|fault| fault.trial.fault.as_deref()).collect()
+        self.faults_of(row)
+            .filter(is_survived)
+            .filter_map(|fault| fault.trial.fault.as_deref())
+            .collect()
     }
 
     /// What an answer survives: of the lock's server, if it has one, and of the database.
@@ -104,13 +117,21 @@ impl Run {
             Some(_) => fault.worst(),
             None => Verdict::Unknown,
         };
-        self.faults_of(row).map(of).chain([row.worst()]).fold(proof, Verdict::max)
+        self.faults_of(row)
+            .map(of)
+            .chain([row.worst()])
+            .fold(proof, Verdict::max)
     }
 
     pub(super) fn json(&self) -> Json {
         let result = |row: &Row| {
             let figure = |name| row.figures.get(name).map(|figure: &Value| figure.value);
-            let worst = |id| self.faults_of(row).chain([row]).map(|row| row.checks[id].count).max();
+            let worst = |id| {
+                self.faults_of(row)
+                    .chain([row])
+                    .map(|row| row.checks[id].count)
+                    .max()
+            };
             let (lock, database) = self.durability(row);
             let mut result = json!(row);
             let fields = json!({
@@ -138,7 +159,10 @@ impl Run {
             result
         };
         let band = self.band().and_then(|(_, times)| times.interval);
-        let control = self.results.iter().find(|row| row.trial.strategy == CONTROL);
+        let control = self
+            .results
+            .iter()
+            .find(|row| row.trial.strategy == CONTROL);
         json!({
             "schema": 2,
             "outcome": self.outcome,

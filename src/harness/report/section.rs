@@ -30,9 +30,17 @@ pub(super) struct Section {
 
 pub(super) fn all(run: &Run, dir: &Path) -> Vec<Section> {
     let faults: Vec<&Row> = run.faults.iter().collect();
-    let (controls, strategies): (Vec<&Row>, Vec<&Row>) =
-        run.results.iter().partition(|row| row.trial.strategy == CONTROL);
-    let all = || run.results.iter().chain(&run.loads).chain(&run.curves).chain(&run.faults);
+    let (controls, strategies): (Vec<&Row>, Vec<&Row>) = run
+        .results
+        .iter()
+        .partition(|row| row.trial.strategy == CONTROL);
+    let all = || {
+        run.results
+            .iter()
+            .chain(&run.loads)
+            .chain(&run.curves)
+            .chain(&run.faults)
+    };
     let mut sections = Vec::new();
     if !run.results.is_empty() {
         sections.push(choice::choice(run));
@@ -53,7 +61,12 @@ pub(super) fn all(run: &Run, dir: &Path) -> Vec<Section> {
     sections.extend(speed::curve(run));
     if !strategies.is_empty() {
         let note = "Work for each order until it is sold out, and answers that decide nothing. Geometric means over blocks with 95 % intervals.";
-        sections.push(figures("What does an order cost?", note, &[COST, ANSWERS].concat(), &strategies));
+        sections.push(figures(
+            "What does an order cost?",
+            note,
+            &[COST, ANSWERS].concat(),
+            &strategies,
+        ));
         sections.push(choice::textbook(run));
     }
     if !controls.is_empty() {
@@ -81,7 +94,9 @@ impl Section {
         head: impl IntoIterator<Item = impl ToString>,
         rows: impl Iterator<Item = Vec<String>>,
     ) -> Self {
-        let head = [String::new()].into_iter().chain(head.into_iter().map(|head| head.to_string()));
+        let head = [String::new()]
+            .into_iter()
+            .chain(head.into_iter().map(|head| head.to_string()));
         let (mut head, mut rows): (Vec<_>, Vec<Vec<_>>) = (head.collect(), rows.collect());
         // A column without any figure says nothing.
         for column in (1..head.len()).rev() {
@@ -90,26 +105,49 @@ impl Section {
                 rows.iter_mut().for_each(|row| drop(row.remove(column)));
             }
         }
-        Self { title: title.to_string(), note: note.into(), head, rows, chart: String::new() }
+        Self {
+            title: title.to_string(),
+            note: note.into(),
+            head,
+            rows,
+            chart: String::new(),
+        }
     }
 }
 
 fn safety(rows: &[&Row]) -> Section {
-    let promises: Vec<_> = CHECKS.iter().map(|check| format!("{}: {}", check.id, check.promise)).collect();
+    let promises: Vec<_> = CHECKS
+        .iter()
+        .map(|check| format!("{}: {}", check.id, check.promise))
+        .collect();
     // Whether this load oversells what has no lock. If not, it says nothing of a lock that has no guard.
     let is_proven = rows.iter().any(|row| row.proves_the_load());
     let rows = rows.iter().map(|row| {
-        let has_lock_alone = row.trial.guard == "none" && row.kind().has_lock() && row.trial.strategy != CONTROL;
+        let has_lock_alone =
+            row.trial.guard == "none" && row.kind().has_lock() && row.trial.strategy != CONTROL;
         let is_open = has_lock_alone && !is_proven && row.trial.fault.is_none();
         let judged = CHECKS.iter().map(|check| match &row.checks[check.id] {
-            Finding { verdict: Verdict::Ok, .. } if is_open && check.id == "S1" => "not proven".to_string(),
+            Finding {
+                verdict: Verdict::Ok,
+                ..
+            } if is_open && check.id == "S1" => "not proven".to_string(),
             finding => verdict(finding),
         });
-        let refused = row.figures.get("refused_by_fence").filter(|_| row.trial.guard == "fence");
+        let refused = row
+            .figures
+            .get("refused_by_fence")
+            .filter(|_| row.trial.guard == "fence");
         let refused = refused.map_or("–".to_string(), cell);
-        [row.name.clone()].into_iter().chain(judged).chain([refused]).collect()
+        [row.name.clone()]
+            .into_iter()
+            .chain(judged)
+            .chain([refused])
+            .collect()
     });
-    let head = CHECKS.iter().map(|check| check.id).chain(["refused by the fence"]);
+    let head = CHECKS
+        .iter()
+        .map(|check| check.id)
+        .chain(["refused by the fence"]);
     Section::new("Which promises?", promises.join("; ") + ".", head, rows)
 }
 
@@ -125,16 +163,27 @@ fn verdict(finding: &Finding) -> String {
 /// Why each promise was broken, if any was where it had to hold, or in a control. What a fault had to break stands with it.
 fn reasons<'a>(rows: impl Iterator<Item = &'a Row>, dir: &Path) -> Option<Section> {
     let rows = rows.filter(|row| row.as_expected() != Some(true));
-    let findings = rows.flat_map(|row| row.checks.iter().map(move |(id, finding)| (row, id, finding)));
+    let findings = rows.flat_map(|row| {
+        row.checks
+            .iter()
+            .map(move |(id, finding)| (row, id, finding))
+    });
     let broken = findings.filter(|(_, _, finding)| finding.verdict == Verdict::Violated);
-    let said = broken.map(|(row, id, finding)| vec![row.name.clone(), id.to_string(), finding.says.clone()]);
-    let note = format!("In the trial where it was worst. `flashlock check {}` shows the events.", dir.display());
+    let said = broken
+        .map(|(row, id, finding)| vec![row.name.clone(), id.to_string(), finding.says.clone()]);
+    let note = format!(
+        "In the trial where it was worst. `flashlock check {}` shows the events.",
+        dir.display()
+    );
     let section = Section::new("What was violated?", note, ["", ""], said);
     (!section.rows.is_empty()).then_some(section)
 }
 
 fn broken(faults: &[&Row]) -> Section {
-    let as_expected = faults.iter().filter(|row| row.as_expected() == Some(true)).count();
+    let as_expected = faults
+        .iter()
+        .filter(|row| row.as_expected() == Some(true))
+        .count();
     let note = format!(
         "{as_expected} of {} as expected. A buyer stops at a point of its purchase, and something breaks. Rivals buy, wait or are kept out; then it is put right. violated(n): n units too many were sold. `flashlock faults NAME` plays a cell again.",
         faults.len()
@@ -148,7 +197,9 @@ fn broken(faults: &[&Row]) -> Section {
         };
         let figure = |name| row.figures.get(name).map_or("–".to_string(), cell);
         vec![
-            row.cell.as_ref().map_or(row.name.clone(), |cell| cell.name.to_string()),
+            row.cell
+                .as_ref()
+                .map_or(row.name.clone(), |cell| cell.name.to_string()),
             matrix::verdict(row),
             says,
             row.fault.clone().unwrap_or_default(),
@@ -166,17 +217,31 @@ fn broken(faults: &[&Row]) -> Section {
         "ms until the next order",
     ];
     let section = Section::new("What if something breaks?", note, head, cells);
-    Section { chart: matrix::strips(faults), ..section }
+    Section {
+        chart: matrix::strips(faults),
+        ..section
+    }
 }
 
 fn figures(title: &'static str, note: &str, figures: &[Figure], rows: &[&Row]) -> Section {
     let cells = rows.iter().map(|row| {
-        let lost = if row.void > 0 { format!(", {} lost a server", row.void) } else { String::new() };
+        let lost = if row.void > 0 {
+            format!(", {} lost a server", row.void)
+        } else {
+            String::new()
+        };
         let sold_out = format!("{} of {}{lost}", row.sold_out_in, row.trials);
-        let cells = figures.iter().map(|figure| row.figures.get(figure.name).map_or("–".to_string(), cell));
-        [row.name.clone(), sold_out].into_iter().chain(cells).collect()
+        let cells = figures
+            .iter()
+            .map(|figure| row.figures.get(figure.name).map_or("–".to_string(), cell));
+        [row.name.clone(), sold_out]
+            .into_iter()
+            .chain(cells)
+            .collect()
     });
-    let head = ["sold out"].into_iter().chain(figures.iter().map(|figure| figure.head));
+    let head = ["sold out"]
+        .into_iter()
+        .chain(figures.iter().map(|figure| figure.head));
     Section::new(title, note, head, cells)
 }
 
@@ -186,20 +251,34 @@ fn waits(row: &Row, quantiles: &[u8]) -> String {
     if row.trial.rate.is_none() {
         return "–".to_string();
     }
-    let waits = quantiles.iter().map(|q| row.figure(&format!("booked_p{q}_ms")).map(number));
+    let waits = quantiles
+        .iter()
+        .map(|q| row.figure(&format!("booked_p{q}_ms")).map(number));
     let mut waits: Vec<_> = waits.collect();
     if let Some(last @ None) = waits.last_mut() {
         let highest = row.percentiles.last().filter(|(q, _)| *q > 50.0);
         *last = highest.map(|(q, ms)| format!("{} (p{q:.1})", number(*ms)));
     }
-    let waits: Vec<_> = waits.into_iter().map(|wait| wait.unwrap_or("–".to_string())).collect();
-    let bound = if row.is_client_bound() { ", client-bound" } else { "" };
+    let waits: Vec<_> = waits
+        .into_iter()
+        .map(|wait| wait.unwrap_or("–".to_string()))
+        .collect();
+    let bound = if row.is_client_bound() {
+        ", client-bound"
+    } else {
+        ""
+    };
     waits.join(" / ") + bound
 }
 
 pub(super) fn cell(value: &Value) -> String {
     match value.interval {
-        Some([low, high]) => format!("{} [{}, {}]", number(value.value), number(low), number(high)),
+        Some([low, high]) => format!(
+            "{} [{}, {}]",
+            number(value.value),
+            number(low),
+            number(high)
+        ),
         None => number(value.value),
     }
 }

@@ -6,9 +6,15 @@ use super::section::Section;
 pub(super) fn translate(section: &mut Section) {
     section.title = translated(&section.title);
     section.note = translated(&section.note);
-    section.head.iter_mut().chain(section.rows.iter_mut().flatten()).for_each(|text| *text = translated(text));
+    section
+        .head
+        .iter_mut()
+        .chain(section.rows.iter_mut().flatten())
+        .for_each(|text| *text = translated(text));
     for (english, chinese) in TEXTS {
-        section.chart = section.chart.replace(&format!(">{english}<"), &format!(">{chinese}<"));
+        section.chart = section
+            .chart
+            .replace(&format!(">{english}<"), &format!(">{chinese}<"));
     }
 }
 
@@ -17,19 +23,37 @@ pub(super) fn translated(text: &str) -> String {
     if let Some((_, chinese)) = TEXTS.iter().find(|(english, _)| *english == text) {
         return chinese.to_string();
     }
-    if let Some(sentence) = text.strip_suffix('.').filter(|sentence| !sentence.is_empty()) {
+    if let Some(sentence) = text
+        .strip_suffix('.')
+        .filter(|sentence| !sentence.is_empty())
+    {
         return translated(sentence) + "。";
     }
     let split = |(between, instead): (&str, &str)| {
         let (first, rest) = text.split_once(between)?;
         let (first, rest) = (translated(first), translated(rest));
         let is_chinese = |text: &str| text.chars().any(|c| c > '\u{2e80}');
-        let between = if is_chinese(&first) || is_chinese(&rest) { instead } else { between };
+        let between = if is_chinese(&first) || is_chinese(&rest) {
+            instead
+        } else {
+            between
+        };
         Some(format!("{first}{between}{rest}"))
     };
-    let matched = || TEXTS.iter().find_map(|(english, chinese)| matched(text, english, chinese));
-    let parts = || [("; ", "；"), (": ", "："), (", ", "，")].into_iter().find_map(split);
-    split((". ", "。")).or_else(matched).or_else(parts).unwrap_or_else(|| text.to_string())
+    let matched = || {
+        TEXTS
+            .iter()
+            .find_map(|(english, chinese)| matched(text, english, chinese))
+    };
+    let parts = || {
+        [("; ", "；"), (": ", "："), (", ", "，")]
+            .into_iter()
+            .find_map(split)
+    };
+    split((". ", "。"))
+        .or_else(matched)
+        .or_else(parts)
+        .unwrap_or_else(|| text.to_string())
 }
 
 /// The Chinese text with what stands in the place of each `{}`, which is a name or a number.
@@ -38,7 +62,11 @@ fn matched(text: &str, english: &str, chinese: &str) -> Option<String> {
     let mut rest = text.strip_prefix(parts.next()?)?;
     let mut result = chinese.to_string();
     for part in parts {
-        let end = if part.is_empty() { rest.len() } else { rest.find(part)? };
+        let end = if part.is_empty() {
+            rest.len()
+        } else {
+            rest.find(part)?
+        };
         let value = rest.get(..end).filter(|value| !has_words(value))?;
         result = result.replacen("{}", &translated(value), 1);
         rest = &rest[end + part.len()..];
@@ -50,7 +78,10 @@ fn matched(text: &str, english: &str, chinese: &str) -> Option<String> {
 fn has_words(text: &str) -> bool {
     let is_word = |word: &str| word.len() > 1 && word.chars().all(|c| c.is_ascii_lowercase());
     let words: Vec<_> = text.split(' ').collect();
-    text.contains(": ") || words.windows(2).any(|two| is_word(two[0]) && is_word(two[1]))
+    text.contains(": ")
+        || words
+            .windows(2)
+            .any(|two| is_word(two[0]) && is_word(two[1]))
 }
 
 #[rustfmt::skip]
@@ -350,9 +381,17 @@ mod tests {
     /// A run shows only some of them.
     #[test]
     fn all_strategies_and_faults_are_translated() {
-        let all = FaultPlan { only: Vec::new(), strategies: Vec::new(), profile: Profile::Full, spare: false };
+        let all = FaultPlan {
+            only: Vec::new(),
+            strategies: Vec::new(),
+            profile: Profile::Full,
+            spare: false,
+        };
         let faults = all.cells().into_iter().map(|cell| cell.of.why);
-        for text in StrategyKind::iter().map(|kind| kind.profile().choose_it_for).chain(faults) {
+        for text in StrategyKind::iter()
+            .map(|kind| kind.profile().choose_it_for)
+            .chain(faults)
+        {
             assert!(!has_words(&translated(text)), "{text}");
         }
     }

@@ -16,7 +16,12 @@ pub const REDIS: ServerKind = ServerKind {
     join: "",
     create: "",
     url: "redis://$IP:6379",
-    shows: &["redis_version", "appendonly", "appendfsync", "maxmemory-policy"],
+    shows: &[
+        "redis_version",
+        "appendonly",
+        "appendfsync",
+        "maxmemory-policy",
+    ],
     work: &["total_commands_processed"],
     durability: |node| match [says(node, "appendonly"), says(node, "appendfsync")] {
         ["yes", "always"] => Durability::Fsync,
@@ -26,7 +31,12 @@ pub const REDIS: ServerKind = ServerKind {
 };
 
 /// Nodes that know nothing of each other.
-pub const REDLOCK: ServerKind = ServerKind { name: "redlock", option: "FLASHLOCK_REDLOCK_URLS", nodes: 5, ..REDIS };
+pub const REDLOCK: ServerKind = ServerKind {
+    name: "redlock",
+    option: "FLASHLOCK_REDLOCK_URLS",
+    nodes: 5,
+    ..REDIS
+};
 
 /// Its nodes are told their own address: they see each other come from 127.0.0.1, and would not form a cluster. A
 /// replica comes from its own address in 127.0.0.0/8, which protected mode takes for a stranger's.

@@ -24,4 +24,8 @@ pub const ZOOKEEPER: ServerKind = ServerKind {
 };
 
 /// Three nodes, of which one leads.
-pub const ENSEMBLE: ServerKind = ServerKind { name: "zookeeper-ensemble", nodes: 3, ..ZOOKEEPER };
+pub const ENSEMBLE: ServerKind = ServerKind {
+    name: "zookeeper-ensemble",
+    nodes: 3,
+    ..ZOOKEEPER
+};

@@ -38,7 +38,10 @@ macro_rules! on_node {
         loop {
             let (n, $node) = $self.node(slot);
             match $call {
-                Err(error) if $self.is_elsewhere(slot, n, &error) && begun_at.elapsed() < $self.timeout => {
+                Err(error)
+                    if $self.is_elsewhere(slot, n, &error)
+                        && begun_at.elapsed() < $self.timeout =>
+                {
                     tries += 1;
                     // The others name a master that is away until a replica takes its place.
                     if tries > 2 {
@@ -54,17 +57,32 @@ macro_rules! on_node {
 impl RedisCluster {
     /// Connects on first use. One node's URL would do; with more, that one may be down. `timeout` bounds each
     /// connection, and every answer.
-    pub fn new(urls: &[impl IntoConnectionInfo + Clone], prefix: &str, timeout: Duration) -> Result<Self, RedisError> {
+    pub fn new(
+        urls: &[impl IntoConnectionInfo + Clone],
+        prefix: &str,
+        timeout: Duration,
+    ) -> Result<Self, RedisError> {
         let known = urls.iter().map(|url| {
             let info = url.clone().into_connection_info()?;
             Ok((info.clone(), Arc::new(Redis::new(info, prefix, timeout)?)))
         });
         let known = known.collect::<Result<Vec<_>, RedisError>>()?;
         if known.is_empty() {
-            return Err((ErrorKind::InvalidClientConfig, "a cluster needs the URL of a node").into());
+            return Err((
+                ErrorKind::InvalidClientConfig,
+                "a cluster needs the URL of a node",
+            )
+                .into());
         }
-        let nodes = Mutex::new(Nodes { known, slots: HashMap::new() });
-        Ok(Self { prefix: prefix.to_string(), timeout, nodes })
+        let nodes = Mutex::new(Nodes {
+            known,
+            slots: HashMap::new(),
+        });
+        Ok(Self {
+            prefix: prefix.to_string(),
+            timeout,
+            nodes,
+        })
     }
 
     fn node(&self, slot: Slot) -> (usize, Arc<Redis>) {
@@ -93,7 +111,11 @@ impl Nodes {
         let (address, _slot) = refusal(error)?.redirect_node()?;
         let (host, port) = address.rsplit_once(':')?;
         let info = at(&self.known[0].0, host.to_string(), port.parse().ok()?);
-        if let Some(n) = self.known.iter().position(|(known, _)| known.addr() == info.addr()) {
+        if let Some(n) = self
+            .known
+            .iter()
+            .position(|(known, _)| known.addr() == info.addr())
+        {
             return Some(n);
         }
         let node = Redis::new(info.clone(), prefix, timeout).ok()?;
@@ -118,7 +140,9 @@ impl Backend for RedisCluster {
         });
         match both {
             // The next one asks again, as in `acquire`.
-            Err(error) if is_moving(&error) => (Err(error), Ok(Answer::Wait(Box::pin(sleep(PAUSE))))),
+            Err(error) if is_moving(&error) => {
+                (Err(error), Ok(Answer::Wait(Box::pin(sleep(PAUSE)))))
+            }
             both => both.unwrap_or_else(neither),
         }
     }
@@ -144,5 +168,8 @@ impl Backend for RedisCluster {
 
 /// Some of the slot's keys are on one node, and some on another.
 fn is_moving(error: &CallError) -> bool {
-    matches!(refusal(error).and_then(RedisError::code), Some("ASK" | "TRYAGAIN"))
+    matches!(
+        refusal(error).and_then(RedisError::code),
+        Some("ASK" | "TRYAGAIN")
+    )
 }

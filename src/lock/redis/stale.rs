@@ -13,7 +13,9 @@ pub(crate) fn is_stale(outcome: Result<&[Value], &RedisError>) -> bool {
             _ => false,
         }),
         Err(error) => match error.clone().into_server_errors() {
-            Some(errors) => errors.iter().any(|(_, error)| STALE_CODES.contains(&error.code())),
+            Some(errors) => errors
+                .iter()
+                .any(|(_, error)| STALE_CODES.contains(&error.code())),
             None => error.is_timeout() || error.is_unrecoverable_error(),
         },
     }

@@ -42,7 +42,8 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
                 while receiver.lock().await.recv_many(&mut batch, size).await > 0 {
                     batch.retain(|request| !request.reply.is_closed());
                     if !batch.is_empty() {
-                        metrics::histogram!("flashlock_batch_orders", "queue" => name).record(batch.len() as f64);
+                        metrics::histogram!("flashlock_batch_orders", "queue" => name)
+                            .record(batch.len() as f64);
                         process(std::mem::take(&mut batch), &call).await;
                     }
                 }
@@ -62,15 +63,20 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
 }
 
 /// Runs one batch. After an error that a single item can cause, it bisects the batch so that only that item fails.
-async fn process<T: Clone, R: Send + 'static, F>(batch: Vec<Request<T, R>>, call: &impl Fn(Vec<T>) -> F)
-where
+async fn process<T: Clone, R: Send + 'static, F>(
+    batch: Vec<Request<T, R>>,
+    call: &impl Fn(Vec<T>) -> F,
+) where
     F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
 {
     let mut pending = vec![batch];
     while let Some(mut batch) = pending.pop() {
         let items = batch.iter().map(|request| request.item.clone()).collect();
         // The call runs in its own task, so that a panic fails the batch without stopping the worker.
-        match tokio::spawn(call(items)).await.unwrap_or(Err(Refusal::OutcomeUnknown)) {
+        match tokio::spawn(call(items))
+            .await
+            .unwrap_or(Err(Refusal::OutcomeUnknown))
+        {
             Ok(results) => {
                 for (request, result) in batch.into_iter().zip(results) {
                     let _caller_left = request.reply.send(Ok(result));
@@ -106,7 +112,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_bad_item_fails_alone() {
-        let echo = |items: Vec<u32>| async move { if items.contains(&2) { Err(Refusal::Internal) } else { Ok(items) } };
+        let echo = |items: Vec<u32>| async move {
+            if items.contains(&2) {
+                Err(Refusal::Internal)
+            } else {
+                Ok(items)
+            }
+        };
         let batcher = Batcher::new("test", 9, 1, echo);
         let results = join_all((0..5).map(async |item| batcher.submit(item).await.ok())).await;
         assert_eq!(results, [Some(0), Some(1), None, Some(3), Some(4)]);

@@ -23,8 +23,17 @@ pub(crate) struct ChangeRequest {
 impl App {
     /// Applies a change once per idempotency key. A retry completes an interrupted change. An invalid request changes
     /// nothing and does not use up its key.
-    pub(crate) async fn change_activity(&self, id: Uuid, request: &ChangeRequest, key: &str) -> Result<(), Refusal> {
-        let body = json!([request.add, request.closes_at.map(Timestamp::as_millisecond)]).to_string();
+    pub(crate) async fn change_activity(
+        &self,
+        id: Uuid,
+        request: &ChangeRequest,
+        key: &str,
+    ) -> Result<(), Refusal> {
+        let body = json!([
+            request.add,
+            request.closes_at.map(Timestamp::as_millisecond)
+        ])
+        .to_string();
         let change = ChangeKey {
             activity: id,
             id: Uuid::new_v5(&id, key.as_bytes()),
@@ -51,15 +60,24 @@ impl App {
         };
         match steps.await {
             Ok(true) => Ok(()),
-            Ok(false) => Err(Refusal::ActivityEnded { closes_at: stock.closes_at }),
+            Ok(false) => Err(Refusal::ActivityEnded {
+                closes_at: stock.closes_at,
+            }),
             // These errors state that nothing was done, but an earlier step may have been committed.
-            Err(Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }) => Err(Refusal::OutcomeUnknown),
+            Err(Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }) => {
+                Err(Refusal::OutcomeUnknown)
+            }
             Err(refusal) => Err(refusal),
         }
     }
 
     /// Adds units to a running activity, once per key and SKU. All additions are validated before the first is made.
-    pub async fn add_stock(&self, id: Uuid, units: &BTreeMap<Sku, i64>, key: &str) -> Result<(), Refusal> {
+    pub async fn add_stock(
+        &self,
+        id: Uuid,
+        units: &BTreeMap<Sku, i64>,
+        key: &str,
+    ) -> Result<(), Refusal> {
         let sale = self.sale(id).await?;
         let mut conflicts = 0;
         while conflicts < CONFLICTS_MAX {
@@ -97,11 +115,24 @@ impl App {
     }
 
     /// Returns the units that have been added to each SKU under this idempotency key.
-    async fn added_with_key(&self, id: Uuid, stock: &Stock, key: &str) -> Result<BTreeMap<Sku, i64>, Refusal> {
-        let ids: Vec<Uuid> = stock.skus.keys().map(|sku| addition_id(id, sku, key)).collect();
+    async fn added_with_key(
+        &self,
+        id: Uuid,
+        stock: &Stock,
+        key: &str,
+    ) -> Result<BTreeMap<Sku, i64>, Refusal> {
+        let ids: Vec<Uuid> = stock
+            .skus
+            .keys()
+            .map(|sku| addition_id(id, sku, key))
+            .collect();
         let corrections = self.store.corrections_made(&ids).await?;
-        let additions = corrections.into_iter().filter(|correction| correction.kind == CorrectionKind::Added);
-        Ok(additions.map(|added| (added.sku, added.became - added.was.unwrap_or_default())).collect())
+        let additions = corrections
+            .into_iter()
+            .filter(|correction| correction.kind == CorrectionKind::Added);
+        Ok(additions
+            .map(|added| (added.sku, added.became - added.was.unwrap_or_default()))
+            .collect())
     }
 }
 
@@ -128,10 +159,14 @@ fn check_request(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> 
 fn check_additions(units: &BTreeMap<Sku, i64>, stock: &Stock) -> Result<(), Refusal> {
     for (sku, units) in units {
         let Some(current) = stock.skus.get(sku) else {
-            return Err(Refusal::invalid(format!("add: this activity does not sell {sku}")));
+            return Err(Refusal::invalid(format!(
+                "add: this activity does not sell {sku}"
+            )));
         };
         if !is_units(current.total.saturating_add(*units)) {
-            return Err(Refusal::invalid(format!("add: the total stock of {sku} must not exceed 100,000,000")));
+            return Err(Refusal::invalid(format!(
+                "add: the total stock of {sku} must not exceed 100,000,000"
+            )));
         }
     }
     Ok(())

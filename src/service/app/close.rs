@@ -31,7 +31,10 @@ impl App {
                     return Err(Refusal::NotAllowedInState { status });
                 }
                 OrderState::PendingPayment => {
-                    match self.close_orders(id.activity, vec![order], CloseReason::User).await {
+                    match self
+                        .close_orders(id.activity, vec![order], CloseReason::User)
+                        .await
+                    {
                         Ok(_) | Err(Refusal::Conflict) => {}
                         Err(refusal) => return Err(refusal),
                     }
@@ -68,12 +71,23 @@ impl App {
         if !sale.expiry_backoff.is_over() {
             return Err(Refusal::Busy);
         }
-        let closed = timeout(BATCH_WAIT, self.close_orders(activity, orders, CloseReason::Timeout)).await;
-        closed.unwrap_or(Err(Refusal::OutcomeUnknown)).inspect_err(|_| sale.expiry_backoff.set(BATCH_WAIT))
+        let closed = timeout(
+            BATCH_WAIT,
+            self.close_orders(activity, orders, CloseReason::Timeout),
+        )
+        .await;
+        closed
+            .unwrap_or(Err(Refusal::OutcomeUnknown))
+            .inspect_err(|_| sale.expiry_backoff.set(BATCH_WAIT))
     }
 
     /// In a task of its own: who leaves during COMMIT must not let go of a lock while it is on its way.
-    async fn close_orders(&self, activity: Uuid, orders: Vec<Order>, why: CloseReason) -> Result<(), Refusal> {
+    async fn close_orders(
+        &self,
+        activity: Uuid,
+        orders: Vec<Order>,
+        why: CloseReason,
+    ) -> Result<(), Refusal> {
         let sale = self.sale(activity).await?;
         let closing = self.tasks.spawn(async move {
             let closed = sale.apply(&Change::Close(&orders, why)).await?;

@@ -44,7 +44,10 @@ struct Attempt {
 impl App {
     /// Sets up delivery to the receiver. A webhook also signs with `extra_keys`, for secret rotation.
     pub(crate) fn with_relay(mut self, extra_keys: &[Vec<u8>]) -> Self {
-        self.relay = self.receiver.clone().map(|receiver| Mutex::new(Relay::new(receiver.into_sink(extra_keys))));
+        self.relay = self
+            .receiver
+            .clone()
+            .map(|receiver| Mutex::new(Relay::new(receiver.into_sink(extra_keys))));
         self
     }
 
@@ -60,7 +63,9 @@ impl App {
 
     /// Starts sending due events and records finished attempts. Call it again for as long as it returns `true`.
     pub async fn send_events(&self) -> Result<bool, Refusal> {
-        let Some(relay) = &self.relay else { return Ok(false) };
+        let Some(relay) = &self.relay else {
+            return Ok(false);
+        };
         let mut relay = relay.lock().await;
         let found_events = relay.dispatch(&self.store).await?;
         let was_sending = relay.collect(&self.store).await?;
@@ -78,15 +83,29 @@ impl Relay {
     fn new(sink: Arc<dyn Sink>) -> Self {
         let now = Instant::now();
         let pacer = Pacer::new(sink.concurrency_max(), now);
-        Self { sink, pacer, in_flight: JoinSet::new(), delivered: Vec::new(), next_log_at: now }
+        Self {
+            sink,
+            pacer,
+            in_flight: JoinSet::new(),
+            delivered: Vec::new(),
+            next_log_at: now,
+        }
     }
 
     /// Starts as many attempts as the pacer allows. Returns whether any event was due.
     async fn dispatch(&mut self, store: &Store) -> Result<bool, Refusal> {
         let claim = match self.pacer.allowance(Instant::now()) {
-            Allowance::Events(count) => store.claim_sendable_events(count as i64, ClaimOrder::OldestFirst).await?,
+            Allowance::Events(count) => {
+                store
+                    .claim_sendable_events(count as i64, ClaimOrder::OldestFirst)
+                    .await?
+            }
             // Events that make the receiver hang tend to be adjacent, so the probe comes from the other end.
-            Allowance::Probe => store.claim_sendable_events(1, ClaimOrder::NewestFirst).await?,
+            Allowance::Probe => {
+                store
+                    .claim_sendable_events(1, ClaimOrder::NewestFirst)
+                    .await?
+            }
             Allowance::Nothing => return Ok(false),
         };
 
@@ -95,7 +114,12 @@ impl Relay {
             let ticket = self.pacer.start(Instant::now());
             self.in_flight.spawn(async move {
                 let result = sink.send(&claimed.event).await;
-                Attempt { claimed, ticket, result, finished_at: Instant::now() }
+                Attempt {
+                    claimed,
+                    ticket,
+                    result,
+                    finished_at: Instant::now(),
+                }
             });
         }
         Ok(claim.any_due)
@@ -104,7 +128,9 @@ impl Relay {
     /// Waits briefly for an attempt to finish, and records all that have. Returns whether any was in flight.
     async fn collect(&mut self, store: &Store) -> Result<bool, Refusal> {
         let was_sending = !self.in_flight.is_empty();
-        let mut finished = timeout(POLL_INTERVAL, self.in_flight.join_next()).await.unwrap_or_default();
+        let mut finished = timeout(POLL_INTERVAL, self.in_flight.join_next())
+            .await
+            .unwrap_or_default();
         while let Some(attempt) = finished {
             let Ok(attempt) = attempt else {
                 // The sink panicked and its ticket is lost. The events become due again when their leases end.
@@ -121,7 +147,12 @@ impl Relay {
     }
 
     async fn record(&mut self, store: &Store, attempt: Attempt) -> Result<(), Refusal> {
-        let Attempt { claimed, ticket, result, finished_at } = attempt;
+        let Attempt {
+            claimed,
+            ticket,
+            result,
+            finished_at,
+        } = attempt;
         self.pacer.finish(&ticket, &result, finished_at);
         let label = match result.as_ref().map_err(|error| error.kind) {
             Ok(()) => "delivered",
@@ -139,6 +170,13 @@ impl Relay {
             tracing::warn!(event = %claimed.event.id, error = error.message, "an event was not delivered");
         }
         let delay = retry::delay(&claimed, &error);
-        store.event_failed(claimed.event.id, error.message, delay, error.kind == Failure::Rejected).await
+        store
+            .event_failed(
+                claimed.event.id,
+                error.message,
+                delay,
+                error.kind == Failure::Rejected,
+            )
+            .await
     }
 }

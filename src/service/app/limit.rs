@@ -53,15 +53,24 @@ impl Limits {
         let others = self.in_flight.fetch_add(1, Ordering::Relaxed);
         let in_flight = InFlight(&self.in_flight);
         if others >= quota {
-            return Err(Refusal::Limited { limit: "activity", quota, wait_s: 1 });
+            return Err(Refusal::Limited {
+                limit: "activity",
+                quota,
+                wait_s: 1,
+            });
         }
         Ok(in_flight)
     }
 
     /// Sizes the concurrency limit for the current total stock. The first pre-check does so before any purchase enters.
     pub fn resize(&self, stock: &Stock) {
-        let units: u64 = stock.skus.values().map(|units| units.total.unsigned_abs()).sum();
-        self.in_flight_max.store(IN_FLIGHT_PER_UNIT * units, Ordering::Relaxed);
+        let units: u64 = stock
+            .skus
+            .values()
+            .map(|units| units.total.unsigned_abs())
+            .sum();
+        self.in_flight_max
+            .store(IN_FLIGHT_PER_UNIT * units, Ordering::Relaxed);
     }
 }
 
@@ -74,17 +83,28 @@ impl Drop for InFlight<'_> {
 impl UserBuckets {
     fn take(&mut self, user: &UserId, now: Instant) -> Result<(), Refusal> {
         if self.buckets.len() >= EVICTION_THRESHOLD.max(2 * self.len_after_eviction) {
-            self.buckets.retain(|_, bucket| bucket.tokens_at(now) < USER_BURST);
+            self.buckets
+                .retain(|_, bucket| bucket.tokens_at(now) < USER_BURST);
             self.len_after_eviction = self.buckets.len();
         }
 
-        let bucket = self.buckets.entry(user.clone()).or_insert(Bucket { tokens: USER_BURST, updated_at: now });
+        let bucket = self.buckets.entry(user.clone()).or_insert(Bucket {
+            tokens: USER_BURST,
+            updated_at: now,
+        });
         let tokens = bucket.tokens_at(now);
         if tokens < 1.0 {
             let wait_s = ((1.0 - tokens) / USER_PER_S).ceil() as u64;
-            return Err(Refusal::Limited { limit: "user", quota: USER_BURST as u64, wait_s });
+            return Err(Refusal::Limited {
+                limit: "user",
+                quota: USER_BURST as u64,
+                wait_s,
+            });
         }
-        *bucket = Bucket { tokens: tokens - 1.0, updated_at: now };
+        *bucket = Bucket {
+            tokens: tokens - 1.0,
+            updated_at: now,
+        };
         Ok(())
     }
 }
@@ -107,9 +127,16 @@ mod tests {
         let mut users = UserBuckets::default();
         let start = Instant::now();
         for n in 0..EVICTION_THRESHOLD {
-            users.take(&format!("u{n}").try_into().unwrap(), start).unwrap();
+            users
+                .take(&format!("u{n}").try_into().unwrap(), start)
+                .unwrap();
         }
-        users.take(&"late".to_string().try_into().unwrap(), start + Duration::from_secs(1)).unwrap();
+        users
+            .take(
+                &"late".to_string().try_into().unwrap(),
+                start + Duration::from_secs(1),
+            )
+            .unwrap();
         assert_eq!(users.buckets.len(), 1);
     }
 }

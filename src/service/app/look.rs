@@ -42,12 +42,19 @@ pub struct Looker {
 
 impl Looker {
     pub fn new(activity: Uuid) -> Self {
-        Self { activity, ..Self::default() }
+        Self {
+            activity,
+            ..Self::default()
+        }
     }
 
     /// Asks for the orders of those only who may have one, or may get one: a crowd that comes too early or too late
     /// costs the database one read of the stock.
-    pub async fn look_up(&mut self, store: &Store, new: &[Arc<NewOrder>]) -> Result<(Stock, Vec<Finding>), Refusal> {
+    pub async fn look_up(
+        &mut self,
+        store: &Store,
+        new: &[Arc<NewOrder>],
+    ) -> Result<(Stock, Vec<Finding>), Refusal> {
         let stock = store.stock(self.activity).await?;
         let refused: Vec<_> = new.iter().map(|new| refused_by(new, &stock)).collect();
         if refused.iter().any(Option::is_some) {
@@ -63,18 +70,29 @@ impl Looker {
     }
 
     /// Reads a page of the orders that are new, if there may be any of these SKUs.
-    async fn catch_up(&mut self, store: &Store, stock: &Stock, skus: &[&Sku]) -> Result<(), Refusal> {
+    async fn catch_up(
+        &mut self,
+        store: &Store,
+        stock: &Stock,
+        skus: &[&Sku],
+    ) -> Result<(), Refusal> {
         let version = |sku: &Sku| stock.skus.get(sku).map(|units| units.version);
-        let is_read =
-            |versions: &BTreeMap<Sku, i64>| skus.iter().all(|sku| versions.get(*sku).copied() == version(sku));
+        let is_read = |versions: &BTreeMap<Sku, i64>| {
+            skus.iter()
+                .all(|sku| versions.get(*sku).copied() == version(sku))
+        };
         if self.is_complete && is_read(&self.versions) {
             return Ok(());
         }
         self.is_complete = false;
         if self.begun.is_none() {
             // Where the database's clock was set back since, new orders have earlier times than what was read.
-            let elapsed = self.read_at.map_or(Duration::ZERO, |at| stock.asked_at - at);
-            self.read_to = self.read_to.min((stock.now - OVERLAP - elapsed, Uuid::nil()));
+            let elapsed = self
+                .read_at
+                .map_or(Duration::ZERO, |at| stock.asked_at - at);
+            self.read_to = self
+                .read_to
+                .min((stock.now - OVERLAP - elapsed, Uuid::nil()));
             self.begun = Some(stock.clone());
         }
         let page = store.buyers(self.activity, self.read_to, PAGE).await?;
@@ -90,7 +108,11 @@ impl Looker {
             // The next time from a little earlier on: an order may be committed after a younger one.
             self.read_to = (begun.now - OVERLAP, Uuid::nil());
             self.read_at = Some(begun.asked_at);
-            self.versions = begun.skus.into_iter().map(|(sku, units)| (sku, units.version)).collect();
+            self.versions = begun
+                .skus
+                .into_iter()
+                .map(|(sku, units)| (sku, units.version))
+                .collect();
             self.is_complete = is_read(&self.versions);
         }
         Ok(())
@@ -98,7 +120,10 @@ impl Looker {
 
     /// Always, while not all orders are read.
     fn may_include(&self, new: &NewOrder) -> bool {
-        !self.is_complete || [hash(&new.id.purchase), hash(&new.user)].iter().any(|hash| self.hashes.contains(hash))
+        !self.is_complete
+            || [hash(&new.id.purchase), hash(&new.user)]
+                .iter()
+                .any(|hash| self.hashes.contains(hash))
     }
 }
 
@@ -112,11 +137,17 @@ fn decide(new: &NewOrder, stock: &Stock, found: &[Order]) -> Finding {
     }
     let mut live = found.iter().filter(|order| order.is_live());
     if let Some(other) = live.find(|order| order.user_id == new.user) {
-        return Err(Refusal::AlreadyPurchased { order_id: other.id, status: other.status });
+        return Err(Refusal::AlreadyPurchased {
+            order_id: other.id,
+            status: other.status,
+        });
     }
     stock.check_open()?;
     match stock.short_of(&new.lines) {
-        Some(sku) => Err(Refusal::SoldOut { sku: sku.clone(), left: stock.left_of(sku) }),
+        Some(sku) => Err(Refusal::SoldOut {
+            sku: sku.clone(),
+            left: stock.left_of(sku),
+        }),
         None => Ok(None),
     }
 }

@@ -63,13 +63,24 @@ impl OpenSale {
             Ok(size @ 2..) => (size, 2),
             Ok(_) | Err(_) => (1, 16),
         };
-        let through = (Arc::clone(&activity), store.clone(), Arc::clone(&strategy), gate.clone());
-        let bookings = Batcher::new("booking", size, calls, move |orders| book(through.clone(), orders));
+        let through = (
+            Arc::clone(&activity),
+            store.clone(),
+            Arc::clone(&strategy),
+            gate.clone(),
+        );
+        let bookings = Batcher::new("booking", size, calls, move |orders| {
+            book(through.clone(), orders)
+        });
 
         let (limits, trusted_until) = (Arc::new(Limits::default()), Arc::new(Deadline::past()));
         let looker = Arc::new(tokio::sync::Mutex::new(Looker::new(activity.id)));
         let gate_away_until = Arc::new(Deadline::past());
-        let through = (store.clone(), Arc::clone(&limits), Arc::clone(&trusted_until));
+        let through = (
+            store.clone(),
+            Arc::clone(&limits),
+            Arc::clone(&trusted_until),
+        );
         let holds = (gate.clone(), Arc::clone(&gate_away_until));
         let looks = Batcher::new("look", SHARED_MAX, 1, move |orders: Vec<_>| {
             let (looker, (store, limits, trusted_until)) = (Arc::clone(&looker), through.clone());
@@ -86,7 +97,10 @@ impl OpenSale {
                 let (stock, findings) = looker.lock().await.look_up(&store, &orders).await?;
                 limits.resize(&stock);
                 trusted_until.set(trust(&stock));
-                Ok(findings.into_iter().zip(held.into_iter().chain(std::iter::repeat(false))).collect())
+                Ok(findings
+                    .into_iter()
+                    .zip(held.into_iter().chain(std::iter::repeat(false)))
+                    .collect())
             }
         });
         let admissions = admit.zip(gate.clone()).map(|(admit, gate)| {
@@ -116,7 +130,10 @@ impl OpenSale {
     pub fn check(&self, order: &NewOrder) -> Result<(), Refusal> {
         let is_sold = |sku: &Sku| self.activity.skus.iter().any(|line| line.sku == *sku);
         if let Some(line) = order.lines.iter().find(|line| !is_sold(&line.sku)) {
-            return Err(Refusal::invalid(format!("lines: this activity does not sell {}", line.sku)));
+            return Err(Refusal::invalid(format!(
+                "lines: this activity does not sell {}",
+                line.sku
+            )));
         }
         let max = self.activity.units_per_user_max;
         if order.units() > max {
@@ -124,7 +141,11 @@ impl OpenSale {
                 "lines: the total quantity must not exceed units_per_user_max ({max})"
             )));
         }
-        if self.activity.limits { self.limits.check_user(&order.user) } else { Ok(()) }
+        if self.activity.limits {
+            self.limits.check_user(&order.user)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether a look has found it open within the last second. While it refuses, a look costs less than a try.
@@ -155,7 +176,11 @@ impl OpenSale {
 
     /// `Unknown` where there is no gate, and while it is away: the database sells alone.
     pub async fn admit(&self, order: &Arc<NewOrder>) -> Admission {
-        let Some(gate) = self.admissions.as_ref().filter(|_| self.gate_away_until.is_over()) else {
+        let Some(gate) = self
+            .admissions
+            .as_ref()
+            .filter(|_| self.gate_away_until.is_over())
+        else {
             return Admission::Unknown;
         };
         let admission = timeout(GATE_WAIT, gate.submit(Arc::clone(order))).await;
@@ -167,7 +192,9 @@ impl OpenSale {
 
     /// In a task of its own at the callers: who leaves during COMMIT must not let go of a lock while it is on its way.
     pub async fn apply(&self, change: &Change<'_>) -> Result<Vec<Option<Order>>, Refusal> {
-        self.strategy.apply(&self.store, &self.activity, change).await
+        self.strategy
+            .apply(&self.store, &self.activity, change)
+            .await
     }
 
     /// `None`: it was not written; look why.
@@ -181,7 +208,10 @@ async fn book(
     (activity, store, strategy, gate): (Arc<Activity>, Store, Arc<dyn Strategy>, Option<Gate>),
     orders: Vec<Arc<NewOrder>>,
 ) -> Result<Vec<Option<Order>>, Refusal> {
-    let booked = match strategy.apply(&store, &activity, &Change::Book(&orders)).await {
+    let booked = match strategy
+        .apply(&store, &activity, &Change::Book(&orders))
+        .await
+    {
         // One of them may have an order already: each is looked at.
         Err(refusal) if refusal.is_final() => return Ok(vec![None; orders.len()]),
         Err(Refusal::Conflict | Refusal::ActivityPaused) => return Ok(vec![None; orders.len()]),
@@ -205,11 +235,17 @@ async fn ask_gate(
         return Ok(admissions);
     }
     let watched = store.watched().await?;
-    let share = watched.iter().filter(|w| w.strategy.has_gate() && gate::share(w.id) == gate::share(gate.activity));
+    let share = watched
+        .iter()
+        .filter(|w| w.strategy.has_gate() && gate::share(w.id) == gate::share(gate.activity));
     let gates: Vec<Gate> = share.map(|watched| gate.of(watched.id)).collect();
     gate::heal_share(store, &gates).await?;
     // Those who have waited for longer buy from the database by now.
-    let admissions = if begun.elapsed() < GATE_WAIT { admit.admit(gate, orders).await? } else { None };
+    let admissions = if begun.elapsed() < GATE_WAIT {
+        admit.admit(gate, orders).await?
+    } else {
+        None
+    };
     Ok(admissions.unwrap_or_else(|| vec![Admission::Unknown; orders.len()]))
 }
 

@@ -47,7 +47,11 @@ impl App {
         outcome
     }
 
-    async fn try_purchase(&self, sale: Arc<OpenSale>, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+    async fn try_purchase(
+        &self,
+        sale: Arc<OpenSale>,
+        order: Arc<NewOrder>,
+    ) -> Result<Outcome, Refusal> {
         if sale.activity.is_control() {
             check_control(&self.servers)?;
         }
@@ -59,24 +63,45 @@ impl App {
             {
                 return Ok(Outcome::Replayed(same));
             }
-            self.start_buying(Arc::clone(&sale), Arc::clone(&order)).await.unwrap_or(Err(Refusal::OutcomeUnknown))
+            self.start_buying(Arc::clone(&sale), Arc::clone(&order))
+                .await
+                .unwrap_or(Err(Refusal::OutcomeUnknown))
         };
-        tokio::time::timeout(ANSWER_WAIT, buying).await.unwrap_or(Err(Refusal::OutcomeUnknown))
+        tokio::time::timeout(ANSWER_WAIT, buying)
+            .await
+            .unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 
     /// In a task of its own: from here on it may be sold, so it goes on though the buyer leaves.
-    fn start_buying(&self, sale: Arc<OpenSale>, order: Arc<NewOrder>) -> JoinHandle<Result<Outcome, Refusal>> {
-        self.tasks.spawn(buy(sale, order, self.tasks.clone()).in_current_span())
+    fn start_buying(
+        &self,
+        sale: Arc<OpenSale>,
+        order: Arc<NewOrder>,
+    ) -> JoinHandle<Result<Outcome, Refusal>> {
+        self.tasks
+            .spawn(buy(sale, order, self.tasks.clone()).in_current_span())
     }
 }
 
-async fn buy(sale: Arc<OpenSale>, order: Arc<NewOrder>, tasks: TaskTracker) -> Result<Outcome, Refusal> {
-    let _in_flight = sale.activity.limits.then(|| sale.limits.enter()).transpose()?;
+async fn buy(
+    sale: Arc<OpenSale>,
+    order: Arc<NewOrder>,
+    tasks: TaskTracker,
+) -> Result<Outcome, Refusal> {
+    let _in_flight = sale
+        .activity
+        .limits
+        .then(|| sale.limits.enter())
+        .transpose()?;
     Arc::clone(&sale).admit_and_book(order, tasks).await
 }
 
 impl OpenSale {
-    async fn admit_and_book(self: Arc<Self>, order: Arc<NewOrder>, tasks: TaskTracker) -> Result<Outcome, Refusal> {
+    async fn admit_and_book(
+        self: Arc<Self>,
+        order: Arc<NewOrder>,
+        tasks: TaskTracker,
+    ) -> Result<Outcome, Refusal> {
         let is_async = self.activity.booking == Booking::Async;
         match self.admit(&order).await {
             Admission::Admitted if is_async => {
@@ -89,18 +114,31 @@ impl OpenSale {
             Admission::Unknown => self.book(order, false).await,
             Admission::Full => Err(Refusal::Busy),
             // A hold is looked for before the row that it becomes.
-            Admission::Replay => match self.accepted(order.id).await.map_err(|_may_be_held| Refusal::OutcomeUnknown)? {
+            Admission::Replay => match self
+                .accepted(order.id)
+                .await
+                .map_err(|_may_be_held| Refusal::OutcomeUnknown)?
+            {
                 Some(same) if same.lines != order.lines => Err(Refusal::IdempotencyKeyReused),
                 Some(same) if is_async => Ok(Outcome::Accepted(same)),
                 Some(_) => self.book(order, true).await,
                 None => self.look_and_book(order).await,
             },
-            Admission::Buyer(purchase) => match self.accepted(OrderId { purchase, ..order.id }).await? {
+            Admission::Buyer(purchase) => match self
+                .accepted(OrderId {
+                    purchase,
+                    ..order.id
+                })
+                .await?
+            {
                 // After a data loss in Redis, only the database knows whether this is a replay.
                 Some(other) if is_async => match self.look_up(&order).await {
                     Ok(Some(same)) => Ok(Outcome::Replayed(same)),
                     Err(Refusal::IdempotencyKeyReused) => Err(Refusal::IdempotencyKeyReused),
-                    Ok(None) | Err(_) => Err(Refusal::AlreadyPurchased { order_id: other.id, status: other.status }),
+                    Ok(None) | Err(_) => Err(Refusal::AlreadyPurchased {
+                        order_id: other.id,
+                        status: other.status,
+                    }),
                 },
                 Some(_) | None => self.look_and_book(order).await,
             },
@@ -122,9 +160,14 @@ impl OpenSale {
 
     /// An order that the gate holds, as its buyer may see it.
     pub async fn accepted(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
-        let Some(gate) = &self.gate else { return Ok(None) };
+        let Some(gate) = &self.gate else {
+            return Ok(None);
+        };
         let hold = gate.hold(id).await?;
-        Ok(hold.map(|hold| hold.order.into_order(OrderState::Accepted, hold.admitted_at)))
+        Ok(hold.map(|hold| {
+            hold.order
+                .into_order(OrderState::Accepted, hold.admitted_at)
+        }))
     }
 
     /// Carries an order to its end. If the gate holds it, it hears what became of it.
@@ -135,7 +178,9 @@ impl OpenSale {
             Ok(Outcome::Booked(booked)) if !is_held => gate.remember(&booked.user_id, booked.id),
             // A gate that did not answer in time may hold it all the same, and another process would book it. An async
             // hold may be a promise: that ends with an order, or with a record of why not.
-            Err(refusal) if !is_held && refusal.is_final() && self.activity.booking == Booking::Sync => {
+            Err(refusal)
+                if !is_held && refusal.is_final() && self.activity.booking == Booking::Sync =>
+            {
                 let (gate, order) = (gate.clone(), to_put_back(&order, refusal));
                 tokio::spawn(async move { gate.ended(&[order]).await });
             }
@@ -164,7 +209,9 @@ impl OpenSale {
 
     /// Ends a hold whose order the database refuses.
     async fn refuse(&self, gate: &Gate, order: &NewOrder, refusal: &Refusal) {
-        if self.activity.booking == Booking::Async && self.store.reject(order, refusal).await.is_err() {
+        if self.activity.booking == Booking::Async
+            && self.store.reject(order, refusal).await.is_err()
+        {
             return; // It is still held, and will be refused again.
         }
         gate.ended(&[to_put_back(order, refusal)]).await;
@@ -189,6 +236,15 @@ impl OpenSale {
 
 /// What a gate has to put back of a refused order. Of the SKU of which it had more than the database, nothing.
 fn to_put_back(order: &NewOrder, refusal: &Refusal) -> NewOrder {
-    let is_short = |line: &&Line| matches!(refusal, Refusal::SoldOut { sku, .. } if *sku == line.sku);
-    NewOrder { lines: order.lines.iter().filter(|line| !is_short(line)).cloned().collect(), ..order.clone() }
+    let is_short =
+        |line: &&Line| matches!(refusal, Refusal::SoldOut { sku, .. } if *sku == line.sku);
+    NewOrder {
+        lines: order
+            .lines
+            .iter()
+            .filter(|line| !is_short(line))
+            .cloned()
+            .collect(),
+        ..order.clone()
+    }
 }

@@ -56,7 +56,13 @@ impl App {
             },
         };
         let stock = self.store.books(id).await?;
-        Ok(Reconciliation { stock, gate, holds, gate_error, corrections: self.store.corrections(id).await? })
+        Ok(Reconciliation {
+            stock,
+            gate,
+            holds,
+            gate_error,
+            corrections: self.store.corrections(id).await?,
+        })
     }
 
     /// Puts stock and gate right now, also those of a control, which no job touches.
@@ -91,7 +97,11 @@ impl App {
         let checked = lock(&self.checked);
         let last = checked.get(&watched.id);
         last.is_none_or(|(was, rests_until)| {
-            let rests_longer = if was.as_ref() == Some(watched) { COMPARE_AGAIN } else { Duration::ZERO };
+            let rests_longer = if was.as_ref() == Some(watched) {
+                COMPARE_AGAIN
+            } else {
+                Duration::ZERO
+            };
             Instant::now() > *rests_until + rests_longer
         })
     }
@@ -107,7 +117,10 @@ impl App {
             tracing::warn!(activity = %watched.id, %error, "cannot compare stock and orders");
         }
         // What was not decided is tried again though nothing has moved.
-        let was = compared.err().is_none_or(|refusal| refusal.is_final()).then(|| watched.clone());
+        let was = compared
+            .err()
+            .is_none_or(|refusal| refusal.is_final())
+            .then(|| watched.clone());
         let rests_until = at + (at.elapsed() * REST_FACTOR).min(REST_MAX);
         lock(&self.checked).insert(watched.id, (was, rests_until));
     }
@@ -132,7 +145,12 @@ impl App {
                 live_orders: Some(book.live_orders),
                 at: self.store.now().await?,
             };
-            match self.sale(id).await?.apply(&Change::Correct(&correction)).await {
+            match self
+                .sale(id)
+                .await?
+                .apply(&Change::Correct(&correction))
+                .await
+            {
                 Err(Refusal::Conflict) => continue,
                 applied => applied?,
             };
@@ -148,14 +166,23 @@ impl App {
         let mut shares: BTreeMap<u8, Vec<(&Watched, Gate)>> = BTreeMap::new();
         for watched in watched.iter().filter(|watched| watched.strategy.has_gate()) {
             if let Ok(redis) = self.servers.redis(watched.strategy) {
-                shares.entry(gate::share(watched.id)).or_default().push((watched, Gate::new(watched.id, redis)));
+                shares
+                    .entry(gate::share(watched.id))
+                    .or_default()
+                    .push((watched, Gate::new(watched.id, redis)));
             }
         }
-        let ids: HashSet<Uuid> = shares.values().flatten().map(|(watched, _)| watched.id).collect();
+        let ids: HashSet<Uuid> = shares
+            .values()
+            .flatten()
+            .map(|(watched, _)| watched.id)
+            .collect();
         lock(&self.alarms).retain(|id, _| ids.contains(id));
         let turns = ids.len().div_ceil(GATES_MAX).max(1);
         let turn = self.healings.fetch_add(1, Ordering::Relaxed) % turns;
-        let due = shares.into_iter().filter(|(share, _)| usize::from(*share) % turns == turn);
+        let due = shares
+            .into_iter()
+            .filter(|(share, _)| usize::from(*share) % turns == turn);
         futures::stream::iter(due)
             .for_each_concurrent(AT_ONCE, async |(_, share)| {
                 let (watched, gates): (Vec<&Watched>, Vec<Gate>) = share.into_iter().unzip();
@@ -168,13 +195,16 @@ impl App {
 
     /// One process does it for all. Who has raised an alarm goes on, too, to take it back.
     async fn heal_share(&self, watched: &[&Watched], gates: &[Gate]) {
-        let is_alarmed = gates.iter().any(|gate| lock(&self.alarms).contains_key(&gate.activity));
+        let is_alarmed = gates
+            .iter()
+            .any(|gate| lock(&self.alarms).contains_key(&gate.activity));
         let healed = match gates[0].claim_healing().await {
             Ok(false) if !is_alarmed => return,
             Ok(_) => gate::heal_share(&self.store, gates).await,
             Err(refusal) => Err(refusal),
         };
-        let healed = healed.unwrap_or_else(|refusal| gates.iter().map(|_| Err(refusal.clone())).collect());
+        let healed =
+            healed.unwrap_or_else(|refusal| gates.iter().map(|_| Err(refusal.clone())).collect());
         for ((watched, gate), healed) in watched.iter().zip(gates).zip(healed) {
             let ended = match healed {
                 Ok(healed) => self.end_healing(watched, gate, healed).await,
@@ -185,7 +215,11 @@ impl App {
                 continue;
             };
             let alarm = format!("its gate is not filled: {error}");
-            if lock(&self.alarms).insert(gate.activity, alarm.clone()).as_ref() != Some(&alarm) {
+            if lock(&self.alarms)
+                .insert(gate.activity, alarm.clone())
+                .as_ref()
+                != Some(&alarm)
+            {
                 tracing::error!(activity = %gate.activity, %error, "the gate is not filled");
             }
         }
@@ -193,7 +227,11 @@ impl App {
 
     /// Records what a fault had left wrong in a gate.
     async fn record_drift(&self, id: Uuid, healed: &Healed) -> Result<(), Refusal> {
-        for correction in healed.corrections.iter().filter(|correction| correction.was.is_some()) {
+        for correction in healed
+            .corrections
+            .iter()
+            .filter(|correction| correction.was.is_some())
+        {
             let drift = correction.became - correction.was.unwrap_or_default();
             metrics::histogram!("flashlock_gate_drift_units").record(drift.abs() as f64);
             self.store.record_correction(id, correction).await?;
@@ -202,7 +240,12 @@ impl App {
     }
 
     /// Books what a dead process had admitted, and removes the gate of a sale that is over.
-    async fn end_healing(&self, watched: &Watched, gate: &Gate, healed: Healed) -> Result<(), Refusal> {
+    async fn end_healing(
+        &self,
+        watched: &Watched,
+        gate: &Gate,
+        healed: Healed,
+    ) -> Result<(), Refusal> {
         self.record_drift(watched.id, &healed).await?;
         if watched.is_over && healed.holds == 0 {
             gate.remove().await?;
@@ -212,8 +255,16 @@ impl App {
             let sale = self.sale(watched.id).await?;
             self.tasks.spawn(async move {
                 // Those of the last healing may still wait for the database.
-                let Ok(_turn) = sale.orphans.try_lock() else { return };
-                join_all(healed.orphans.into_iter().map(|order| sale.book(Arc::new(order), true))).await;
+                let Ok(_turn) = sale.orphans.try_lock() else {
+                    return;
+                };
+                join_all(
+                    healed
+                        .orphans
+                        .into_iter()
+                        .map(|order| sale.book(Arc::new(order), true)),
+                )
+                .await;
             });
         }
         Ok(())

@@ -24,17 +24,24 @@ pub struct AllRedis {
 
 impl AllRedis {
     pub fn add(&mut self, option: &str, server: Master) {
-        self.servers.push((format!("{option} {}", server.info.addr()), server));
+        self.servers
+            .push((format!("{option} {}", server.info.addr()), server));
     }
 
     /// What an operator should know of each. What a server does not say is unknown, and never taken as right.
     pub fn warnings(&self) -> BTreeMap<String, String> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.warnings
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Asks each. `Err`: one answers that is too old. One that is away may come later.
     pub async fn check(&self) -> Result<(), String> {
-        let answers = self.servers.iter().map(async |(name, server)| (name, info(server).await));
+        let answers = self
+            .servers
+            .iter()
+            .map(async |(name, server)| (name, info(server).await));
         let mut result = Ok(());
         for (name, answer) in join_all(answers).await {
             let warning = match &answer {
@@ -84,7 +91,9 @@ async fn info(server: &Master) -> RedisResult<HashMap<String, String>> {
     let mut connection = server.connect(&limits).await?;
     let info: String = redis::cmd("INFO").query_async(&mut connection).await?;
     let facts = info.lines().filter_map(|line| line.split_once(':'));
-    Ok(facts.map(|(name, value)| (name.to_string(), value.to_string())).collect())
+    Ok(facts
+        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect())
 }
 
 fn major(info: &HashMap<String, String>) -> Option<u32> {
@@ -95,15 +104,19 @@ fn judge(info: &HashMap<String, String>) -> Option<String> {
     let says = |name: &str| info.get(name).map_or("unknown", String::as_str);
     match (major(info), says("maxmemory_policy"), says("aof_enabled")) {
         (None, ..) => Some("its version is unknown".to_string()),
-        (Some(major), ..) if major < MAJOR_MIN => {
-            Some(format!("this is Redis {major}, and flashlock needs {MAJOR_MIN} or newer"))
-        }
+        (Some(major), ..) if major < MAJOR_MIN => Some(format!(
+            "this is Redis {major}, and flashlock needs {MAJOR_MIN} or newer"
+        )),
         (_, "noeviction", "1") => None,
-        (_, "noeviction", "0") => Some("it forgets locks when it restarts: set appendonly to yes".to_string()),
-        (_, "noeviction", _) => Some("its appendonly is unknown, and has to be yes".to_string()),
-        (_, "unknown", _) => Some("its maxmemory-policy is unknown, and has to be noeviction".to_string()),
-        (_, policy, _) => {
-            Some(format!("it drops locks and stock when it is full: set maxmemory-policy {policy} to noeviction"))
+        (_, "noeviction", "0") => {
+            Some("it forgets locks when it restarts: set appendonly to yes".to_string())
         }
+        (_, "noeviction", _) => Some("its appendonly is unknown, and has to be yes".to_string()),
+        (_, "unknown", _) => {
+            Some("its maxmemory-policy is unknown, and has to be noeviction".to_string())
+        }
+        (_, policy, _) => Some(format!(
+            "it drops locks and stock when it is full: set maxmemory-policy {policy} to noeviction"
+        )),
     }
 }

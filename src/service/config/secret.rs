@@ -27,7 +27,11 @@ fn secrets(command: &Command) -> Vec<Arg> {
     if !SUBCOMMANDS.contains(&command.get_name()) {
         return Vec::new();
     }
-    command.get_arguments().filter(|option| option.is_hide_env_values_set()).cloned().collect()
+    command
+        .get_arguments()
+        .filter(|option| option.is_hide_env_values_set())
+        .cloned()
+        .collect()
 }
 
 fn file_id(secret: &Arg) -> String {
@@ -43,30 +47,44 @@ fn add_file_options(command: Command) -> Command {
     let files = secrets.iter().map(|secret| {
         Arg::new(file_id(secret))
             .long(format!("{}-file", secret.get_long().unwrap_or_default()))
-            .env(format!("{}_FILE", secret.get_env().unwrap_or_default().display()))
+            .env(format!(
+                "{}_FILE",
+                secret.get_env().unwrap_or_default().display()
+            ))
             .conflicts_with(secret.get_id())
             .value_parser(read_secret)
             .value_name("FILE")
             .hide(true)
     });
     let names: Vec<&str> = secrets.iter().filter_map(Arg::get_long).collect();
-    let example = if names.contains(&"redis-url") { "redis-url" } else { names[0] };
+    let example = if names.contains(&"redis-url") {
+        "redis-url"
+    } else {
+        names[0]
+    };
     let variable = format!("FLASHLOCK_{}", example.to_uppercase().replace('-', "_"));
     let help = format!(
         "Every option has an environment variable, such as {variable} for --{example}.\n\
          A secret can be read from a file, as in --{example}-file FILE or {variable}_FILE. This applies to --{}.",
         names.join(", --")
     );
-    command.args(files).mut_args(|option| option.hide_env(true)).after_help(help)
+    command
+        .args(files)
+        .mut_args(|option| option.hide_env(true))
+        .after_help(help)
 }
 
 /// Makes each file's contents the default value of its secret.
 fn use_file_contents(mut command: Command, given: &ArgMatches) -> Command {
     for secret in secrets(&command) {
         if let Some(contents) = given.get_one::<String>(&file_id(&secret)) {
-            command = command.mut_arg(secret.get_id(), |option| option.default_value(contents.clone()));
+            command = command.mut_arg(secret.get_id(), |option| {
+                option.default_value(contents.clone())
+            });
             // The file may be a pipe, so it must not be read a second time.
-            command = command.mut_arg(file_id(&secret), |option| option.value_parser(clap::value_parser!(String)));
+            command = command.mut_arg(file_id(&secret), |option| {
+                option.value_parser(clap::value_parser!(String))
+            });
         }
     }
     command

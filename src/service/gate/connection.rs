@@ -6,7 +6,9 @@ use std::time::Duration;
 use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::cluster::{ClusterClient, ClusterConfig};
 use redis::cluster_async::ClusterConnection;
-use redis::{AsyncConnectionConfig, Cmd, ErrorKind, Pipeline, RedisError, RedisFuture, RedisResult, Value};
+use redis::{
+    AsyncConnectionConfig, Cmd, ErrorKind, Pipeline, RedisError, RedisFuture, RedisResult, Value,
+};
 use tokio::time::timeout;
 
 use crate::domain::error::Refusal;
@@ -44,8 +46,14 @@ impl Redis {
     pub fn new(server: Server, timeout: Duration) -> Self {
         let server = Arc::new(server);
         let target = Arc::clone(&server);
-        let connection = Connection::new(move |_previous, _closed| connect(Arc::clone(&target), timeout));
-        Self { server, timeout, connection: Arc::new(connection), idle: Arc::default() }
+        let connection =
+            Connection::new(move |_previous, _closed| connect(Arc::clone(&target), timeout));
+        Self {
+            server,
+            timeout,
+            connection: Arc::new(connection),
+            idle: Arc::default(),
+        }
     }
 
     /// Returns a client with a dedicated connection, as `WATCH` requires.
@@ -64,7 +72,10 @@ impl Redis {
     }
 
     async fn session(&self) -> RedisResult<Session<Transport>> {
-        self.connection.get().await.map_err(|error| (ErrorKind::Io, "cannot connect", error.to_string()).into())
+        self.connection
+            .get()
+            .await
+            .map_err(|error| (ErrorKind::Io, "cannot connect", error.to_string()).into())
     }
 
     fn close_if_stale(&self, session: &Session<Transport>, outcome: Result<&[Value], &RedisError>) {
@@ -85,12 +96,20 @@ async fn connect(server: Arc<Server>, limit: Duration) -> Result<Transport, Call
     match &*server {
         Server::One(master) => {
             let config = AsyncConnectionConfig::new().set_response_timeout(Some(limit));
-            let connected = timeout(limit, master.connect(&config)).await.map_err(CallError::unavailable)?;
-            connected.map(Transport::One).map_err(CallError::unavailable)
+            let connected = timeout(limit, master.connect(&config))
+                .await
+                .map_err(CallError::unavailable)?;
+            connected
+                .map(Transport::One)
+                .map_err(CallError::unavailable)
         }
         Server::Cluster(client) => {
-            let config = ClusterConfig::new().set_connection_timeout(limit).set_response_timeout(limit);
-            Ok(Transport::Cluster(client.get_pending_async_connection_with_config(config)))
+            let config = ClusterConfig::new()
+                .set_connection_timeout(limit)
+                .set_response_timeout(limit);
+            Ok(Transport::Cluster(
+                client.get_pending_async_connection_with_config(config),
+            ))
         }
     }
 }
@@ -118,7 +137,9 @@ impl ConnectionLike for Redis {
             let session = self.session().await?;
             let replies = match Transport::clone(&session) {
                 Transport::One(mut one) => one.req_packed_commands(pipeline, offset, count).await,
-                Transport::Cluster(mut cluster) => cluster.req_packed_commands(pipeline, offset, count).await,
+                Transport::Cluster(mut cluster) => {
+                    cluster.req_packed_commands(pipeline, offset, count).await
+                }
             };
             self.close_if_stale(&session, replies.as_deref());
             replies

@@ -44,10 +44,13 @@ pub(super) async fn create(
     };
     terms.insert("opens_at".to_string(), json!(opens_at));
     if !terms.contains_key("closes_at") {
-        let day_later = opens_at.checked_add(SignedDuration::from_hours(24)).map_err(invalid_opens_at)?;
+        let day_later = opens_at
+            .checked_add(SignedDuration::from_hours(24))
+            .map_err(invalid_opens_at)?;
         terms.insert("closes_at".to_string(), json!(day_later));
     }
-    let activity = serde_path_to_error::deserialize(Value::Object(terms)).map_err(Refusal::invalid)?;
+    let activity =
+        serde_path_to_error::deserialize(Value::Object(terms)).map_err(Refusal::invalid)?;
     let activity = app.create_activity(activity).await?;
     let location = [(header::LOCATION, format!("/v1/activities/{}", activity.id))];
     Ok((StatusCode::CREATED, location, Json(activity)))
@@ -57,13 +60,23 @@ fn invalid_opens_at(cause: impl std::fmt::Display) -> Refusal {
     Refusal::invalid(format!("opens_at: {cause}"))
 }
 
-pub(super) async fn read(State(app): Shared, Path(id): Path<Uuid>) -> Result<Json<ActivityStatus>, Refusal> {
+pub(super) async fn read(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<Json<ActivityStatus>, Refusal> {
     let activity = app.store.activity(id).await?;
-    statuses(&app, vec![activity]).await?.pop().map(Json).ok_or(Refusal::Internal)
+    statuses(&app, vec![activity])
+        .await?
+        .pop()
+        .map(Json)
+        .ok_or(Refusal::Internal)
 }
 
 /// Adds the current phase and stock to stored activities. Every route that reports a status goes through this.
-async fn statuses(app: &App, activities: Vec<(Activity, ActivityState)>) -> Result<Vec<ActivityStatus>, Refusal> {
+async fn statuses(
+    app: &App,
+    activities: Vec<(Activity, ActivityState)>,
+) -> Result<Vec<ActivityStatus>, Refusal> {
     let ids: Vec<Uuid> = activities.iter().map(|(activity, _)| activity.id).collect();
     let mut counts = app.store.stock_counts(&ids).await?;
     let now = app.store.now().await?;
@@ -72,11 +85,24 @@ async fn statuses(app: &App, activities: Vec<(Activity, ActivityState)>) -> Resu
     for (mut terms, state) in activities {
         let counts = counts.remove(&terms.id).unwrap_or_default();
         for line in &mut terms.skus {
-            line.stock = counts.get(&line.sku).map_or(line.stock, |units| units.total);
+            line.stock = counts
+                .get(&line.sku)
+                .map_or(line.stock, |units| units.total);
         }
-        let available = counts.into_iter().map(|(sku, units)| Available { sku, units: units.left }).collect();
+        let available = counts
+            .into_iter()
+            .map(|(sku, units)| Available {
+                sku,
+                units: units.left,
+            })
+            .collect();
         let phase = Phase::at(now, state, terms.opens_at..terms.closes_at);
-        statuses.push(ActivityStatus { state, phase, terms, available });
+        statuses.push(ActivityStatus {
+            state,
+            phase,
+            terms,
+            available,
+        });
     }
     Ok(statuses)
 }
@@ -88,7 +114,9 @@ pub(super) async fn list(
 ) -> Result<Json<List<ActivityStatus>>, Refusal> {
     let activities = app.store.activities(page.cursor, page.limit()?).await?;
     let activities = statuses(&app, activities).await?;
-    Ok(Json(page.list(activities, |activity| activity.terms.id.to_string())))
+    Ok(Json(page.list(activities, |activity| {
+        activity.terms.id.to_string()
+    })))
 }
 
 /// What may change while an activity sells.
@@ -118,33 +146,62 @@ pub(super) async fn change(
     Body(change): Body<ActivityChange>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
     let key = idempotency_key(&headers)?;
-    let units: BTreeMap<Sku, i64> = change.add.iter().map(|added| (added.sku.clone(), added.units)).collect();
+    let units: BTreeMap<Sku, i64> = change
+        .add
+        .iter()
+        .map(|added| (added.sku.clone(), added.units))
+        .collect();
     if units.len() < change.add.len() || !units.values().all(|units| is_units(*units)) {
-        return Err(Refusal::invalid("add must name each SKU once, with 1 to 100,000,000 units"));
+        return Err(Refusal::invalid(
+            "add must name each SKU once, with 1 to 100,000,000 units",
+        ));
     }
-    app.change_activity(id, &ChangeRequest { add: units, closes_at: change.closes_at }, key).await?;
+    app.change_activity(
+        id,
+        &ChangeRequest {
+            add: units,
+            closes_at: change.closes_at,
+        },
+        key,
+    )
+    .await?;
     read(State(app), Path(id)).await
 }
 
-pub(super) async fn pause(State(app): Shared, Path(id): Path<Uuid>) -> Result<Json<ActivityStatus>, Refusal> {
+pub(super) async fn pause(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<Json<ActivityStatus>, Refusal> {
     app.set_state(id, ActivityState::Paused).await?;
     read(State(app), Path(id)).await
 }
 
-pub(super) async fn resume(State(app): Shared, Path(id): Path<Uuid>) -> Result<Json<ActivityStatus>, Refusal> {
+pub(super) async fn resume(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<Json<ActivityStatus>, Refusal> {
     app.set_state(id, ActivityState::Open).await?;
     read(State(app), Path(id)).await
 }
 
-pub(super) async fn close(State(app): Shared, Path(id): Path<Uuid>) -> Result<Json<ActivityStatus>, Refusal> {
+pub(super) async fn close(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<Json<ActivityStatus>, Refusal> {
     app.set_state(id, ActivityState::Closed).await?;
     read(State(app), Path(id)).await
 }
 
-pub(super) async fn books(State(app): Shared, Path(id): Path<Uuid>) -> Result<Json<Reconciliation>, Refusal> {
+pub(super) async fn books(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<Json<Reconciliation>, Refusal> {
     app.reconciliation(id).await.map(Json)
 }
 
-pub(super) async fn reconcile(State(app): Shared, Path(id): Path<Uuid>) -> Result<Json<Reconciliation>, Refusal> {
+pub(super) async fn reconcile(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<Json<Reconciliation>, Refusal> {
     app.reconcile(id).await.map(Json)
 }

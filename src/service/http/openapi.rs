@@ -23,7 +23,10 @@ use crate::service::store::{DeadLetter, Refund};
 
 /// Each has a token, and a chapter of the document.
 const SCOPES: [(&str, &str); 3] = [
-    ("operator", "Runs sales, and may do all that the others may."),
+    (
+        "operator",
+        "Runs sales, and may do all that the others may.",
+    ),
     ("caller", "Buys, reads and cancels for its users."),
     ("payment", "Reports payments."),
 ];
@@ -40,14 +43,23 @@ fn document() -> Value {
     for operation in operations() {
         let (method, path) = operation.route.split_once(' ').unwrap_or_default();
         schemas.extend(operation.schemas);
-        paths.entry(path).or_default().insert(method.to_lowercase(), operation.object);
+        paths
+            .entry(path)
+            .or_default()
+            .insert(method.to_lowercase(), operation.object);
     }
     crate::service::legacy::describe_routes(&mut paths);
     let token = |(name, what): (&str, &str)| {
-        (name.to_string(), json!({"type": "http", "scheme": "bearer", "description": what}))
+        (
+            name.to_string(),
+            json!({"type": "http", "scheme": "bearer", "description": what}),
+        )
     };
     let tag = |(name, what): (&str, &str)| json!({"name": name, "description": what});
-    let tags = SCOPES.into_iter().chain([("public", "Needs no token.")]).map(tag);
+    let tags = SCOPES
+        .into_iter()
+        .chain([("public", "Needs no token.")])
+        .map(tag);
     json!({
         "openapi": "3.1.0",
         "info": {

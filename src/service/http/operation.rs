@@ -28,9 +28,18 @@ pub(super) struct StrategyStatus {
 
 pub(super) async fn strategies(State(app): Shared) -> Json<Vec<StrategyStatus>> {
     let status = |name: StrategyKind| {
-        let missing = name.open(&app.servers).err().map(|refusal| refusal.to_string());
+        let missing = name
+            .open(&app.servers)
+            .err()
+            .map(|refusal| refusal.to_string());
         let shown_by = name.evidence().map(String::from).collect();
-        StrategyStatus { name, profile: name.profile(), shown_by, available: missing.is_none(), missing }
+        StrategyStatus {
+            name,
+            profile: name.profile(),
+            shown_by,
+            available: missing.is_none(),
+            missing,
+        }
     };
     Json(StrategyKind::iter().map(status).collect())
 }
@@ -43,17 +52,32 @@ pub(super) async fn dead_letters(
     Ok(Json(page.list(letters, |letter| letter.id.to_string())))
 }
 
-pub(super) async fn replay(State(app): Shared, Path(id): Path<Uuid>) -> Result<StatusCode, Refusal> {
-    app.store.replay_dead_letter(id).await.map(|()| StatusCode::NO_CONTENT)
+pub(super) async fn replay(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<StatusCode, Refusal> {
+    app.store
+        .replay_dead_letter(id)
+        .await
+        .map(|()| StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn refunds(State(app): Shared, Query(page): Query<Page<Uuid>>) -> Result<Json<List<Refund>>, Refusal> {
+pub(super) async fn refunds(
+    State(app): Shared,
+    Query(page): Query<Page<Uuid>>,
+) -> Result<Json<List<Refund>>, Refusal> {
     let refunds = app.store.refunds(page.cursor, page.limit()?).await?;
     Ok(Json(page.list(refunds, |refund| refund.id.to_string())))
 }
 
-pub(super) async fn refund_done(State(app): Shared, Path(id): Path<Uuid>) -> Result<StatusCode, Refusal> {
-    app.store.refund_done(id).await.map(|()| StatusCode::NO_CONTENT)
+pub(super) async fn refund_done(
+    State(app): Shared,
+    Path(id): Path<Uuid>,
+) -> Result<StatusCode, Refusal> {
+    app.store
+        .refund_done(id)
+        .await
+        .map(|()| StatusCode::NO_CONTENT)
 }
 
 pub(super) async fn health() -> &'static str {
@@ -63,6 +87,15 @@ pub(super) async fn health() -> &'static str {
 /// From memory: a crowd at the database does not make it wait.
 pub(super) async fn readiness(State(app): Shared) -> (StatusCode, Json<Value>) {
     let is_ready = app.is_ready();
-    let status = if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    (status, Json(json!({"ready": is_ready, "alarms": app.alarms(), "servers": app.servers.all_redis.warnings()})))
+    let status = if is_ready {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    (
+        status,
+        Json(
+            json!({"ready": is_ready, "alarms": app.alarms(), "servers": app.servers.all_redis.warnings()}),
+        ),
+    )
 }

@@ -34,11 +34,20 @@ pub(super) async fn purchase(
 ) -> Result<Response, Refusal> {
     let id = order_ids.derive(activity, &request.user_id, idempotency_key(&headers)?);
     let location = [(header::LOCATION, format!("/v1/orders/{id}"))];
-    Ok(match app.purchase(NewOrder::new(id, request.user_id, request.lines)?).await? {
-        Outcome::Booked(order) => (StatusCode::CREATED, location, Json(order)).into_response(),
-        Outcome::Accepted(order) => (StatusCode::ACCEPTED, location, Json(order)).into_response(),
-        Outcome::Replayed(order) => ([("idempotent-replay", "true")], Json(order)).into_response(),
-    })
+    Ok(
+        match app
+            .purchase(NewOrder::new(id, request.user_id, request.lines)?)
+            .await?
+        {
+            Outcome::Booked(order) => (StatusCode::CREATED, location, Json(order)).into_response(),
+            Outcome::Accepted(order) => {
+                (StatusCode::ACCEPTED, location, Json(order)).into_response()
+            }
+            Outcome::Replayed(order) => {
+                ([("idempotent-replay", "true")], Json(order)).into_response()
+            }
+        },
+    )
 }
 
 /// Whose order it is. An id is no permission: only an operator may leave the user out.
@@ -51,7 +60,9 @@ pub(super) struct OfUser {
 impl OfUser {
     fn check(&self, scope: Scope) -> Result<Option<&UserId>, Refusal> {
         match &self.user_id {
-            None if scope != Scope::Operator => Err(Refusal::invalid("user_id is missing: whose order is it")),
+            None if scope != Scope::Operator => {
+                Err(Refusal::invalid("user_id is missing: whose order is it"))
+            }
             user => Ok(user.as_ref()),
         }
     }
@@ -83,7 +94,11 @@ pub(super) struct PaymentRequest {
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
     provider: String,
     /// The provider's transaction id, at most 255 bytes of UTF-8.
-    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
+    #[schema(
+        min_length = 1,
+        max_length = 255,
+        pattern = r"^[^\x00-\x1F\x7F-\x9F]+$"
+    )]
     provider_txn: String,
 }
 
@@ -100,14 +115,32 @@ pub(super) async fn pay(
     Path(id): Path<OrderId>,
     Body(request): Body<PaymentRequest>,
 ) -> Result<Json<PaymentResult>, Refusal> {
-    let PaymentRequest { user_id, provider, provider_txn } = request;
-    for (field, text, max) in [("provider", &provider, 64), ("provider_txn", &provider_txn, 255)] {
+    let PaymentRequest {
+        user_id,
+        provider,
+        provider_txn,
+    } = request;
+    for (field, text, max) in [
+        ("provider", &provider, 64),
+        ("provider_txn", &provider_txn, 255),
+    ] {
         if !(1..=max).contains(&text.len()) || text.chars().any(char::is_control) {
-            return Err(Refusal::invalid(format!("{field} must have 1 to {max} bytes and no control characters")));
+            return Err(Refusal::invalid(format!(
+                "{field} must have 1 to {max} bytes and no control characters"
+            )));
         }
     }
     let of = OfUser { user_id };
-    let (outcome, order) = app.pay(id, of.check(scope)?, &Payment { provider, provider_txn }).await?;
+    let (outcome, order) = app
+        .pay(
+            id,
+            of.check(scope)?,
+            &Payment {
+                provider,
+                provider_txn,
+            },
+        )
+        .await?;
     Ok(Json(PaymentResult { outcome, order }))
 }
 
@@ -117,7 +150,10 @@ pub(super) async fn list(
     Path(activity): Path<Uuid>,
     Query(page): Query<Page<String>>,
 ) -> Result<Json<List<Order>>, Refusal> {
-    let orders = app.store.orders(OrdersOf::Activity(activity), before(&page)?, page.limit()?).await?;
+    let orders = app
+        .store
+        .orders(OrdersOf::Activity(activity), before(&page)?, page.limit()?)
+        .await?;
     Ok(Json(page.list(orders, cursor)))
 }
 
@@ -132,23 +168,41 @@ pub(super) struct UserPage {
 /// The orders of a user over all activities, the newest first.
 pub(super) async fn list_of_user(
     State(app): Shared,
-    Query(UserPage { user_id, cursor: at, limit }): Query<UserPage>,
+    Query(UserPage {
+        user_id,
+        cursor: at,
+        limit,
+    }): Query<UserPage>,
 ) -> Result<Json<List<Order>>, Refusal> {
     let page = Page { cursor: at, limit };
-    let orders = app.store.orders(OrdersOf::User(&user_id), before(&page)?, page.limit()?).await?;
+    let orders = app
+        .store
+        .orders(OrdersOf::User(&user_id), before(&page)?, page.limit()?)
+        .await?;
     Ok(Json(page.list(orders, cursor)))
 }
 
 /// `<milliseconds>.<purchase>` of the last order of a page.
 fn cursor(order: &Order) -> String {
-    format!("{}.{}", order.created_at.as_millisecond(), order.id.purchase)
+    format!(
+        "{}.{}",
+        order.created_at.as_millisecond(),
+        order.id.purchase
+    )
 }
 
 fn before(page: &Page<String>) -> Result<Option<(Timestamp, Uuid)>, Refusal> {
-    let Some(cursor) = &page.cursor else { return Ok(None) };
+    let Some(cursor) = &page.cursor else {
+        return Ok(None);
+    };
     let parse = || {
         let (at, id) = cursor.split_once('.')?;
-        Some((Timestamp::from_millisecond(at.parse().ok()?).ok()?, id.parse().ok()?))
+        Some((
+            Timestamp::from_millisecond(at.parse().ok()?).ok()?,
+            id.parse().ok()?,
+        ))
     };
-    parse().map(Some).ok_or_else(|| Refusal::invalid("cursor must be `next` of an earlier page"))
+    parse()
+        .map(Some)
+        .ok_or_else(|| Refusal::invalid("cursor must be `next` of an earlier page"))
 }

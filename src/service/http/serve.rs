@@ -62,12 +62,23 @@ impl ConnectionLimit {
     /// Raises the limit of open files as far as it goes, and leaves a quarter of it for servers and files.
     pub fn of_process() -> Self {
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-        if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        if let Err(error) = setrlimit(
+            Resource::Nofile,
+            Rlimit {
+                current: maximum,
+                maximum,
+            },
+        ) {
             tracing::warn!(%error, "the limit of open files stays as it is");
         }
-        let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
+        let files = getrlimit(Resource::Nofile)
+            .current
+            .and_then(|files| usize::try_from(files).ok());
         let max = (files.unwrap_or(usize::MAX) / 4 * 3).clamp(1, CONNECTIONS_MAX);
-        Self { free: Arc::new(Semaphore::new(max)), max }
+        Self {
+            free: Arc::new(Semaphore::new(max)),
+            max,
+        }
     }
 
     /// Requests that may be under way at once. The connections beyond are for /healthz, /readyz and the like.
@@ -81,10 +92,20 @@ impl ConnectionLimit {
 }
 
 /// Answers requests until `stop`, and then those that have arrived.
-pub async fn serve(listener: TcpListener, router: Router, limit: ConnectionLimit, stop: CancellationToken) {
+pub async fn serve(
+    listener: TcpListener,
+    router: Router,
+    limit: ConnectionLimit,
+    stop: CancellationToken,
+) {
     let connections = TaskTracker::new();
     loop {
-        let next = async { (limit.free.clone().acquire_owned().await, listener.accept().await) };
+        let next = async {
+            (
+                limit.free.clone().acquire_owned().await,
+                listener.accept().await,
+            )
+        };
         let (permit, accepted) = tokio::select! {
             next = next => next,
             () = stop.cancelled() => break,
@@ -106,17 +127,25 @@ pub async fn serve(listener: TcpListener, router: Router, limit: ConnectionLimit
 }
 
 /// Ends with the connection, or once that is not used, if others need it or the service ends.
-async fn serve_connection(stream: TcpStream, router: Router, limit: ConnectionLimit, stop: CancellationToken) {
+async fn serve_connection(
+    stream: TcpStream,
+    router: Router,
+    limit: ConnectionLimit,
+    stop: CancellationToken,
+) {
     // Counts up when a request has arrived and when it is answered, so it is odd in between; by two while the answer is
     // taken.
     let turns = Arc::new(AtomicU64::new(0));
     let answer = service_fn(|request| answer(request, router.clone(), Arc::clone(&turns)));
     let _delayed = stream.set_nodelay(true);
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(ARRIVAL_MAX).max_buf_size(HEAD_BYTES_MAX);
+    http.timer(TokioTimer::new())
+        .header_read_timeout(ARRIVAL_MAX)
+        .max_buf_size(HEAD_BYTES_MAX);
     // Otherwise each request that waits for its answer costs one more read, to see whether the client has left.
     http.half_close(true);
-    let mut connection = pin!(http.serve_connection(TokioIo::new(Stream(stream, Arc::clone(&turns))), answer));
+    let mut connection =
+        pin!(http.serve_connection(TokioIo::new(Stream(stream, Arc::clone(&turns))), answer));
     let mut looks = interval_at(Instant::now() + UNUSED_AFTER, UNUSED_AFTER);
     let (mut seen, mut unused, mut is_stopping) = (0, 0, false);
     loop {
@@ -140,8 +169,16 @@ async fn serve_connection(stream: TcpStream, router: Router, limit: ConnectionLi
 }
 
 /// One request, and an id by which its lines in the log are found.
-async fn answer(request: Request<Incoming>, router: Router, turns: Arc<AtomicU64>) -> Result<Response, Infallible> {
-    let given = request.headers().get(REQUEST_ID).filter(|id| is_id(id)).cloned();
+async fn answer(
+    request: Request<Incoming>,
+    router: Router,
+    turns: Arc<AtomicU64>,
+) -> Result<Response, Infallible> {
+    let given = request
+        .headers()
+        .get(REQUEST_ID)
+        .filter(|id| is_id(id))
+        .cloned();
     let id = given.or_else(|| HeaderValue::try_from(Uuid::new_v4().simple().to_string()).ok());
     let span = tracing::info_span!(
         "request",
@@ -156,11 +193,20 @@ async fn answer(request: Request<Incoming>, router: Router, turns: Arc<AtomicU64
         };
         turns.fetch_add(1, Ordering::Relaxed);
         // What has panicked is in the log.
-        let answer = AssertUnwindSafe(router.oneshot(request)).catch_unwind().await;
+        let answer = AssertUnwindSafe(router.oneshot(request))
+            .catch_unwind()
+            .await;
         turns.fetch_add(1, Ordering::Relaxed);
-        let answer = answer.map_or_else(|_panic| Refusal::Internal.into_response(), |Ok(answer)| answer);
+        let answer = answer.map_or_else(
+            |_panic| Refusal::Internal.into_response(),
+            |Ok(answer)| answer,
+        );
         let status = answer.status().as_u16();
-        match answer.extensions().get::<Refusal>().filter(|failure| is_due(failure.name())) {
+        match answer
+            .extensions()
+            .get::<Refusal>()
+            .filter(|failure| is_due(failure.name()))
+        {
             Some(failure) => tracing::warn!(status, problem = failure.name(), "answered"),
             None => tracing::debug!(status, "answered"),
         }
@@ -175,7 +221,9 @@ async fn answer(request: Request<Incoming>, router: Router, turns: Arc<AtomicU64
 fn is_due(failure: &'static str) -> bool {
     static LOGGED_AT: Mutex<BTreeMap<&str, Instant>> = Mutex::new(BTreeMap::new());
     let mut logged_at = LOGGED_AT.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_due = logged_at.get(failure).is_none_or(|at| at.elapsed() > Duration::from_secs(1));
+    let is_due = logged_at
+        .get(failure)
+        .is_none_or(|at| at.elapsed() > Duration::from_secs(1));
     if is_due {
         logged_at.insert(failure, Instant::now());
     }
@@ -190,15 +238,24 @@ fn is_id(id: &HeaderValue) -> bool {
 
 /// A request with all of its body.
 async fn arrive(request: Request<Body>) -> Result<Request<Body>, Refusal> {
-    if request.uri().path_and_query().is_some_and(|path| path.as_str().len() > URI_BYTES_MAX) {
+    if request
+        .uri()
+        .path_and_query()
+        .is_some_and(|path| path.as_str().len() > URI_BYTES_MAX)
+    {
         return Err(Refusal::UriTooLong);
     }
-    let sizes = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len());
+    let sizes = request
+        .headers()
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len());
     if sizes.sum::<usize>() > HEADERS_BYTES_MAX {
         return Err(Refusal::HeaderFieldsTooLarge);
     }
     let (head, body) = request.into_parts();
-    let body = timeout(ARRIVAL_MAX, read(body)).await.map_err(|_elapsed| Refusal::RequestTimeout)??;
+    let body = timeout(ARRIVAL_MAX, read(body))
+        .await
+        .map_err(|_elapsed| Refusal::RequestTimeout)??;
     Ok(Request::from_parts(head, body.into()))
 }
 
@@ -213,7 +270,11 @@ async fn read(body: Body) -> Result<Bytes, Refusal> {
             break;
         }
     }
-    if bytes > BODY_BYTES_MAX { Err(Refusal::ContentTooLarge) } else { Ok(read.into()) }
+    if bytes > BODY_BYTES_MAX {
+        Err(Refusal::ContentTooLarge)
+    } else {
+        Ok(read.into())
+    }
 }
 
 /// A connection on which what hyper refuses by itself, without a body, is a problem like every refusal.
@@ -227,18 +288,28 @@ fn explain(answer: &[u8]) -> Option<String> {
         b"HTTP/1.1 431 " => Refusal::HeaderFieldsTooLarge,
         _ => return None,
     };
-    let (before, after) = str::from_utf8(answer).ok()?.split_once("content-length: 0\r\n")?;
+    let (before, after) = str::from_utf8(answer)
+        .ok()?
+        .split_once("content-length: 0\r\n")?;
     let problem = refusal.problem();
     let length = problem.len();
-    Some(format!("{before}content-type: {PROBLEM_JSON}\r\ncontent-length: {length}\r\n{after}{problem}"))
+    Some(format!(
+        "{before}content-type: {PROBLEM_JSON}\r\ncontent-length: {length}\r\n{after}{problem}"
+    ))
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let stream = Pin::new(&mut self.0);
         let written = match explain(bytes) {
             // It is short, and the last that is written.
-            Some(answer) => stream.poll_write(cx, answer.as_bytes()).map_ok(|_written| bytes.len()),
+            Some(answer) => stream
+                .poll_write(cx, answer.as_bytes())
+                .map_ok(|_written| bytes.len()),
             None => stream.poll_write(cx, bytes),
         };
         if written.is_ready() {
@@ -257,7 +328,11 @@ impl AsyncWrite for Stream {
 }
 
 impl AsyncRead for Stream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_read(cx, buf)
     }
 }

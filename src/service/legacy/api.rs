@@ -14,8 +14,14 @@ use crate::domain::error::Refusal;
 use crate::service::app::App;
 
 /// Activity settings for which cc06ec7 treated null as absent.
-const NULLABLE_SETTINGS: [&str; 6] =
-    ["opens_at", "closes_at", "pay_window_s", "units_per_user_max", "batch_max", "booking"];
+const NULLABLE_SETTINGS: [&str; 6] = [
+    "opens_at",
+    "closes_at",
+    "pay_window_s",
+    "units_per_user_max",
+    "batch_max",
+    "booking",
+];
 const NULLABLE_LOCK_SETTINGS: [&str; 3] = ["ttl_ms", "wait_ms", "watchdog"];
 
 /// Rewrites the old spellings in a request to create an activity. Other values are left to the usual validation.
@@ -37,7 +43,9 @@ pub(crate) fn translate_settings(settings: &mut Map<String, Value>) -> Result<()
         } else if *limits == json!({}) {
             *limits = json!(true);
         } else if limits.is_object() {
-            return Err(Refusal::invalid("limits: token buckets cannot be configured; use true or false"));
+            return Err(Refusal::invalid(
+                "limits: token buckets cannot be configured; use true or false",
+            ));
         }
     }
     Ok(())
@@ -54,7 +62,10 @@ pub(crate) fn with_optional_body(route: MethodRouter<Arc<App>>) -> MethodRouter<
 
 async fn fill_empty_body(mut request: Request) -> Request {
     if request.body().is_end_stream() {
-        request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        request.headers_mut().insert(
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/json"),
+        );
         *request.body_mut() = Body::from("{}");
     }
     request
@@ -109,8 +120,12 @@ pub(crate) fn describe_routes(paths: &mut BTreeMap<&str, Map<String, Value>>) {
 
         if route.has_dry_run {
             let schema = json!({"type": "object", "properties": {"dry_run": {"type": "boolean", "default": false}}});
-            operation["requestBody"] = json!({"required": false, "content": {"application/json": {"schema": schema}}});
+            operation["requestBody"] =
+                json!({"required": false, "content": {"application/json": {"schema": schema}}});
         }
-        paths.entry(route.path).or_default().insert("post".to_string(), operation);
+        paths
+            .entry(route.path)
+            .or_default()
+            .insert("post".to_string(), operation);
     }
 }

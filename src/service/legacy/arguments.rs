@@ -42,8 +42,11 @@ pub(crate) fn log_filter() -> Result<EnvFilter, FromEnvError> {
 
 /// Logs old variables that have no equivalent. Unlike an unknown flag, an unknown variable causes no error.
 pub(crate) fn warn_about_ignored_variables() {
-    let has_partial_roles = env::var("FLASHLOCK_ROLES").is_ok_and(|roles| Roles::parse(&roles).is_none());
-    let ignored = IGNORED_VARIABLES.into_iter().filter(|name| env::var_os(name).is_some());
+    let has_partial_roles =
+        env::var("FLASHLOCK_ROLES").is_ok_and(|roles| Roles::parse(&roles).is_none());
+    let ignored = IGNORED_VARIABLES
+        .into_iter()
+        .filter(|name| env::var_os(name).is_some());
     for name in ignored.chain(has_partial_roles.then_some("FLASHLOCK_ROLES")) {
         tracing::warn!("{name} is ignored; docs/upgrading.md lists its replacement");
     }
@@ -93,7 +96,9 @@ fn translate_service_options(line: &mut CommandLine, variable: impl Fn(&str) -> 
         line.add(&format!("--zookeeper-url={servers}"));
     }
 
-    if let Some(names) = line.value("--roles").or_else(|| variable("FLASHLOCK_ROLES"))
+    if let Some(names) = line
+        .value("--roles")
+        .or_else(|| variable("FLASHLOCK_ROLES"))
         && let Some(roles) = Roles::parse(&names)
     {
         line.remove_if("--roles", &names);
@@ -152,7 +157,9 @@ impl CommandLine {
 
     /// Removes `flag` if it has this value, and returns whether it did.
     fn remove_if(&mut self, flag: &str, value: &str) -> bool {
-        let Some(index) = self.position(flag) else { return false };
+        let Some(index) = self.position(flag) else {
+            return false;
+        };
         if self.value(flag).as_deref() != Some(value) {
             return false;
         }
@@ -167,21 +174,45 @@ mod tests {
     use super::*;
 
     fn translated(line: &str, variables: &[(&str, &str)]) -> OsString {
-        let arguments = ["flashlock"].into_iter().chain(line.split(' ')).map(OsString::from).collect();
-        let variable = |name: &str| variables.iter().find(|(set, _)| *set == name).map(|(_, value)| value.to_string());
+        let arguments = ["flashlock"]
+            .into_iter()
+            .chain(line.split(' '))
+            .map(OsString::from)
+            .collect();
+        let variable = |name: &str| {
+            variables
+                .iter()
+                .find(|(set, _)| *set == name)
+                .map(|(_, value)| value.to_string())
+        };
         translate(arguments, variable)[1..].join(" ".as_ref())
     }
 
     #[test]
     fn old_flags_become_current_ones() {
         for (old, current) in [
-            ("compare --database mysql --guard=lease", "compare --database=mariadb --guards=lease"),
-            ("compare --concurrency 8 --database=mysql --limits off", "compare --database=mariadb --crowd 8"),
-            ("migrate --redis-url redis://a --database-url sqlite:a", "migrate --database-url sqlite:a"),
-            ("lab up", "lab --only=redis,redlock,zookeeper,postgres,mariadb"),
+            (
+                "compare --database mysql --guard=lease",
+                "compare --database=mariadb --guards=lease",
+            ),
+            (
+                "compare --concurrency 8 --database=mysql --limits off",
+                "compare --database=mariadb --crowd 8",
+            ),
+            (
+                "migrate --redis-url redis://a --database-url sqlite:a",
+                "migrate --database-url sqlite:a",
+            ),
+            (
+                "lab up",
+                "lab --only=redis,redlock,zookeeper,postgres,mariadb",
+            ),
             ("lab up --only redis", "lab --only redis"),
             ("serve --roles api --limiter local", "serve --without-jobs"),
-            ("serve --roles=relay,api,booker,closer,sweeper,reconciler", "serve"),
+            (
+                "serve --roles=relay,api,booker,closer,sweeper,reconciler",
+                "serve",
+            ),
             ("serve --zookeeper a:1", "serve --zookeeper-url a:1"),
         ] {
             assert_eq!(translated(old, &[]), current);
@@ -190,7 +221,11 @@ mod tests {
 
     #[test]
     fn other_arguments_are_unchanged() {
-        for line in ["serve --roles relay --limiter redis", "compare --guards none --database", "lab -- up"] {
+        for line in [
+            "serve --roles relay --limiter redis",
+            "compare --guards none --database",
+            "lab -- up",
+        ] {
             assert_eq!(translated(line, &[]), line);
         }
     }
@@ -199,8 +234,17 @@ mod tests {
     fn current_settings_take_precedence_over_old_variables() {
         let old = ("FLASHLOCK_ZOOKEEPER", "old:1");
         assert_eq!(translated("serve", &[old]), "serve --zookeeper-url=old:1");
-        assert_eq!(translated("serve", &[old, ("FLASHLOCK_ZOOKEEPER_URL", "new:1")]), "serve");
-        assert_eq!(translated("serve --zookeeper-url new:1", &[old]), "serve --zookeeper-url new:1");
-        assert_eq!(translated("serve --without-jobs", &[("FLASHLOCK_ROLES", "api")]), "serve --without-jobs");
+        assert_eq!(
+            translated("serve", &[old, ("FLASHLOCK_ZOOKEEPER_URL", "new:1")]),
+            "serve"
+        );
+        assert_eq!(
+            translated("serve --zookeeper-url new:1", &[old]),
+            "serve --zookeeper-url new:1"
+        );
+        assert_eq!(
+            translated("serve --without-jobs", &[("FLASHLOCK_ROLES", "api")]),
+            "serve --without-jobs"
+        );
     }
 }

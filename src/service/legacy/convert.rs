@@ -52,7 +52,9 @@ pub(crate) async fn convert(database: &mut Migrator) -> Result<(), LegacyError> 
     }
 
     schema::finish(database).await?;
-    println!("Converted the database from version cc06ec7. Its tables are kept as {ARCHIVE_PREFIX}*.");
+    println!(
+        "Converted the database from version cc06ec7. Its tables are kept as {ARCHIVE_PREFIX}*."
+    );
     Ok(())
 }
 
@@ -75,7 +77,9 @@ async fn validate(source: &mut Source<'_>) -> Result<(), LegacyError> {
 
 async fn copy(database: &mut Migrator, step: Step) -> Result<(), LegacyError> {
     let dialect = database.dialect;
-    let select = dialect.sql("SELECT last_key FROM legacy_progress WHERE step = ?").bind(step.to_string());
+    let select = dialect
+        .sql("SELECT last_key FROM legacy_progress WHERE step = ?")
+        .bind(step.to_string());
     let mut last_key = match database.rows(select).await?.pop() {
         Some(row) => text(&row, "last_key")?,
         None => String::new(),
@@ -84,14 +88,21 @@ async fn copy(database: &mut Migrator, step: Step) -> Result<(), LegacyError> {
     loop {
         let mut source = Source::new(database, ARCHIVE_PREFIX);
         let keys = step.keys_after(&mut source, &last_key).await?;
-        let Some(last) = keys.last() else { return Ok(()) };
+        let Some(last) = keys.last() else {
+            return Ok(());
+        };
         last_key.clone_from(last);
 
         let mut batch = step.convert(&mut source, &keys).await?;
-        batch.add("legacy_progress", serde_json::json!({"step": step.to_string(), "last_key": last_key}));
+        batch.add(
+            "legacy_progress",
+            serde_json::json!({"step": step.to_string(), "last_key": last_key}),
+        );
 
         database.run("BEGIN").await?;
-        let delete = dialect.sql("DELETE FROM legacy_progress WHERE step = ?").bind(step.to_string());
+        let delete = dialect
+            .sql("DELETE FROM legacy_progress WHERE step = ?")
+            .bind(step.to_string());
         database.rows(delete).await?;
         batch.insert(database).await?;
         database.run("COMMIT").await?;
@@ -101,7 +112,11 @@ async fn copy(database: &mut Migrator, step: Step) -> Result<(), LegacyError> {
 
 impl Step {
     /// Returns the keys of the next batch, or none at the end.
-    async fn keys_after(self, source: &mut Source<'_>, last_key: &str) -> sqlx::Result<Vec<String>> {
+    async fn keys_after(
+        self,
+        source: &mut Source<'_>,
+        last_key: &str,
+    ) -> sqlx::Result<Vec<String>> {
         let select = match self {
             Self::Activities => "SELECT id AS row_key FROM {old}activity WHERE id > ?",
             Self::Orders => "SELECT id AS row_key FROM {old}orders WHERE id > ?",

@@ -6,12 +6,22 @@ use crate::service::store::OpenError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LegacyError {
-    #[error("the database was written by version cc06ec7; stop that version and run `flashlock migrate` to convert it")]
+    #[error(
+        "the database was written by version cc06ec7; stop that version and run `flashlock migrate` to convert it"
+    )]
     Unconverted,
-    #[error("the conversion from version cc06ec7 is unfinished; run `flashlock migrate` to complete it")]
+    #[error(
+        "the conversion from version cc06ec7 is unfinished; run `flashlock migrate` to complete it"
+    )]
     Unfinished,
-    #[error("cannot convert {kind} {id}: {cause}; correct the row and run `flashlock migrate` again")]
-    InvalidRow { kind: &'static str, id: String, cause: String },
+    #[error(
+        "cannot convert {kind} {id}: {cause}; correct the row and run `flashlock migrate` again"
+    )]
+    InvalidRow {
+        kind: &'static str,
+        id: String,
+        cause: String,
+    },
     #[error("the database: {0}")]
     Database(#[from] sqlx::Error),
     #[error(transparent)]
@@ -20,6 +30,10 @@ pub(crate) enum LegacyError {
 
 impl LegacyError {
     pub(super) fn invalid_row(kind: &'static str, id: &str, cause: impl Display) -> Self {
-        Self::InvalidRow { kind, id: id.to_string(), cause: cause.to_string() }
+        Self::InvalidRow {
+            kind,
+            id: id.to_string(),
+            cause: cause.to_string(),
+        }
     }
 }

@@ -38,18 +38,31 @@ impl OrderIds {
             Stage::Converted => Some(Arc::new(converted_activities(&mut database).await?)),
         };
         database.close().await?;
-        Ok(Self { converted_activities })
+        Ok(Self {
+            converted_activities,
+        })
     }
 
     /// Makes the converted activities known to the handlers of `router`. Without any, it adds no layer.
     pub(crate) fn attach(self, router: Router) -> Router {
-        if self.converted_activities.is_some() { router.layer(Extension(self)) } else { router }
+        if self.converted_activities.is_some() {
+            router.layer(Extension(self))
+        } else {
+            router
+        }
     }
 
     pub(crate) fn derive(&self, activity: Uuid, user: &UserId, key: &str) -> OrderId {
-        if self.converted_activities.as_ref().is_some_and(|converted| converted.contains(&activity)) {
+        if self
+            .converted_activities
+            .as_ref()
+            .is_some_and(|converted| converted.contains(&activity))
+        {
             let name = format!("{}\u{1f}{user}\u{1f}{key}", activity.simple());
-            OrderId { activity, purchase: Uuid::new_v5(&Uuid::NAMESPACE_OID, name.as_bytes()) }
+            OrderId {
+                activity,
+                purchase: Uuid::new_v5(&Uuid::NAMESPACE_OID, name.as_bytes()),
+            }
         } else {
             OrderId::new(activity, user, key)
         }
@@ -65,7 +78,12 @@ impl<S: Sync> FromRequestParts<S> for OrderIds {
 }
 
 async fn converted_activities(database: &mut Migrator) -> sqlx::Result<HashSet<Uuid>> {
-    let rows = database.rows(database.dialect.sql("SELECT id FROM legacy_activity")).await?;
-    let parse = |id: String| Uuid::parse_str(&id).map_err(|error| sqlx::Error::Decode(error.into()));
-    rows.iter().map(|row| text(row, "id").and_then(parse)).collect()
+    let rows = database
+        .rows(database.dialect.sql("SELECT id FROM legacy_activity"))
+        .await?;
+    let parse =
+        |id: String| Uuid::parse_str(&id).map_err(|error| sqlx::Error::Decode(error.into()));
+    rows.iter()
+        .map(|row| text(row, "id").and_then(parse))
+        .collect()
 }

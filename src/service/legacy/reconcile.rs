@@ -26,7 +26,11 @@ pub(crate) struct ReconcileOptions {
 
 impl ReconcileOptions {
     async fn apply(&self, app: &App, activity: Uuid) -> Result<Reconciliation, Refusal> {
-        if self.dry_run { app.reconciliation(activity).await } else { app.reconcile(activity).await }
+        if self.dry_run {
+            app.reconciliation(activity).await
+        } else {
+            app.reconcile(activity).await
+        }
     }
 }
 
@@ -55,13 +59,25 @@ impl ReconcileCommand {
     pub(crate) async fn run(&self) -> Result<(), Box<dyn std::error::Error>> {
         self.config.check()?;
         OrderIds::load(&self.config.database_url).await?;
-        let store = Store::open(&self.config.database_url, self.config.database_connections_max).await?;
-        let app = App::new(store, Servers::new(&self.config).await?, None, Duration::MAX);
+        let store = Store::open(
+            &self.config.database_url,
+            self.config.database_connections_max,
+        )
+        .await?;
+        let app = App::new(
+            store,
+            Servers::new(&self.config).await?,
+            None,
+            Duration::MAX,
+        );
 
         let report = self.options.apply(&app, self.activity).await?;
         println!("{}", serde_json::to_string_pretty(&report)?);
 
-        let is_balanced = report.stock.iter().all(|book| book.available + book.held == book.total);
+        let is_balanced = report
+            .stock
+            .iter()
+            .all(|book| book.available + book.held == book.total);
         if !is_balanced || report.gate_error.is_some() {
             std::process::exit(1);
         }

@@ -52,7 +52,10 @@ pub(super) async fn stage(database: &mut Migrator) -> sqlx::Result<Stage> {
         }
     };
     let rows = database.rows(database.dialect.sql(select)).await?;
-    let tables = rows.iter().map(|row| text(row, "name")).collect::<sqlx::Result<Vec<_>>>()?;
+    let tables = rows
+        .iter()
+        .map(|row| text(row, "name"))
+        .collect::<sqlx::Result<Vec<_>>>()?;
     let exists = |name: &str| tables.iter().any(|table| table == name);
 
     Ok(if OLD_TABLES.into_iter().all(exists) {
@@ -82,7 +85,9 @@ pub(super) async fn archive_old_tables(database: &mut Migrator) -> sqlx::Result<
     } else {
         for table in OLD_TABLES {
             statements.extend(index_renames(database, table).await?);
-            statements.push(format!("ALTER TABLE {table} RENAME TO {ARCHIVE_PREFIX}{table}"));
+            statements.push(format!(
+                "ALTER TABLE {table} RENAME TO {ARCHIVE_PREFIX}{table}"
+            ));
         }
     }
 
@@ -109,7 +114,9 @@ async fn index_renames(database: &mut Migrator, table: &str) -> sqlx::Result<Vec
              FROM pg_indexes WHERE schemaname = current_schema() AND tablename = ?"
         )
     };
-    let rows = database.rows(database.dialect.sql(&select).bind(table.to_string())).await?;
+    let rows = database
+        .rows(database.dialect.sql(&select).bind(table.to_string()))
+        .await?;
     rows.iter().map(|row| text(row, "statement")).collect()
 }
 

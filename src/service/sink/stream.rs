@@ -18,7 +18,11 @@ pub(super) struct RedisStream(pub Redis);
 impl Sink for RedisStream {
     async fn send(&self, event: &Event) -> Result<(), SendError> {
         let entry = [("id", &event.id.to_string()), ("payload", &event.payload)];
-        self.0.clone().xadd_maxlen(STREAM, RETAINED_ENTRIES, "*", &entry).await.map_err(SendError::unreachable)
+        self.0
+            .clone()
+            .xadd_maxlen(STREAM, RETAINED_ENTRIES, "*", &entry)
+            .await
+            .map_err(SendError::unreachable)
     }
 
     fn concurrency_max(&self) -> usize {

@@ -39,7 +39,11 @@ pub(super) fn client() -> Result<Client, String> {
 /// Parses a plain secret, or one or more `whsec_` keys separated by commas or whitespace. The result is never empty.
 pub(crate) fn signing_keys(secret: &str) -> Result<Vec<Vec<u8>>, String> {
     let keys = if secret.starts_with(KEY_PREFIX) {
-        secret.split(',').flat_map(str::split_whitespace).map(decode_key).collect::<Result<_, _>>()?
+        secret
+            .split(',')
+            .flat_map(str::split_whitespace)
+            .map(decode_key)
+            .collect::<Result<_, _>>()?
     } else {
         vec![secret.as_bytes().to_vec()]
     };
@@ -51,7 +55,11 @@ pub(crate) fn signing_keys(secret: &str) -> Result<Vec<Vec<u8>>, String> {
 
 fn decode_key(key: &str) -> Result<Vec<u8>, String> {
     key.strip_prefix(KEY_PREFIX)
-        .and_then(|encoded| BASE64_STANDARD_NO_PAD.decode(encoded.trim_end_matches('=')).ok())
+        .and_then(|encoded| {
+            BASE64_STANDARD_NO_PAD
+                .decode(encoded.trim_end_matches('='))
+                .ok()
+        })
         .ok_or_else(|| "--webhook-secret: each key must be whsec_ followed by base64".to_string())
 }
 
@@ -91,7 +99,12 @@ fn sign(key: &[u8], content: &str) -> String {
 fn transport_error(error: reqwest::Error) -> SendError {
     let error = error.without_url();
     let causes = successors(Some(&error as &dyn Error), |&error| error.source());
-    SendError::unreachable(causes.map(ToString::to_string).collect::<Vec<_>>().join(": "))
+    SendError::unreachable(
+        causes
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(": "),
+    )
 }
 
 fn check_response(response: &Response) -> Result<(), SendError> {
@@ -104,16 +117,28 @@ fn check_response(response: &Response) -> Result<(), SendError> {
         | StatusCode::GATEWAY_TIMEOUT => Failure::Overloaded,
         _ => Failure::Rejected,
     };
-    let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+    let retry_after = response
+        .headers()
+        .get(header::RETRY_AFTER)
+        .and_then(|value| value.to_str().ok());
     let retry_after = retry_after.and_then(|value| parse_retry_after(value, Timestamp::now()));
-    Err(SendError { kind, message: format!("the receiver responded with {status}"), retry_after })
+    Err(SendError {
+        kind,
+        message: format!("the receiver responded with {status}"),
+        retry_after,
+    })
 }
 
 /// Parses a number of seconds or an HTTP date.
 fn parse_retry_after(value: &str, now: Timestamp) -> Option<Duration> {
     let delay = match value.parse() {
         Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => DateTimeParser::new().parse_timestamp(value).ok()?.duration_since(now).try_into().ok()?,
+        Err(_) => DateTimeParser::new()
+            .parse_timestamp(value)
+            .ok()?
+            .duration_since(now)
+            .try_into()
+            .ok()?,
     };
     Some(delay.min(RETRY_AFTER_MAX))
 }
@@ -130,7 +155,10 @@ mod tests {
 
     #[test]
     fn secrets_are_plain_text_or_lists_of_keys_with_optional_padding() {
-        assert_eq!(signing_keys("whsec_YQ==, whsec_Yg\nwhsec_Yw").unwrap(), [b"a", b"b", b"c"]);
+        assert_eq!(
+            signing_keys("whsec_YQ==, whsec_Yg\nwhsec_Yw").unwrap(),
+            [b"a", b"b", b"c"]
+        );
         assert_eq!(signing_keys("YQ==, and more").unwrap(), [b"YQ==, and more"]);
         for invalid in ["", "whsec_", "whsec_!", "whsec_YQ,plain"] {
             assert!(signing_keys(invalid).is_err(), "{invalid}");
@@ -147,7 +175,11 @@ mod tests {
             ("18446744073709551615", Some(86_400)),
             ("-1", None),
         ] {
-            assert_eq!(parse_retry_after(value, now), seconds.map(Duration::from_secs), "{value}");
+            assert_eq!(
+                parse_retry_after(value, now),
+                seconds.map(Duration::from_secs),
+                "{value}"
+            );
         }
     }
 }

@@ -14,8 +14,14 @@ use crate::domain::activity::{Activity, ActivityState};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 
-const ACTIVITY: Decoder<(Activity, ActivityState)> = Decoder { table: "activity", decode: decode_activity };
-const WATCHED: Decoder<Watched> = Decoder { table: "activity", decode: decode_watched };
+const ACTIVITY: Decoder<(Activity, ActivityState)> = Decoder {
+    table: "activity",
+    decode: decode_activity,
+};
+const WATCHED: Decoder<Watched> = Decoder {
+    table: "activity",
+    decode: decode_watched,
+};
 const COLUMNS: &str = "id, state, opens_at, closes_at, min_reader_version, terms";
 /// Rows that are deleted at once: few enough not to keep others waiting.
 pub(super) const DELETE_MAX: i64 = 1000;
@@ -34,7 +40,9 @@ pub struct Watched {
 impl Store {
     /// The database's clock.
     pub async fn now(&self) -> Result<Timestamp, Refusal> {
-        let rows = self.rows(self.dialect.sql("SELECT {now} AS now_ms")).await?;
+        let rows = self
+            .rows(self.dialect.sql("SELECT {now} AS now_ms"))
+            .await?;
         Ok(time(rows.first().ok_or(Refusal::Internal)?, "now_ms")?)
     }
 
@@ -44,9 +52,17 @@ impl Store {
         let settings = Settings::from(activity.clone());
         let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, min_reader_version, terms) \
                       VALUES (?, ?, ?, ?, ?, ?, ?)";
-        let insert = self.dialect.sql(insert).bind(id.clone()).bind(ActivityState::Open.to_string());
-        let insert = insert.bind(activity.strategy.to_string()).bind(activity.opens_at.as_millisecond());
-        let insert = insert.bind(activity.closes_at.as_millisecond()).bind(settings.min_reader_version());
+        let insert = self
+            .dialect
+            .sql(insert)
+            .bind(id.clone())
+            .bind(ActivityState::Open.to_string());
+        let insert = insert
+            .bind(activity.strategy.to_string())
+            .bind(activity.opens_at.as_millisecond());
+        let insert = insert
+            .bind(activity.closes_at.as_millisecond())
+            .bind(settings.min_reader_version());
         let inserted = tx.execute(insert.bind(json!(settings).to_string())).await;
         inserted.map_err(|refusal| match refusal {
             Refusal::Conflict => Refusal::ActivityExists,
@@ -57,20 +73,35 @@ impl Store {
              SELECT ?, sku, stock, stock, ? FROM {}",
             self.dialect.json_table("sku text, stock bigint")
         );
-        let insert = self.dialect.sql(&insert).bind(id).bind(activity.closes_at.as_millisecond());
-        tx.execute(insert.bind(json!(activity.skus).to_string())).await?;
+        let insert = self
+            .dialect
+            .sql(&insert)
+            .bind(id)
+            .bind(activity.closes_at.as_millisecond());
+        tx.execute(insert.bind(json!(activity.skus).to_string()))
+            .await?;
         tx.commit().await
     }
 
     pub async fn activity(&self, id: Uuid) -> Result<(Activity, ActivityState), Refusal> {
-        let select = self.dialect.sql(&format!("SELECT {COLUMNS} FROM activity WHERE id = ?"));
-        let row = self.rows(select.bind(id.to_string())).await?.pop().ok_or(Refusal::NotFound { what: "activity" })?;
+        let select = self
+            .dialect
+            .sql(&format!("SELECT {COLUMNS} FROM activity WHERE id = ?"));
+        let row = self
+            .rows(select.bind(id.to_string()))
+            .await?
+            .pop()
+            .ok_or(Refusal::NotFound { what: "activity" })?;
         check_reader_version(&row)?;
         self.decode(&ACTIVITY, &row)
     }
 
     /// The newest first, from after `after` on.
-    pub async fn activities(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
+    pub async fn activities(
+        &self,
+        after: Option<Uuid>,
+        limit: i64,
+    ) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
         let select = &format!(
             "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} AND id < ? ORDER BY id DESC LIMIT ?"
         );
@@ -80,9 +111,13 @@ impl Store {
 
     /// `false`: it was closed before, and that is for good.
     pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<bool, Refusal> {
-        let update = self.dialect.sql("UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'");
+        let update = self
+            .dialect
+            .sql("UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'");
         let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
-        let is_updated = tx.update_activity(id, update.bind(state.to_string()).bind(id.to_string())).await?;
+        let is_updated = tx
+            .update_activity(id, update.bind(state.to_string()).bind(id.to_string()))
+            .await?;
         tx.commit().await.map(|()| is_updated)
     }
 
@@ -106,8 +141,13 @@ impl Store {
 
     /// The jobs have nothing to do for it any more.
     pub async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
-        let update = self.dialect.sql("UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL");
-        self.isolated(Workload::Stock(id)).execute(update.bind(id.to_string())).await.map(drop)
+        let update = self
+            .dialect
+            .sql("UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL");
+        self.isolated(Workload::Stock(id))
+            .execute(update.bind(id.to_string()))
+            .await
+            .map(drop)
     }
 
     /// Deletes a batch of an activity that is through for so long, unless money or an order of it is still open, or an event
@@ -120,10 +160,21 @@ impl Store {
              AND NOT EXISTS (SELECT 1 FROM payment WHERE activity_id = activity.id AND outcome = 'REFUND_DUE') \
              AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL AND order_id LIKE activity.id || '.%') LIMIT 1",
         );
-        let Some(row) = self.rows(ended.bind(age_ms).bind(READER_VERSION)).await?.pop() else { return Ok(false) };
+        let Some(row) = self
+            .rows(ended.bind(age_ms).bind(READER_VERSION))
+            .await?
+            .pop()
+        else {
+            return Ok(false);
+        };
         let id = text(&row, "id")?;
-        let orders = self.dialect.sql("SELECT id FROM orders WHERE activity_id = ? LIMIT ?");
-        if !self.delete("orders", orders.bind(id.to_string()).bind(DELETE_MAX)).await? {
+        let orders = self
+            .dialect
+            .sql("SELECT id FROM orders WHERE activity_id = ? LIMIT ?");
+        if !self
+            .delete("orders", orders.bind(id.to_string()).bind(DELETE_MAX))
+            .await?
+        {
             let mut tx = self.begin().await?;
             for (table, column) in [
                 ("payment", "activity_id"),
@@ -132,7 +183,9 @@ impl Store {
                 ("activity_sku", "activity_id"),
                 ("activity", "id"),
             ] {
-                let delete = self.dialect.sql(&format!("DELETE FROM {table} WHERE {column} = ?"));
+                let delete = self
+                    .dialect
+                    .sql(&format!("DELETE FROM {table} WHERE {column} = ?"));
                 tx.execute(delete.bind(id.to_string())).await?;
             }
             tx.commit().await?;
@@ -142,9 +195,20 @@ impl Store {
 }
 
 impl Tx {
-    pub(super) async fn set_closes_at(&mut self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
+    pub(super) async fn set_closes_at(
+        &mut self,
+        id: Uuid,
+        closes_at: Timestamp,
+    ) -> Result<bool, Refusal> {
         let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND closes_at > {now}";
-        self.update_activity(id, self.dialect.sql(update).bind(closes_at.as_millisecond()).bind(id.to_string())).await
+        self.update_activity(
+            id,
+            self.dialect
+                .sql(update)
+                .bind(closes_at.as_millisecond())
+                .bind(id.to_string()),
+        )
+        .await
     }
 
     /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are already under way.
@@ -155,7 +219,13 @@ impl Tx {
         let copy = "UPDATE activity_sku SET sells_until = \
                     (SELECT CASE state WHEN 'OPEN' THEN closes_at ELSE 0 END FROM activity WHERE id = ?) \
                     WHERE activity_id = ?";
-        self.execute(self.dialect.sql(copy).bind(id.to_string()).bind(id.to_string())).await?;
+        self.execute(
+            self.dialect
+                .sql(copy)
+                .bind(id.to_string())
+                .bind(id.to_string()),
+        )
+        .await?;
         Ok(true)
     }
 }

@@ -26,32 +26,58 @@ pub(crate) enum ChangeProgress {
 impl Store {
     /// Returns how far a change has come, or `IdempotencyKeyReused` if its key belongs to a different request.
     pub(crate) async fn change_progress(&self, key: ChangeKey) -> Result<ChangeProgress, Refusal> {
-        let select = "SELECT fingerprint, applied_at FROM activity_change WHERE activity_id = ? AND id = ?";
-        let select = self.dialect.sql(select).bind(key.activity.to_string()).bind(key.id.to_string());
-        let Some(row) = self.rows(select).await?.pop() else { return Ok(ChangeProgress::New) };
+        let select =
+            "SELECT fingerprint, applied_at FROM activity_change WHERE activity_id = ? AND id = ?";
+        let select = self
+            .dialect
+            .sql(select)
+            .bind(key.activity.to_string())
+            .bind(key.id.to_string());
+        let Some(row) = self.rows(select).await?.pop() else {
+            return Ok(ChangeProgress::New);
+        };
         if parse::<Uuid>(&row, "fingerprint")? != key.fingerprint {
             return Err(Refusal::IdempotencyKeyReused);
         }
-        Ok(time_or_null(&row, "applied_at")?.map_or(ChangeProgress::Started, |_| ChangeProgress::Applied))
+        Ok(time_or_null(&row, "applied_at")?
+            .map_or(ChangeProgress::Started, |_| ChangeProgress::Applied))
     }
 
     /// Binds the key to its request. Of concurrent requests with the same key and different bodies, only one succeeds.
     pub(crate) async fn start_change(&self, key: ChangeKey) -> Result<(), Refusal> {
-        let insert = self.dialect.sql("INSERT INTO activity_change (activity_id, id, fingerprint) VALUES (?, ?, ?)");
-        let insert = insert.bind(key.activity.to_string()).bind(key.id.to_string()).bind(key.fingerprint.to_string());
-        match self.isolated(Workload::Stock(key.activity)).execute(insert).await {
-            Err(Refusal::Conflict) if self.change_progress(key).await? != ChangeProgress::New => Ok(()),
+        let insert = self
+            .dialect
+            .sql("INSERT INTO activity_change (activity_id, id, fingerprint) VALUES (?, ?, ?)");
+        let insert = insert
+            .bind(key.activity.to_string())
+            .bind(key.id.to_string())
+            .bind(key.fingerprint.to_string());
+        match self
+            .isolated(Workload::Stock(key.activity))
+            .execute(insert)
+            .await
+        {
+            Err(Refusal::Conflict) if self.change_progress(key).await? != ChangeProgress::New => {
+                Ok(())
+            }
             inserted => inserted.map(drop),
         }
     }
 
     /// Marks the change as applied and moves `closes_at` in one transaction, unless a replay has already done so.
     /// Returns `false` if `closes_at` cannot move because the activity has ended.
-    pub(crate) async fn finish_change(&self, key: ChangeKey, closes_at: Option<Timestamp>) -> Result<bool, Refusal> {
+    pub(crate) async fn finish_change(
+        &self,
+        key: ChangeKey,
+        closes_at: Option<Timestamp>,
+    ) -> Result<bool, Refusal> {
         let mut tx = self.isolated(Workload::Stock(key.activity)).begin().await?;
-        let mark =
-            "UPDATE activity_change SET applied_at = {now} WHERE activity_id = ? AND id = ? AND applied_at IS NULL";
-        let mark = self.dialect.sql(mark).bind(key.activity.to_string()).bind(key.id.to_string());
+        let mark = "UPDATE activity_change SET applied_at = {now} WHERE activity_id = ? AND id = ? AND applied_at IS NULL";
+        let mark = self
+            .dialect
+            .sql(mark)
+            .bind(key.activity.to_string())
+            .bind(key.id.to_string());
         if tx.execute(mark).await? == 1
             && let Some(closes_at) = closes_at
             && !tx.set_closes_at(key.activity, closes_at).await?

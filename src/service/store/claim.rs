@@ -31,22 +31,46 @@ impl Store {
         limit: i64,
         order: ClaimOrder,
     ) -> Result<Vec<AnyRow>, Refusal> {
-        let Queue { table, columns, due_column, filter, lease_ms } = queue;
+        let Queue {
+            table,
+            columns,
+            due_column,
+            filter,
+            lease_ms,
+        } = queue;
         let due = format!("FROM {table} WHERE {due_column} <= (SELECT {{now}}) AND {filter}");
         // Polling an empty queue must not take SQLite's write lock.
-        if self.rows(self.dialect.sql(&format!("SELECT 1 {due} LIMIT 1"))).await?.is_empty() {
+        if self
+            .rows(self.dialect.sql(&format!("SELECT 1 {due} LIMIT 1")))
+            .await?
+            .is_empty()
+        {
             return Ok(Vec::new());
         }
 
         let mut tx = self.begin().await?;
-        let lock = if self.dialect == Dialect::Sqlite { "" } else { "FOR UPDATE SKIP LOCKED" };
-        let direction = if order == ClaimOrder::OldestFirst { "ASC" } else { "DESC" };
-        let select = format!("SELECT {columns} {due} ORDER BY {due_column} {direction} LIMIT ? {lock}");
+        let lock = if self.dialect == Dialect::Sqlite {
+            ""
+        } else {
+            "FOR UPDATE SKIP LOCKED"
+        };
+        let direction = if order == ClaimOrder::OldestFirst {
+            "ASC"
+        } else {
+            "DESC"
+        };
+        let select =
+            format!("SELECT {columns} {due} ORDER BY {due_column} {direction} LIMIT ? {lock}");
         let rows = tx.rows(self.dialect.sql(&select).bind(limit)).await?;
         if !rows.is_empty() {
-            let ids = rows.iter().map(|row| text(row, "id")).collect::<Result<Vec<_>, _>>()?;
+            let ids = rows
+                .iter()
+                .map(|row| text(row, "id"))
+                .collect::<Result<Vec<_>, _>>()?;
             let marks = placeholders(ids.len());
-            let lease = format!("UPDATE {table} SET {due_column} = {{now}} + {lease_ms} WHERE id IN ({marks})");
+            let lease = format!(
+                "UPDATE {table} SET {due_column} = {{now}} + {lease_ms} WHERE id IN ({marks})"
+            );
             tx.execute(bind_all(self.dialect.sql(&lease), &ids)).await?;
         }
         tx.commit().await?;

@@ -15,7 +15,8 @@ pub(crate) fn text(row: &AnyRow, column: &str) -> Result<String, sqlx::Error> {
 
 /// Reads text that represents an id, a name or an enum variant.
 pub(super) fn parse<T: DeserializeOwned>(row: &AnyRow, column: &str) -> Result<T, sqlx::Error> {
-    T::deserialize(text(row, column)?.into_deserializer()).map_err(|error: value::Error| invalid(column, error))
+    T::deserialize(text(row, column)?.into_deserializer())
+        .map_err(|error: value::Error| invalid(column, error))
 }
 
 /// Reads a JSON document.
@@ -37,5 +38,8 @@ pub(super) fn time_or_null(row: &AnyRow, column: &str) -> Result<Option<Timestam
 }
 
 fn invalid(column: &str, cause: impl Into<sqlx::error::BoxDynError>) -> sqlx::Error {
-    sqlx::Error::ColumnDecode { index: column.to_string(), source: cause.into() }
+    sqlx::Error::ColumnDecode {
+        index: column.to_string(),
+        source: cause.into(),
+    }
 }

@@ -9,49 +9,93 @@ use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::Correction;
 
-const CORRECTION: Decoder<Correction> = Decoder { table: "correction", decode: decode_correction };
+const CORRECTION: Decoder<Correction> = Decoder {
+    table: "correction",
+    decode: decode_correction,
+};
 const COLUMNS: &str = "id, activity_id, sku, kind, was, became, live_orders, created_at";
 const INSERT: &str = "INSERT INTO correction (id, activity_id, sku, kind, was, became, live_orders, created_at) \
                       VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
 
 impl Store {
     /// Records what was corrected elsewhere than in the stock.
-    pub async fn record_correction(&self, activity: Uuid, correction: &Correction) -> Result<(), Refusal> {
-        self.execute(bind(self.dialect.sql(INSERT), activity, correction)).await.map(drop)
+    pub async fn record_correction(
+        &self,
+        activity: Uuid,
+        correction: &Correction,
+    ) -> Result<(), Refusal> {
+        self.execute(bind(self.dialect.sql(INSERT), activity, correction))
+            .await
+            .map(drop)
     }
 
     /// The last hundred.
     pub async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, Refusal> {
-        let select =
-            &format!("SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id LIMIT 100");
-        let rows = self.rows(self.dialect.sql(select).bind(activity.to_string())).await?;
+        let select = &format!(
+            "SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id LIMIT 100"
+        );
+        let rows = self
+            .rows(self.dialect.sql(select).bind(activity.to_string()))
+            .await?;
         Ok(self.decode_readable(&CORRECTION, &rows))
     }
 
     /// Those of these that were made.
     pub async fn corrections_made(&self, ids: &[Uuid]) -> Result<Vec<Correction>, Refusal> {
-        let select = format!("SELECT {COLUMNS} FROM correction WHERE id IN ({})", placeholders(ids.len()));
+        let select = format!(
+            "SELECT {COLUMNS} FROM correction WHERE id IN ({})",
+            placeholders(ids.len())
+        );
         let rows = self.rows(bind_all(self.dialect.sql(&select), ids)).await?;
-        rows.iter().map(|row| self.decode(&CORRECTION, row)).collect()
+        rows.iter()
+            .map(|row| self.decode(&CORRECTION, row))
+            .collect()
     }
 }
 
 impl Tx {
     /// `Conflict`: this correction was made before.
-    pub(super) async fn insert_correction(&mut self, activity: Uuid, correction: &Correction) -> Result<(), Refusal> {
-        self.execute(bind(self.dialect.sql(INSERT), activity, correction)).await.map(drop)
+    pub(super) async fn insert_correction(
+        &mut self,
+        activity: Uuid,
+        correction: &Correction,
+    ) -> Result<(), Refusal> {
+        self.execute(bind(self.dialect.sql(INSERT), activity, correction))
+            .await
+            .map(drop)
     }
 
-    pub(super) async fn add_total(&mut self, activity: Uuid, sku: &Sku, units: i64) -> Result<(), Refusal> {
-        let update = self.dialect.sql("UPDATE activity_sku SET total = total + ? WHERE activity_id = ? AND sku = ?");
-        self.execute(update.bind(units).bind(activity.to_string()).bind(sku.to_string())).await.map(drop)
+    pub(super) async fn add_total(
+        &mut self,
+        activity: Uuid,
+        sku: &Sku,
+        units: i64,
+    ) -> Result<(), Refusal> {
+        let update = self
+            .dialect
+            .sql("UPDATE activity_sku SET total = total + ? WHERE activity_id = ? AND sku = ?");
+        self.execute(
+            update
+                .bind(units)
+                .bind(activity.to_string())
+                .bind(sku.to_string()),
+        )
+        .await
+        .map(drop)
     }
 }
 
 fn bind(insert: Statement, activity: Uuid, correction: &Correction) -> Statement {
-    let insert = insert.bind(correction.id.to_string()).bind(activity.to_string());
-    let insert = insert.bind(correction.sku.to_string()).bind(correction.kind.to_string());
-    let insert = insert.bind(correction.was).bind(correction.became).bind(correction.live_orders);
+    let insert = insert
+        .bind(correction.id.to_string())
+        .bind(activity.to_string());
+    let insert = insert
+        .bind(correction.sku.to_string())
+        .bind(correction.kind.to_string());
+    let insert = insert
+        .bind(correction.was)
+        .bind(correction.became)
+        .bind(correction.live_orders);
     insert.bind(correction.at.as_millisecond())
 }
 

@@ -26,12 +26,21 @@ impl Dialect {
     }
 
     /// Returns the server's exact dialect.
-    pub(super) async fn inspect_server(self, connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
+    pub(super) async fn inspect_server(
+        self,
+        connection: &mut AnyConnection,
+    ) -> Result<Self, sqlx::Error> {
         match self {
             Self::Sqlite | Self::Postgres => Ok(self),
             Self::Mariadb | Self::Mysql => {
-                let version: String = sqlx::query_scalar("SELECT VERSION()").fetch_one(connection).await?;
-                Ok(if version.contains("MariaDB") { Self::Mariadb } else { Self::Mysql })
+                let version: String = sqlx::query_scalar("SELECT VERSION()")
+                    .fetch_one(connection)
+                    .await?;
+                Ok(if version.contains("MariaDB") {
+                    Self::Mariadb
+                } else {
+                    Self::Mysql
+                })
             }
         }
     }
@@ -41,14 +50,21 @@ impl Dialect {
     pub(crate) fn sql(self, sql: &str) -> Statement {
         let (now, bigint) = match self {
             Self::Sqlite => ("CAST(unixepoch('subsec') * 1000 AS INTEGER)", "BIGINT"),
-            Self::Postgres => ("CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)", "BIGINT"),
-            Self::Mariadb | Self::Mysql => ("CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)", "SIGNED"),
+            Self::Postgres => (
+                "CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)",
+                "BIGINT",
+            ),
+            Self::Mariadb | Self::Mysql => {
+                ("CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)", "SIGNED")
+            }
         };
         let mut sql = sql.replace("{now}", now).replace("{bigint}", bigint);
         if self == Self::Postgres {
             let mut parts = sql.split('?');
             let first = parts.next().unwrap_or_default().to_string();
-            sql = parts.zip(1..).fold(first, |sql, (part, n)| format!("{sql}${n}{part}"));
+            sql = parts
+                .zip(1..)
+                .fold(first, |sql, (part, n)| format!("{sql}${n}{part}"));
         }
         sqlx::query(AssertSqlSafe(sql))
     }
@@ -60,7 +76,9 @@ impl Dialect {
     /// there until its connection closes.
     pub(super) fn session(self) -> &'static str {
         match self {
-            Self::Sqlite => "PRAGMA busy_timeout = 3000; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL",
+            Self::Sqlite => {
+                "PRAGMA busy_timeout = 3000; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL"
+            }
             Self::Postgres => {
                 "SET default_transaction_isolation = 'read committed'; \
                  SET lock_timeout = '3s'; SET statement_timeout = '5s'; \
@@ -103,8 +121,13 @@ impl Dialect {
     /// form `name type, …`, where each type is `text` or `bigint`.
     pub(crate) fn json_table(self, columns: &str) -> String {
         let each = |column: fn(&str, &str) -> String| {
-            let columns = columns.split(", ").filter_map(|column| column.split_once(' '));
-            columns.map(|(name, kind)| column(name, kind)).collect::<Vec<_>>().join(", ")
+            let columns = columns
+                .split(", ")
+                .filter_map(|column| column.split_once(' '));
+            columns
+                .map(|(name, kind)| column(name, kind))
+                .collect::<Vec<_>>()
+                .join(", ")
         };
         match self {
             Self::Sqlite => {
@@ -134,8 +157,12 @@ pub(crate) fn placeholders(count: usize) -> String {
 /// Binds `values` as text, and repeats the last one to fill the remaining [`placeholders`].
 pub(crate) fn bind_all<T: ToString>(statement: Statement, values: &[T]) -> Statement {
     let padding = values.len().next_power_of_two() - values.len();
-    let padded = values.iter().chain(values.last().into_iter().cycle().take(padding));
-    padded.fold(statement, |statement, value| statement.bind(value.to_string()))
+    let padded = values
+        .iter()
+        .chain(values.last().into_iter().cycle().take(padding));
+    padded.fold(statement, |statement, value| {
+        statement.bind(value.to_string())
+    })
 }
 
 #[cfg(test)]
@@ -151,7 +178,10 @@ mod tests {
     /// MySQL rejects a statement that consists of a comment alone.
     #[test]
     fn mariadb_settings_are_never_a_whole_statement() {
-        let statements = Dialect::Mysql.session().split(';').map(|statement| statement.split("/*M!").next());
+        let statements = Dialect::Mysql
+            .session()
+            .split(';')
+            .map(|statement| statement.split("/*M!").next());
         assert!(statements.flatten().all(|read| !read.trim().is_empty()));
     }
 }

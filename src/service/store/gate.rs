@@ -13,8 +13,14 @@ use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
 
-const STOCK: Decoder<StockRow> = Decoder { table: "activity_sku", decode: decode_stock };
-const ORDER: Decoder<(NewOrder, OrderState)> = Decoder { table: "orders", decode: decode_order };
+const STOCK: Decoder<StockRow> = Decoder {
+    table: "activity_sku",
+    decode: decode_stock,
+};
+const ORDER: Decoder<(NewOrder, OrderState)> = Decoder {
+    table: "orders",
+    decode: decode_order,
+};
 /// Orders that were closed so lately may still be on their way to the gate. At most so many are read: what they leave
 /// wrong in the gate is seen by the next healing.
 const LATELY_MS: i64 = 3_000;
@@ -33,7 +39,11 @@ pub struct GateView {
 
 impl Store {
     /// `holds`: purchases that a gate has, and the database perhaps.
-    pub async fn gate_views(&self, activities: &[Uuid], holds: &[Uuid]) -> Result<BTreeMap<Uuid, GateView>, Refusal> {
+    pub async fn gate_views(
+        &self,
+        activities: &[Uuid],
+        holds: &[Uuid],
+    ) -> Result<BTreeMap<Uuid, GateView>, Refusal> {
         let ids = self.dialect.json_table("item text");
         let select = self.dialect.sql(&format!(
             "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, NULL AS id, NULL AS user_id, \
@@ -44,16 +54,38 @@ impl Store {
              (SELECT activity_id, id, user_id, state, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) \
              AND closed_at > (SELECT {{now}}) - {LATELY_MS} ORDER BY closed_at DESC LIMIT {LATELY_MAX}) AS lately"
         ));
-        let items = |ids: &[Uuid]| json!(ids.iter().map(|id| json!({"item": id})).collect::<Vec<_>>()).to_string();
-        let select = select.bind(items(activities)).bind(items(holds)).bind(items(activities));
+        let items = |ids: &[Uuid]| {
+            json!(ids.iter().map(|id| json!({"item": id})).collect::<Vec<_>>()).to_string()
+        };
+        let select = select
+            .bind(items(activities))
+            .bind(items(holds))
+            .bind(items(activities));
         let rows = self.rows(select).await?;
         // UNION ALL does not guarantee that the stock comes first.
-        let (stock, orders): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| text(row, "sku").is_ok());
+        let (stock, orders): (Vec<_>, Vec<_>) =
+            rows.into_iter().partition(|row| text(row, "sku").is_ok());
 
         let mut views = BTreeMap::new();
-        for StockRow { activity, now, sells, sku, available } in self.decode_readable(&STOCK, &stock) {
-            let empty = GateView { now, sells, available: BTreeMap::new(), orders: Vec::new() };
-            views.entry(activity).or_insert(empty).available.insert(sku, available);
+        for StockRow {
+            activity,
+            now,
+            sells,
+            sku,
+            available,
+        } in self.decode_readable(&STOCK, &stock)
+        {
+            let empty = GateView {
+                now,
+                sells,
+                available: BTreeMap::new(),
+                orders: Vec::new(),
+            };
+            views
+                .entry(activity)
+                .or_insert(empty)
+                .available
+                .insert(sku, available);
         }
         for (order, state) in self.decode_readable(&ORDER, &orders) {
             if let Some(view) = views.get_mut(&order.id.activity) {
@@ -84,6 +116,16 @@ fn decode_stock(row: &AnyRow) -> Result<StockRow, sqlx::Error> {
 }
 
 fn decode_order(row: &AnyRow) -> Result<(NewOrder, OrderState), sqlx::Error> {
-    let id = OrderId { activity: parse(row, "activity_id")?, purchase: parse(row, "id")? };
-    Ok((NewOrder { id, user: parse(row, "user_id")?, lines: json(row, "cart")? }, parse(row, "state")?))
+    let id = OrderId {
+        activity: parse(row, "activity_id")?,
+        purchase: parse(row, "id")?,
+    };
+    Ok((
+        NewOrder {
+            id,
+            user: parse(row, "user_id")?,
+            lines: json(row, "cart")?,
+        },
+        parse(row, "state")?,
+    ))
 }

@@ -27,13 +27,21 @@ pub(super) fn bulkhead(pool_size: u32) -> Bulkhead<Workload> {
 impl Store {
     /// Returns a handle whose writes count against `workload`. Plain reads are exempt, because they wait for no locks.
     pub(crate) fn isolated(&self, workload: Workload) -> Self {
-        Self { workload: Some(workload), ..self.clone() }
+        Self {
+            workload: Some(workload),
+            ..self.clone()
+        }
     }
 
     /// Waits until this handle's workload, if it has one, may take another connection.
     pub(super) async fn workload_permit(&self) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
-        let Some(workload) = self.workload else { return Ok(None) };
+        let Some(workload) = self.workload else {
+            return Ok(None);
+        };
         let permit = timeout(CONNECTION_WAIT, self.bulkhead.acquire(workload)).await;
-        permit.map_err(|_elapsed| Refusal::Busy)?.map(Some).map_err(|_closed| Refusal::Internal)
+        permit
+            .map_err(|_elapsed| Refusal::Busy)?
+            .map(Some)
+            .map_err(|_closed| Refusal::Internal)
     }
 }

@@ -41,7 +41,9 @@ pub enum OpenError {
          stop that version and run `flashlock migrate`. Otherwise give flashlock a database or schema of its own"
     )]
     OtherVersion,
-    #[error("the schema could not be migrated: {0}. Remove the cause, then run `flashlock migrate`")]
+    #[error(
+        "the schema could not be migrated: {0}. Remove the cause, then run `flashlock migrate`"
+    )]
     Migration(MigrateError),
 }
 
@@ -74,16 +76,30 @@ impl Script {
 
     /// Splits the script at each semicolon that ends a line, leaving out comment lines.
     fn statements(&self) -> Vec<String> {
-        let lines = self.sql.lines().map(str::trim).filter(|line| !line.starts_with("--"));
+        let lines = self
+            .sql
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.starts_with("--"));
         let code: String = lines.flat_map(|line| [line, "\n"]).collect();
-        code.split(";\n").map(str::trim).filter(|statement| !statement.is_empty()).map(String::from).collect()
+        code.split(";\n")
+            .map(str::trim)
+            .filter(|statement| !statement.is_empty())
+            .map(String::from)
+            .collect()
     }
 
     /// Returns the tables and views that must not exist before the script runs.
     fn new_tables(&self) -> impl Iterator<Item = &'static str> {
-        let definitions = self.sql.lines().filter(|line| !line.contains("IF NOT EXISTS"));
+        let definitions = self
+            .sql
+            .lines()
+            .filter(|line| !line.contains("IF NOT EXISTS"));
         definitions
-            .filter_map(|line| line.strip_prefix("CREATE TABLE ").or(line.strip_prefix("CREATE VIEW ")))
+            .filter_map(|line| {
+                line.strip_prefix("CREATE TABLE ")
+                    .or(line.strip_prefix("CREATE VIEW "))
+            })
             .filter_map(|rest| rest.split([' ', '(']).next())
     }
 }
@@ -99,7 +115,9 @@ impl Migrator {
         let started = Instant::now();
         loop {
             match within(QUERY_TIMEOUT, Self::try_connect(url)).await {
-                Err(error) if is_starting(&error) && started.elapsed() < super::pool::CONNECTION_WAIT => {
+                Err(error)
+                    if is_starting(&error) && started.elapsed() < super::pool::CONNECTION_WAIT =>
+                {
                     sleep(RETRY_INTERVAL).await;
                 }
                 connected => return Ok(connected?),
@@ -110,10 +128,17 @@ impl Migrator {
     async fn try_connect(url: &str) -> Result<Self, sqlx::Error> {
         let mut connection = AnyConnection::connect(url).await?;
         let dialect = Dialect::of_url(url);
-        sqlx::raw_sql(dialect.session()).execute(&mut connection).await?;
-        sqlx::raw_sql(dialect.migration_session()).execute(&mut connection).await?;
+        sqlx::raw_sql(dialect.session())
+            .execute(&mut connection)
+            .await?;
+        sqlx::raw_sql(dialect.migration_session())
+            .execute(&mut connection)
+            .await?;
         let dialect = dialect.inspect_server(&mut connection).await?;
-        Ok(Self { connection, dialect })
+        Ok(Self {
+            connection,
+            dialect,
+        })
     }
 
     /// Waits until no other process is migrating. On SQLite, each migration takes the write lock instead.
@@ -130,7 +155,9 @@ impl Migrator {
         let started = Instant::now();
         while self.rows(self.dialect.sql(try_lock)).await?.is_empty() {
             if started.elapsed() > LOCK_TIMEOUT {
-                return Err(blocked(format!("another process has held the migration lock for {LOCK_TIMEOUT:?}")));
+                return Err(blocked(format!(
+                    "another process has held the migration lock for {LOCK_TIMEOUT:?}"
+                )));
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -144,7 +171,10 @@ impl Migrator {
 
         let mut version = history.last().map_or(0, |recorded| recorded.version);
         for script in scripts(self.dialect) {
-            if !history.iter().any(|recorded| recorded.version == script.version && recorded.is_complete) {
+            if !history
+                .iter()
+                .any(|recorded| recorded.version == script.version && recorded.is_complete)
+            {
                 self.lock().await?;
                 self.apply(script).await.map_err(|error| match error {
                     OpenError::Database(cause) => {
@@ -161,19 +191,31 @@ impl Migrator {
     /// Accepts migrations of later releases, unless one of them has raised the schema's minimum reader version.
     async fn check_compatibility(&mut self, history: &[Recorded]) -> Result<(), OpenError> {
         let scripts = scripts(self.dialect);
-        if history.first().is_some_and(|first| first.checksum != scripts[0].checksum()) {
+        if history
+            .first()
+            .is_some_and(|first| first.checksum != scripts[0].checksum())
+        {
             return Err(OpenError::OtherVersion);
         }
         for recorded in history {
-            let script = scripts.iter().find(|script| script.version == recorded.version);
+            let script = scripts
+                .iter()
+                .find(|script| script.version == recorded.version);
             if script.is_some_and(|script| script.checksum() != recorded.checksum) {
-                return Err(OpenError::Migration(MigrateError::VersionMismatch(recorded.version)));
+                return Err(OpenError::Migration(MigrateError::VersionMismatch(
+                    recorded.version,
+                )));
             }
         }
 
         if self.has_table("schema_compatibility").await? {
-            let select = "SELECT min_reader_version FROM schema_compatibility WHERE min_reader_version > ?";
-            if let Some(row) = self.rows(self.dialect.sql(select).bind(READER_VERSION)).await?.first() {
+            let select =
+                "SELECT min_reader_version FROM schema_compatibility WHERE min_reader_version > ?";
+            if let Some(row) = self
+                .rows(self.dialect.sql(select).bind(READER_VERSION))
+                .await?
+                .first()
+            {
                 let required: i64 = row.try_get(0)?;
                 let reason = format!(
                     "its schema needs a newer flashlock (reader version {required}; this one has {READER_VERSION})"
@@ -193,9 +235,17 @@ impl Migrator {
         }
 
         // Another process may have applied the script while this one waited for the lock.
-        match self.history().await?.iter().find(|recorded| recorded.version == script.version) {
+        match self
+            .history()
+            .await?
+            .iter()
+            .find(|recorded| recorded.version == script.version)
+        {
             Some(recorded) if recorded.is_complete => return Ok(self.run("COMMIT").await?),
-            Some(_) => tracing::info!(version = script.version, "resuming an interrupted migration"),
+            Some(_) => tracing::info!(
+                version = script.version,
+                "resuming an interrupted migration"
+            ),
             None => self.record_start(script).await?,
         }
 
@@ -206,10 +256,21 @@ impl Migrator {
         }
 
         let elapsed_ns = i64::try_from(started.elapsed().as_nanos()).unwrap_or(i64::MAX);
-        let complete = format!("UPDATE {HISTORY} SET success = TRUE, execution_time = ? WHERE version = ?");
-        self.rows(self.dialect.sql(&complete).bind(elapsed_ns).bind(script.version)).await?;
+        let complete =
+            format!("UPDATE {HISTORY} SET success = TRUE, execution_time = ? WHERE version = ?");
+        self.rows(
+            self.dialect
+                .sql(&complete)
+                .bind(elapsed_ns)
+                .bind(script.version),
+        )
+        .await?;
         self.run("COMMIT").await?;
-        tracing::info!(version = script.version, name = script.name, "applied a migration");
+        tracing::info!(
+            version = script.version,
+            name = script.name,
+            "applied a migration"
+        );
         Ok(())
     }
 
@@ -224,13 +285,22 @@ impl Migrator {
         }
 
         if !self.has_table(HISTORY).await? {
-            within(QUERY_TIMEOUT, async { Ok(self.connection.ensure_migrations_table(HISTORY).await?) }).await?;
+            within(QUERY_TIMEOUT, async {
+                Ok(self.connection.ensure_migrations_table(HISTORY).await?)
+            })
+            .await?;
         }
         let insert = self.dialect.sql(&format!(
             "INSERT INTO {HISTORY} (version, description, success, checksum, execution_time) \
              VALUES (?, ?, FALSE, ?, -1)"
         ));
-        self.rows(insert.bind(script.version).bind(script.name).bind(script.checksum())).await?;
+        self.rows(
+            insert
+                .bind(script.version)
+                .bind(script.name)
+                .bind(script.checksum()),
+        )
+        .await?;
         Ok(())
     }
 
@@ -249,12 +319,18 @@ impl Migrator {
         if !self.has_table(HISTORY).await? {
             return Ok(Vec::new());
         }
-        let select = format!("SELECT version, checksum, CASE WHEN success THEN 1 ELSE 0 END FROM {HISTORY} ORDER BY 1");
+        let select = format!(
+            "SELECT version, checksum, CASE WHEN success THEN 1 ELSE 0 END FROM {HISTORY} ORDER BY 1"
+        );
         let rows = self.rows(self.dialect.sql(&select)).await?;
         rows.iter()
             .map(|row| {
                 let is_complete = row.try_get::<i64, _>(2)? == 1;
-                Ok(Recorded { version: row.try_get(0)?, checksum: row.try_get(1)?, is_complete })
+                Ok(Recorded {
+                    version: row.try_get(0)?,
+                    checksum: row.try_get(1)?,
+                    is_complete,
+                })
             })
             .collect()
     }
@@ -271,7 +347,10 @@ impl Migrator {
                 "SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?"
             }
         };
-        Ok(!self.rows(self.dialect.sql(select).bind(name.to_string())).await?.is_empty())
+        Ok(!self
+            .rows(self.dialect.sql(select).bind(name.to_string()))
+            .await?
+            .is_empty())
     }
 
     /// Runs a short statement, with a deadline.
@@ -281,7 +360,12 @@ impl Migrator {
 
     /// Runs SQL that may take minutes, with a deadline.
     pub(crate) async fn run(&mut self, sql: &str) -> Result<(), sqlx::Error> {
-        within(SCRIPT_TIMEOUT, sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut self.connection)).await.map(drop)
+        within(
+            SCRIPT_TIMEOUT,
+            sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut self.connection),
+        )
+        .await
+        .map(drop)
     }
 
     /// Disconnects cleanly, so that the server does not log an aborted connection.
@@ -303,20 +387,32 @@ fn blocked(reason: String) -> OpenError {
 }
 
 fn has_code(error: &sqlx::Error, codes: &[&str]) -> bool {
-    error.as_database_error().is_some_and(|error| codes.contains(&code(error).as_str()))
+    error
+        .as_database_error()
+        .is_some_and(|error| codes.contains(&code(error).as_str()))
 }
 
 /// Returns whether the server may still be starting, or another process is initializing the SQLite file.
 fn is_starting(error: &sqlx::Error) -> bool {
     match error {
         sqlx::Error::Io(error) => error.kind() == io::ErrorKind::ConnectionRefused,
-        sqlx::Error::Database(cause) => cause.is_transient_in_connect_phase() || has_code(error, &SQLITE_BUSY),
+        sqlx::Error::Database(cause) => {
+            cause.is_transient_in_connect_phase() || has_code(error, &SQLITE_BUSY)
+        }
         _ => false,
     }
 }
 
-async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, sqlx::Error> {
-    let timed_out = |_elapsed| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {limit:?}"));
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, sqlx::Error>>,
+) -> Result<T, sqlx::Error> {
+    let timed_out = |_elapsed| {
+        io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("no response within {limit:?}"),
+        )
+    };
     timeout(limit, call).await.map_err(timed_out)?
 }
 
@@ -328,7 +424,10 @@ mod tests {
     fn every_dialect_has_the_same_consecutive_migrations() {
         let expected: Vec<_> = (1..).zip(SQLITE.iter().map(|script| script.name)).collect();
         for scripts in [SQLITE, POSTGRES, MYSQL] {
-            let found: Vec<_> = scripts.iter().map(|script| (script.version, script.name)).collect();
+            let found: Vec<_> = scripts
+                .iter()
+                .map(|script| (script.version, script.name))
+                .collect();
             assert_eq!(found, expected);
         }
     }
@@ -340,7 +439,9 @@ mod tests {
             for statement in script.statements() {
                 let is_optional = !statement.contains("NOT NULL") || statement.contains("DEFAULT");
                 let adds_column = statement.contains(" ADD COLUMN ") && is_optional;
-                let is_additive = adds_column || statement.starts_with("CREATE") || statement.starts_with("INSERT");
+                let is_additive = adds_column
+                    || statement.starts_with("CREATE")
+                    || statement.starts_with("INSERT");
                 assert!(is_additive || is_breaking, "{statement}");
             }
         }

@@ -13,15 +13,25 @@ use super::claim::{ClaimOrder, Queue};
 use super::settings::READER_VERSION;
 use super::tag::{FIND_ORDERS, INSERT_ORDERS};
 use super::{
-    Decoder, Dialect, Statement, Stock, Store, Tx, bind_all, json, parse, placeholders, text, time, time_or_null,
+    Decoder, Dialect, Statement, Stock, Store, Tx, bind_all, json, parse, placeholders, text, time,
+    time_or_null,
 };
 use crate::domain::activity::{Activity, Sku, UserId};
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, CloseReason, CorrectionKind, NewOrder, Order, OrderId, Transition};
+use crate::domain::order::{
+    Change, CloseReason, CorrectionKind, NewOrder, Order, OrderId, Transition,
+};
 
-const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder { table: "orders", decode: decode_buyer };
-pub(super) const ORDER: Decoder<Order> = Decoder { table: "orders", decode: decode_order };
-pub(super) const COLUMNS: &str = "id, activity_id, user_id, state, reason, cart, created_at, pay_deadline, closed_at";
+const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder {
+    table: "orders",
+    decode: decode_buyer,
+};
+pub(super) const ORDER: Decoder<Order> = Decoder {
+    table: "orders",
+    decode: decode_order,
+};
+pub(super) const COLUMNS: &str =
+    "id, activity_id, user_id, state, reason, cart, created_at, pay_deadline, closed_at";
 /// An overdue order that somebody closes is not taken by another for so long.
 const CLOSING_MAX_MS: i64 = 10_000;
 
@@ -42,7 +52,11 @@ pub enum OrdersOf<'a> {
 
 impl Store {
     /// The orders of these purchases, and the live orders of these users.
-    pub async fn orders_of(&self, activity: Uuid, new: &[Arc<NewOrder>]) -> Result<Vec<Order>, Refusal> {
+    pub async fn orders_of(
+        &self,
+        activity: Uuid,
+        new: &[Arc<NewOrder>],
+    ) -> Result<Vec<Order>, Refusal> {
         if new.is_empty() {
             return Ok(Vec::new());
         }
@@ -53,14 +67,29 @@ impl Store {
         ));
         let purchases: Vec<&Uuid> = new.iter().map(|order| &order.id.purchase).collect();
         let users: Vec<&UserId> = new.iter().map(|order| &order.user).collect();
-        let select = bind_all(bind_all(select, &purchases).bind(activity.to_string()), &users);
-        self.rows(select).await?.iter().map(|row| self.decode(&ORDER, row)).collect()
+        let select = bind_all(
+            bind_all(select, &purchases).bind(activity.to_string()),
+            &users,
+        );
+        self.rows(select)
+            .await?
+            .iter()
+            .map(|row| self.decode(&ORDER, row))
+            .collect()
     }
 
     pub async fn order(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
         let select = format!("SELECT {COLUMNS} FROM orders WHERE id = ? AND activity_id = ?");
-        let select = self.dialect.sql(&select).bind(id.purchase.to_string()).bind(id.activity.to_string());
-        self.rows(select).await?.first().map(|row| self.decode(&ORDER, row)).transpose()
+        let select = self
+            .dialect
+            .sql(&select)
+            .bind(id.purchase.to_string())
+            .bind(id.activity.to_string());
+        self.rows(select)
+            .await?
+            .first()
+            .map(|row| self.decode(&ORDER, row))
+            .transpose()
     }
 
     /// The newest first, older than `before`.
@@ -79,16 +108,30 @@ impl Store {
             "SELECT {COLUMNS} FROM orders WHERE {column} = ? AND created_at <= ? AND (created_at < ? OR id < ?) \
              ORDER BY created_at DESC, id DESC LIMIT ?"
         );
-        self.read_page(&ORDER, limit, |last| bind_position(self.dialect.sql(&select).bind(of.clone()), last, start))
-            .await
+        self.read_page(&ORDER, limit, |last| {
+            bind_position(self.dialect.sql(&select).bind(of.clone()), last, start)
+        })
+        .await
     }
 
     /// Takes overdue orders. Those that cannot be closed now do not stand in the way of the rest.
     pub async fn claim_due_orders(&self, limit: i64) -> Result<Vec<Order>, Refusal> {
-        let filter =
-            &format!("(SELECT min_reader_version FROM activity a WHERE a.id = activity_id) <= {READER_VERSION}");
-        let queue = Queue { table: "orders", columns: COLUMNS, due_column: "due_at", filter, lease_ms: CLOSING_MAX_MS };
-        Ok(self.decode_readable(&ORDER, &self.claim_due(queue, limit, ClaimOrder::OldestFirst).await?))
+        let filter = &format!(
+            "(SELECT min_reader_version FROM activity a WHERE a.id = activity_id) <= {READER_VERSION}"
+        );
+        let queue = Queue {
+            table: "orders",
+            columns: COLUMNS,
+            due_column: "due_at",
+            filter,
+            lease_ms: CLOSING_MAX_MS,
+        };
+        Ok(self.decode_readable(
+            &ORDER,
+            &self
+                .claim_due(queue, limit, ClaimOrder::OldestFirst)
+                .await?,
+        ))
     }
 
     /// A page of the purchases and users of an activity's orders, in the order of their creation, from `since` on.
@@ -102,7 +145,11 @@ impl Store {
                       WHERE activity_id = ? AND created_at >= ? AND (created_at > ? OR id > ?) \
                       ORDER BY created_at, id LIMIT ?";
         self.read_page(&BUYER, limit, |last| {
-            bind_position(self.dialect.sql(select).bind(activity.to_string()), last, since)
+            bind_position(
+                self.dialect.sql(select).bind(activity.to_string()),
+                last,
+                since,
+            )
         })
         .await
     }
@@ -117,7 +164,12 @@ impl Store {
             tx.insert_events(&[&order], None).await?;
             // No units move, but the version does: a look reads the orders again.
             for line in &order.lines {
-                tx.add_stock(new.id.activity, &line.sku, Transition::Reject.stock_effect(line.quantity)).await?;
+                tx.add_stock(
+                    new.id.activity,
+                    &line.sku,
+                    Transition::Reject.stock_effect(line.quantity),
+                )
+                .await?;
             }
         }
         tx.commit().await
@@ -127,7 +179,12 @@ impl Store {
 impl Tx {
     /// Writes all of a change but the stock's figures: inserts those orders that `stock` has room for, first come,
     /// first served, one for each user; or closes those that still wait for payment.
-    pub async fn write(&mut self, activity: &Activity, change: &Change<'_>, stock: &Stock) -> Result<Written, Refusal> {
+    pub async fn write(
+        &mut self,
+        activity: &Activity,
+        change: &Change<'_>,
+        stock: &Stock,
+    ) -> Result<Written, Refusal> {
         // Orders are stamped with the time at which the stock was read.
         self.begun = self.begun.min(stock.asked_at);
         let (mut orders, transition) = match change {
@@ -136,7 +193,9 @@ impl Tx {
                 stock.check_open()?;
                 (serve(activity, new, stock), Transition::Book)
             }
-            Change::Close(orders, why) => (self.close_pending(orders, *why).await?, Transition::Close),
+            Change::Close(orders, why) => {
+                (self.close_pending(orders, *why).await?, Transition::Close)
+            }
             Change::Correct(correction) => {
                 let units = correction.became - correction.was.unwrap_or_default();
                 if correction.kind == CorrectionKind::Added {
@@ -144,7 +203,10 @@ impl Tx {
                 }
                 self.insert_correction(activity.id, correction).await?;
                 let units = BTreeMap::from([(correction.sku.clone(), units)]);
-                return Ok(Written { orders: Vec::new(), units });
+                return Ok(Written {
+                    orders: Vec::new(),
+                    units,
+                });
             }
         };
         // By user, so that no two transactions wait for each other's clicks of the same users.
@@ -160,7 +222,9 @@ impl Tx {
             *units.entry(line.sku.clone()).or_default() += transition.stock_effect(line.quantity);
         }
         let written: HashSet<OrderId> = written.iter().map(|order| order.id).collect();
-        orders.iter_mut().for_each(|order| *order = order.take().filter(|order| written.contains(&order.id)));
+        orders
+            .iter_mut()
+            .for_each(|order| *order = order.take().filter(|order| written.contains(&order.id)));
         Ok(Written { orders, units })
     }
 
@@ -180,7 +244,9 @@ impl Tx {
         };
         let rows: Vec<_> = orders.iter().map(row).collect();
         let (insert, returning) = match self.dialect {
-            Dialect::Sqlite | Dialect::Postgres => ("INSERT INTO", "ON CONFLICT DO NOTHING RETURNING id"),
+            Dialect::Sqlite | Dialect::Postgres => {
+                ("INSERT INTO", "ON CONFLICT DO NOTHING RETURNING id")
+            }
             Dialect::Mariadb => ("INSERT IGNORE INTO", "RETURNING id"),
             // It cannot say which were new: a repeat is a `Conflict` for all.
             Dialect::Mysql => ("INSERT INTO", ""),
@@ -190,15 +256,24 @@ impl Tx {
             "{INSERT_ORDERS} {insert} orders ({INTO}) \
              SELECT {INTO} FROM {table} WHERE 1 = 1 {returning}"
         );
-        let inserted = self.rows(self.dialect.sql(&insert).bind(json!(rows).to_string())).await?;
+        let inserted = self
+            .rows(self.dialect.sql(&insert).bind(json!(rows).to_string()))
+            .await?;
         if returning.is_empty() {
             return Ok(orders.iter().map(|order| order.id.purchase).collect());
         }
-        Ok(inserted.iter().map(|row| parse(row, "id")).collect::<Result<_, _>>()?)
+        Ok(inserted
+            .iter()
+            .map(|row| parse(row, "id"))
+            .collect::<Result<_, _>>()?)
     }
 
     /// Closes those of `orders` that still wait for payment, and answers them.
-    async fn close_pending(&mut self, pending: &[Order], why: CloseReason) -> Result<Vec<Option<Order>>, Refusal> {
+    async fn close_pending(
+        &mut self,
+        pending: &[Order],
+        why: CloseReason,
+    ) -> Result<Vec<Option<Order>>, Refusal> {
         let ids: Vec<&Uuid> = pending.iter().map(|order| &order.id.purchase).collect();
         let select = self.dialect.sql(&format!(
             "SELECT {COLUMNS}, {{now}} AS now_ms FROM orders WHERE id IN ({}) AND state = 'PENDING_PAYMENT' \
@@ -207,16 +282,25 @@ impl Tx {
             self.dialect.for_update("orders")
         ));
         let rows = self.rows(bind_all(select, &ids)).await?;
-        let Some(first) = rows.first() else { return Ok(Vec::new()) };
+        let Some(first) = rows.first() else {
+            return Ok(Vec::new());
+        };
         let now = time(first, "now_ms")?;
-        let mut closed = rows.iter().map(decode_order).collect::<Result<Vec<_>, _>>()?;
+        let mut closed = rows
+            .iter()
+            .map(decode_order)
+            .collect::<Result<Vec<_>, _>>()?;
         let ids: Vec<Uuid> = closed.iter().map(|order| order.id.purchase).collect();
         let update = self.dialect.sql(&format!(
             "UPDATE orders SET state = 'CLOSED', live_key = NULL, due_at = NULL, reason = ?, closed_at = ? \
              WHERE id IN ({})",
             placeholders(ids.len())
         ));
-        self.execute(bind_all(update.bind(why.to_string()).bind(now.as_millisecond()), &ids)).await?;
+        self.execute(bind_all(
+            update.bind(why.to_string()).bind(now.as_millisecond()),
+            &ids,
+        ))
+        .await?;
         for order in &mut closed {
             (order.status, order.reason) = (Transition::Close.target(), Some(why.to_string()));
             order.closed_at = Some(now);
@@ -240,13 +324,20 @@ fn serve(activity: &Activity, new: &[Arc<NewOrder>], stock: &Stock) -> Vec<Optio
                 .and_modify(|units| units.left += Transition::Book.stock_effect(line.quantity));
         }
         let order = new.into_order(Transition::Book.target(), stock.now);
-        Some(Order { pay_deadline: Some(pay_deadline), ..order })
+        Some(Order {
+            pay_deadline: Some(pay_deadline),
+            ..order
+        })
     };
     new.iter().map(serve).collect()
 }
 
 fn decode_buyer(row: &AnyRow) -> Result<(Timestamp, Uuid, UserId), sqlx::Error> {
-    Ok((time(row, "created_at")?, parse(row, "id")?, parse(row, "user_id")?))
+    Ok((
+        time(row, "created_at")?,
+        parse(row, "id")?,
+        parse(row, "user_id")?,
+    ))
 }
 
 /// Binds the position that a page continues from: the last row read, or else `start`.
@@ -265,7 +356,10 @@ fn bind_position(
 fn decode_order(row: &AnyRow) -> Result<Order, sqlx::Error> {
     let activity_id = parse(row, "activity_id")?;
     Ok(Order {
-        id: OrderId { activity: activity_id, purchase: parse(row, "id")? },
+        id: OrderId {
+            activity: activity_id,
+            purchase: parse(row, "id")?,
+        },
         activity_id,
         user_id: parse(row, "user_id")?,
         status: parse(row, "state")?,

@@ -16,8 +16,14 @@ use super::{Decoder, Store, Tx, bind_all, parse, placeholders};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
 
-const EVENT: Decoder<ClaimedEvent> = Decoder { table: "outbox", decode: decode_event };
-const DEAD_LETTER: Decoder<DeadLetter> = Decoder { table: "outbox", decode: decode_letter };
+const EVENT: Decoder<ClaimedEvent> = Decoder {
+    table: "outbox",
+    decode: decode_event,
+};
+const DEAD_LETTER: Decoder<DeadLetter> = Decoder {
+    table: "outbox",
+    decode: decode_letter,
+};
 /// An event becomes a dead letter after this many rejections.
 pub(crate) const REJECTIONS_MAX: usize = 10;
 const QUEUE: Queue = Queue {
@@ -76,15 +82,28 @@ pub struct DeadLetter {
 impl Store {
     /// Leases up to `limit` due events, the longest overdue first, leaving out those that wait for an earlier event.
     pub async fn claim_events(&self, limit: i64) -> Result<Vec<Event>, Refusal> {
-        let claim = self.claim_sendable_events(limit, ClaimOrder::OldestFirst).await?;
-        Ok(claim.events.into_iter().map(|claimed| claimed.event).collect())
+        let claim = self
+            .claim_sendable_events(limit, ClaimOrder::OldestFirst)
+            .await?;
+        Ok(claim
+            .events
+            .into_iter()
+            .map(|claimed| claimed.event)
+            .collect())
     }
 
     /// Leases due events, and postpones each one whose order still has an earlier event in the outbox.
-    pub(crate) async fn claim_sendable_events(&self, limit: i64, order: ClaimOrder) -> Result<EventClaim, Refusal> {
+    pub(crate) async fn claim_sendable_events(
+        &self,
+        limit: i64,
+        order: ClaimOrder,
+    ) -> Result<EventClaim, Refusal> {
         let rows = self.claim_due(QUEUE, limit, order).await?;
         let claimed = self.decode_readable(&EVENT, &rows);
-        let predecessors: Vec<Uuid> = claimed.iter().filter_map(|claimed| claimed.predecessor).collect();
+        let predecessors: Vec<Uuid> = claimed
+            .iter()
+            .filter_map(|claimed| claimed.predecessor)
+            .collect();
         let undelivered = self.recheck_times(&predecessors).await?;
 
         let mut events = Vec::new();
@@ -96,10 +115,17 @@ impl Store {
             }
         }
         for (until, ids) in postponed {
-            let update = format!("UPDATE outbox SET next_at = ? WHERE id IN ({})", placeholders(ids.len()));
-            self.execute(bind_all(self.dialect.sql(&update).bind(until), &ids)).await?;
+            let update = format!(
+                "UPDATE outbox SET next_at = ? WHERE id IN ({})",
+                placeholders(ids.len())
+            );
+            self.execute(bind_all(self.dialect.sql(&update).bind(until), &ids))
+                .await?;
         }
-        Ok(EventClaim { events, any_due: !rows.is_empty() })
+        Ok(EventClaim {
+            events,
+            any_due: !rows.is_empty(),
+        })
     }
 
     /// For each of these events that is still in the outbox, returns the time at which it may have been delivered.
@@ -108,8 +134,9 @@ impl Store {
             return Ok(BTreeMap::new());
         }
         let marks = placeholders(ids.len());
-        let select =
-            format!("SELECT id, next_at, attempts, (SELECT {{now}}) AS now_ms FROM outbox WHERE id IN ({marks})");
+        let select = format!(
+            "SELECT id, next_at, attempts, (SELECT {{now}}) AS now_ms FROM outbox WHERE id IN ({marks})"
+        );
 
         let mut times = BTreeMap::new();
         for row in self.rows(bind_all(self.dialect.sql(&select), ids)).await? {
@@ -117,7 +144,9 @@ impl Store {
             let has_failed = row.try_get::<i64, _>("attempts")? > 0;
             let time = match row.try_get::<Option<i64>, _>("next_at")? {
                 None => now + DEAD_PREDECESSOR_WAIT_MS,
-                Some(retry_at) if has_failed => retry_at.max(now).saturating_add(PREDECESSOR_WAIT_MS),
+                Some(retry_at) if has_failed => {
+                    retry_at.max(now).saturating_add(PREDECESSOR_WAIT_MS)
+                }
                 // The first attempt is queued or in flight, and will usually finish long before its lease ends.
                 Some(_) => now + PREDECESSOR_WAIT_MS,
             };
@@ -128,20 +157,33 @@ impl Store {
 
     pub async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), Refusal> {
         if !ids.is_empty() {
-            let delete = format!("DELETE FROM outbox WHERE id IN ({})", placeholders(ids.len()));
-            self.execute(bind_all(self.dialect.sql(&delete), ids)).await?;
+            let delete = format!(
+                "DELETE FROM outbox WHERE id IN ({})",
+                placeholders(ids.len())
+            );
+            self.execute(bind_all(self.dialect.sql(&delete), ids))
+                .await?;
         }
         Ok(())
     }
 
     /// The event is due again after `pause`, unless its receiver has refused it too often. A receiver that is out of
     /// reach has refused nothing.
-    pub async fn event_failed(&self, id: Uuid, why: String, pause: Duration, is_refused: bool) -> Result<(), Refusal> {
+    pub async fn event_failed(
+        &self,
+        id: Uuid,
+        why: String,
+        pause: Duration,
+        is_refused: bool,
+    ) -> Result<(), Refusal> {
         let update = self.dialect.sql(&format!(
             "UPDATE outbox SET next_at = CASE WHEN refusals + ? >= {REJECTIONS_MAX} THEN NULL ELSE {{now}} + ? END, \
              attempts = attempts + 1, refusals = refusals + ?, last_error = ? WHERE id = ?"
         ));
-        let (refusal, pause_ms) = (i64::from(is_refused), i64::try_from(pause.as_millis()).unwrap_or(i64::MAX));
+        let (refusal, pause_ms) = (
+            i64::from(is_refused),
+            i64::try_from(pause.as_millis()).unwrap_or(i64::MAX),
+        );
         let update = update.bind(refusal).bind(pause_ms).bind(refusal).bind(why);
         self.execute(update.bind(id.to_string())).await.map(drop)
     }
@@ -149,42 +191,72 @@ impl Store {
     /// Deletes a batch of older events that were not sent. `true`: there may be more.
     pub async fn purge_events(&self, age: Duration) -> Result<bool, Refusal> {
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-        let old = self.dialect.sql("SELECT id FROM outbox WHERE next_at < {now} - ? LIMIT ?");
-        self.delete("outbox", old.bind(age_ms).bind(DELETE_MAX)).await
+        let old = self
+            .dialect
+            .sql("SELECT id FROM outbox WHERE next_at < {now} - ? LIMIT ?");
+        self.delete("outbox", old.bind(age_ms).bind(DELETE_MAX))
+            .await
     }
 
     /// How many wait to be sent, and how many are dead letters; 100,000 stands for more, too.
     pub async fn count_events(&self) -> Result<(i64, i64), Refusal> {
         let count = |which| {
-            format!("(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT 100000) AS counted)")
+            format!(
+                "(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT 100000) AS counted)"
+            )
         };
-        let select = format!("SELECT {} AS waiting, {} AS dead", count("NOT NULL"), count("NULL"));
+        let select = format!(
+            "SELECT {} AS waiting, {} AS dead",
+            count("NOT NULL"),
+            count("NULL")
+        );
         let rows = self.rows(self.dialect.sql(&select)).await?;
         let row = rows.first().ok_or(Refusal::Internal)?;
         Ok((row.try_get("waiting")?, row.try_get("dead")?))
     }
 
     /// In the order of their ids, from after `after` on.
-    pub async fn dead_letters(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<DeadLetter>, Refusal> {
+    pub async fn dead_letters(
+        &self,
+        after: Option<Uuid>,
+        limit: i64,
+    ) -> Result<Vec<DeadLetter>, Refusal> {
         let select = "SELECT id, order_id, payload, last_error FROM outbox \
                       WHERE next_at IS NULL AND id > ? ORDER BY id LIMIT ?";
         let after = after.map(|id| id.to_string()).unwrap_or_default();
-        self.read_page_by_id(&DEAD_LETTER, select, &after, limit).await
+        self.read_page_by_id(&DEAD_LETTER, select, &after, limit)
+            .await
     }
 
     /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is not a dead letter.
     pub async fn replay_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
         let mut tx = self.begin().await?;
         let update = "UPDATE outbox SET next_at = {now}, attempts = 0, refusals = 0 WHERE id = ? AND next_at IS NULL";
-        if tx.execute(self.dialect.sql(update).bind(id.to_string())).await? == 0 {
-            return Err(Refusal::NotFound { what: "dead letter" });
+        if tx
+            .execute(self.dialect.sql(update).bind(id.to_string()))
+            .await?
+            == 0
+        {
+            return Err(Refusal::NotFound {
+                what: "dead letter",
+            });
         }
 
-        let select = self.dialect.sql("SELECT order_id FROM outbox WHERE id = ?").bind(id.to_string());
-        if let Some(order) = tx.rows(select).await?.first().and_then(|row| parse(row, "order_id").ok()) {
+        let select = self
+            .dialect
+            .sql("SELECT order_id FROM outbox WHERE id = ?")
+            .bind(id.to_string());
+        if let Some(order) = tx
+            .rows(select)
+            .await?
+            .first()
+            .and_then(|row| parse(row, "order_id").ok())
+        {
             let ids = LATER_EVENTS.map(|kind| event_id(order, kind));
             let marks = placeholders(ids.len());
-            let wake = format!("UPDATE outbox SET next_at = {{now}} WHERE id IN ({marks}) AND next_at IS NOT NULL");
+            let wake = format!(
+                "UPDATE outbox SET next_at = {{now}} WHERE id IN ({marks}) AND next_at IS NOT NULL"
+            );
             tx.execute(bind_all(self.dialect.sql(&wake), &ids)).await?;
         }
         tx.commit().await
@@ -193,7 +265,11 @@ impl Store {
 
 impl Tx {
     /// Announces what these orders have become, at this time, or else as of their creation or their end.
-    pub(super) async fn insert_events(&mut self, orders: &[&Order], at: Option<Timestamp>) -> Result<(), Refusal> {
+    pub(super) async fn insert_events(
+        &mut self,
+        orders: &[&Order],
+        at: Option<Timestamp>,
+    ) -> Result<(), Refusal> {
         if orders.is_empty() {
             return Ok(());
         }
@@ -210,11 +286,15 @@ impl Tx {
             json!({"id": id, "order_id": order.id, "payload": payload})
         };
         let rows: Vec<_> = orders.iter().map(row).collect();
-        let table = self.dialect.json_table("id text, order_id text, payload text");
+        let table = self
+            .dialect
+            .json_table("id text, order_id text, payload text");
         let insert = format!(
             "INSERT INTO outbox (id, order_id, payload, next_at) SELECT id, order_id, payload, {{now}} FROM {table}"
         );
-        self.execute(self.dialect.sql(&insert).bind(json!(rows).to_string())).await.map(drop)
+        self.execute(self.dialect.sql(&insert).bind(json!(rows).to_string()))
+            .await
+            .map(drop)
     }
 }
 
@@ -230,10 +310,19 @@ fn decode_letter(row: &AnyRow) -> Result<DeadLetter, sqlx::Error> {
 fn decode_event(row: &AnyRow) -> Result<ClaimedEvent, sqlx::Error> {
     let id = parse(row, "id")?;
     let attempts = row.try_get::<i64, _>("attempts")? + 1;
-    let first_of_order = parse(row, "order_id").ok().map(|order| event_id(order, CREATED));
+    let first_of_order = parse(row, "order_id")
+        .ok()
+        .map(|order| event_id(order, CREATED));
     Ok(ClaimedEvent {
-        event: Event { id, payload: row.try_get("payload")?, attempts },
-        rejections: row.try_get::<i64, _>("refusals")?.try_into().unwrap_or_default(),
+        event: Event {
+            id,
+            payload: row.try_get("payload")?,
+            attempts,
+        },
+        rejections: row
+            .try_get::<i64, _>("refusals")?
+            .try_into()
+            .unwrap_or_default(),
         predecessor: first_of_order.filter(|first| *first != id),
     })
 }

@@ -10,7 +10,10 @@ use super::{Decoder, Store, Workload, order, parse, text, time};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, Transition};
 
-const REFUND: Decoder<Refund> = Decoder { table: "payment", decode: decode_refund };
+const REFUND: Decoder<Refund> = Decoder {
+    table: "payment",
+    decode: decode_refund,
+};
 
 /// A transaction of a payment provider.
 #[derive(Debug, Clone, Deserialize)]
@@ -19,7 +22,9 @@ pub struct Payment {
     pub provider_txn: String,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema,
+)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 #[strum(serialize_all = "SCREAMING_SNAKE_CASE")]
 pub enum PaymentOutcome {
@@ -43,10 +48,23 @@ pub struct Refund {
 
 impl Store {
     /// Applies a provider's transaction once; a repeat answers what came of it.
-    pub async fn pay(&self, id: OrderId, payment: &Payment) -> Result<(PaymentOutcome, Order), Refusal> {
-        let Payment { provider, provider_txn } = payment;
-        let payment_id = Uuid::new_v5(&Uuid::NAMESPACE_URL, format!("{provider}\0{provider_txn}").as_bytes());
-        let mut tx = self.isolated(Workload::Payment(id.activity)).begin().await?;
+    pub async fn pay(
+        &self,
+        id: OrderId,
+        payment: &Payment,
+    ) -> Result<(PaymentOutcome, Order), Refusal> {
+        let Payment {
+            provider,
+            provider_txn,
+        } = payment;
+        let payment_id = Uuid::new_v5(
+            &Uuid::NAMESPACE_URL,
+            format!("{provider}\0{provider_txn}").as_bytes(),
+        );
+        let mut tx = self
+            .isolated(Workload::Payment(id.activity))
+            .begin()
+            .await?;
         let lock = self.dialect.for_update("orders");
         let select = format!(
             "SELECT {}, {{now}} AS now_ms, \
@@ -54,34 +72,55 @@ impl Store {
              FROM orders WHERE id = ? AND activity_id = ? {lock}",
             order::COLUMNS
         );
-        let select = self.dialect.sql(&select).bind(id.purchase.to_string()).bind(id.activity.to_string());
+        let select = self
+            .dialect
+            .sql(&select)
+            .bind(id.purchase.to_string())
+            .bind(id.activity.to_string());
         let rows = tx.rows(select).await?;
         let mut paid = self.decode(&order::ORDER, rows.first().ok_or(Refusal::OrderNotFound)?)?;
         check_reader_version(&rows[0])?;
         let now = time(&rows[0], "now_ms")?;
 
-        let before = self.dialect.sql("SELECT order_id, outcome FROM payment WHERE id = ?");
+        let before = self
+            .dialect
+            .sql("SELECT order_id, outcome FROM payment WHERE id = ?");
         if let Some(row) = tx.rows(before.bind(payment_id.to_string())).await?.first() {
             return match parse::<Uuid>(row, "order_id")? == id.purchase {
                 true => Ok((parse(row, "outcome")?, paid)),
-                false => Err(Refusal::invalid("provider_txn: this transaction has paid another order")),
+                false => Err(Refusal::invalid(
+                    "provider_txn: this transaction has paid another order",
+                )),
             };
         }
-        let outcome =
-            if paid.status == Transition::Pay.source() { PaymentOutcome::Applied } else { PaymentOutcome::RefundDue };
+        let outcome = if paid.status == Transition::Pay.source() {
+            PaymentOutcome::Applied
+        } else {
+            PaymentOutcome::RefundDue
+        };
         if outcome == PaymentOutcome::Applied {
             // A payment may bypass the strategy's critical section only because it moves no stock.
             const { assert!(Transition::Pay.stock_effect(1) == 0) };
-            let update = self.dialect.sql("UPDATE orders SET state = 'PAID', due_at = NULL WHERE id = ?");
+            let update = self
+                .dialect
+                .sql("UPDATE orders SET state = 'PAID', due_at = NULL WHERE id = ?");
             tx.execute(update.bind(id.purchase.to_string())).await?;
             paid.status = Transition::Pay.target();
             tx.insert_events(&[&paid], Some(now)).await?;
         }
         let insert = "INSERT INTO payment (id, order_id, activity_id, provider, provider_txn, outcome, created_at) \
                       VALUES (?, ?, ?, ?, ?, ?, ?)";
-        let insert = self.dialect.sql(insert).bind(payment_id.to_string()).bind(id.purchase.to_string());
-        let insert = insert.bind(id.activity.to_string()).bind(provider.clone()).bind(provider_txn.clone());
-        tx.execute(insert.bind(outcome.to_string()).bind(now.as_millisecond())).await?;
+        let insert = self
+            .dialect
+            .sql(insert)
+            .bind(payment_id.to_string())
+            .bind(id.purchase.to_string());
+        let insert = insert
+            .bind(id.activity.to_string())
+            .bind(provider.clone())
+            .bind(provider_txn.clone());
+        tx.execute(insert.bind(outcome.to_string()).bind(now.as_millisecond()))
+            .await?;
         tx.commit().await?;
         Ok((outcome, paid))
     }
@@ -96,8 +135,12 @@ impl Store {
 
     /// The money went back. A repeat is fine.
     pub async fn refund_done(&self, id: Uuid) -> Result<(), Refusal> {
-        let update = "UPDATE payment SET outcome = 'REFUNDED' WHERE id = ? AND outcome <> 'APPLIED'";
-        match self.execute(self.dialect.sql(update).bind(id.to_string())).await? {
+        let update =
+            "UPDATE payment SET outcome = 'REFUNDED' WHERE id = ? AND outcome <> 'APPLIED'";
+        match self
+            .execute(self.dialect.sql(update).bind(id.to_string()))
+            .await?
+        {
             0 => Err(Refusal::NotFound { what: "refund" }),
             _ => Ok(()),
         }
@@ -107,7 +150,10 @@ impl Store {
 fn decode_refund(row: &AnyRow) -> Result<Refund, sqlx::Error> {
     Ok(Refund {
         id: parse(row, "id")?,
-        order_id: OrderId { activity: parse(row, "activity_id")?, purchase: parse(row, "order_id")? },
+        order_id: OrderId {
+            activity: parse(row, "activity_id")?,
+            purchase: parse(row, "order_id")?,
+        },
         provider: text(row, "provider")?,
         provider_txn: text(row, "provider_txn")?,
         created_at: time(row, "created_at")?,

@@ -64,7 +64,12 @@ pub(super) fn create_sqlite_file(url: &str) -> Result<(), sqlx::Error> {
     let options: SqliteConnectOptions = url.parse()?;
     let path = options.get_filename();
     // An existing file is not opened: closing it would release this process's POSIX locks on it.
-    match OpenOptions::new().create_new(true).write(true).mode(0o600).open(path) {
+    match OpenOptions::new()
+        .create_new(true)
+        .write(true)
+        .mode(0o600)
+        .open(path)
+    {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
             Err(io::Error::new(error.kind(), format!("{}: {error}", path.display())).into())
         }
@@ -75,7 +80,9 @@ pub(super) fn create_sqlite_file(url: &str) -> Result<(), sqlx::Error> {
 /// Waits for a permit, and returns `Busy` if none is free within [`CONNECTION_WAIT`].
 pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Refusal> {
     let permit = timeout(CONNECTION_WAIT, Arc::clone(semaphore).acquire_owned()).await;
-    permit.map_err(|_elapsed| Refusal::Busy)?.map_err(|_closed| Refusal::Internal)
+    permit
+        .map_err(|_elapsed| Refusal::Busy)?
+        .map_err(|_closed| Refusal::Internal)
 }
 
 impl Pool {
@@ -87,7 +94,11 @@ impl Pool {
             .test_before_acquire(false)
             .connect(url)
             .await?;
-        Ok(Self { connector, idle: IdleList::default(), permits: Arc::new(Semaphore::new(size as usize)) })
+        Ok(Self {
+            connector,
+            idle: IdleList::default(),
+            permits: Arc::new(Semaphore::new(size as usize)),
+        })
     }
 
     pub(super) async fn get(&self) -> Result<Connection, Refusal> {
@@ -106,7 +117,12 @@ impl Pool {
             Some(idle) => idle.connection,
             None => self.connector.acquire().await?,
         };
-        Ok(Connection { inner: Some(inner), is_reusable: true, idle: self.idle.clone(), _permit: permit })
+        Ok(Connection {
+            inner: Some(inner),
+            is_reusable: true,
+            idle: self.idle.clone(),
+            _permit: permit,
+        })
     }
 }
 
@@ -116,7 +132,9 @@ impl IdleList {
     }
 
     fn close(&self, filter: fn(&mut Idle) -> bool) {
-        self.lock().extract_if(.., filter).for_each(|idle| drop(idle.connection.detach()));
+        self.lock()
+            .extract_if(.., filter)
+            .for_each(|idle| drop(idle.connection.detach()));
     }
 }
 
@@ -142,7 +160,9 @@ impl Connection {
     }
 
     fn finish<T>(&mut self, result: Result<Result<T, sqlx::Error>, Elapsed>) -> Result<T, Refusal> {
-        let result = result.map_err(|elapsed| sqlx::Error::Io(elapsed.into())).flatten();
+        let result = result
+            .map_err(|elapsed| sqlx::Error::Io(elapsed.into()))
+            .flatten();
         let result = result.map_err(Refusal::from);
         self.is_reusable = !matches!(result, Err(Refusal::Unavailable { .. }));
         if !self.is_reusable {
@@ -156,7 +176,10 @@ impl Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         match self.inner.take() {
-            Some(connection) if self.is_reusable => self.idle.lock().push(Idle { since: Instant::now(), connection }),
+            Some(connection) if self.is_reusable => self.idle.lock().push(Idle {
+                since: Instant::now(),
+                connection,
+            }),
             // sqlx would wait forever for an unresponsive server, and would reuse one that has become a replica.
             connection => drop(connection.map(PoolConnection::detach)),
         }

@@ -64,7 +64,9 @@ impl Settings {
 /// Refuses an activity that needs a newer binary. The error is retryable, because a retry may reach an upgraded process.
 pub(super) fn check_reader_version(row: &AnyRow) -> Result<(), Refusal> {
     if row.try_get::<i64, _>("min_reader_version")? > READER_VERSION {
-        return Err(Refusal::Unavailable { server: "the newer flashlock version that this activity needs" });
+        return Err(Refusal::Unavailable {
+            server: "the newer flashlock version that this activity needs",
+        });
     }
     Ok(())
 }
@@ -75,12 +77,22 @@ impl From<Activity> for Settings {
             id: activity.id,
             strategy: activity.strategy,
             guard: activity.guard,
-            lock: activity.lock.map(|LockTerms { ttl_ms, wait_ms, watchdog }| LockSettings {
-                ttl_ms,
-                wait_ms,
-                watchdog,
-            }),
-            skus: activity.skus.into_iter().map(|SkuStock { sku, stock }| InitialStock { sku, stock }).collect(),
+            lock: activity.lock.map(
+                |LockTerms {
+                     ttl_ms,
+                     wait_ms,
+                     watchdog,
+                 }| LockSettings {
+                    ttl_ms,
+                    wait_ms,
+                    watchdog,
+                },
+            ),
+            skus: activity
+                .skus
+                .into_iter()
+                .map(|SkuStock { sku, stock }| InitialStock { sku, stock })
+                .collect(),
             opens_at: activity.opens_at,
             closes_at: activity.closes_at,
             pay_window_s: activity.pay_window_s,
@@ -98,8 +110,22 @@ impl From<Settings> for Activity {
             id: stored.id,
             strategy: stored.strategy,
             guard: stored.guard,
-            lock: stored.lock.map(|LockSettings { ttl_ms, wait_ms, watchdog }| LockTerms { ttl_ms, wait_ms, watchdog }),
-            skus: stored.skus.into_iter().map(|InitialStock { sku, stock }| SkuStock { sku, stock }).collect(),
+            lock: stored.lock.map(
+                |LockSettings {
+                     ttl_ms,
+                     wait_ms,
+                     watchdog,
+                 }| LockTerms {
+                    ttl_ms,
+                    wait_ms,
+                    watchdog,
+                },
+            ),
+            skus: stored
+                .skus
+                .into_iter()
+                .map(|InitialStock { sku, stock }| SkuStock { sku, stock })
+                .collect(),
             opens_at: stored.opens_at,
             closes_at: stored.closes_at,
             pay_window_s: stored.pay_window_s,

@@ -11,7 +11,9 @@ use uuid::Uuid;
 
 use super::settings::check_reader_version;
 use super::tag::{CLAIM_FENCE, LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
-use super::{Decoder, Dialect, Statement, Store, Tx, Workload, bind_all, parse, placeholders, time};
+use super::{
+    Decoder, Dialect, Statement, Store, Tx, Workload, bind_all, parse, placeholders, time,
+};
 use crate::domain::activity::{ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::Line;
@@ -63,7 +65,9 @@ pub struct Book {
 impl Stock {
     /// The first SKU that there is too little of.
     pub fn short_of<'a>(&self, lines: &'a [Line]) -> Option<&'a Sku> {
-        let short = lines.iter().find(|line| self.left_of(&line.sku) < line.quantity);
+        let short = lines
+            .iter()
+            .find(|line| self.left_of(&line.sku) < line.quantity);
         short.map(|line| &line.sku)
     }
 
@@ -74,10 +78,14 @@ impl Stock {
     /// Whether it sells now.
     pub fn check_open(&self) -> Result<(), Refusal> {
         match Phase::at(self.now, self.state, self.opens_at..self.closes_at) {
-            Phase::Scheduled => Err(Refusal::ActivityNotOpen { opens_at: self.opens_at }),
+            Phase::Scheduled => Err(Refusal::ActivityNotOpen {
+                opens_at: self.opens_at,
+            }),
             Phase::Open => Ok(()),
             Phase::Paused => Err(Refusal::ActivityPaused),
-            Phase::Ended | Phase::Closed => Err(Refusal::ActivityEnded { closes_at: self.closes_at }),
+            Phase::Ended | Phase::Closed => Err(Refusal::ActivityEnded {
+                closes_at: self.closes_at,
+            }),
         }
     }
 }
@@ -85,7 +93,10 @@ impl Stock {
 impl Store {
     pub async fn stock(&self, activity: Uuid) -> Result<Stock, Refusal> {
         let asked_at = Instant::now();
-        stock(&self.rows(select_stock(self.dialect, activity, "")).await?, asked_at)
+        stock(
+            &self.rows(select_stock(self.dialect, activity, "")).await?,
+            asked_at,
+        )
     }
 
     /// Returns the stock counts of several activities, by activity and SKU.
@@ -104,7 +115,13 @@ impl Store {
         let rows = self.rows(bind_all(select, activities)).await?;
         let decoder = Decoder {
             table: "activity_sku",
-            decode: |row| Ok((parse(row, "activity_id")?, parse(row, "sku")?, decode_units(row)?)),
+            decode: |row| {
+                Ok((
+                    parse(row, "activity_id")?,
+                    parse(row, "sku")?,
+                    decode_units(row)?,
+                ))
+            },
         };
         for (activity, sku, units) in self.decode_readable(&decoder, &rows) {
             counts.entry(activity).or_default().insert(sku, units);
@@ -122,7 +139,11 @@ impl Store {
                     "{CLAIM_FENCE} UPDATE activity_sku SET fence = ? \
                      WHERE activity_id = ? AND fence < ?"
                 );
-                self.dialect.sql(&claim).bind(token).bind(activity.to_string()).bind(token)
+                self.dialect
+                    .sql(&claim)
+                    .bind(token)
+                    .bind(activity.to_string())
+                    .bind(token)
             }
             None => {
                 let claim = format!(
@@ -135,7 +156,10 @@ impl Store {
         if tx.execute(claim).await? == 0 {
             return Err(Refusal::Conflict);
         }
-        let stock = stock(&tx.rows(select_stock(self.dialect, activity, "")).await?, tx.begun)?;
+        let stock = stock(
+            &tx.rows(select_stock(self.dialect, activity, "")).await?,
+            tx.begun,
+        )?;
         tx.commit().await?;
         Ok(stock)
     }
@@ -144,7 +168,14 @@ impl Store {
     pub async fn raise_fence_generation(&self, activity: Uuid, from: i64) -> Result<(), Refusal> {
         let raise = "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
                      WHERE activity_id = ? AND fence_generation = ?";
-        self.execute(self.dialect.sql(raise).bind(activity.to_string()).bind(from)).await.map(drop)
+        self.execute(
+            self.dialect
+                .sql(raise)
+                .bind(activity.to_string())
+                .bind(from),
+        )
+        .await
+        .map(drop)
     }
 
     /// One statement, so that stock and orders are of one moment.
@@ -156,8 +187,13 @@ impl Store {
              COUNT(*) AS live_orders FROM live_line WHERE activity_id = ? GROUP BY sku) held ON held.sku = s.sku \
              WHERE s.activity_id = ? ORDER BY s.sku",
         );
-        let _permit = self.isolated(Workload::Audit(activity)).workload_permit().await?;
-        let rows = self.rows(select.bind(activity.to_string()).bind(activity.to_string())).await?;
+        let _permit = self
+            .isolated(Workload::Audit(activity))
+            .workload_permit()
+            .await?;
+        let rows = self
+            .rows(select.bind(activity.to_string()).bind(activity.to_string()))
+            .await?;
         let book = |row: &AnyRow| {
             Ok(Book {
                 sku: parse(row, "sku")?,
@@ -181,7 +217,10 @@ impl Tx {
 
     /// Reads the stock as it was committed last.
     pub async fn stock(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
-        stock(&self.rows(select_stock(self.dialect, activity, "")).await?, self.begun)
+        stock(
+            &self.rows(select_stock(self.dialect, activity, "")).await?,
+            self.begun,
+        )
     }
 
     /// Takes the database's own lock for this activity, until the transaction has ended.
@@ -198,7 +237,11 @@ impl Tx {
                 self.release = Some("DO RELEASE_ALL_LOCKS()");
                 let lock = self.dialect.sql("SELECT GET_LOCK(?, 3) AS is_granted");
                 let rows = self.rows(lock.bind(activity.to_string())).await?;
-                match rows.first().map(|row| row.try_get("is_granted")).transpose()? {
+                match rows
+                    .first()
+                    .map(|row| row.try_get("is_granted"))
+                    .transpose()?
+                {
                     Some(1_i64) => Ok(()),
                     Some(_) | None => Err(Refusal::Busy),
                 }
@@ -207,25 +250,52 @@ impl Tx {
     }
 
     /// The present units of a SKU, and the version to write them with.
-    pub async fn stock_version(&mut self, activity: Uuid, sku: &Sku) -> Result<(i64, i64), Refusal> {
+    pub async fn stock_version(
+        &mut self,
+        activity: Uuid,
+        sku: &Sku,
+    ) -> Result<(i64, i64), Refusal> {
         let select = &format!(
             "{READ_VERSION} SELECT available, version FROM activity_sku \
              WHERE activity_id = ? AND sku = ?"
         );
-        let select = self.dialect.sql(select).bind(activity.to_string()).bind(sku.to_string());
+        let select = self
+            .dialect
+            .sql(select)
+            .bind(activity.to_string())
+            .bind(sku.to_string());
         let rows = self.rows(select).await?;
         let row = rows.first().ok_or(Refusal::Internal)?;
         Ok((row.try_get("available")?, row.try_get("version")?))
     }
 
     /// `false`: there are fewer than would be taken.
-    pub async fn add_stock(&mut self, activity: Uuid, sku: &Sku, units: i64) -> Result<bool, Refusal> {
-        self.write_stock("available + ?", units, "available + ? >= 0", &[units], activity, sku).await
+    pub async fn add_stock(
+        &mut self,
+        activity: Uuid,
+        sku: &Sku,
+        units: i64,
+    ) -> Result<bool, Refusal> {
+        self.write_stock(
+            "available + ?",
+            units,
+            "available + ? >= 0",
+            &[units],
+            activity,
+            sku,
+        )
+        .await
     }
 
     /// Writes an absolute figure: only what kept others away since it was read makes it right.
-    pub async fn set_stock(&mut self, activity: Uuid, sku: &Sku, units: i64) -> Result<bool, Refusal> {
-        self.write_stock("?", units, "1 = 1", &[], activity, sku).await
+    pub async fn set_stock(
+        &mut self,
+        activity: Uuid,
+        sku: &Sku,
+        units: i64,
+    ) -> Result<bool, Refusal> {
+        self.write_stock("?", units, "1 = 1", &[], activity, sku)
+            .await
     }
 
     /// `false`: another holder has claimed the stock since.
@@ -237,12 +307,27 @@ impl Tx {
         fence: Fence,
     ) -> Result<bool, Refusal> {
         let fence = [fence.generation, fence.token];
-        self.write_stock("?", units, "fence_generation = ? AND fence = ?", &fence, activity, sku).await
+        self.write_stock(
+            "?",
+            units,
+            "fence_generation = ? AND fence = ?",
+            &fence,
+            activity,
+            sku,
+        )
+        .await
     }
 
     /// `false`: it was written since that version was read.
-    pub async fn set_stock_at(&mut self, activity: Uuid, sku: &Sku, units: i64, version: i64) -> Result<bool, Refusal> {
-        self.write_stock("?", units, "version = ?", &[version], activity, sku).await
+    pub async fn set_stock_at(
+        &mut self,
+        activity: Uuid,
+        sku: &Sku,
+        units: i64,
+        version: i64,
+    ) -> Result<bool, Refusal> {
+        self.write_stock("?", units, "version = ?", &[version], activity, sku)
+            .await
     }
 
     /// A sale is written only while the activity sells: it may have been closed since it was looked at.
@@ -255,20 +340,33 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
     ) -> Result<bool, Refusal> {
-        let sells = if self.is_sale { "AND sells_until > {now}" } else { "" };
+        let sells = if self.is_sale {
+            "AND sells_until > {now}"
+        } else {
+            ""
+        };
         let update = self.dialect.sql(&format!(
             "{WRITE_STOCK} UPDATE activity_sku SET available = {available}, version = version + 1 \
              WHERE activity_id = ? AND sku = ? AND {condition} {sells}"
         ));
-        let update = update.bind(units).bind(activity.to_string()).bind(sku.to_string());
-        let update = operands.iter().fold(update, |update, operand| update.bind(*operand));
+        let update = update
+            .bind(units)
+            .bind(activity.to_string())
+            .bind(sku.to_string());
+        let update = operands
+            .iter()
+            .fold(update, |update, operand| update.bind(*operand));
         Ok(self.execute(update).await? == 1)
     }
 }
 
 /// One statement, so that state and stock are of one moment. Ascending, so that no two transactions lock crosswise.
 fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
-    let tag = if lock.is_empty() { READ_STOCK } else { LOCK_STOCK };
+    let tag = if lock.is_empty() {
+        READ_STOCK
+    } else {
+        LOCK_STOCK
+    };
     let select = format!(
         "{tag} SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, \
          sku, total, available, version, fence_generation, fence \
@@ -288,7 +386,10 @@ fn stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
         now: time(first, "now_ms")?,
         asked_at,
         skus: BTreeMap::new(),
-        fence: Fence { generation: first.try_get("fence_generation")?, token: first.try_get("fence")? },
+        fence: Fence {
+            generation: first.try_get("fence_generation")?,
+            token: first.try_get("fence")?,
+        },
     };
     for row in rows {
         stock.skus.insert(parse(row, "sku")?, decode_units(row)?);
@@ -297,5 +398,9 @@ fn stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
 }
 
 fn decode_units(row: &AnyRow) -> Result<Units, sqlx::Error> {
-    Ok(Units { total: row.try_get("total")?, left: row.try_get("available")?, version: row.try_get("version")? })
+    Ok(Units {
+        total: row.try_get("total")?,
+        left: row.try_get("available")?,
+        version: row.try_get("version")?,
+    })
 }

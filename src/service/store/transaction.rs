@@ -35,12 +35,21 @@ impl Store {
         let begun = Instant::now();
         let (permit, begin) = match self.dialect {
             Dialect::Sqlite => (Some(pool::acquire(&self.writer).await?), "BEGIN IMMEDIATE"),
-            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => (self.workload_permit().await?, "BEGIN"),
+            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => {
+                (self.workload_permit().await?, "BEGIN")
+            }
         };
 
         let mut connection = self.pool.get().await?;
         connection.raw(begin).await?;
-        Ok(Tx { dialect: self.dialect, begun, release: None, is_sale: false, connection: Some(connection), permit })
+        Ok(Tx {
+            dialect: self.dialect,
+            begun,
+            release: None,
+            is_sale: false,
+            connection: Some(connection),
+            permit,
+        })
     }
 }
 
@@ -69,17 +78,27 @@ impl Tx {
     }
 
     pub(super) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
-        self.connection.as_mut().ok_or(Refusal::Internal)?.rows(statement).await
+        self.connection
+            .as_mut()
+            .ok_or(Refusal::Internal)?
+            .rows(statement)
+            .await
     }
 
     pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
-        self.connection.as_mut().ok_or(Refusal::Internal)?.execute(statement).await
+        self.connection
+            .as_mut()
+            .ok_or(Refusal::Internal)?
+            .execute(statement)
+            .await
     }
 }
 
 impl Drop for Tx {
     fn drop(&mut self) {
-        let Some(mut connection) = self.connection.take() else { return };
+        let Some(mut connection) = self.connection.take() else {
+            return;
+        };
         // Closing the connection both rolls back and releases a session-level lock.
         connection.is_reusable &= self.release.is_none();
         if connection.is_reusable {

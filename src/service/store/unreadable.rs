@@ -43,7 +43,15 @@ impl Reports {
 
     fn add(&self, table: &str, row: &AnyRow, cause: &sqlx::Error) {
         let name = format!("{table} row {:?}", text(row, "id").unwrap_or_default());
-        let activity = parse(row, if table == "activity" { "id" } else { "activity_id" }).unwrap_or_default();
+        let activity = parse(
+            row,
+            if table == "activity" {
+                "id"
+            } else {
+                "activity_id"
+            },
+        )
+        .unwrap_or_default();
         let message = format!("{name} is unreadable: {cause}");
 
         let mut reports = self.current();
@@ -53,7 +61,14 @@ impl Reports {
             }
             tracing::error!(%activity, "{message}");
         }
-        reports.insert(name, UnreadableRow { activity, message, seen_at: Instant::now() });
+        reports.insert(
+            name,
+            UnreadableRow {
+                activity,
+                message,
+                seen_at: Instant::now(),
+            },
+        );
     }
 }
 
@@ -73,7 +88,9 @@ impl Store {
 
     /// Decodes a batch, reporting and skipping unreadable rows.
     pub(super) fn decode_readable<T>(&self, decoder: &Decoder<T>, rows: &[AnyRow]) -> Vec<T> {
-        rows.iter().filter_map(|row| self.decode(decoder, row).ok()).collect()
+        rows.iter()
+            .filter_map(|row| self.decode(decoder, row).ok())
+            .collect()
     }
 
     /// Reads `limit` readable rows, so that a shorter page still means the end of the list.

@@ -19,7 +19,10 @@ impl Strategy for ForUpdate {
         let stock = tx.stock_for_update(activity.id).await?;
         let written = tx.write(activity, change, &stock).await?;
         for (sku, units) in &written.units {
-            if !tx.set_stock(activity.id, sku, stock.left_of(sku) + units).await? {
+            if !tx
+                .set_stock(activity.id, sku, stock.left_of(sku) + units)
+                .await?
+            {
                 return Err(Refusal::Conflict);
             }
         }

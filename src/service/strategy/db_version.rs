@@ -30,7 +30,10 @@ impl Strategy for Version {
                 if left + units < 0 || attempt == TRIES_MAX {
                     return Err(Refusal::Conflict);
                 }
-                if tx.set_stock_at(activity.id, sku, left + units, version).await? {
+                if tx
+                    .set_stock_at(activity.id, sku, left + units, version)
+                    .await?
+                {
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(rand::random_range(0..=attempt))).await;

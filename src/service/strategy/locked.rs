@@ -59,13 +59,15 @@ impl<L: Lock> Strategy for Locked<L> {
             Some(Plant::ReleaseBeforeCommit | Plant::ConstantToken) | None => None,
         };
         let lock = journal::acquire(&self.0, activity).await;
-        metrics::histogram!("flashlock_lock_wait_seconds", "strategy" => strategy.clone()).record(asked_at.elapsed());
+        metrics::histogram!("flashlock_lock_wait_seconds", "strategy" => strategy.clone())
+            .record(asked_at.elapsed());
         let (mut lock, held_from) = (lock?, Instant::now());
         if planted == Some(&Plant::ReleaseBeforeCommit) {
             lock = plant::give_back(lock).await;
         }
         let written = write(store, activity, change, &*lock, early).await;
-        metrics::histogram!("flashlock_lock_hold_seconds", "strategy" => strategy).record(held_from.elapsed());
+        metrics::histogram!("flashlock_lock_hold_seconds", "strategy" => strategy)
+            .record(held_from.elapsed());
         // After the commit: who got the lock earlier would read the old stock.
         lock.release().await;
         written
@@ -96,7 +98,10 @@ async fn write(
     for (sku, units) in &written.units {
         let left = stock.left_of(sku) + units;
         let is_written = match guard {
-            Guard::Fence => tx.set_stock_fenced(activity.id, sku, left, stock.fence).await?,
+            Guard::Fence => {
+                tx.set_stock_fenced(activity.id, sku, left, stock.fence)
+                    .await?
+            }
             Guard::None | Guard::Lease => tx.set_stock(activity.id, sku, left).await?,
         };
         if !is_written {
@@ -118,7 +123,9 @@ async fn claim(store: &Store, activity: Uuid, lock: &dyn Held) -> Result<Stock, 
     match store.claim(activity, lock.token()).await {
         Err(Refusal::Conflict) if lock.is_held() => {
             let fence = store.stock(activity).await?.fence;
-            store.raise_fence_generation(activity, fence.generation).await?;
+            store
+                .raise_fence_generation(activity, fence.generation)
+                .await?;
             metrics::counter!("flashlock_fence_generations_total").increment(1);
             tracing::warn!(%activity, ?fence, token = lock.token(), "the lock server has lost its counter");
             store.claim(activity, lock.token()).await
@@ -135,15 +142,25 @@ impl Lock for LockClient {
         let terms = activity.lock.unwrap_or_default();
         let ms = |ms: i64| Duration::from_millis(ms.unsigned_abs());
         let ttl = ms(terms.ttl_ms);
-        let hold_max = if terms.watchdog { HOLD_MAX.max(ttl) } else { ttl };
-        let client = self.with(LockOptions { wait: ms(terms.wait_ms), ttl, hold_max });
+        let hold_max = if terms.watchdog {
+            HOLD_MAX.max(ttl)
+        } else {
+            ttl
+        };
+        let client = self.with(LockOptions {
+            wait: ms(terms.wait_ms),
+            ttl,
+            hold_max,
+        });
         let name = activity.id.to_string().parse().map_err(Refusal::invalid)?;
         match LockClient::acquire(&client, &name).await {
             Ok(guard) => Ok(Box::new(guard)),
             Err(AcquireError::Busy) => Err(Refusal::Busy),
             Err(error @ (AcquireError::Unavailable(_) | AcquireError::Unknown(_))) => {
                 tracing::warn!(%error, "no lock");
-                Err(Refusal::Unavailable { server: "the lock server" })
+                Err(Refusal::Unavailable {
+                    server: "the lock server",
+                })
             }
         }
     }

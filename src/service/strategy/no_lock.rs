@@ -36,7 +36,8 @@ impl Lock for NoLock {
             // All at once, each would claim the stock before another has written, and nobody would ever buy. Spread
             // over this time one in three does, also beside another process.
             let apart_ms = 4 * buyers * pace.took_ms.load(Ordering::Relaxed).max(1);
-            tokio::time::sleep(Duration::from_millis(apart_ms.into()).mul_f64(rand::random())).await;
+            tokio::time::sleep(Duration::from_millis(apart_ms.into()).mul_f64(rand::random()))
+                .await;
             turn.1 = Instant::now();
         }
         Ok(Box::new(turn))
@@ -48,7 +49,10 @@ impl Held for Turn {}
 impl Drop for Turn {
     fn drop(&mut self) {
         let Self(pace, begun) = self;
-        pace.took_ms.store(begun.elapsed().as_millis().min(TOOK_MAX_MS) as u32, Ordering::Relaxed);
+        pace.took_ms.store(
+            begun.elapsed().as_millis().min(TOOK_MAX_MS) as u32,
+            Ordering::Relaxed,
+        );
         pace.buyers.fetch_sub(1, Ordering::Relaxed);
     }
 }

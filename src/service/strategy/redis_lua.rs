@@ -15,11 +15,24 @@ pub struct Lua;
 
 #[async_trait]
 impl Admit for Lua {
-    async fn admit(&self, gate: &Gate, orders: &[Arc<NewOrder>]) -> RedisResult<Option<Vec<Admission>>> {
+    async fn admit(
+        &self,
+        gate: &Gate,
+        orders: &[Arc<NewOrder>],
+    ) -> RedisResult<Option<Vec<Admission>>> {
         let mut admit = cmd("EVALSHA");
-        admit.arg(gate.script().get_hash()).arg(3).arg(&gate.left).arg(&gate.holds).arg(&gate.buyers).arg(HOLDS_MAX);
+        admit
+            .arg(gate.script().get_hash())
+            .arg(3)
+            .arg(&gate.left)
+            .arg(&gate.holds)
+            .arg(&gate.buyers)
+            .arg(HOLDS_MAX);
         for order in orders {
-            admit.arg(order.id.purchase.to_string()).arg(order.user.to_string()).arg(record(order));
+            admit
+                .arg(order.id.purchase.to_string())
+                .arg(order.user.to_string())
+                .arg(record(order));
             admit.arg(order.lines.len());
             for line in &order.lines {
                 admit.arg(line.sku.to_string()).arg(line.quantity);
@@ -27,7 +40,9 @@ impl Admit for Lua {
         }
         match gate.query::<Vec<Vec<String>>>(&admit).await {
             Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => Ok(None),
-            answers => Ok(Some(answers?.iter().map(|answer| admission(answer)).collect())),
+            answers => Ok(Some(
+                answers?.iter().map(|answer| admission(answer)).collect(),
+            )),
         }
     }
 }
@@ -38,7 +53,9 @@ fn admission(answer: &[String]) -> Admission {
         ["ADMITTED"] => Admission::Admitted,
         ["REPLAY"] => Admission::Replay,
         ["BUYER", purchase] => Admission::Buyer(purchase.parse().unwrap_or_default()),
-        ["SOLD_OUT", sku] => Sku::try_from(sku.to_string()).map_or(Admission::Unknown, Admission::SoldOut),
+        ["SOLD_OUT", sku] => {
+            Sku::try_from(sku.to_string()).map_or(Admission::Unknown, Admission::SoldOut)
+        }
         ["FULL"] => Admission::Full,
         _ => Admission::Unknown,
     }

@@ -20,7 +20,11 @@ pub struct Watch;
 
 #[async_trait]
 impl Admit for Watch {
-    async fn admit(&self, gate: &Gate, orders: &[Arc<NewOrder>]) -> RedisResult<Option<Vec<Admission>>> {
+    async fn admit(
+        &self,
+        gate: &Gate,
+        orders: &[Arc<NewOrder>],
+    ) -> RedisResult<Option<Vec<Admission>>> {
         // WATCH belongs to a connection, so none is shared while it is used.
         let mut connection = gate.redis.take_own();
         let mut answers = Some(vec![Admission::Unknown; orders.len()]);
@@ -45,14 +49,33 @@ async fn try_to_admit(
 ) -> RedisResult<Option<Option<Vec<Admission>>>> {
     let mut read = pipe();
     read.cmd("WATCH").arg(&gate.left).arg(&gate.buyers).ignore();
-    read.cmd("SCRIPT").arg("EXISTS").arg(gate.script().get_hash());
-    read.cmd("TIME").cmd("HLEN").arg(&gate.holds).cmd("HGETALL").arg(&gate.left);
+    read.cmd("SCRIPT")
+        .arg("EXISTS")
+        .arg(gate.script().get_hash());
+    read.cmd("TIME")
+        .cmd("HLEN")
+        .arg(&gate.holds)
+        .cmd("HGETALL")
+        .arg(&gate.left);
     let users = orders.iter().map(|order| order.user.to_string());
-    read.cmd("HMGET").arg(&gate.buyers).arg(users.collect::<Vec<_>>());
-    let ended_fields: Vec<_> = orders.iter().map(|order| format!("\t{}", order.id.purchase)).collect();
+    read.cmd("HMGET")
+        .arg(&gate.buyers)
+        .arg(users.collect::<Vec<_>>());
+    let ended_fields: Vec<_> = orders
+        .iter()
+        .map(|order| format!("\t{}", order.id.purchase))
+        .collect();
     read.cmd("HMGET").arg(&gate.buyers).arg(ended_fields);
-    type Read = ((bool,), (i64, i64), i64, HashMap<String, i64>, Vec<Option<String>>, Vec<Option<String>>);
-    let ((has_script,), (now_s, now_us), holds, mut left, buyers, ended): Read = read.query_async(connection).await?;
+    type Read = (
+        (bool,),
+        (i64, i64),
+        i64,
+        HashMap<String, i64>,
+        Vec<Option<String>>,
+        Vec<Option<String>>,
+    );
+    let ((has_script,), (now_s, now_us), holds, mut left, buyers, ended): Read =
+        read.query_async(connection).await?;
     if !has_script {
         unwatch(connection, gate).await?;
         return Ok(Some(None));
@@ -71,8 +94,12 @@ async fn try_to_admit(
             Some(id) if !id.starts_with('-') => Admission::Buyer(id.parse().unwrap_or_default()),
             Some(_) | None if room <= 0 => Admission::Full,
             Some(_) | None => {
-                let left_of = |sku: &crate::domain::activity::Sku| left.get(&sku.to_string()).copied();
-                let short = order.lines.iter().find(|line| left_of(&line.sku).is_none_or(|left| left < line.quantity));
+                let left_of =
+                    |sku: &crate::domain::activity::Sku| left.get(&sku.to_string()).copied();
+                let short = order
+                    .lines
+                    .iter()
+                    .find(|line| left_of(&line.sku).is_none_or(|left| left < line.quantity));
                 match short {
                     Some(line) if left_of(&line.sku).is_none() => Admission::Unknown,
                     Some(line) => Admission::SoldOut(line.sku.clone()),
@@ -82,12 +109,23 @@ async fn try_to_admit(
         };
         if answer == Admission::Admitted {
             for line in &order.lines {
-                left.entry(line.sku.to_string()).and_modify(|left| *left -= line.quantity);
+                left.entry(line.sku.to_string())
+                    .and_modify(|left| *left -= line.quantity);
                 changed.insert(line.sku.to_string());
             }
             let hold = format!("{} {}", now_s * 1000 + now_us / 1000, record(order));
-            write.cmd("HSET").arg(&gate.holds).arg(purchase.to_string()).arg(hold).ignore();
-            write.cmd("HSET").arg(&gate.buyers).arg(order.user.to_string()).arg(purchase.to_string()).ignore();
+            write
+                .cmd("HSET")
+                .arg(&gate.holds)
+                .arg(purchase.to_string())
+                .arg(hold)
+                .ignore();
+            write
+                .cmd("HSET")
+                .arg(&gate.buyers)
+                .arg(order.user.to_string())
+                .arg(purchase.to_string())
+                .ignore();
             admitted.insert(order.user.clone(), purchase);
             room -= 1;
         }
@@ -98,7 +136,12 @@ async fn try_to_admit(
         return Ok(Some(Some(answers)));
     }
     for sku in changed {
-        write.cmd("HSET").arg(&gate.left).arg(&sku).arg(left[&sku]).ignore();
+        write
+            .cmd("HSET")
+            .arg(&gate.left)
+            .arg(&sku)
+            .arg(left[&sku])
+            .ignore();
     }
     let written: Option<()> = write.query_async(connection).await?;
     Ok(written.map(|()| Some(answers)))
@@ -106,5 +149,12 @@ async fn try_to_admit(
 
 /// With a key, by which a cluster finds the node that watches.
 async fn unwatch(connection: &mut Redis, gate: &Gate) -> RedisResult<()> {
-    pipe().cmd("UNWATCH").ignore().cmd("EXISTS").arg(&gate.left).ignore().query_async(connection).await
+    pipe()
+        .cmd("UNWATCH")
+        .ignore()
+        .cmd("EXISTS")
+        .arg(&gate.left)
+        .ignore()
+        .query_async(connection)
+        .await
 }

@@ -46,7 +46,10 @@ impl Contract {
         for operation in operations(document) {
             let route = format!("{} {}", operation.method, operation.path);
             contract.guarantees.insert(route.clone());
-            contract.guarantees.insert(format!("{route} has the id {}", operation.definition["operationId"]));
+            contract.guarantees.insert(format!(
+                "{route} has the id {}",
+                operation.definition["operationId"]
+            ));
             contract.add_request(document, &operation, &route);
             contract.add_responses(document, &operation, &route);
         }
@@ -64,14 +67,21 @@ impl Contract {
     }
 
     fn add_request(&mut self, document: &Value, operation: &Operation<'_>, route: &str) {
-        for parameter in items(&operation.path_item["parameters"]).chain(items(&operation.definition["parameters"])) {
+        for parameter in items(&operation.path_item["parameters"])
+            .chain(items(&operation.definition["parameters"]))
+        {
             let parameter = resolve(document, parameter);
             let name = match string(&parameter["in"]) {
                 "path" => continue,
                 "header" => format!("header {}", string(&parameter["name"]).to_lowercase()),
                 place => format!("{place} {}", string(&parameter["name"])),
             };
-            self.add_schema(document, &parameter["schema"], &format!("{route} {name}"), Direction::Request);
+            self.add_schema(
+                document,
+                &parameter["schema"],
+                &format!("{route} {name}"),
+                Direction::Request,
+            );
             if parameter["required"] == true {
                 self.require(route, &name);
             }
@@ -79,7 +89,12 @@ impl Contract {
 
         let body = resolve(document, &operation.definition["requestBody"]);
         for (_, content) in entries(&body["content"]) {
-            self.add_schema(document, &content["schema"], &format!("{route} request"), Direction::Request);
+            self.add_schema(
+                document,
+                &content["schema"],
+                &format!("{route} request"),
+                Direction::Request,
+            );
         }
         if body["required"] == true {
             self.require(route, "request body");
@@ -91,12 +106,21 @@ impl Contract {
             let response = resolve(document, response);
 
             // An operation may stop failing in some way, so problems are compared across the whole API.
-            let is_problem = response["content"].get("application/problem+json").is_some();
-            let location = if is_problem { "problem".to_string() } else { format!("{route} {status}") };
+            let is_problem = response["content"]
+                .get("application/problem+json")
+                .is_some();
+            let location = if is_problem {
+                "problem".to_string()
+            } else {
+                format!("{route} {status}")
+            };
             self.guarantees.insert(location.clone());
 
             for (header, _) in entries(&response["headers"]) {
-                self.guarantees.insert(format!("{location} has the header {}", header.to_lowercase()));
+                self.guarantees.insert(format!(
+                    "{location} has the header {}",
+                    header.to_lowercase()
+                ));
             }
             for (_, content) in entries(&response["content"]) {
                 self.add_schema(document, &content["schema"], &location, Direction::Response);
@@ -104,13 +128,22 @@ impl Contract {
         }
     }
 
-    fn add_schema(&mut self, document: &Value, schema: &Value, location: &str, direction: Direction) {
+    fn add_schema(
+        &mut self,
+        document: &Value,
+        schema: &Value,
+        location: &str,
+        direction: Direction,
+    ) {
         if !schema.is_object() || location.matches(['.', '[']).count() > DEPTH_MAX {
             return;
         }
         self.add_keywords(schema, location, direction);
 
-        for part in referenced(document, schema).into_iter().chain(items(&schema["allOf"])) {
+        for part in referenced(document, schema)
+            .into_iter()
+            .chain(items(&schema["allOf"]))
+        {
             self.add_schema(document, part, location, direction);
         }
         self.add_alternatives(document, schema, location, direction);
@@ -118,14 +151,27 @@ impl Contract {
         for (name, property) in entries(&schema["properties"]) {
             self.add_schema(document, property, &format!("{location}.{name}"), direction);
         }
-        self.add_schema(document, &schema["items"], &format!("{location}[]"), direction);
-        self.add_schema(document, &schema["additionalProperties"], &format!("{location}.*"), direction);
+        self.add_schema(
+            document,
+            &schema["items"],
+            &format!("{location}[]"),
+            direction,
+        );
+        self.add_schema(
+            document,
+            &schema["additionalProperties"],
+            &format!("{location}.*"),
+            direction,
+        );
     }
 
     fn add_keywords(&mut self, schema: &Value, location: &str, direction: Direction) {
         self.guarantees.insert(location.to_string());
 
-        for json_type in items(&schema["type"]).map(string).chain(schema["type"].as_str()) {
+        for json_type in items(&schema["type"])
+            .map(string)
+            .chain(schema["type"].as_str())
+        {
             // A response field may stop being nullable.
             if json_type != "null" || direction == Direction::Request {
                 self.guarantees.insert(has_type(location, json_type));
@@ -142,7 +188,13 @@ impl Contract {
     }
 
     /// Adds `oneOf` and `anyOf`. A field is required only if every alternative that has its parent requires it.
-    fn add_alternatives(&mut self, document: &Value, schema: &Value, location: &str, direction: Direction) {
+    fn add_alternatives(
+        &mut self,
+        document: &Value,
+        schema: &Value,
+        location: &str,
+        direction: Direction,
+    ) {
         let mut alternatives = Vec::new();
         for alternative in items(&schema["oneOf"]).chain(items(&schema["anyOf"])) {
             let mut contract = Self::default();
@@ -150,31 +202,55 @@ impl Contract {
             alternatives.push(contract);
         }
 
-        for input in alternatives.iter().flat_map(|alternative| &alternative.required_inputs) {
-            if !alternatives.iter().any(|alternative| alternative.allows_omitting(input)) {
+        for input in alternatives
+            .iter()
+            .flat_map(|alternative| &alternative.required_inputs)
+        {
+            if !alternatives
+                .iter()
+                .any(|alternative| alternative.allows_omitting(input))
+            {
                 self.required_inputs.insert(input.clone());
             }
         }
-        self.guarantees.extend(alternatives.into_iter().flat_map(|alternative| alternative.guarantees));
+        self.guarantees.extend(
+            alternatives
+                .into_iter()
+                .flat_map(|alternative| alternative.guarantees),
+        );
     }
 
     fn allows_omitting(&self, input: &Input) -> bool {
-        self.guarantees.contains(&has_type(&input.parent, "object")) && !self.required_inputs.contains(input)
+        self.guarantees.contains(&has_type(&input.parent, "object"))
+            && !self.required_inputs.contains(input)
     }
 
     fn require(&mut self, parent: &str, name: &str) {
-        self.required_inputs.insert(Input { parent: parent.to_string(), name: name.to_string() });
+        self.required_inputs.insert(Input {
+            parent: parent.to_string(),
+            name: name.to_string(),
+        });
     }
 }
 
 pub fn operations(document: &Value) -> Vec<Operation<'_>> {
     let mut operations = Vec::new();
     for (path, path_item) in entries(&document["paths"]) {
-        let segments: Vec<&str> = path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect();
+        let segments: Vec<&str> = path
+            .split('/')
+            .map(|part| if part.starts_with('{') { "{}" } else { part })
+            .collect();
         let path = segments.join("/");
 
-        for (method, definition) in entries(path_item).filter(|(key, _)| METHODS.contains(&key.as_str())) {
-            operations.push(Operation { method: method.to_uppercase(), path: path.clone(), path_item, definition });
+        for (method, definition) in
+            entries(path_item).filter(|(key, _)| METHODS.contains(&key.as_str()))
+        {
+            operations.push(Operation {
+                method: method.to_uppercase(),
+                path: path.clone(),
+                path_item,
+                definition,
+            });
         }
     }
     operations
@@ -182,10 +258,19 @@ pub fn operations(document: &Value) -> Vec<Operation<'_>> {
 
 /// Lists the status, type and fields of every example problem anywhere in `value`.
 pub fn problems(value: &Value) -> BTreeSet<String> {
-    if let Some(problem_type) = value["type"].as_str().filter(|name| name.starts_with("/problems/")) {
-        return entries(value).map(|(field, _)| format!("{} {problem_type} has {field}", value["status"])).collect();
+    if let Some(problem_type) = value["type"]
+        .as_str()
+        .filter(|name| name.starts_with("/problems/"))
+    {
+        return entries(value)
+            .map(|(field, _)| format!("{} {problem_type} has {field}", value["status"]))
+            .collect();
     }
-    entries(value).map(|(_, child)| child).chain(items(value)).flat_map(problems).collect()
+    entries(value)
+        .map(|(_, child)| child)
+        .chain(items(value))
+        .flat_map(problems)
+        .collect()
 }
 
 fn has_type(location: &str, json_type: &str) -> String {
@@ -194,7 +279,11 @@ fn has_type(location: &str, json_type: &str) -> String {
 
 fn referenced<'a>(document: &'a Value, value: &Value) -> Option<&'a Value> {
     let pointer = value["$ref"].as_str()?.trim_start_matches('#');
-    Some(document.pointer(pointer).unwrap_or_else(|| panic!("{pointer} does not exist")))
+    Some(
+        document
+            .pointer(pointer)
+            .unwrap_or_else(|| panic!("{pointer} does not exist")),
+    )
 }
 
 fn resolve<'a>(document: &'a Value, value: &'a Value) -> &'a Value {
@@ -210,5 +299,7 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn string(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
+    value
+        .as_str()
+        .unwrap_or_else(|| panic!("{value} is not a string"))
 }

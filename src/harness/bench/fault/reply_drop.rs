@@ -4,13 +4,40 @@ use super::*;
 
 /// The first command that names the lock takes it, and the next one gives it back.
 const TAKE: &[&str] = &["}:lock"];
-const GRANT: Place = Place { name: "grant", on: Way::Locks(1), point: Point::Answer(TAKE) };
-const GRANT_OF_THREE: Place = Place { name: "grant_of_three", on: Way::Locks(3), point: Point::Answer(TAKE) };
-const GRANT_NODE: Place = Place { name: "grant", on: Way::Locks(1), point: Point::Answer(&["/lk-"]) };
-const GRANT_KEY: Place = Place { name: "grant", on: Way::Locks(1), point: Point::Answer(&["flashlock:lock:"]) };
-const GRANT_ROW: Place = in_database("grant", Point::Answer(&[crate::lock::database::TAKE_LEASE_TAG]));
-const RELEASE: Place = Place { name: "release", on: Way::Locks(1), point: Point::Answer(&["}:lock", "}:lock"]) };
-const ADMIT: Place = Place { name: "admit", on: Way::Locks(1), point: Point::Answer(&["EVALSHA"]) };
+const GRANT: Place = Place {
+    name: "grant",
+    on: Way::Locks(1),
+    point: Point::Answer(TAKE),
+};
+const GRANT_OF_THREE: Place = Place {
+    name: "grant_of_three",
+    on: Way::Locks(3),
+    point: Point::Answer(TAKE),
+};
+const GRANT_NODE: Place = Place {
+    name: "grant",
+    on: Way::Locks(1),
+    point: Point::Answer(&["/lk-"]),
+};
+const GRANT_KEY: Place = Place {
+    name: "grant",
+    on: Way::Locks(1),
+    point: Point::Answer(&["flashlock:lock:"]),
+};
+const GRANT_ROW: Place = in_database(
+    "grant",
+    Point::Answer(&[crate::lock::database::TAKE_LEASE_TAG]),
+);
+const RELEASE: Place = Place {
+    name: "release",
+    on: Way::Locks(1),
+    point: Point::Answer(&["}:lock", "}:lock"]),
+};
+const ADMIT: Place = Place {
+    name: "admit",
+    on: Way::Locks(1),
+    point: Point::Answer(&["EVALSHA"]),
+};
 
 #[rustfmt::skip]
 pub(super) const REPLY_DROP: Fault = Fault {

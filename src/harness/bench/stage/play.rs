@@ -68,20 +68,32 @@ fn begin(cell: &Cell) -> (Trial, Journal) {
         is_unrenewed: !cell.fault.is_renewed,
         stock: 20,
         // Only its lease protects a lock without a guard: on a busy machine, a crowd would oversell by itself.
-        crowd: if cell.guard == "none" && LOCKS.contains(&cell.strategy) { 1 } else { 16 },
+        crowd: if cell.guard == "none" && LOCKS.contains(&cell.strategy) {
+            1
+        } else {
+            16
+        },
         batch_max: 1,
         fault: Some(format!("{} at its {}", cell.fault.name, cell.of.at.name)),
         ..Trial::default()
     };
     let journal = Journal::default();
     // Who oversells has more in its orders than in its stock.
-    let oversold: &[_] = if cell.of.expect == Expect::Oversells { &["S1", "S2"] } else { &[] };
+    let oversold: &[_] = if cell.of.expect == Expect::Oversells {
+        &["S1", "S2"]
+    } else {
+        &[]
+    };
     let lasts = Duration::from_millis(lease_ms(cell)) * cell.fault.leases.max(1);
     journal.add(
         "stage",
         What::Cell(journal::Cell {
             name: cell.name().into(),
-            breaks: oversold.iter().chain(cell.fault.breaks).map(|id| (*id).into()).collect(),
+            breaks: oversold
+                .iter()
+                .chain(cell.fault.breaks)
+                .map(|id| (*id).into())
+                .collect(),
             recovery_ms_max: (lasts.min(WORK_MAX) + cell.fault.recovery).as_millis() as u64,
             why: cell.of.why.into(),
         }),
@@ -96,7 +108,12 @@ fn not_played(cell: &Cell, journal: &Journal, why: &str) {
 
 impl Stage {
     /// A cell that hangs or fails is unknown, and the others go on. Answers whether its fault has landed.
-    pub async fn play_to_file(&mut self, cell: &Cell, is_spared: bool, file: &Path) -> Result<bool, LabError> {
+    pub async fn play_to_file(
+        &mut self,
+        cell: &Cell,
+        is_spared: bool,
+        file: &Path,
+    ) -> Result<bool, LabError> {
         let (trial, journal) = begin(cell);
         let played = timeout(CELL_MAX, self.play(cell, &trial, &journal, is_spared)).await;
         let why = match played {
@@ -112,22 +129,44 @@ impl Stage {
         if let Err(why) = self.revive().await {
             crate::service::logging::print_notice(format_args!("{}: {why}", cell.name()));
         }
-        Ok(journal.events().iter().any(|Event(_, _, what)| matches!(what, What::Landed { .. })))
+        Ok(journal
+            .events()
+            .iter()
+            .any(|Event(_, _, what)| matches!(what, What::Landed { .. })))
     }
 
-    async fn play(&mut self, cell: &Cell, trial: &Trial, journal: &Journal, is_spared: bool) -> Result<(), LabError> {
+    async fn play(
+        &mut self,
+        cell: &Cell,
+        trial: &Trial,
+        journal: &Journal,
+        is_spared: bool,
+    ) -> Result<(), LabError> {
         let all = Shop::of(vec![Arc::clone(&self.victim), Arc::clone(&self.rival)])?;
         let rivals = Shop::of(vec![Arc::clone(&self.rival)])?;
-        let sale = Sale { activity: rivals.open(trial).await?, journal };
+        let sale = Sale {
+            activity: rivals.open(trial).await?,
+            journal,
+        };
         let way = cell.of.at.on;
-        let (activity, lease) = (sale.activity.to_string(), Duration::from_millis(lease_ms(cell)));
-        self.now = Now { activity, way, lease, kept_since: Instant::now() };
+        let (activity, lease) = (
+            sale.activity.to_string(),
+            Duration::from_millis(lease_ms(cell)),
+        );
+        self.now = Now {
+            activity,
+            way,
+            lease,
+            kept_since: Instant::now(),
+        };
         // An order that is there before it strikes has to be there after it.
         let (_, early) = rivals.buy(&sale, 0, "early", 0, now()).await;
         (cell.fault.prepare)(self).await?;
         let victim = async {
             match early {
-                Some(order) if cell.of.at.name == CLOSE.name => all.change(&sale, 0, "cancel", "early", &order).await,
+                Some(order) if cell.of.at.name == CLOSE.name => {
+                    all.change(&sale, 0, "cancel", "early", &order).await
+                }
                 _ => drop(all.buy(&sale, 0, "victim", 0, now()).await),
             }
         };
@@ -139,12 +178,18 @@ impl Stage {
             sleep(cell.fault.keeps_units).await;
             buyers.buy_rest().await;
         }
-        for service in [&self.victim, &self.rival].into_iter().filter(|node| node.process.ended().is_none()) {
+        for service in [&self.victim, &self.rival]
+            .into_iter()
+            .filter(|node| node.process.ended().is_none())
+        {
             journal.add("stage", What::Work(service.work().await));
         }
         all.rest().await;
         let locks = std::fs::read_to_string(&self.lock_journal).unwrap_or_default();
-        for line in locks.lines().filter(|line| line.contains(&self.now.activity)) {
+        for line in locks
+            .lines()
+            .filter(|line| line.contains(&self.now.activity))
+        {
             journal.add_event(serde_json::from_str(line).map_err(std::io::Error::other)?);
         }
         for line in self.ask(WRITES).await?.lines() {
@@ -157,7 +202,13 @@ impl Stage {
     }
 
     /// The fault, from when the victim stands at its point until it goes on.
-    async fn strike(&mut self, cell: &Cell, rivals: &Shop, sale: &Sale<'_>, is_spared: bool) -> Result<(), LabError> {
+    async fn strike(
+        &mut self,
+        cell: &Cell,
+        rivals: &Shop,
+        sale: &Sale<'_>,
+        is_spared: bool,
+    ) -> Result<(), LabError> {
         let (fault, of) = (cell.fault, cell.of);
         join_all(self.tapped().map(|tap| tap.keep(of.at.point))).await;
         self.now.kept_since = Instant::now();
@@ -182,7 +233,9 @@ impl Stage {
             let (sold, waiting) = loop {
                 let (sold, waiting) = stage.rivals().await?;
                 let has_shown = match of.expect {
-                    Expect::Oversells | Expect::Holds => sold == RIVALS || waiting > 0 || begun.elapsed() > RIVALS_MAX,
+                    Expect::Oversells | Expect::Holds => {
+                        sold == RIVALS || waiting > 0 || begun.elapsed() > RIVALS_MAX
+                    }
                     Expect::Survives | Expect::KeepsOut => struck.elapsed() > KEPT_OUT,
                 };
                 if has_shown || is_spared {
@@ -206,13 +259,36 @@ impl Stage {
             // A victim that left before its request went on was hit by something else.
             if before != after && is_proven && (answer != NOTHING || is_answer_right) {
                 // Those who wait have read the stock already, or will read it when they go on.
-                let oversold = if of.expect == Expect::Oversells { sold + waiting } else { 0 };
-                let is_answer_right = is_answer_right && (of.expect != Expect::KeepsOut || sold == 0);
-                sale.journal.add("stage", What::Landed { sold, waiting, oversold, is_answer_right });
+                let oversold = if of.expect == Expect::Oversells {
+                    sold + waiting
+                } else {
+                    0
+                };
+                let is_answer_right =
+                    is_answer_right && (of.expect != Expect::KeepsOut || sold == 0);
+                sale.journal.add(
+                    "stage",
+                    What::Landed {
+                        sold,
+                        waiting,
+                        oversold,
+                        is_answer_right,
+                    },
+                );
             }
-            let not = if is_answer_right { String::new() } else { format!(", not {}", of.answer) };
-            sale.journal.add("stage", What::Fault(format!("{answer}{not}: {}", of.why).into()));
-            sale.journal.add("witness", What::Fault(format!("{} → {}", before.trim(), after.trim()).into()));
+            let not = if is_answer_right {
+                String::new()
+            } else {
+                format!(", not {}", of.answer)
+            };
+            sale.journal.add(
+                "stage",
+                What::Fault(format!("{answer}{not}: {}", of.why).into()),
+            );
+            sale.journal.add(
+                "witness",
+                What::Fault(format!("{} → {}", before.trim(), after.trim()).into()),
+            );
             Ok::<_, LabError>(())
         };
         join!(heal, rivals_buy).0
@@ -221,6 +297,9 @@ impl Stage {
     async fn rivals(&self) -> Result<(i64, i64), LabError> {
         let said = self.ask(RIVALS_NOW).await?;
         let mut counts = said.split('|').flat_map(str::parse);
-        Ok((counts.next().unwrap_or_default(), counts.next().unwrap_or_default()))
+        Ok((
+            counts.next().unwrap_or_default(),
+            counts.next().unwrap_or_default(),
+        ))
     }
 }

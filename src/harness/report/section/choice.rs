@@ -13,15 +13,25 @@ pub(super) fn choice(run: &Run) -> Section {
     };
     let advice = advise(run, &Requirements::default());
     let take = match (run.outcome, advice.ranked.as_slice()) {
-        (Outcome::Held, [first, ..]) => format!(" Take {}: {}.", first.name, first.reasons.join("; ")),
+        (Outcome::Held, [first, ..]) => {
+            format!(" Take {}: {}.", first.name, first.reasons.join("; "))
+        }
         _ => String::new(),
     };
     // The best first.
-    let names: Vec<_> = advice.ranked.iter().chain(&advice.ruled_out).map(|choice| &choice.name).collect();
+    let names: Vec<_> = advice
+        .ranked
+        .iter()
+        .chain(&advice.ruled_out)
+        .map(|choice| &choice.name)
+        .collect();
     let mut choices: Vec<&Row> = run.choices().collect();
     choices.sort_by_key(|row| names.iter().position(|name| **name == row.name));
     let rows = choices.into_iter().map(|row| {
-        let faults: Vec<_> = run.faults_of(row).filter(|fault| fault.landed.is_some()).collect();
+        let faults: Vec<_> = run
+            .faults_of(row)
+            .filter(|fault| fault.landed.is_some())
+            .collect();
         let survived = run.survived(row).len();
         let oversold = faults.iter().map(|fault| fault.checks["S1"].count).max();
         let under_faults = match oversold {
@@ -36,7 +46,10 @@ pub(super) fn choice(run: &Run) -> Section {
         };
         let figure = |name| row.figures.get(name).map_or("–".to_string(), cell);
         let usual = run.under_load(row, USUAL_LOAD).unwrap_or(row);
-        let recovery = faults.iter().filter_map(|fault| fault.figure("recovery_ms")).reduce(f64::max);
+        let recovery = faults
+            .iter()
+            .filter_map(|fault| fault.figure("recovery_ms"))
+            .reduce(f64::max);
         vec![
             row.name.clone(),
             in_a_crowd.to_string(),
@@ -61,17 +74,28 @@ pub(super) fn choice(run: &Run) -> Section {
         "s to recover",
         "to operate as well",
     ];
-    Section::new("What should I choose?", format!("{}{profile}{take}", run.outcome.says()), head, rows)
+    Section::new(
+        "What should I choose?",
+        format!("{}{profile}{take}", run.outcome.says()),
+        head,
+        rows,
+    )
 }
 
 fn or_none(names: Vec<&str>) -> String {
-    if names.is_empty() { "–".to_string() } else { names.join(", ") }
+    if names.is_empty() {
+        "–".to_string()
+    } else {
+        names.join(", ")
+    }
 }
 
 /// What the textbooks compare, filled from this run.
 pub(super) fn textbook(run: &Run) -> Section {
     let rows = run.choices().map(|row| {
-        let rate = run.capacity(row).or(row.figures.get("selling_rate_per_s").copied());
+        let rate = run
+            .capacity(row)
+            .or(row.figures.get("selling_rate_per_s").copied());
         let faults = run.faults_of(row).count();
         let consistency = match run.verdict(row) {
             Verdict::Ok | Verdict::NotTried if faults > 0 => "holds, also under faults",
@@ -81,7 +105,9 @@ pub(super) fn textbook(run: &Run) -> Section {
         };
         // Not every server counts its commands.
         let unknown = if row.servers().is_empty() { "0" } else { "–" };
-        let busy = row.figure("lock_server_commands").map_or(unknown.to_string(), number);
+        let busy = row
+            .figure("lock_server_commands")
+            .map_or(unknown.to_string(), number);
         vec![
             row.name.clone(),
             rate.map_or("–".to_string(), |rate| number(rate.value)),

@@ -88,19 +88,30 @@ impl Pacer {
         if is_probe {
             self.probe_interval *= 2;
         }
-        Ticket { sent_at: now, concurrency: self.in_flight, is_probe }
+        Ticket {
+            sent_at: now,
+            concurrency: self.in_flight,
+            is_probe,
+        }
     }
 
     pub(super) fn finish(&mut self, ticket: &Ticket, result: &Result<(), SendError>, now: Instant) {
         self.in_flight -= 1;
         self.last_sent_or_finished = now;
         match result {
-            Ok(()) | Err(SendError { kind: Failure::Rejected, .. }) => self.on_response(ticket, now),
+            Ok(())
+            | Err(SendError {
+                kind: Failure::Rejected,
+                ..
+            }) => self.on_response(ticket, now),
             Err(error) => {
                 self.decrease(ticket, now);
                 self.consecutive_failures = self.consecutive_failures.saturating_add(1);
                 if self.consecutive_failures >= OUTAGE_THRESHOLD {
-                    let pause = error.retry_after.unwrap_or_default().clamp(OUTAGE_PAUSE_MIN, OUTAGE_PAUSE_MAX);
+                    let pause = error
+                        .retry_after
+                        .unwrap_or_default()
+                        .clamp(OUTAGE_PAUSE_MIN, OUTAGE_PAUSE_MAX);
                     self.paused_until = self.paused_until.max(now + pause);
                 }
             }
@@ -167,18 +178,28 @@ mod tests {
             for (process, pacer) in pacers.iter_mut().enumerate() {
                 while queued > 0 && pacer.allowance(now) != Allowance::Nothing {
                     let worker = free_at.iter_mut().min().unwrap();
-                    *worker = now.max(*worker) + service_time.mul_f64(random.random_range(0.9..1.1));
+                    *worker =
+                        now.max(*worker) + service_time.mul_f64(random.random_range(0.9..1.1));
                     requests.push((process, pacer.start(now), *worker));
                     queued -= 1;
                     posts += 1;
                 }
             }
             now += service_time / 20;
-            let is_over =
-                |(_, ticket, done_at): &mut (usize, Ticket, Instant)| now >= (ticket.sent_at + TIMEOUT).min(*done_at);
+            let is_over = |(_, ticket, done_at): &mut (usize, Ticket, Instant)| {
+                now >= (ticket.sent_at + TIMEOUT).min(*done_at)
+            };
             for (process, ticket, done_at) in requests.extract_if(.., is_over) {
-                let timed_out = SendError { kind: Failure::Unreachable, message: String::new(), retry_after: None };
-                let result = if done_at <= now { Ok(()) } else { Err(timed_out) };
+                let timed_out = SendError {
+                    kind: Failure::Unreachable,
+                    message: String::new(),
+                    retry_after: None,
+                };
+                let result = if done_at <= now {
+                    Ok(())
+                } else {
+                    Err(timed_out)
+                };
                 queued += u32::from(result.is_err());
                 pacers[process].finish(&ticket, &result, now);
             }
@@ -188,14 +209,21 @@ mod tests {
 
     #[test]
     fn a_backlog_drains_at_the_receivers_pace_with_few_repeats() {
-        for (processes, workers, service_ms) in
-            [(1, 1, 200), (8, 1, 200), (2, 1, 1000), (1, 1, 3000), (1, 8, 50), (1, 32, 2000), (2, 16, 6000)]
-        {
+        for (processes, workers, service_ms) in [
+            (1, 1, 200),
+            (8, 1, 200),
+            (2, 1, 1000),
+            (1, 1, 3000),
+            (1, 8, 50),
+            (1, 32, 2000),
+            (2, 16, 6000),
+        ] {
             let service_time = Duration::from_millis(service_ms);
             let (posts, elapsed) = simulate(processes, workers, service_time);
             let ideal = service_time * EVENTS / workers as u32;
-            let context =
-                format!("{processes} processes, {workers} workers, {service_ms} ms: {posts} posts, {elapsed:?}");
+            let context = format!(
+                "{processes} processes, {workers} workers, {service_ms} ms: {posts} posts, {elapsed:?}"
+            );
             assert!(posts < EVENTS * 11 / 10, "{context}");
             assert!(elapsed < ideal.mul_f64(1.3), "{context}");
         }

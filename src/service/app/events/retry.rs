@@ -25,10 +25,15 @@ const JITTER: std::ops::Range<f64> = 1.0..1.2;
 /// Returns how long to wait before sending an event again.
 pub(super) fn delay(claimed: &ClaimedEvent, error: &SendError) -> Duration {
     let backoff = match error.kind {
-        Failure::Rejected => AFTER_REJECTION.get(claimed.rejections).copied().unwrap_or_default(),
+        Failure::Rejected => AFTER_REJECTION
+            .get(claimed.rejections)
+            .copied()
+            .unwrap_or_default(),
         Failure::Unreachable | Failure::Overloaded => {
             Duration::from_secs(1 << claimed.event.attempts.clamp(0, 16)).min(OUTAGE_DELAY_MAX)
         }
     };
-    backoff.max(error.retry_after.unwrap_or_default()).mul_f64(rand::random_range(JITTER))
+    backoff
+        .max(error.retry_after.unwrap_or_default())
+        .mul_f64(rand::random_range(JITTER))
 }

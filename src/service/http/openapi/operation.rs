@@ -8,17 +8,40 @@ use crate::service::http::Scope;
 
 /// What all routes may refuse, those below `/v1`, those of them that write, and those that take a body.
 const ALWAYS: &[&str] = &["uri-too-long", "header-fields-too-large", "internal"];
-const BELOW_V1: &[&str] =
-    &["invalid-request", "unauthorized", "forbidden", "foreign-origin", "misdirected-request", "busy", "unavailable"];
+const BELOW_V1: &[&str] = &[
+    "invalid-request",
+    "unauthorized",
+    "forbidden",
+    "foreign-origin",
+    "misdirected-request",
+    "busy",
+    "unavailable",
+];
 const WRITING: &[&str] = &["conflict", "outcome-unknown"];
-const WITH_BODY: &[&str] = &["unsupported-media-type", "content-too-large", "request-timeout"];
+const WITH_BODY: &[&str] = &[
+    "unsupported-media-type",
+    "content-too-large",
+    "request-timeout",
+];
 
 const HEADERS: [(&str, &str); 6] = [
     ("Location", "The path of what was created."),
-    ("Idempotent-Replay", "`true`: this request came before, and the body is what became of it."),
-    ("Retry-After", "Seconds after which the same request, with the same key, may do better."),
-    ("RateLimit", "The limit that was met, what remains of it, and the seconds until there is more."),
-    ("RateLimit-Policy", "The limit that was met, and how many requests it allows at once."),
+    (
+        "Idempotent-Replay",
+        "`true`: this request came before, and the body is what became of it.",
+    ),
+    (
+        "Retry-After",
+        "Seconds after which the same request, with the same key, may do better.",
+    ),
+    (
+        "RateLimit",
+        "The limit that was met, what remains of it, and the seconds until there is more.",
+    ),
+    (
+        "RateLimit-Policy",
+        "The limit that was met, and how many requests it allows at once.",
+    ),
     ("WWW-Authenticate", "How to send a token."),
 ];
 
@@ -50,10 +73,15 @@ impl Operation {
             operation = operation.refuses(WRITING);
         }
         match route {
-            _ if route.contains("/orders/{id}") => operation.parameter("path", "id", true, json!({"type": "string"})),
-            _ if route.contains("{id}") => {
-                operation.parameter("path", "id", true, json!({"type": "string", "format": "uuid"}))
+            _ if route.contains("/orders/{id}") => {
+                operation.parameter("path", "id", true, json!({"type": "string"}))
             }
+            _ if route.contains("{id}") => operation.parameter(
+                "path",
+                "id",
+                true,
+                json!({"type": "string", "format": "uuid"}),
+            ),
             _ => operation,
         }
     }
@@ -65,7 +93,13 @@ impl Operation {
         let object = json!({
             "operationId": id, "summary": summary, "tags": ["public"], "security": [], "parameters": [], "responses": {},
         });
-        Self { route, object, schemas: Vec::new(), problems: Vec::new() }.refuses(ALWAYS)
+        Self {
+            route,
+            object,
+            schemas: Vec::new(),
+            problems: Vec::new(),
+        }
+        .refuses(ALWAYS)
     }
 
     pub fn says(mut self, description: &str) -> Self {
@@ -74,13 +108,17 @@ impl Operation {
     }
 
     pub fn has_key(self) -> Self {
-        let key = json!({"type": "string", "minLength": 1, "maxLength": 128, "pattern": r"^[\t -~]+$"});
+        let key =
+            json!({"type": "string", "minLength": 1, "maxLength": 128, "pattern": r"^[\t -~]+$"});
         self.parameter("header", "Idempotency-Key", true, key)
     }
 
     pub fn parameter(mut self, place: &str, name: &str, required: bool, schema: Value) -> Self {
         let parameter = json!({"in": place, "name": name, "required": required, "schema": schema});
-        self.object["parameters"].as_array_mut().expect("an array").push(parameter);
+        self.object["parameters"]
+            .as_array_mut()
+            .expect("an array")
+            .push(parameter);
         self
     }
 
@@ -119,7 +157,10 @@ impl Operation {
 
     pub fn answers_json(self, status: u16, description: &str, header: &str, schema: Value) -> Self {
         let content = json!({"application/json": {"schema": schema}});
-        self.answer(status, json!({"description": description, "headers": headers(&[header]), "content": content}))
+        self.answer(
+            status,
+            json!({"description": description, "headers": headers(&[header]), "content": content}),
+        )
     }
 
     pub fn answers_text(self, description: &str) -> Self {
@@ -134,7 +175,11 @@ impl Operation {
     pub fn refuses(mut self, problems: &[&'static str]) -> Self {
         self.problems.extend(problems);
         let responses = problem::responses(&self.problems);
-        responses.into_iter().fold(self, |operation, (status, response)| operation.answer(status, response))
+        responses
+            .into_iter()
+            .fold(self, |operation, (status, response)| {
+                operation.answer(status, response)
+            })
     }
 
     fn answer(mut self, status: u16, response: Value) -> Self {
@@ -146,16 +191,26 @@ impl Operation {
         let mut schemas = Vec::new();
         T::schemas(&mut schemas);
         schemas.push((T::name().into_owned(), T::schema()));
-        self.schemas.extend(schemas.into_iter().map(|(name, schema)| (name, open(json!(schema)))));
+        self.schemas.extend(
+            schemas
+                .into_iter()
+                .map(|(name, schema)| (name, open(json!(schema)))),
+        );
         json!({"$ref": format!("#/components/schemas/{}", T::name())})
     }
 }
 
 /// Those of these names, described.
 pub(super) fn headers(names: &[impl AsRef<str>]) -> Value {
-    let described = HEADERS.iter().filter(|(name, _)| names.iter().any(|n| n.as_ref().eq_ignore_ascii_case(name)));
-    let describe =
-        |(name, what): &(&str, &str)| (name.to_string(), json!({"description": what, "schema": {"type": "string"}}));
+    let described = HEADERS
+        .iter()
+        .filter(|(name, _)| names.iter().any(|n| n.as_ref().eq_ignore_ascii_case(name)));
+    let describe = |(name, what): &(&str, &str)| {
+        (
+            name.to_string(),
+            json!({"description": what, "schema": {"type": "string"}}),
+        )
+    };
     described.map(describe).collect()
 }
 

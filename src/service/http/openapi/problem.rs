@@ -24,7 +24,10 @@ struct Problem {
 
 fn refusals() -> Vec<Refusal> {
     let sku = Sku::try_from("tea".to_string()).expect("a valid SKU");
-    let order_id = OrderId { activity: Uuid::nil(), purchase: Uuid::nil() };
+    let order_id = OrderId {
+        activity: Uuid::nil(),
+        purchase: Uuid::nil(),
+    };
     let at = Timestamp::UNIX_EPOCH;
     vec![
         Refusal::invalid("lines must have entries"),
@@ -43,15 +46,26 @@ fn refusals() -> Vec<Refusal> {
         Refusal::ActivityExists,
         Refusal::IdempotencyKeyReused,
         Refusal::SoldOut { sku, left: 0 },
-        Refusal::AlreadyPurchased { order_id, status: OrderState::PendingPayment },
+        Refusal::AlreadyPurchased {
+            order_id,
+            status: OrderState::PendingPayment,
+        },
         Refusal::ActivityNotOpen { opens_at: at },
         Refusal::ActivityEnded { closes_at: at },
-        Refusal::NotAllowedInState { status: OrderState::Paid },
-        Refusal::Limited { limit: "user", quota: 10, wait_s: 1 },
+        Refusal::NotAllowedInState {
+            status: OrderState::Paid,
+        },
+        Refusal::Limited {
+            limit: "user",
+            quota: 10,
+            wait_s: 1,
+        },
         Refusal::ActivityPaused,
         Refusal::Busy,
         Refusal::OutcomeUnknown,
-        Refusal::Unavailable { server: "the database" },
+        Refusal::Unavailable {
+            server: "the database",
+        },
         Refusal::Internal,
         Refusal::Conflict,
     ]
@@ -80,10 +94,20 @@ pub(super) fn responses(names: &[&str]) -> Vec<(u16, Value)> {
         by_status.entry(problem.status).or_default().push(problem);
     }
     let response = |(status, problems): (u16, Vec<&Problem>)| {
-        let titles: Vec<&str> = problems.iter().filter_map(|problem| problem.body["title"].as_str()).collect();
-        let types: Vec<&Value> = problems.iter().map(|problem| &problem.body["type"]).collect();
-        let example =
-            |problem: &&Problem| (problem.name, json!({"$ref": format!("#/components/examples/{}", problem.name)}));
+        let titles: Vec<&str> = problems
+            .iter()
+            .filter_map(|problem| problem.body["title"].as_str())
+            .collect();
+        let types: Vec<&Value> = problems
+            .iter()
+            .map(|problem| &problem.body["type"])
+            .collect();
+        let example = |problem: &&Problem| {
+            (
+                problem.name,
+                json!({"$ref": format!("#/components/examples/{}", problem.name)}),
+            )
+        };
         let examples: BTreeMap<&str, Value> = problems.iter().map(example).collect();
         let schema = json!({"$ref": "#/components/schemas/Problem", "properties": {"type": {"enum": types}}});
         let response = json!({
@@ -98,12 +122,19 @@ pub(super) fn responses(names: &[&str]) -> Vec<(u16, Value)> {
 
 /// The body of each, by name. That of a wrong method has no route that it belongs to.
 pub(super) fn examples() -> BTreeMap<&'static str, Value> {
-    let belong = PROBLEMS.iter().filter(|problem| problem.name != "method-not-allowed");
-    belong.map(|problem| (problem.name, json!({"value": problem.body}))).collect()
+    let belong = PROBLEMS
+        .iter()
+        .filter(|problem| problem.name != "method-not-allowed");
+    belong
+        .map(|problem| (problem.name, json!({"value": problem.body})))
+        .collect()
 }
 
 pub(super) fn schema() -> Value {
-    let types: Vec<&Value> = PROBLEMS.iter().map(|problem| &problem.body["type"]).collect();
+    let types: Vec<&Value> = PROBLEMS
+        .iter()
+        .map(|problem| &problem.body["type"])
+        .collect();
     let time = json!({"type": "string", "format": "date-time"});
     json!({
         "type": "object",

@@ -50,13 +50,18 @@ impl OldState {
         match self {
             Self::Open | Self::Fenced => ActivityState::Open,
             // An activity that was never opened must not start selling because of an upgrade.
-            Self::Draft | Self::Warming | Self::Ready | Self::Pausing | Self::Paused => ActivityState::Paused,
+            Self::Draft | Self::Warming | Self::Ready | Self::Pausing | Self::Paused => {
+                ActivityState::Paused
+            }
             Self::Closing | Self::Sealed => ActivityState::Closed,
         }
     }
 
     fn may_have_unbooked_orders(self) -> bool {
-        matches!(self, Self::Open | Self::Fenced | Self::Pausing | Self::Closing)
+        matches!(
+            self,
+            Self::Open | Self::Fenced | Self::Pausing | Self::Closing
+        )
     }
 }
 
@@ -72,9 +77,17 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
         let id = text(&row, "id")?;
         let stock_rows = source.rows(SELECT_STOCK, &[id.clone(), id.clone()]).await?;
 
-        let mut old = OldActivity { row, notices: Vec::new() };
-        old.add_to(&mut batch, &stock_rows).map_err(|cause| LegacyError::invalid_row("activity", &id, cause))?;
-        batch.notices.extend(old.notices.iter().map(|notice| format!("activity {id}: {notice}")));
+        let mut old = OldActivity {
+            row,
+            notices: Vec::new(),
+        };
+        old.add_to(&mut batch, &stock_rows)
+            .map_err(|cause| LegacyError::invalid_row("activity", &id, cause))?;
+        batch.notices.extend(
+            old.notices
+                .iter()
+                .map(|notice| format!("activity {id}: {notice}")),
+        );
     }
     Ok(batch)
 }
@@ -92,15 +105,23 @@ impl OldActivity {
         let closes_at: i64 = self.row.try_get("closes_at")?;
         let now_ms: i64 = self.row.try_get("now_ms")?;
 
-        let mut stock = stock_rows.iter().map(|row| self.stock(row)).collect::<RowResult<Vec<_>>>()?;
+        let mut stock = stock_rows
+            .iter()
+            .map(|row| self.stock(row))
+            .collect::<RowResult<Vec<_>>>()?;
         stock.sort_by(|a, b| a.sku.cmp(&b.sku));
         if stock.is_empty() {
             return Err("it has no SKUs".into());
         }
         let terms = self.terms(id, &stock)?;
 
-        if old_state.may_have_unbooked_orders() && parse::<Booking>(&self.row, "booking")? == Booking::Async {
-            self.notices.push("it was not paused; accepted purchases that are only in Redis are not converted".into());
+        if old_state.may_have_unbooked_orders()
+            && parse::<Booking>(&self.row, "booking")? == Booking::Async
+        {
+            self.notices.push(
+                "it was not paused; accepted purchases that are only in Redis are not converted"
+                    .into(),
+            );
         }
 
         let activity = json!({
@@ -115,7 +136,12 @@ impl OldActivity {
         batch.add("activity", activity);
         batch.add("legacy_activity", json!({"id": id}));
 
-        for Stock { sku, total, available } in stock {
+        for Stock {
+            sku,
+            total,
+            available,
+        } in stock
+        {
             let row = json!({
                 "activity_id": id,
                 "sku": sku,
@@ -141,7 +167,11 @@ impl OldActivity {
                 "live orders hold {held} of {total} units of {sku}, but {recorded} were available; now {available} are"
             ));
         }
-        Ok(Stock { sku, total, available })
+        Ok(Stock {
+            sku,
+            total,
+            available,
+        })
     }
 
     /// Builds the `terms` column in the format of 222d87d, which every later version reads.
@@ -151,10 +181,15 @@ impl OldActivity {
         if strategy.has_gate() && stock.iter().any(|stock| stock.total > GATE_STOCK_MAX) {
             strategy = StrategyKind::DbConditionalUpdate;
             booking = Booking::Sync;
-            self.notices.push(format!("its stock is too large for a Redis gate; it now uses {strategy}"));
+            self.notices.push(format!(
+                "its stock is too large for a Redis gate; it now uses {strategy}"
+            ));
         }
 
-        let skus: Vec<Value> = stock.iter().map(|stock| json!({"sku": stock.sku, "stock": stock.total})).collect();
+        let skus: Vec<Value> = stock
+            .iter()
+            .map(|stock| json!({"sku": stock.sku, "stock": stock.total}))
+            .collect();
         let mut terms = json!({
             "id": id,
             "strategy": strategy,
@@ -181,7 +216,8 @@ impl OldActivity {
     fn capped(&mut self, column: &str, max: i64) -> RowResult<i64> {
         let value: i64 = self.row.try_get(column)?;
         if value > max {
-            self.notices.push(format!("{column} is lowered from {value} to {max}"));
+            self.notices
+                .push(format!("{column} is lowered from {value} to {max}"));
         }
         Ok(value.min(max))
     }
@@ -190,7 +226,8 @@ impl OldActivity {
         let limits: Value = serde_json::from_str(&text(&self.row, "limits")?)?;
         let has_limits = !limits["per_user"].is_null() || !limits["activity"].is_null();
         if has_limits {
-            self.notices.push(format!("automatic rate limits replace {limits}"));
+            self.notices
+                .push(format!("automatic rate limits replace {limits}"));
         }
         Ok(has_limits)
     }

@@ -21,7 +21,9 @@ pub(super) struct Batch {
 impl Batch {
     /// Adds a row, given as a JSON object of strings, integers and nulls. All rows of a table name the same columns.
     pub(super) fn add(&mut self, table: &'static str, row: Value) {
-        let Value::Object(row) = row else { unreachable!("a row is a JSON object") };
+        let Value::Object(row) = row else {
+            unreachable!("a row is a JSON object")
+        };
         self.rows_by_table.entry(table).or_default().push(row);
     }
 
@@ -29,8 +31,15 @@ impl Batch {
         for (table, rows) in &self.rows_by_table {
             for rows in rows.chunks(ROWS_PER_INSERT) {
                 // The statement's text depends on where the nulls are, so caching it would only use memory.
-                let mut insert = database.dialect.sql(&insert_statement(table, rows)).persistent(false);
-                for value in rows.iter().flat_map(Map::values).filter(|value| !value.is_null()) {
+                let mut insert = database
+                    .dialect
+                    .sql(&insert_statement(table, rows))
+                    .persistent(false);
+                for value in rows
+                    .iter()
+                    .flat_map(Map::values)
+                    .filter(|value| !value.is_null())
+                {
                     insert = match value {
                         Value::String(text) => insert.bind(text.clone()),
                         number => insert.bind(number.as_i64()),
@@ -46,11 +55,18 @@ impl Batch {
 fn insert_statement(table: &str, rows: &[NewRow]) -> String {
     let columns: Vec<&str> = rows[0].keys().map(String::as_str).collect();
     let tuples: Vec<String> = rows.iter().map(placeholders).collect();
-    format!("INSERT INTO {table} ({}) VALUES {}", columns.join(", "), tuples.join(", "))
+    format!(
+        "INSERT INTO {table} ({}) VALUES {}",
+        columns.join(", "),
+        tuples.join(", ")
+    )
 }
 
 /// Writes nulls as literals, because PostgreSQL needs the column's type for a bound null.
 fn placeholders(row: &NewRow) -> String {
-    let values: Vec<&str> = row.values().map(|value| if value.is_null() { "NULL" } else { "?" }).collect();
+    let values: Vec<&str> = row
+        .values()
+        .map(|value| if value.is_null() { "NULL" } else { "?" })
+        .collect();
     format!("({})", values.join(", "))
 }

@@ -19,7 +19,10 @@ const SELECT_EVENTS: &str = "\
 
 pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, LegacyError> {
     let rows = source.rows(SELECT_EVENTS, ids).await?;
-    let order_ids = rows.iter().map(|row| text(row, "aggregate_id")).collect::<sqlx::Result<Vec<_>>>()?;
+    let order_ids = rows
+        .iter()
+        .map(|row| text(row, "aggregate_id"))
+        .collect::<sqlx::Result<Vec<_>>>()?;
     let orders = order::load(source, &order_ids).await?;
 
     let mut batch = Batch::default();
@@ -27,7 +30,10 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
         match event(row, orders.get(order_id)) {
             Ok(event) => batch.add("outbox", event),
             // cc06ec7 kept unreadable events as dead letters, so they must not block the conversion.
-            Err(cause) => batch.notices.push(format!("event {}: not converted: {cause}", text(row, "event_id")?)),
+            Err(cause) => batch.notices.push(format!(
+                "event {}: not converted: {cause}",
+                text(row, "event_id")?
+            )),
         }
     }
     Ok(batch)
@@ -39,11 +45,18 @@ fn event(row: &AnyRow, order: Option<&Order>) -> RowResult<Value> {
 
     // An event carries the order as it was at that time. Every state but the first is final.
     let order = match (kind.as_str(), order.status) {
-        ("order.created", _) => Order { status: OrderState::PendingPayment, reason: None, closed_at: None, ..order },
+        ("order.created", _) => Order {
+            status: OrderState::PendingPayment,
+            reason: None,
+            closed_at: None,
+            ..order
+        },
         ("order.paid", OrderState::Paid)
         | ("order.closed", OrderState::Closed)
         | ("order.rejected", OrderState::Rejected) => order,
-        (_, status) => return Err(format!("{kind:?} is not an event of an order in state {status}").into()),
+        (_, status) => {
+            return Err(format!("{kind:?} is not an event of an order in state {status}").into());
+        }
     };
 
     let payload = json!({"type": kind, "timestamp": timestamp(row, "created_at")?, "data": order});

@@ -21,7 +21,8 @@ const SELECT_ORDERS: &str = "\
     LEFT JOIN {old}outbox e ON o.state = 'REJECTED' AND e.aggregate_id = o.id AND e.kind = 'order.rejected' \
     WHERE o.id IN ({keys})";
 
-const SELECT_LINES: &str = "SELECT order_id AS parent, sku, quantity FROM {old}order_line WHERE order_id IN ({keys})";
+const SELECT_LINES: &str =
+    "SELECT order_id AS parent, sku, quantity FROM {old}order_line WHERE order_id IN ({keys})";
 
 const SELECT_RESERVATIONS: &str = "\
     SELECT DISTINCT c.activity_id, c.rid FROM {old}compensation c \
@@ -50,30 +51,42 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
 }
 
 /// Reports purchases whose outcome in Redis was still unknown. They have no order and hold no stock in the database.
-pub(super) async fn report_reservations(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, LegacyError> {
+pub(super) async fn report_reservations(
+    source: &mut Source<'_>,
+    ids: &[String],
+) -> Result<Batch, LegacyError> {
     let mut batch = Batch::default();
     for row in source.rows(SELECT_RESERVATIONS, ids).await? {
         let id = format!("{}.{}", text(&row, "activity_id")?, text(&row, "rid")?);
-        batch.notices.push(format!("reservation {id}: not converted, because it never became an order"));
+        batch.notices.push(format!(
+            "reservation {id}: not converted, because it never became an order"
+        ));
     }
     Ok(batch)
 }
 
 /// Returns the orders in today's representation, keyed by their old primary key.
-pub(super) async fn load(source: &mut Source<'_>, ids: &[String]) -> Result<BTreeMap<String, Order>, LegacyError> {
+pub(super) async fn load(
+    source: &mut Source<'_>,
+    ids: &[String],
+) -> Result<BTreeMap<String, Order>, LegacyError> {
     let lines = source.children(SELECT_LINES, ids).await?;
     let mut orders = BTreeMap::new();
     for row in source.rows(SELECT_ORDERS, ids).await? {
         let id = text(&row, "id")?;
         let line_rows = lines.get(&id).map(Vec::as_slice).unwrap_or_default();
-        let order = order(&row, line_rows).map_err(|cause| LegacyError::invalid_row("order", &id, cause))?;
+        let order = order(&row, line_rows)
+            .map_err(|cause| LegacyError::invalid_row("order", &id, cause))?;
         orders.insert(id, order);
     }
     Ok(orders)
 }
 
 fn order(row: &AnyRow, line_rows: &[AnyRow]) -> RowResult<Order> {
-    if row.try_get::<Option<i64>, _>("activity_created_at")?.is_none() {
+    if row
+        .try_get::<Option<i64>, _>("activity_created_at")?
+        .is_none()
+    {
         return Err("its activity does not exist".into());
     }
 
@@ -86,7 +99,11 @@ fn order(row: &AnyRow, line_rows: &[AnyRow]) -> RowResult<Order> {
         return Err("it has no lines".into());
     }
 
-    let status = if is_abandoned { OrderState::Rejected } else { parse(row, "state")? };
+    let status = if is_abandoned {
+        OrderState::Rejected
+    } else {
+        parse(row, "state")?
+    };
     let reason = match status {
         OrderState::Rejected if is_abandoned => Some("abandoned".to_string()),
         OrderState::Rejected => rejection_reason(&text(row, "rejection")?),
@@ -96,20 +113,30 @@ fn order(row: &AnyRow, line_rows: &[AnyRow]) -> RowResult<Order> {
 
     let activity_id = parse(row, "activity_id")?;
     Ok(Order {
-        id: OrderId { activity: activity_id, purchase: parse(row, "id")? },
+        id: OrderId {
+            activity: activity_id,
+            purchase: parse(row, "id")?,
+        },
         activity_id,
         user_id: parse(row, "user_id")?,
         status,
         reason,
         lines,
         created_at: timestamp(row, "created_at")?,
-        pay_deadline: (status != OrderState::Rejected).then(|| timestamp(row, "pay_deadline")).transpose()?,
-        closed_at: (status == OrderState::Closed).then(|| timestamp(row, "closed_at")).transpose()?,
+        pay_deadline: (status != OrderState::Rejected)
+            .then(|| timestamp(row, "pay_deadline"))
+            .transpose()?,
+        closed_at: (status == OrderState::Closed)
+            .then(|| timestamp(row, "closed_at"))
+            .transpose()?,
     })
 }
 
 fn line(row: &AnyRow) -> RowResult<Line> {
-    Ok(Line { sku: parse(row, "sku")?, quantity: row.try_get("quantity")? })
+    Ok(Line {
+        sku: parse(row, "sku")?,
+        quantity: row.try_get("quantity")?,
+    })
 }
 
 fn rejection_reason(payload: &str) -> Option<String> {

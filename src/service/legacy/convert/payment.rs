@@ -19,7 +19,10 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
     let mut batch = Batch::default();
     for row in source.rows(SELECT_PAYMENTS, ids).await? {
         let id = text(&row, "id")?;
-        batch.add("payment", payment(&row).map_err(|cause| LegacyError::invalid_row("payment", &id, cause))?);
+        batch.add(
+            "payment",
+            payment(&row).map_err(|cause| LegacyError::invalid_row("payment", &id, cause))?,
+        );
     }
     Ok(batch)
 }
@@ -29,7 +32,10 @@ fn payment(row: &AnyRow) -> RowResult<Value> {
     let provider_txn = text(row, "provider_txn")?;
 
     // `Store::pay` recognizes a replay by this id. The old id was random and never appeared in the API.
-    let id = Uuid::new_v5(&Uuid::NAMESPACE_URL, format!("{provider}\0{provider_txn}").as_bytes());
+    let id = Uuid::new_v5(
+        &Uuid::NAMESPACE_URL,
+        format!("{provider}\0{provider_txn}").as_bytes(),
+    );
 
     Ok(json!({
         "id": id,

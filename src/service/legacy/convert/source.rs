@@ -35,11 +35,25 @@ impl<'a> Source<'a> {
     }
 
     /// Runs `select` with `keys` as its parameters. `{keys}` expands to one placeholder per key.
-    pub(super) async fn rows(&mut self, select: &str, keys: &[String]) -> sqlx::Result<Vec<AnyRow>> {
+    pub(super) async fn rows(
+        &mut self,
+        select: &str,
+        keys: &[String],
+    ) -> sqlx::Result<Vec<AnyRow>> {
         let placeholders = vec!["?"; keys.len()].join(", ");
-        let select = select.replace("{old}", self.prefix).replace("{keys}", &placeholders);
-        let query = keys.iter().fold(self.database.dialect.sql(&select), |query, key| query.bind(key.clone()));
-        let rows = tokio::time::timeout(QUERY_TIMEOUT, query.fetch_all(&mut self.database.connection)).await;
+        let select = select
+            .replace("{old}", self.prefix)
+            .replace("{keys}", &placeholders);
+        let query = keys
+            .iter()
+            .fold(self.database.dialect.sql(&select), |query, key| {
+                query.bind(key.clone())
+            });
+        let rows = tokio::time::timeout(
+            QUERY_TIMEOUT,
+            query.fetch_all(&mut self.database.connection),
+        )
+        .await;
         rows.map_err(|elapsed| sqlx::Error::Io(elapsed.into()))?
     }
 
@@ -62,10 +76,12 @@ pub(super) type RowResult<T> = Result<T, Box<dyn std::error::Error + Send + Sync
 
 /// Deserializes a text column into an id, a name or an enum.
 pub(super) fn parse<T: DeserializeOwned>(row: &AnyRow, column: &str) -> RowResult<T> {
-    serde_json::from_value(Value::String(text(row, column)?)).map_err(|error| format!("{column}: {error}").into())
+    serde_json::from_value(Value::String(text(row, column)?))
+        .map_err(|error| format!("{column}: {error}").into())
 }
 
 /// Reads a column of Unix milliseconds.
 pub(super) fn timestamp(row: &AnyRow, column: &str) -> RowResult<Timestamp> {
-    Timestamp::from_millisecond(row.try_get(column)?).map_err(|error| format!("{column}: {error}").into())
+    Timestamp::from_millisecond(row.try_get(column)?)
+        .map_err(|error| format!("{column}: {error}").into())
 }

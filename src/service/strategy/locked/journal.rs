@@ -45,17 +45,28 @@ pub struct LockJournal {
 impl LockJournal {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::options().create(true).append(true).open(path)?;
-        Ok(Self { file, by: std::process::id().to_string() })
+        Ok(Self {
+            file,
+            by: std::process::id().to_string(),
+        })
     }
 
     pub fn add(&self, event: &LockEvent<'_>) {
-        let ns = |time: Instant| now() + time.saturating_duration_since(Instant::now()).as_nanos() as u64;
+        let ns = |time: Instant| {
+            now() + time.saturating_duration_since(Instant::now()).as_nanos() as u64
+        };
         let step = match event.kind {
             LockEventKind::Asked => Step::Asked,
-            LockEventKind::Granted { fencing_token: token, valid_until } => {
-                Step::Granted { token: plant::token(token), valid_until: ns(valid_until) }
-            }
-            LockEventKind::Renewed { valid_until } => Step::Renewed { valid_until: ns(valid_until) },
+            LockEventKind::Granted {
+                fencing_token: token,
+                valid_until,
+            } => Step::Granted {
+                token: plant::token(token),
+                valid_until: ns(valid_until),
+            },
+            LockEventKind::Renewed { valid_until } => Step::Renewed {
+                valid_until: ns(valid_until),
+            },
             LockEventKind::Lost => Step::Lost,
             LockEventKind::Released => Step::Released,
         };
@@ -65,7 +76,9 @@ impl LockJournal {
     fn write(&self, name: String, owner: String, step: Step) {
         let lock = LockStep { name, owner, step };
         let line = serde_json::to_string(&(now(), &self.by, serde_json::json!({"lock": lock})));
-        let written = line.map_err(io::Error::from).and_then(|line| (&self.file).write_all((line + "\n").as_bytes()));
+        let written = line
+            .map_err(io::Error::from)
+            .and_then(|line| (&self.file).write_all((line + "\n").as_bytes()));
         if let Err(error) = written {
             tracing::error!(%error, "the journal of the locks has a gap");
         }
@@ -73,11 +86,29 @@ impl LockJournal {
 }
 
 /// Acquires the lock, and writes down when an answer is due and when it came.
-pub(super) async fn acquire(lock: &impl Lock, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
-    let Some(journal) = JOURNAL.get() else { return lock.acquire(activity).await };
+pub(super) async fn acquire(
+    lock: &impl Lock,
+    activity: &Activity,
+) -> Result<Box<dyn Held>, Refusal> {
+    let Some(journal) = JOURNAL.get() else {
+        return lock.acquire(activity).await;
+    };
     let (name, call) = (activity.id.to_string(), Uuid::new_v4().simple().to_string());
-    let wait = Duration::from_millis(activity.lock.unwrap_or_default().wait_ms.max(WAIT_MIN_MS).unsigned_abs());
-    journal.write(name.clone(), call.clone(), Step::Called { answer_by: now() + wait.as_nanos() as u64 });
+    let wait = Duration::from_millis(
+        activity
+            .lock
+            .unwrap_or_default()
+            .wait_ms
+            .max(WAIT_MIN_MS)
+            .unsigned_abs(),
+    );
+    journal.write(
+        name.clone(),
+        call.clone(),
+        Step::Called {
+            answer_by: now() + wait.as_nanos() as u64,
+        },
+    );
     let answer = lock.acquire(activity).await;
     journal.write(name, call, Step::Returned);
     answer

@@ -19,7 +19,11 @@ pub enum Plant {
 
 /// The token that is planted, or the true one.
 pub(super) fn token(issued: Option<i64>) -> Option<i64> {
-    if PLANTED.get() == Some(&Plant::ConstantToken) { Some(1) } else { issued }
+    if PLANTED.get() == Some(&Plant::ConstantToken) {
+        Some(1)
+    } else {
+        issued
+    }
 }
 
 /// Looks like a lock that is held.
