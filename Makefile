@@ -3,8 +3,10 @@
 
 CARGO ?= cargo
 ARGS ?=
+# The commit of the last release.
+RELEASED ?= 222d87d
 
-.PHONY: help compare faults bench test check peers soak lab deps
+.PHONY: help compare faults bench test check semver peers soak lab deps
 
 help:
 	@echo 'make compare   install what is missing, build, compare the strategies on real servers'
@@ -12,6 +14,7 @@ help:
 	@echo 'make bench     ratios beside the raw servers, into target/bench.json (ARGS="refuse", "book", "grow", "locks")'
 	@echo 'make peers     fetch lock libraries for Python, Node and Java, for "make bench ARGS=locks"'
 	@echo 'make test      install what is missing, check format and lints and docs, run all tests'
+	@echo 'make semver    check the public Rust API against the last release'
 	@echo 'make soak      sell for two minutes while servers and services are killed, then check every law'
 	@echo '               (SOAK_S=600 is longer, SOAK_SEED=7 repeats what was injected)'
 	@echo 'make lab       start real servers and print their variables; Ctrl-C ends them (ARGS="--only redis,postgres")'
@@ -61,3 +64,6 @@ test: deps
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture --exact \
 		service::soak::every_law_holds_through_kills_cuts_and_pauses
+
+semver:
+	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

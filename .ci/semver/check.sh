@@ -1,0 +1,98 @@
+#!/usr/bin/env bash
+# Checks the public Rust API of the working tree against a released commit.
+# Usage: check.sh COMMIT
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+TOOL_VERSION=0.51.0
+LOCK_FEATURES=lock-redis,lock-zookeeper,lock-etcd,lock-database
+
+# Outside the lock library, enums may gain variants and structs may gain fields. These lints report such additions or
+# their side effects.
+ADDITION_LINTS=(
+  constructible_struct_adds_field
+  constructible_struct_adds_private_field
+  enum_no_repr_variant_discriminant_changed
+  enum_struct_variant_field_added
+  enum_variant_added
+)
+
+release=$1
+cargo=${CARGO:-cargo}
+work=$(realpath -m "${SEMVER_DIR:-target/semver}")
+tool_root=$work/tool-$TOOL_VERSION
+tool=$tool_root/bin/cargo-semver-checks
+status=0
+
+install_tool() {
+  # An optimized build would take longer than it ever saves.
+  CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 "$cargo" install "cargo-semver-checks@$TOOL_VERSION" \
+    --locked --debug --root "$tool_root" --target-dir "$work/tool-build"
+  rm -rf "$work/tool-build"
+}
+
+# Usage: document SOURCE_DIRECTORY OUTPUT CARGO_ARGUMENTS...
+# The tool can run rustdoc itself, but it then ignores Cargo.lock and builds the dependencies once per side.
+document() {
+  RUSTC_BOOTSTRAP=1 "$cargo" rustdoc --quiet --lib --locked --manifest-path "$1/Cargo.toml" \
+    --target-dir "$work/build" "${@:3}" -- \
+    -Z unstable-options --output-format json --document-private-items --document-hidden-items --cap-lints allow
+  mv "$work/build/doc/flashlock.json" "$2"
+}
+
+# Usage: check_lints ALLOWED_LINTS
+check_lints() {
+  # Without --release-type, a version bump would switch lints off.
+  if "$tool" semver-checks --release-type minor --color never \
+    --baseline-rustdoc "$work/released.json" --current-rustdoc "$work/current.json" | tee "$work/lints.txt"; then
+    return
+  fi
+
+  # The tool reads lint levels only from Cargo.toml, where they would apply to the lock library too.
+  local failed lint
+  failed=$(sed -n 's/^--- failure \([a-z0-9_]*\):.*/\1/p' "$work/lints.txt")
+  for lint in ${failed:-cargo-semver-checks}; do
+    if [[ " $1 " == *" $lint "* ]]; then
+      echo "allowed: $lint"
+    else
+      echo "FAILED: $lint"
+      status=1
+    fi
+  done
+}
+
+check_signatures() {
+  local changes
+  changes=$(jq -rs -f .ci/semver/signatures.jq "$work/released.json" "$work/current.json")
+  if [ -n "$changes" ]; then
+    printf 'FAILED: changed signatures\n%s\n' "$changes"
+    status=1
+  fi
+}
+
+# Usage: check TITLE ALLOWED_LINTS CARGO_ARGUMENTS...
+check() {
+  echo "Comparing $1 with $release"
+  document "$work/released" "$work/released.json" "${@:3}"
+  document . "$work/current.json" "${@:3}"
+  check_lints "$2"
+  check_signatures
+}
+
+if ! command -v jq >/dev/null; then
+  echo 'jq is not installed: apt install jq' >&2
+  exit 2
+fi
+[ -x "$tool" ] || install_tool
+
+rm -rf "$work/released"
+mkdir -p "$work/released"
+git archive "$release" | tar -x -C "$work/released"
+
+check 'the lock library' '' --no-default-features --features $LOCK_FEATURES
+check 'the whole crate' "${ADDITION_LINTS[*]}"
+
+if [ $status = 0 ]; then
+  echo "The public API is compatible with $release."
+fi
+exit $status
