@@ -84,6 +84,11 @@ impl Sale {
             .await;
         self.shop
             .execute(&format!(
+                "UPDATE lock_lease SET expires_at = expires_at + {shift_ms}"
+            ))
+            .await;
+        self.shop
+            .execute(&format!(
                 "UPDATE activity SET settled_at = settled_at + {shift_ms}"
             ))
             .await;
