@@ -1,4 +1,4 @@
-# What an operator has to see to. docs/operations.md says what to do for each.
+# Prometheus alerting rules. docs/operations.md describes how to respond to each alert.
 groups:
   - name: flashlock
     rules:
@@ -7,28 +7,28 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
       - alert: FlashlockDatabaseAway
         expr: flashlock_database_up == 0
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot reach its database: nothing is sold"
-      # Counts from a minute before a sale opens, so this must not wait for long.
+          summary: "{{ $labels.instance }} cannot reach its database, so it cannot commit orders"
+      # The gauge rises one minute before a sale opens, so the alert must fire quickly.
       - alert: FlashlockGateNotFilled
         expr: flashlock_gates_not_ready > 0
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} sales that are open, or open within a minute, have no gate: see /readyz of {{ $labels.instance }}"
+          summary: "{{ $value }} open or imminent sales have no stock loaded in Redis: see /readyz on {{ $labels.instance }}"
       - alert: FlashlockStockCorrected
-        # A process that has just started may begin with 1, which is no increase.
+        # The first sample of a new process may already be 1, which increase() would miss.
         expr: |
           increase(flashlock_stock_corrections_total[10m]) > 0
             or (flashlock_stock_corrections_total > 0 and time() - process_start_time_seconds < 600)
         labels: {severity: critical}
         annotations:
-          summary: "stock did not fit the orders and was corrected: something else writes to the database"
+          summary: "A stock count did not match the orders and was corrected: check for other database writers"
       - alert: FlashlockUnreadableRows
         expr: max_over_time(flashlock_unreadable_rows[10m]) > 0
         labels: {severity: critical}
@@ -38,7 +38,7 @@ groups:
         expr: max without (instance) (flashlock_outbox_events{state="dead"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} events were refused by their receiver for good"
+          summary: "{{ $value }} events exhausted their retries and became dead letters"
       - alert: FlashlockEventsWait
         expr: |
           max without (instance) (flashlock_outbox_events{state="waiting"}) > 1000
@@ -47,14 +47,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} events wait: their receiver is slow, or out of reach"
+          summary: "{{ $value }} events are undelivered: the receiver is slow or unreachable"
       - alert: FlashlockLockServerForgot
         expr: |
           increase(flashlock_fence_generations_total[10m]) > 0
             or (flashlock_fence_generations_total > 0 and time() - process_start_time_seconds < 600)
         labels: {severity: warning}
         annotations:
-          summary: "a lock server has lost its counter: it restarted without its data, or is a new one"
+          summary: "A lock server lost its fencing token counter: it lost its data or was replaced"
       - alert: FlashlockBuyersTurnedAway
         expr: |
           sum(rate(flashlock_purchases_total{outcome=~"busy|conflict|unavailable|outcome-unknown|internal"}[1m]))
@@ -62,4 +62,4 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the purchases got no decision"
+          summary: "{{ $value | humanizePercentage }} of purchases failed with a server error"

@@ -30,37 +30,37 @@ tests:
         alertname: FlashlockDatabaseAway
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "a cannot reach its database: nothing is sold"}
-      # 15 s after the first sign: the sale opens in 45 s.
+            exp_annotations: {summary: "a cannot reach its database, so it cannot commit orders"}
+      # This is 15 s after the gauge rose and 45 s before the sale opens.
       - eval_time: 80s
         alertname: FlashlockGateNotFilled
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: "2 sales that are open, or open within a minute, have no gate: see /readyz of a"
+              summary: "2 open or imminent sales have no stock loaded in Redis: see /readyz on a"
       - eval_time: 70s
         alertname: FlashlockStockCorrected
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: "stock did not fit the orders and was corrected: something else writes to the database"
+              summary: "A stock count did not match the orders and was corrected: check for other database writers"
       - eval_time: 70s
         alertname: FlashlockLockServerForgot
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "a lock server has lost its counter: it restarted without its data, or is a new one"
+              summary: "A lock server lost its fencing token counter: it lost its data or was replaced"
       - eval_time: 70s
         alertname: FlashlockDeadLetters
         exp_alerts:
           - exp_labels: {severity: warning, state: dead}
-            exp_annotations: {summary: "3 events were refused by their receiver for good"}
+            exp_annotations: {summary: "3 events exhausted their retries and became dead letters"}
       - eval_time: 100s
         alertname: FlashlockDown
         exp_alerts:
           - exp_labels: {severity: critical, job: flashlock, instance: a}
-            exp_annotations: {summary: "a does not answer"}
-  # The first figure of a process that has just started is 1; and of the next, which starts at 1000 s.
+            exp_annotations: {summary: "a is not responding"}
+  # The counter is already 1 at the first scrape, and again after a restart at 1000 s.
   - interval: 5s
     input_series:
       - {series: 'flashlock_stock_corrections_total{instance="new"}', values: "1x300"}
@@ -72,7 +72,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: new}
             exp_annotations:
-              summary: "stock did not fit the orders and was corrected: something else writes to the database"
+              summary: "A stock count did not match the orders and was corrected: check for other database writers"
       - {eval_time: 11m, alertname: FlashlockStockCorrected, exp_alerts: []}
       - {<<: *corrected, eval_time: 17m}
   - interval: 5s
@@ -86,9 +86,9 @@ tests:
         alertname: FlashlockBuyersTurnedAway
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "10% of the purchases got no decision"}
+            exp_annotations: {summary: "10% of purchases failed with a server error"}
       - eval_time: 6m
         alertname: FlashlockEventsWait
         exp_alerts:
           - exp_labels: {severity: warning, state: waiting}
-            exp_annotations: {summary: "2000 events wait: their receiver is slow, or out of reach"}
+            exp_annotations: {summary: "2000 events are undelivered: the receiver is slow or unreachable"}

@@ -1,4 +1,4 @@
-# Servers for a service on this machine, and its dashboard at http://127.0.0.1:3000.
+# PostgreSQL, Redis and monitoring for a local service. The dashboard is at http://127.0.0.1:3000.
 #   docker compose -f compose/compose.yaml up -d
 #   export FLASHLOCK_DATABASE_URL='postgres://flashlock:flashlock@127.0.0.1/flashlock?sslmode=disable'
 #   export FLASHLOCK_REDIS_URL='redis://127.0.0.1'
@@ -14,7 +14,7 @@ services:
   redis:
     image: redis:7
     network_mode: host
-    # It must refuse a write rather than forget another.
+    # When memory is full, Redis must reject writes instead of evicting locks or stock counts.
     command: redis-server --bind 127.0.0.1 --appendonly yes --maxmemory-policy noeviction
     volumes: [redis:/data]
   prometheus:

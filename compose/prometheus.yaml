@@ -1,4 +1,4 @@
-# Prometheus beside a service on this machine.
+# Scrapes a flashlock service on localhost.
 global: {scrape_interval: 5s, evaluation_interval: 5s}
 rule_files: [alerts.yaml]
 scrape_configs:

@@ -1,6 +1,6 @@
-//! The program. All that it does is in the library, and so compiled once.
+//! The `flashlock` binary. Its logic is in the library, so that it is compiled only once.
 
-/// A request allocates dozens of times. This takes a tenth off what a refusal costs.
+/// A request allocates dozens of times. mimalloc makes a rejected purchase about 10% cheaper.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

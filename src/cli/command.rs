@@ -1,4 +1,4 @@
-//! The commands.
+//! Parses the command line and runs the selected subcommand.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -18,92 +18,110 @@ use crate::service::serve;
 use crate::service::store::Migrator;
 use crate::service::tls;
 
+/// The exit status of a command that could not run. Status 1 is reserved for a failed check.
+const EXIT_ERROR: u8 = 2;
+
 #[derive(Parser)]
-#[command(version)]
+#[command(
+    version,
+    about = "Compare distributed locks on real servers, or run a flash-sale service that uses them"
+)]
 enum Command {
-    /// Runs the service.
+    /// Run the flash-sale service
     Serve(Box<Config>),
-    /// Creates or upgrades the database schema, then exits.
+    /// Create or upgrade the database schema, then exit
     Migrate {
-        /// sqlite:FILE, postgres://… or mysql://…
+        /// The database: sqlite:FILE, postgres://… or mysql://…
         #[arg(long, env = "FLASHLOCK_DATABASE_URL", hide_env_values = true)]
         #[arg(value_name = "URL", default_value = config::DEFAULT_DATABASE_URL)]
         database_url: String,
     },
-    /// Sells the same stock in several ways, and reports which are safe and how fast they are.
+    /// Compare the strategies' correctness, throughput and latency under the same load
     Compare {
         #[command(flatten)]
         plan: bench::plan::Plan,
-        /// A new folder for the journals and the report
+        /// A new directory for the journals and the report
         #[arg(long, default_value_os_t = report::new_folder("compare"))]
         out: PathBuf,
         #[command(flatten)]
         options: report::Options,
     },
-    /// Breaks something while a buyer is on its way into the database, and reports what comes of it.
+    /// Inject faults during a purchase and check for overselling
     Faults {
         #[command(flatten)]
         plan: bench::fault::FaultPlan,
-        /// A new folder for the journals and the report
+        /// A new directory for the journals and the report
         #[arg(long, default_value_os_t = report::new_folder("faults"))]
         out: PathBuf,
         #[command(flatten)]
         options: report::Options,
     },
-    /// Starts servers and runs a command with their variables, or shows these and waits for Ctrl-C.
+    /// Start local database and lock servers
+    ///
+    /// With a command, runs it with the servers' addresses in its environment. Otherwise, prints
+    /// the environment variables and waits for Ctrl-C.
     Lab {
-        /// Which servers
+        /// The servers to start, separated by commas
         #[arg(long, value_delimiter = ',', default_value = "redis,postgres")]
         #[arg(value_parser = PossibleValuesParser::new(server::ALL.iter().map(|kind| kind.name)))]
         only: Vec<String>,
-        /// What to run, after `--`
+        /// The command to run, after `--`
         #[arg(last = true)]
         command: Vec<String>,
     },
-    /// Judges and measures a stored run again, alone or beside an earlier one.
+    /// Rebuild the report of a stored run, or compare the run with a baseline
     Report {
+        /// The directory of the run
         dir: PathBuf,
-        /// An earlier run: says what is better, worse or not told apart
+        /// A baseline run to test for significant improvements and regressions
         #[arg(long, value_name = "DIR")]
         against: Option<PathBuf>,
-        /// Ends with 4 if this is so, such as 'redis-lua.selling_rate_per_s < 0.9 * baseline'
+        /// Exit with status 4 if this condition holds, such as 'redis-lua.selling_rate_per_s < 0.9
+        /// * baseline'
         #[arg(long, value_name = "LIMIT")]
         fail_if: Vec<report::Limit>,
         #[command(flatten)]
         options: report::Options,
     },
-    /// Ranks the strategies of a stored run for what a sale needs, with reasons.
+    /// Recommend a strategy for your requirements, based on a stored run
     Advise {
+        /// The directory of the run
         #[arg(long, value_name = "DIR")]
         run: PathBuf,
-        /// What it needs, in TOML; asked at the terminal unless given
+        /// A TOML file with the requirements; without it, they are prompted for
         #[arg(long, value_name = "FILE")]
         requirements: Option<PathBuf>,
+        /// Print the recommendation as JSON
         #[arg(long)]
         json: bool,
     },
-    /// Judges a stored run again, and shows the events that break a promise.
-    Check { dir: PathBuf },
-    /// Reconciles an activity. Deprecated: use POST /v1/activities/{id}/reconciliation.
+    /// Check a stored run's invariants and show the events that violate them
+    Check {
+        /// The directory of the run
+        dir: PathBuf,
+    },
+    /// Reconcile an activity. Deprecated: use POST /v1/activities/{id}/reconciliation.
     #[command(hide = true)]
     Reconcile(Box<legacy::ReconcileCommand>),
 }
 
-/// Carries out the command that the process was started with.
+/// Runs the subcommand in the process's arguments on a new Tokio runtime.
+///
+/// Prints any error to stderr and returns status 2. Usage errors and failed checks exit the process
+/// directly.
 #[tokio::main]
 pub async fn main() -> ExitCode {
     match run(config::parse_from(&legacy::arguments())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             logging::print_notice(format_args!("flashlock: {error}"));
-            // 1 is a verdict.
-            ExitCode::from(2)
+            ExitCode::from(EXIT_ERROR)
         }
     }
 }
 
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
-    let _flushes_log = match &command {
+    let _log_guard = match &command {
         Command::Serve(config) => Some(logging::start_buffered(config.log_format)),
         _ => {
             logging::start(LogFormat::Text, std::io::stderr);
@@ -111,6 +129,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     legacy::warn_about_ignored_variables();
+
     match command {
         Command::Serve(config) => serve::run(*config, axum::Router::new()).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
@@ -156,10 +175,12 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
 
 async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {
     tls::check_database_url(database_url).map_err(|error| format!("--database-url: {error}"))?;
+
     let mut migrator = Migrator::connect(database_url).await?;
     legacy::convert(&mut migrator).await?;
     let version = migrator.upgrade().await?;
     migrator.close().await?;
+
     println!("The schema is up to date (version {version}).");
     Ok(())
 }

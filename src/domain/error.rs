@@ -1,6 +1,6 @@
 //! The errors that a request can receive.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use strum::{EnumMessage, EnumProperty};
 
 use super::id::{OrderId, Sku};
@@ -19,166 +19,177 @@ use super::order_state::OrderState;
     strum::VariantNames,
     EnumProperty,
     EnumMessage,
+    strum::EnumDiscriminants,
+)]
+#[strum_discriminants(
+    name(ProblemType),
+    vis(pub(crate)),
+    doc = "A variant of [`Refusal`] without its data.",
+    derive(PartialOrd, Ord, Serialize, Deserialize, strum::EnumIter)
 )]
 #[strum(serialize_all = "kebab-case")]
 #[serde(untagged)]
 pub enum Refusal {
-    /// The request is not valid
+    /// Invalid request
     #[error("{why}")]
     #[strum(props(status = 400))]
     InvalidRequest {
         #[serde(skip)]
         why: String,
     },
-    /// A token is needed
-    #[error("send the header Authorization: Bearer TOKEN, with a token of this service")]
+    /// Authentication required
+    #[error("send a valid token in the header Authorization: Bearer TOKEN")]
     #[strum(props(status = 401, www_authenticate = "Bearer"))]
     Unauthorized,
-    /// The token does not allow that
-    #[error("this needs a token of another scope")]
+    /// Insufficient scope
+    #[error("this route requires a token with a different scope")]
     #[strum(props(status = 403, www_authenticate = "Bearer error=\"insufficient_scope\""))]
     Forbidden,
-    /// A web page of another site asked
-    #[error("no web page may use this service, except those of its own hosts (--host)")]
+    /// Cross-origin request rejected
+    #[error("browser requests are allowed only from the service's own hosts (--host)")]
     #[strum(props(status = 403))]
     ForeignOrigin,
-    /// It does not exist
-    #[error("there is no such {what}")]
+    /// Not found
+    #[error("the {what} does not exist")]
     #[strum(props(status = 404))]
     NotFound {
         #[serde(skip)]
         what: &'static str,
     },
-    /// The method is not allowed here
-    #[error("the header Allow names the methods of this path")]
+    /// Method not allowed
+    #[error("the Allow header lists the methods that this path supports")]
     #[strum(props(status = 405))]
     MethodNotAllowed,
-    /// The body came too slowly
-    #[error("a body has to arrive within 10 s; nothing was done, send it again")]
+    /// Request timeout
+    #[error("the body did not arrive within 10 s and the request had no effect; retry it")]
     #[strum(props(status = 408))]
     RequestTimeout,
-    /// The body is too large
-    #[error("a body may have 16 KiB")]
+    /// Request body too large
+    #[error("the body must not exceed 16 KiB")]
     #[strum(props(status = 413))]
     ContentTooLarge,
-    /// The path is too long
-    #[error("a path may have 8 KiB with its query")]
+    /// URI too long
+    #[error("the path and query together must not exceed 8 KiB")]
     #[strum(props(status = 414))]
     UriTooLong,
-    /// The body is not JSON
-    #[error("send JSON, with the header Content-Type: application/json")]
+    /// Unsupported media type
+    #[error("send a JSON body with the header Content-Type: application/json")]
     #[strum(props(status = 415))]
     UnsupportedMediaType,
-    /// The service has another name
-    #[error("this host is not one of the service's; an operator can add it with --host")]
+    /// Host not allowed
+    #[error("the service does not accept this Host header; an operator can allow it with --host")]
     #[strum(props(status = 421))]
     MisdirectedRequest,
-    /// The headers are too large
-    #[error("a request may have 100 headers, with 16 KiB together")]
+    /// Request headers too large
+    #[error("a request must not exceed 100 headers or 16 KiB of headers")]
     #[strum(props(status = 431))]
     HeaderFieldsTooLarge,
-    /// The order is not known
+    /// Order not found
     #[error(
-        "no order of this user has this id; if a purchase was answered with 202, send it again with the same key"
+        "the user has no order with this id; if the purchase received 202, retry it with the \
+         same idempotency key"
     )]
     #[strum(props(status = 404))]
     OrderNotFound,
-    /// It exists already
-    #[error("an activity with this id exists; leave the id out, or read that activity")]
+    /// Activity already exists
+    #[error("an activity with this id already exists; read it, or omit the id to create another")]
     #[strum(props(status = 409))]
     ActivityExists,
-    /// The Idempotency-Key was used for another request
-    #[error("this key came before with another body; use a new key for a new request")]
+    /// Idempotency key reused
+    #[error("this key was already used with a different body; use a new key for a new request")]
     #[strum(props(status = 422))]
     IdempotencyKeyReused,
-    /// Too little is left
-    #[error("{left} of {sku} are left; nothing was sold")]
+    /// Insufficient stock
+    #[error("not enough stock of {sku} ({left} left); nothing was sold")]
     #[strum(props(status = 409))]
     SoldOut { sku: Sku, left: i64 },
-    /// The user has an order in this activity
-    #[error("this user has order {order_id} in this activity: {}", what_to_do(*.status))]
+    /// Already purchased
+    #[error("the user already has order {order_id} in this activity; {}", order_hint(*.status))]
     #[strum(props(status = 409))]
     AlreadyPurchased {
         order_id: OrderId,
         #[serde(rename = "order_status")]
         status: OrderState,
     },
-    /// The sale is not open yet
-    #[error("it opens at {opens_at}")]
+    /// Activity not open yet
+    #[error("the activity opens at {opens_at}")]
     #[strum(props(status = 409))]
     ActivityNotOpen { opens_at: jiff::Timestamp },
-    /// The sale has ended
-    #[error("it was closed, or its time was over at {closes_at}")]
+    /// Activity ended
+    #[error("the activity was closed by an operator or reached its closing time, {closes_at}")]
     #[strum(props(status = 410))]
     ActivityEnded { closes_at: jiff::Timestamp },
-    /// The present state does not allow that
-    #[error("the order is {status}, which does not allow that")]
+    /// Not allowed in the order's state
+    #[error("this operation is not allowed for an order that is {status}")]
     #[strum(props(status = 409))]
     NotAllowedInState {
         #[serde(rename = "order_status")]
         status: OrderState,
     },
     /// Too many requests
-    #[error("send the same key again after Retry-After")]
+    #[error("a request limit was exceeded; wait for Retry-After, then retry with the same key")]
     #[strum(props(status = 429))]
     Limited {
+        /// The name of the exceeded limit.
         #[serde(skip)]
         limit: &'static str,
-        /// Requests at once.
+        /// The burst size or the number of concurrent requests that the limit allows.
         #[serde(skip)]
         quota: u64,
+        /// Seconds until a retry may be admitted.
         #[serde(skip)]
         wait_s: u64,
     },
-    /// The sale is paused
-    #[error("no new purchases for now; send the same key again")]
+    /// Activity paused
+    #[error("purchases are suspended; retry later with the same idempotency key")]
     #[strum(props(status = 503, retry_s = 5))]
     ActivityPaused,
-    /// Busy
-    #[error("too many requests at once; nothing was done, send it again")]
+    /// Service overloaded
+    #[error("there are too many concurrent requests; retry the same request")]
     #[strum(props(status = 503, retry_s = 1))]
     Busy,
-    /// It is not known whether it happened
-    #[error("it may have happened; send the same request again to find out")]
+    /// Outcome unknown
+    #[error("the request may have taken effect; retry the same request to learn its outcome")]
     #[strum(props(status = 503, retry_s = 2))]
     OutcomeUnknown,
-    /// A server that this needs is out of reach
-    #[error("{server} is out of reach; nothing was done, send it again")]
+    /// Dependency unavailable
+    #[error("{server} is unavailable; retry the same request")]
     #[strum(props(status = 503, retry_s = 2))]
     Unavailable { server: &'static str },
-    /// A defect of the service
-    #[error("the service's log says more")]
+    /// Internal error
+    #[error("an unexpected error occurred; the service's log has the details")]
     #[strum(props(status = 500))]
     Internal,
-    /// Another was faster: nothing was written
-    #[error("others were faster, again and again; send it again")]
+    /// Write conflict
+    #[error("the request repeatedly conflicted with concurrent writes; retry the same request")]
     #[strum(props(status = 503, retry_s = 1))]
     Conflict,
 }
 
-/// The media type of every refusal.
+/// The media type of error responses.
 pub const PROBLEM_JSON: &str = "application/problem+json";
 
 #[derive(Serialize)]
 struct Problem<'a> {
     r#type: String,
-    title: Option<&'static str>,
+    title: &'static str,
     status: u16,
     detail: String,
     #[serde(flatten)]
     members: &'a Refusal,
 }
 
-fn what_to_do(status: OrderState) -> &'static str {
+fn order_hint(status: OrderState) -> &'static str {
     match status {
-        OrderState::Accepted => "it is being booked",
-        OrderState::PendingPayment => "pay it, or cancel it",
+        OrderState::Accepted => "it is being processed",
+        OrderState::PendingPayment => "pay or cancel it",
         OrderState::Paid => "it is paid",
-        OrderState::Closed | OrderState::Rejected => "it has ended; use a new key",
+        OrderState::Closed | OrderState::Rejected => "it has ended, so use a new idempotency key",
     }
 }
 
 impl Refusal {
+    /// Creates an [`InvalidRequest`](Self::InvalidRequest) with `why` as its detail.
     pub fn invalid(why: impl ToString) -> Self {
         Self::InvalidRequest {
             why: why.to_string(),
@@ -218,11 +229,22 @@ impl Refusal {
         }
     }
 
-    /// `sold-out`: the last part of the problem's type.
+    /// Returns the last segment of the problem's type, such as `sold-out`.
     pub fn name(&self) -> &'static str {
         self.into()
     }
 
+    /// Returns the problem's `type`, such as `/problems/sold-out`.
+    pub(crate) fn type_uri(&self) -> String {
+        format!("/problems/{}", self.name())
+    }
+
+    /// Returns the problem's `title`.
+    pub(crate) fn title(&self) -> &'static str {
+        self.get_documentation().unwrap_or_default()
+    }
+
+    /// Returns the HTTP status code.
     pub(crate) fn status(&self) -> u16 {
         self.get_int("status")
             .and_then(|status| u16::try_from(status).ok())
@@ -232,8 +254,8 @@ impl Refusal {
     /// Returns the RFC 9457 response body.
     pub fn problem(&self) -> String {
         let problem = Problem {
-            r#type: format!("/problems/{}", self.name()),
-            title: self.get_documentation(),
+            r#type: self.type_uri(),
+            title: self.title(),
             status: self.status(),
             detail: self.to_string(),
             members: self,
@@ -241,7 +263,7 @@ impl Refusal {
         serde_json::to_string(&problem).unwrap_or_default()
     }
 
-    /// When the same request may do better.
+    /// Returns the value of the `Retry-After` header in seconds, if the response has one.
     pub(crate) fn retry_s(&self) -> Option<i64> {
         match self {
             Self::Limited { wait_s, .. } => i64::try_from(*wait_s).ok(),

@@ -1,7 +1,8 @@
 //! Compatibility with commit cc06ec7, whose schema, API and command line differ from today's.
 //!
-//! The rest of the crate knows that version only through the hooks exported here. `docs/upgrading.md` describes the
-//! behaviour for operators.
+//! The rest of the crate knows that version only through the hooks exported here, and through the
+//! route aliases in `http/deprecated.rs`. `docs/upgrading.md` describes the behaviour for
+//! operators.
 
 mod api;
 mod arguments;
@@ -11,8 +12,8 @@ mod order_id;
 mod reconcile;
 mod schema;
 
-pub(crate) use api::{describe_routes, translate_settings, with_optional_body};
+pub(crate) use api::{translate_settings, with_optional_body};
 pub(crate) use arguments::{arguments, log_filter, warn_about_ignored_variables};
 pub(crate) use convert::convert;
 pub(crate) use order_id::OrderIds;
-pub(crate) use reconcile::{ReconcileCommand, reconcile};
+pub(crate) use reconcile::{ReconcileCommand, ReconcileOptions};

@@ -1,4 +1,4 @@
-//! The OpenAPI document is what the service does.
+//! Checks the service against its OpenAPI document, its metrics and the README's example.
 
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Write};
@@ -11,15 +11,43 @@ use strum::VariantNames;
 
 use super::shop::{Shop, text};
 
-/// The routes as they stand in the router.
-const ROUTER: &str = include_str!("../../src/service/http.rs");
+/// The method, path and id of every operation. Generated clients name their methods after the ids.
+const OPERATIONS: &[&str] = &[
+    "get /healthz read-health",
+    "get /metrics read-metrics",
+    "get /openapi.json read-description",
+    "get /readyz read-readiness",
+    "get /v1/activities list-activities",
+    "post /v1/activities create-activity",
+    "get /v1/activities/{id} read-activity",
+    "patch /v1/activities/{id} change-activity",
+    "post /v1/activities/{id}/close close-activity",
+    "post /v1/activities/{id}/open open-activity",
+    "get /v1/activities/{id}/orders list-orders-of-activity",
+    "post /v1/activities/{id}/orders purchase",
+    "post /v1/activities/{id}/pause pause-activity",
+    "post /v1/activities/{id}/reconcile reconcile-activity-deprecated",
+    "get /v1/activities/{id}/reconciliation read-reconciliation",
+    "post /v1/activities/{id}/reconciliation reconcile-activity",
+    "post /v1/activities/{id}/resume resume-activity",
+    "post /v1/activities/{id}/warm-up warm-up-activity",
+    "get /v1/orders list-orders-of-user",
+    "get /v1/orders/{id} read-order",
+    "post /v1/orders/{id}/cancel cancel-order",
+    "post /v1/orders/{id}/payments pay-order",
+    "get /v1/outbox/dead list-dead-letters",
+    "post /v1/outbox/dead/{id}/replay replay-dead-letter",
+    "get /v1/refunds list-refunds",
+    "post /v1/refunds/{id}/done finish-refund",
+    "get /v1/strategies list-strategies",
+];
 
-/// A client that holds each request and each answer against the document.
+/// A client that validates each request and response against the OpenAPI document.
 struct Api {
     url: String,
     http: Client,
     document: Value,
-    /// Method, path and status of each answer.
+    /// The method, route and status of every response so far.
     seen: BTreeSet<String>,
 }
 
@@ -35,7 +63,7 @@ impl Api {
         let parts: BTreeSet<String> = parts
             .filter_map(|part| Some(part.rsplit_once('/')?.1.to_string()))
             .collect();
-        // Clients have to live with members that are not described. Here they are a mistake.
+        // The published schemas allow unknown fields, but this test must detect undocumented ones.
         for (_, schema) in schemas
             .iter_mut()
             .filter(|(name, _)| !parts.contains(*name))
@@ -51,7 +79,7 @@ impl Api {
         }
     }
 
-    /// `request`: method and path. Answers the body.
+    /// Sends `request`, given as `METHOD /path`, and returns the response body.
     async fn call(&mut self, request: &str, key: &str, body: Value) -> Value {
         let (method, path) = request.split_once(' ').expect("method and path");
         let route = self.route(path);
@@ -69,21 +97,19 @@ impl Api {
             );
             sent = sent.json(&body);
         }
-        let answer = sent.send().await.expect("an answer");
-        let (status, headers) = (
-            answer.status().as_u16().to_string(),
-            answer.headers().clone(),
-        );
-        let said = answer.text().await.expect("a body");
-        let context = format!("{request} {status} {said}");
+        let response = sent.send().await.expect("a response");
+        let status = response.status().as_u16().to_string();
+        let headers = response.headers().clone();
+        let content = response.text().await.expect("a body");
+        let context = format!("{request} {status} {content}");
         let described = &described["responses"][&status];
-        assert!(described.is_object(), "this is not described: {context}");
+        assert!(described.is_object(), "undocumented response: {context}");
         for name in described["headers"]
             .as_object()
             .into_iter()
             .flat_map(|headers| headers.keys())
         {
-            // Of several problems some have more than others.
+            // Problems that share a status code may differ in their headers.
             assert!(
                 headers.contains_key(name) || !status.starts_with('2'),
                 "{name} is missing: {context}"
@@ -95,17 +121,18 @@ impl Api {
         };
         let media = media
             .to_str()
-            .expect("a text")
+            .expect("ASCII")
             .split(';')
             .next()
             .unwrap_or_default();
         let schema = &described["content"][media]["schema"];
-        let said = serde_json::from_str(&said).unwrap_or(json!(said));
-        self.check(schema, &said, &context);
-        said
+        let content = serde_json::from_str(&content).unwrap_or(json!(content));
+        self.check(schema, &content, &context);
+        content
     }
 
-    /// `/v1/orders/{id}` for `/v1/orders/1?user_id=ann`.
+    /// Returns the route that matches `path`, such as `/v1/orders/{id}` for
+    /// `/v1/orders/1?user_id=ann`.
     fn route(&self, path: &str) -> String {
         let parts: Vec<&str> = path
             .split('?')
@@ -113,7 +140,7 @@ impl Api {
             .unwrap_or_default()
             .split('/')
             .collect();
-        let fits = |route: &&String| {
+        let matches_path = |route: &&String| {
             let route: Vec<&str> = route.split('/').collect();
             route.len() == parts.len()
                 && route
@@ -125,7 +152,7 @@ impl Api {
             .as_object()
             .expect("paths")
             .keys()
-            .find(fits)
+            .find(matches_path)
             .expect("it is described")
             .clone()
     }
@@ -138,14 +165,15 @@ impl Api {
     }
 }
 
-/// A value is what its JSON schema says.
+/// Asserts that `value` conforms to a JSON schema.
 pub fn check_schema(schema: Value, value: &Value, context: &str) {
     validator(schema)(value).unwrap_or_else(|errors| panic!("{errors}: {context}"));
 }
 
 /// Compiles a JSON schema into a function that checks values against it.
 pub fn validator(schema: Value) -> impl Fn(&Value) -> Result<(), String> {
-    let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+    let mut schemas = boon::Schemas::new();
+    let mut compiler = boon::Compiler::new();
     compiler.enable_format_assertions();
     compiler
         .add_resource("schema.json", schema)
@@ -161,37 +189,44 @@ pub fn validator(schema: Value) -> impl Fn(&Value) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_route_is_described_and_the_reverse() {
+async fn documented_operations_are_routed_and_keep_their_ids() {
     let shop = Shop::open("sqlite", 1, "").await;
     let document = shop.get(0, "/openapi.json").await.body;
     let described = document["paths"].as_object().expect("paths");
-    let routes = ROUTER
-        .split(".route(\"")
-        .skip(1)
-        .filter_map(|route| route.split('"').next());
+    let mut operations = BTreeSet::new();
+    for (path, methods) in described {
+        for (method, operation) in methods.as_object().expect("methods") {
+            operations.insert(format!(
+                "{method} {path} {}",
+                text(&operation["operationId"])
+            ));
+        }
+    }
     assert_eq!(
-        routes.collect::<BTreeSet<_>>(),
-        described.keys().map(String::as_str).collect()
+        operations,
+        OPERATIONS.iter().map(ToString::to_string).collect()
     );
+
     let types = &document["components"]["schemas"]["Problem"]["properties"]["type"]["enum"];
     let refusals: Vec<String> = Refusal::VARIANTS
         .iter()
         .map(|name| format!("/problems/{name}"))
         .collect();
     assert_eq!(types, &json!(refusals));
+
     for (path, methods) in described {
-        // No route has this method, so the answer names those that it has.
+        // No route supports PURGE, so the Allow header lists the methods that the path supports.
         let url = format!("{}{path}", shop.services[0].url()).replace("{id}", "1");
         let other = Method::from_bytes(b"PURGE").expect("a method");
-        let answer = flashlock::tls::http_client()
+        let response = flashlock::tls::http_client()
             .build()
             .expect("a client")
             .request(other, url)
             .send()
             .await;
-        let allow = answer.expect("an answer").headers()["allow"]
+        let allow = response.expect("a response").headers()["allow"]
             .to_str()
-            .expect("a text")
+            .expect("ASCII")
             .to_lowercase();
         let allowed = allow
             .split(',')
@@ -211,11 +246,12 @@ async fn every_route_is_described_and_the_reverse() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_and_answers_are_as_described() {
+async fn requests_and_responses_match_the_document() {
     let shop = Shop::open("sqlite", 1, "").await;
     let mut api = Api::new(&shop).await;
-    let terms = json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 3}]});
-    let activity = api.call("POST /v1/activities", "", terms.clone()).await;
+    let settings =
+        json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 3}]});
+    let activity = api.call("POST /v1/activities", "", settings.clone()).await;
     let id = text(&activity["id"]);
     let again = json!({"id": id, "strategy": "no-lock", "skus": [{"sku": "tea", "stock": 3}]});
     api.call("POST /v1/activities", "", again).await;
@@ -225,7 +261,10 @@ async fn requests_and_answers_are_as_described() {
         .await;
     api.call("GET /v1/activities/none", "", Value::Null).await;
 
-    let buy = |user: &str, quantity: i64| json!({"user_id": user, "lines": [{"sku": "tea", "quantity": quantity}]});
+    let buy = |user: &str, quantity: i64| {
+        let line = json!({"sku": "tea", "quantity": quantity});
+        json!({"user_id": user, "lines": [line]})
+    };
     let purchase = format!("POST /v1/activities/{id}/orders");
     let order = api.call(&purchase, "1", buy("ann", 1)).await;
     for (key, body) in [
@@ -260,7 +299,7 @@ async fn requests_and_answers_are_as_described() {
         json!({"user_id": "ann"}),
     )
     .await;
-    // Too late: the money has to go back.
+    // The order is already cancelled, so this payment makes a refund due.
     let payment = json!({"user_id": "ann", "provider": "p", "provider_txn": "1"});
     api.call(&format!("POST /v1/orders/{order}/payments"), "", payment)
         .await;
@@ -305,13 +344,13 @@ async fn requests_and_answers_are_as_described() {
             .await;
     }
     api.call(&purchase, "1", buy("cid", 1)).await;
-    let accepting =
+    let async_activity =
         json!({"strategy": "redis-lua", "booking": "async", "skus": [{"sku": "tea", "stock": 99}]});
-    let accepting = text(&api.call("POST /v1/activities", "", accepting).await["id"]);
-    // On a busy machine, the gate may come too late for the first.
+    let async_activity = text(&api.call("POST /v1/activities", "", async_activity).await["id"]);
+    // On a busy machine, the gate may not be loaded in time for the first purchase.
     for n in 0..99 {
         api.call(
-            &format!("POST /v1/activities/{accepting}/orders"),
+            &format!("POST /v1/activities/{async_activity}/orders"),
             "1",
             buy(&format!("u{n}"), 1),
         )
@@ -322,7 +361,7 @@ async fn requests_and_answers_are_as_described() {
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
     api.call(
-        &format!("GET /v1/activities/{accepting}/reconciliation"),
+        &format!("GET /v1/activities/{async_activity}/reconciliation"),
         "",
         Value::Null,
     )
@@ -364,13 +403,15 @@ async fn defaults_and_bounds_are_as_described() {
     let shop = Shop::open("sqlite", 1, "").await;
     let document = shop.get(0, "/openapi.json").await.body;
     let create = async |name: &str, part: &str, value: Value| {
-        let mut terms = json!({"strategy": "db-unique-insert", "skus": [{"sku": "tea", "stock": 1}], "lock": {}});
+        let mut settings = json!({
+            "strategy": "db-unique-insert", "skus": [{"sku": "tea", "stock": 1}], "lock": {},
+        });
         match part {
-            "LockTerms" => terms["lock"][name] = value,
-            "SkuStock" => terms["skus"][0][name] = value,
-            _ => terms[name] = value,
+            "LockTerms" => settings["lock"][name] = value,
+            "SkuStock" => settings["skus"][0][name] = value,
+            _ => settings[name] = value,
         }
-        shop.post(0, "/v1/activities", "", &terms).await
+        shop.post(0, "/v1/activities", "", &settings).await
     };
     let mut bounds = 0;
     for part in ["Activity", "LockTerms", "SkuStock"] {
@@ -380,12 +421,12 @@ async fn defaults_and_bounds_are_as_described() {
         for (name, schema) in properties {
             if let Some(default) = schema.get("default") {
                 let created = create("limits", "Activity", json!(true)).await.body;
-                let terms = if part == "LockTerms" {
+                let settings = if part == "LockTerms" {
                     &created["lock"]
                 } else {
                     &created
                 };
-                assert_eq!(&terms[name], default, "{name}");
+                assert_eq!(&settings[name], default, "{name}");
             }
             for (bound, beyond) in [("minimum", -1), ("maximum", 1)] {
                 let Some(bound) = schema.get(bound).and_then(Value::as_i64) else {
@@ -418,17 +459,20 @@ async fn metrics_count_what_happened() {
         shop.buy(0, &activity, user, "1", "tea").await;
     }
     let url = format!("{}/metrics", shop.services[0].url());
-    let answer = flashlock::tls::http_client()
+    let response = flashlock::tls::http_client()
         .build()
         .expect("a client")
         .get(url)
         .send()
         .await;
-    let metrics = answer.expect("an answer").text().await.expect("a body");
+    let metrics = response.expect("a response").text().await.expect("a body");
     for line in [
         r#"flashlock_purchases_total{strategy="db-unique-insert",outcome="booked"} 1"#,
         r#"flashlock_purchases_total{strategy="db-unique-insert",outcome="sold-out"} 1"#,
-        r#"flashlock_http_request_duration_seconds_count{route="/v1/activities/{id}/orders",method="POST",status="409"} 1"#,
+        concat!(
+            "flashlock_http_request_duration_seconds_count",
+            r#"{route="/v1/activities/{id}/orders",method="POST",status="409"} 1"#
+        ),
         r#"flashlock_database_up 1"#,
     ] {
         assert!(
@@ -454,7 +498,7 @@ async fn metrics_count_what_happened() {
     assert!(promtool.wait().expect("it ends").success());
 }
 
-/// As printed, twice: a repeat sells nothing.
+/// Runs the README's commands twice, to check that the replay sells nothing more.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_sale_in_the_readme_runs() {
     let shop = Shop::open("sqlite", 1, "").await;
@@ -466,20 +510,20 @@ async fn the_sale_in_the_readme_runs() {
         .expect("calls of curl");
     let calls = calls.split("```").next().expect("the end of a block");
     for _ in 0..2 {
-        let ran = Command::new("bash")
+        let output = Command::new("bash")
             .args(["-c", calls])
             .output()
             .expect("bash and curl");
-        let said = String::from_utf8_lossy(&ran.stdout);
+        let content = String::from_utf8_lossy(&output.stdout);
         assert!(
-            said.contains(r#""outcome":"APPLIED""#) && said.contains(r#""status":"PAID""#),
-            "{said}"
+            content.contains(r#""outcome":"APPLIED""#) && content.contains(r#""status":"PAID""#),
+            "{content}"
         );
     }
     assert_eq!(shop.number("SELECT available FROM activity_sku").await, 2);
 }
 
-/// `make test` fetches the two where it can.
+/// `make test` installs both linters if npm is available.
 #[tokio::test(flavor = "multi_thread")]
 async fn linters_find_nothing() {
     let shop = Shop::open("sqlite", 1, "").await;
@@ -496,24 +540,27 @@ async fn linters_find_nothing() {
         "spectral lint --fail-severity hint openapi.json",
     ] {
         let (program, arguments) = linter.split_once(' ').expect("arguments");
-        let ran = Command::new(program)
+        let output = Command::new(program)
             .args(arguments.split(' '))
+            .env("REDOCLY_TELEMETRY", "off")
+            .env("REDOCLY_SUPPRESS_UPDATE_NOTICE", "true")
             .current_dir(dir.path())
             .output();
-        if ran
+        if output
             .as_ref()
             .is_err_and(|error| error.kind() == ErrorKind::NotFound)
         {
-            // Written past the test runner, which would keep it to itself.
+            // Writing to stderr directly bypasses the test runner's output capture.
             writeln!(
                 std::io::stderr(),
-                "SKIPPED: {program} is not here, so the OpenAPI document was not checked by it"
+                "SKIPPED: {program} is not installed, so it did not check the OpenAPI document"
             )
-            .expect("is written");
+            .expect("the write succeeds");
             continue;
         }
-        let ran = ran.expect("it runs");
-        let said = String::from_utf8_lossy(&ran.stdout) + String::from_utf8_lossy(&ran.stderr);
-        assert!(ran.status.success(), "{said}");
+        let output = output.expect("it runs");
+        let content =
+            String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{content}");
     }
 }

@@ -1,4 +1,5 @@
-//! Requests that are slow, large, foreign or wrong, and the service at its start and its end.
+//! Tests slow, oversized, cross-origin and malformed requests, and the service's startup and
+//! shutdown.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -22,14 +23,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::shop::{WAIT_MAX, eventually};
 
-/// A service on a port and a database of its own.
+/// A service process with its own port and database.
 pub struct Service {
     process: Child,
     pub address: SocketAddr,
     dir: TempDir,
 }
 
-/// `flashlock serve` in a new folder, through a line for bash, with nothing of this process's environment.
+/// Builds a command that runs the bash script `before` and then `flashlock serve`, in `dir` and
+/// with a clean environment.
 fn command(dir: &TempDir, before: &str, options: &[&str]) -> Command {
     let mut command = Command::new("bash");
     command.args(["-ec", &format!("{before}\nexec \"$0\" serve \"$@\"")]);
@@ -45,24 +47,24 @@ fn command(dir: &TempDir, before: &str, options: &[&str]) -> Command {
     command
 }
 
-/// What it says when it does not start.
+/// Asserts that the service fails to start, and returns its stderr.
 pub async fn refusal(before: &str, options: &[&str]) -> String {
-    let dir = tempfile::tempdir().expect("a folder");
-    let ended = tokio::time::timeout(
+    let dir = tempfile::tempdir().expect("a directory");
+    let output = tokio::time::timeout(
         Duration::from_secs(60),
         command(&dir, before, options).output(),
     )
     .await;
-    let ended = ended
-        .unwrap_or_else(|_| panic!("it has started with {options:?}"))
+    let output = output
+        .unwrap_or_else(|_| panic!("the service started with {options:?}"))
         .expect("bash");
-    assert!(!ended.status.success(), "{options:?}");
-    String::from_utf8_lossy(&ended.stderr).into()
+    assert!(!output.status.success(), "{options:?}");
+    String::from_utf8_lossy(&output.stderr).into()
 }
 
 impl Service {
     pub async fn start(before: &str, options: &[&str]) -> Self {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let log = std::fs::File::create(dir.path().join("log")).expect("a log");
         let process = command(&dir, before, options)
             .stderr(log)
@@ -102,10 +104,10 @@ impl Service {
             .expect("a connection")
     }
 
-    /// Sends these bytes on a new connection, and reads all that comes back.
+    /// Sends `bytes` on a new connection and reads until the service closes it.
     async fn exchange(&self, bytes: &[u8]) -> String {
         let mut stream = self.connect().await;
-        stream.write_all(bytes).await.expect("is sent");
+        stream.write_all(bytes).await.expect("the write succeeds");
         read(stream).await
     }
 
@@ -125,34 +127,41 @@ impl Service {
         } else {
             request.json(&body)
         };
-        let answer = request
+        let response = request
             .header("idempotency-key", "k")
             .send()
             .await
-            .expect("an answer");
-        (answer.status(), answer.json().await.unwrap_or_default())
+            .expect("a response");
+        (response.status(), response.json().await.unwrap_or_default())
     }
 
-    /// An open sale of this many units.
+    /// Creates an open activity with `stock` units and returns its id.
     async fn open_sale(&self, stock: i64) -> String {
         let skus = [json!({"sku": "tea", "stock": stock})];
-        let terms = json!({"strategy": "db-conditional-update", "skus": skus, "limits": false});
-        let (status, activity) = self.send(Method::POST, "/v1/activities", "", terms).await;
+        let settings = json!({"strategy": "db-conditional-update", "skus": skus, "limits": false});
+        let (status, activity) = self
+            .send(Method::POST, "/v1/activities", "", settings)
+            .await;
         assert_eq!(status, 201, "{activity}");
         activity["id"].as_str().expect("an id").to_string()
     }
 
-    /// Clicks, and leaves the answer to be read.
-    async fn click(&self, activity: &str, user: usize) -> TcpStream {
+    /// Sends a purchase and returns the connection without reading the response.
+    async fn send_purchase(&self, activity: &str, user: usize) -> TcpStream {
         let body = json!({"user_id": format!("u{user}"), "lines": [{"sku": "tea", "quantity": 1}]})
             .to_string();
         let mut stream = self.connect().await;
         let request = format!(
-            "POST /v1/activities/{activity}/orders HTTP/1.1\r\nhost: localhost\r\nidempotency-key: k\r\n\
-             content-type: application/json\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+            "POST /v1/activities/{activity}/orders HTTP/1.1\r\nhost: localhost\r\n\
+             idempotency-key: k\r\n\
+             content-type: application/json\r\nconnection: close\r\ncontent-length: {}\r\n\r\n\
+             {body}",
             body.len()
         );
-        stream.write_all(request.as_bytes()).await.expect("is sent");
+        stream
+            .write_all(request.as_bytes())
+            .await
+            .expect("the write succeeds");
         stream
     }
 
@@ -161,7 +170,7 @@ impl Service {
     }
 }
 
-/// Runs a statement, and keeps what it has locked until the connection is dropped.
+/// Runs `sql`. An open transaction keeps its locks until the returned connection is dropped.
 async fn execute(url: &str, sql: &'static str) -> sqlx::AnyConnection {
     sqlx::any::install_default_drivers();
     let mut connection = <sqlx::AnyConnection as sqlx::Connection>::connect(url)
@@ -175,29 +184,32 @@ async fn execute(url: &str, sql: &'static str) -> sqlx::AnyConnection {
 }
 
 async fn read(mut stream: TcpStream) -> String {
-    let mut answer = Vec::new();
-    // What came before a reset counts.
-    let _reset = stream.read_to_end(&mut answer).await;
-    String::from_utf8(answer).expect("text")
+    let mut response = Vec::new();
+    // The bytes received before a connection reset are still the response.
+    let _reset = stream.read_to_end(&mut response).await;
+    String::from_utf8(response).expect("text")
 }
 
-/// The status and the type of a problem, if the answer is one in every respect.
-fn problem(answer: &str) -> (u64, String) {
-    let (head, body) = answer
+/// Asserts that `response` is a well-formed RFC 9457 problem, and returns its status and type.
+fn problem(response: &str) -> (u64, String) {
+    let (head, body) = response
         .split_once("\r\n\r\n")
-        .unwrap_or_else(|| panic!("no answer: {answer:?}"));
+        .unwrap_or_else(|| panic!("no response: {response:?}"));
     assert!(
         head.to_lowercase()
             .contains("content-type: application/problem+json"),
-        "{answer}"
+        "{response}"
     );
     let body: Value =
-        serde_json::from_str(body).unwrap_or_else(|error| panic!("{error}: {answer}"));
+        serde_json::from_str(body).unwrap_or_else(|error| panic!("{error}: {response}"));
     let status = body["status"].as_u64().expect("a status");
-    assert!(head.starts_with(&format!("HTTP/1.1 {status} ")), "{answer}");
+    assert!(
+        head.starts_with(&format!("HTTP/1.1 {status} ")),
+        "{response}"
+    );
     assert!(
         body["title"].is_string() && body["detail"].is_string(),
-        "{answer}"
+        "{response}"
     );
     (
         status,
@@ -210,13 +222,14 @@ fn problem(answer: &str) -> (u64, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_refusal_is_a_problem() {
+async fn every_rejected_request_receives_a_problem_response() {
     let service = Service::start("", &["--host", "shop.example", "--operator-token", "o"]).await;
     let json = "content-type: application/json\r\n";
     let post = |path: &str, headers: &str, body: &str| {
         let length = body.len();
         format!(
-            "POST {path} HTTP/1.1\r\nconnection: close\r\ncontent-length: {length}\r\n{headers}\r\n{body}"
+            "POST {path} HTTP/1.1\r\nconnection: close\r\ncontent-length: {length}\r\n\
+             {headers}\r\n{body}"
         )
     };
     let get = |path: &str, headers: &str| {
@@ -305,10 +318,14 @@ async fn every_refusal_is_a_problem() {
         ),
     ];
     for (request, status, kind) in cases {
-        let answer = service.exchange(request.as_bytes()).await;
+        let response = service.exchange(request.as_bytes()).await;
         let context = &request[..request.len().min(200)];
-        assert_eq!(problem(&answer), (status, kind.to_string()), "{context}");
-        assert_eq!(answer.contains("\r\nallow: "), status == 405, "{answer}");
+        assert_eq!(problem(&response), (status, kind.to_string()), "{context}");
+        assert_eq!(
+            response.contains("\r\nallow: "),
+            status == 405,
+            "{response}"
+        );
     }
     let served = [
         "host: 127.0.0.1:1\r\norigin: http://127.0.0.1:1\r\nsec-fetch-site: same-origin\r\n",
@@ -317,13 +334,13 @@ async fn every_refusal_is_a_problem() {
     ];
     for headers in served {
         let headers = format!("authorization: Bearer o\r\n{headers}");
-        let answer = service.exchange(get(activities, &headers).as_bytes()).await;
-        assert!(answer.starts_with("HTTP/1.1 200 "), "{headers}{answer}");
+        let response = service.exchange(get(activities, &headers).as_bytes()).await;
+        assert!(response.starts_with("HTTP/1.1 200 "), "{headers}{response}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_allows_what_its_scope_says() {
+async fn a_token_grants_only_its_scope() {
     let tokens = [
         "--operator-token",
         "o",
@@ -335,7 +352,7 @@ async fn a_token_allows_what_its_scope_says() {
     let service = Service::start("", &tokens).await;
     let order =
         "/v1/orders/00000000-0000-0000-0000-000000000000.00000000-0000-0000-0000-000000000000";
-    // Each answer beyond 403 comes from the handler.
+    // Any status other than 403 shows that the request was authorized.
     let cases = [
         (Method::GET, "/v1/refunds".to_string(), [200, 403, 403]),
         (Method::GET, "/v1/activities".to_string(), [200, 200, 403]),
@@ -343,8 +360,8 @@ async fn a_token_allows_what_its_scope_says() {
     ];
     for (method, path, expected) in cases {
         for (token, status) in ["o", "c", "p"].into_iter().zip(expected) {
-            let answer = service.send(method.clone(), &path, token, json!({})).await;
-            assert_eq!(answer.0, status, "{path} {token}: {}", answer.1);
+            let response = service.send(method.clone(), &path, token, json!({})).await;
+            assert_eq!(response.0, status, "{path} {token}: {}", response.1);
         }
         for headers in [
             "",
@@ -355,15 +372,15 @@ async fn a_token_allows_what_its_scope_says() {
             let request = format!(
                 "{method} {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n{headers}\r\n"
             );
-            let answer = service.exchange(request.as_bytes()).await;
+            let response = service.exchange(request.as_bytes()).await;
             assert_eq!(
-                problem(&answer),
+                problem(&response),
                 (401, "unauthorized".to_string()),
                 "{headers}"
             );
             assert!(
-                answer.contains("\r\nwww-authenticate: Bearer\r\n"),
-                "{answer}"
+                response.contains("\r\nwww-authenticate: Bearer\r\n"),
+                "{response}"
             );
         }
     }
@@ -377,7 +394,7 @@ async fn a_token_allows_what_its_scope_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_arrive_is_given_up() {
+async fn incomplete_requests_time_out() {
     let service = Service::start("", &[]).await;
     let head =
         "POST /v1/activities HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n";
@@ -390,29 +407,30 @@ async fn what_does_not_arrive_is_given_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_defect_is_a_problem_too() {
-    async fn defect() -> String {
-        panic!("a defect")
+async fn a_panicking_handler_produces_a_problem_response() {
+    async fn panicking_handler() -> String {
+        panic!("a deliberate panic")
     }
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
-    let (limit, stop) = (ConnectionLimit::of_process(), CancellationToken::new());
-    let router = axum::Router::new().route("/", axum::routing::get(defect));
+    let limit = ConnectionLimit::of_process();
+    let stop = CancellationToken::new();
+    let router = axum::Router::new().route("/", axum::routing::get(panicking_handler));
     let serving = tokio::spawn(http::serve(listener, router, limit, stop.clone()));
     for _ in 0..2 {
         let mut stream = TcpStream::connect(address).await.expect("a connection");
         stream
             .write_all(b"GET / HTTP/1.1\r\nconnection: close\r\n\r\n")
             .await
-            .expect("is sent");
+            .expect("the write succeeds");
         assert_eq!(problem(&read(stream).await), (500, "internal".to_string()));
     }
     stop.cancel();
-    serving.await.expect("an end");
+    serving.await.expect("a clean exit");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn half_open_sockets_do_not_silence_it() {
+async fn idle_connections_do_not_lock_out_other_clients() {
     let _more_files = ConnectionLimit::of_process();
     // The soft limit is raised to the hard one, which leaves 768 connections.
     let service = Service::start("ulimit -Sn 128; ulimit -Hn 1024", &[]).await;
@@ -421,7 +439,7 @@ async fn half_open_sockets_do_not_silence_it() {
         stream
             .write_all(b"GET /healthz HTTP/1.1\r\n")
             .await
-            .expect("is sent");
+            .expect("the write succeeds");
     }
     assert_eq!(
         service
@@ -430,7 +448,8 @@ async fn half_open_sockets_do_not_silence_it() {
             .0,
         200
     );
-    // It took the places of some; had it waited until the first were given up, 332 would be left.
+    // The service evicts idle connections. If it had waited for the first 768 to time out, only 332
+    // would still be open.
     let is_open = |stream: &&TcpStream| {
         stream
             .try_read(&mut [0])
@@ -441,15 +460,15 @@ async fn half_open_sockets_do_not_silence_it() {
     })
     .await;
     assert!(silent.iter().filter(is_open).count() > 500);
-    // A client that keeps its connection is served on it again.
+    // Keep-alive still works for an active client.
     let mut kept = service.connect().await;
     for _ in 0..3 {
         kept.write_all(b"GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n")
             .await
-            .expect("is sent");
-        let mut answer = [0; 500];
-        let length = kept.read(&mut answer).await.expect("an answer");
-        assert!(answer[..length].starts_with(b"HTTP/1.1 200 "));
+            .expect("the write succeeds");
+        let mut response = [0; 500];
+        let length = kept.read(&mut response).await.expect("a response");
+        assert!(response[..length].starts_with(b"HTTP/1.1 200 "));
     }
 }
 
@@ -464,67 +483,71 @@ async fn health_does_not_wait_behind_a_thousand_buyers() {
         .create_database("health")
         .await
         .expect("a database");
-    // 1,050 connections, of which 919 may ask at once; and two to the database.
+    // The limits are 1,050 client connections, 919 concurrent requests and 2 database connections.
     let options = ["--database-url", url, "--database-connections-max", "2"];
     let service = &Service::start("ulimit -n 1400", &options).await;
     let activity = service.open_sale(10).await;
     let _locked = execute(url, "BEGIN; LOCK TABLE activity_sku").await;
-    let look = &format!(
-        "GET /v1/activities/{activity} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nx-request-id: crowd\r\n\r\n"
+    let request = &format!(
+        "GET /v1/activities/{activity} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
+         x-request-id: spike\r\n\r\n"
     );
-    // They come one by one, so that there is always somebody who has waited longer, and try again.
-    let (begun, longest) = (Instant::now(), &AtomicU64::new(0));
+    // Clients start at staggered times and retry, so the queue for the database never empties.
+    let started = Instant::now();
+    let longest = &AtomicU64::new(0);
     let buyers = join_all((0..1000).map(async |n| {
         tokio::time::sleep(Duration::from_millis(3 * n)).await;
-        while begun.elapsed() < WAIT_MAX {
-            let asked = Instant::now();
-            assert_eq!(problem(&service.exchange(look.as_bytes()).await).0, 503);
-            longest.fetch_max(asked.elapsed().as_millis() as u64, Ordering::Relaxed);
+        while started.elapsed() < WAIT_MAX {
+            let sent_at = Instant::now();
+            assert_eq!(problem(&service.exchange(request.as_bytes()).await).0, 503);
+            longest.fetch_max(sent_at.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
     }));
     let probes = async {
         let mut probes = Vec::new();
-        // After 5 s without an answer of the database, it would not be ready.
-        while begun.elapsed() < Duration::from_secs(8) {
+        // Probe for longer than the 5 s after which an unresponsive database fails readiness.
+        while started.elapsed() < Duration::from_secs(8) {
             for path in ["/healthz", "/readyz"] {
-                let asked = Instant::now();
+                let sent_at = Instant::now();
                 let head = format!("GET {path} HTTP/1.1\r\nconnection: close\r\n\r\n");
-                let answer = service.exchange(head.as_bytes()).await;
-                assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
-                probes.push(asked.elapsed().as_millis() as u64);
+                let response = service.exchange(head.as_bytes()).await;
+                assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
+                probes.push(sent_at.elapsed().as_millis() as u64);
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         probes.sort();
         probes
     };
-    let probes = tokio::select! { _ = buyers => panic!("buyers go on"), probes = probes => probes };
-    let (longest, median) = (longest.load(Ordering::Relaxed), probes[probes.len() / 2]);
+    let probes = tokio::select! { _ = buyers => panic!("load ended"), probes = probes => probes };
+    let longest = longest.load(Ordering::Relaxed);
+    let median = probes[probes.len() / 2];
     println!(
         "a buyer waited {longest} ms, and {} probes {median} ms",
         probes.len()
     );
     assert!(median * 10 < longest);
-    // Who was turned away is in the log, but an outage must not fill the disk.
+    // Rejected requests are logged, but at a limited rate.
     let log = service.log();
     let lines = log.lines().filter(|line| {
-        line.contains("answered") && line.contains("busy") && line.contains("crowd")
+        line.contains("request completed") && line.contains("busy") && line.contains("spike")
     });
     assert!((1..30).contains(&lines.count()), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_has_begun_is_finished_at_the_end() {
+async fn shutdown_completes_requests_in_flight() {
     for signal in [Signal::TERM, Signal::INT] {
         let mut service = Service::start("", &[]).await;
         let activity = service.open_sale(10).await;
-        let (idle, mut half) = (service.connect().await, service.connect().await);
+        let idle = service.connect().await;
+        let mut half = service.connect().await;
         half.write_all(b"GET /healthz HTTP/1.1\r\nhost:")
             .await
-            .expect("is sent");
+            .expect("the write succeeds");
         let locked = execute(&service.database_url(), "BEGIN IMMEDIATE").await;
-        let buyer = service.click(&activity, 1).await;
-        // It is under way when the service hears a later request.
+        let buyer = service.send_purchase(&activity, 1).await;
+        // Once a later request has completed, the purchase is in flight.
         assert_eq!(
             service
                 .send(
@@ -548,10 +571,15 @@ async fn what_has_begun_is_finished_at_the_end() {
         })
         .await;
         drop(locked);
-        let answer = read(buyer).await;
-        assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
+        let response = read(buyer).await;
+        assert!(response.starts_with("HTTP/1.1 201 "), "{response}");
         assert!(
-            service.process.wait().await.expect("an end").success(),
+            service
+                .process
+                .wait()
+                .await
+                .expect("a clean exit")
+                .success(),
             "{}",
             service.log()
         );
@@ -564,7 +592,7 @@ async fn what_has_begun_is_finished_at_the_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_work_or_lets_anybody_in_is_refused_at_the_start() {
+async fn invalid_or_insecure_configuration_fails_at_startup() {
     let cases: [(&[&str], &str); 25] = [
         (&["--listen", "0.0.0.0:0"], "set --operator-token"),
         (
@@ -585,53 +613,74 @@ async fn what_cannot_work_or_lets_anybody_in_is_refused_at_the_start() {
             "a name without scheme",
         ),
         (&["--database-connections-max", "0"], "0 is not in 1.."),
-        (&["--database-url", "sqlite::memory:"], "name a file"),
+        (&["--database-url", "sqlite::memory:"], "use a file"),
         (
-            &["--database-url", "oracle://host/sale"],
+            &["--database-url", "oracle://host.invalid/sale"],
             "must begin with sqlite:",
         ),
-        (&["--database-url", "postgres:///sale"], "names no host"),
+        (&["--database-url", "postgres:///sale"], "has no host"),
         (
-            &["--database-url", "mysql://host/sale?useSSL=true"],
-            "has no option \"useSSL\"",
+            &["--database-url", "mysql://host.invalid/sale?useSSL=true"],
+            "unknown option \"useSSL\"",
         ),
         (
-            &["--database-url", "postgres://host/sale?sslrootcert=ca.pem"],
+            &[
+                "--database-url",
+                "postgres://host.invalid/sale?sslrootcert=ca.pem",
+            ],
             "sslmode=verify-full",
         ),
-        (&["--redis-url", "http://host"], "write redis://HOST:PORT"),
-        (&["--redis-url", "redis://"], "write redis://HOST:PORT"),
         (
-            &["--redis-url", "rediss://host?tls=yes"],
-            "has no option \"tls\"",
+            &["--redis-url", "http://host.invalid"],
+            "expected redis://HOST:PORT",
         ),
-        (&["--redis-url", "rediss://host/#insecure"], "name its CA"),
+        (&["--redis-url", "redis://"], "expected redis://HOST:PORT"),
         (
-            &["--redis-url", "redis-sentinel://host,host:26380"],
-            "redis-sentinel://HOST:PORT,HOST:PORT#MASTER",
+            &["--redis-url", "rediss://host.invalid?tls=yes"],
+            "unknown option \"tls\"",
         ),
         (
-            &["--redis-url", "redis-sentinel://a#m,redis-sentinel://b#m"],
-            "name the sentinels and their master",
+            &["--redis-url", "rediss://host.invalid/#insecure"],
+            "set the CA",
         ),
         (
             &[
                 "--redis-url",
-                "redis://host",
+                "redis-sentinel://host.invalid,host.invalid:26380",
+            ],
+            "redis-sentinel://HOST:PORT,HOST:PORT#MASTER",
+        ),
+        (
+            &[
+                "--redis-url",
+                "redis-sentinel://a.invalid#m,redis-sentinel://b.invalid#m",
+            ],
+            "invalid master name",
+        ),
+        (
+            &[
+                "--redis-url",
+                "redis://host.invalid",
                 "--redis-url-file",
                 "/etc/hostname",
             ],
             "cannot be used with",
         ),
-        (&["--webhook-url", "http://host"], "--webhook-secret"),
+        (
+            &["--webhook-url", "http://host.invalid"],
+            "--webhook-secret",
+        ),
         (
             &["--webhook-url", "host", "--webhook-secret", "s"],
             "write https://",
         ),
-        (&["--zookeeper-url", "https://host:2181"], "write HOST:PORT"),
+        (
+            &["--zookeeper-url", "https://host.invalid:2181"],
+            "write HOST:PORT",
+        ),
         (&["--zookeeper-url", ""], "write HOST:PORT"),
         (
-            &["--etcd-urls", "http://host:2379,host:2379"],
+            &["--etcd-urls", "http://host.invalid:2379,host.invalid:2379"],
             "write http://HOST:2379",
         ),
         (
@@ -640,11 +689,11 @@ async fn what_cannot_work_or_lets_anybody_in_is_refused_at_the_start() {
         ),
     ];
     for (options, text) in cases {
-        let said = refusal("", options).await;
-        assert!(said.contains(text), "{options:?}: {said}");
+        let message = refusal("", options).await;
+        assert!(message.contains(text), "{options:?}: {message}");
     }
     let both = refusal(
-        "export FLASHLOCK_REDIS_URL=redis://host FLASHLOCK_REDIS_URL_FILE=/etc/hostname",
+        "export FLASHLOCK_REDIS_URL=redis://host.invalid FLASHLOCK_REDIS_URL_FILE=/etc/hostname",
         &[],
     )
     .await;
@@ -653,8 +702,9 @@ async fn what_cannot_work_or_lets_anybody_in_is_refused_at_the_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn secrets_come_from_files() {
-    // One comes through a pipe, which can be read once.
-    let before = "echo operator >o; exec 9< <(echo caller); export FLASHLOCK_CALLER_TOKEN_FILE=/dev/fd/9; \
+    // The caller token comes from a pipe, which can be read only once.
+    let before = "echo operator >o; exec 9< <(echo caller); \
+                  export FLASHLOCK_CALLER_TOKEN_FILE=/dev/fd/9; \
                   echo sqlite:other.db >d";
     let service = Service::start(
         before,
@@ -671,7 +721,7 @@ async fn secrets_come_from_files() {
             "{token}"
         );
     }
-    // Nobody else may read the orders.
+    // Only the owner may read the database file.
     let file = service.dir.path().join("other.db");
     assert_eq!(
         file.metadata().expect("a database").permissions().mode() & 0o777,
@@ -679,47 +729,47 @@ async fn secrets_come_from_files() {
     );
     let url = format!("sqlite:{}", file.display());
     drop(execute(&url, "UPDATE _sqlx_migrations SET checksum = x'00'").await);
-    let said = refusal("", &["--database-url", &url]).await;
+    let message = refusal("", &["--database-url", &url]).await;
     assert!(
-        said.contains("migration history that this version does not recognize"),
-        "{said}"
+        message.contains("migration history that this version does not recognize"),
+        "{message}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lines_of_a_request_have_its_id() {
+async fn log_lines_include_the_request_id() {
     let debug = "export RUST_LOG=flashlock=debug";
     let (text, json) = tokio::join!(
         Service::start(debug, &[]),
         Service::start(debug, &["--log-format", "json"])
     );
     for service in [&text, &json] {
-        let ask = async |id: &str| {
+        let returned_id = async |id: &str| {
             let head =
                 format!("GET /healthz HTTP/1.1\r\nconnection: close\r\nx-request-id: {id}\r\n\r\n");
-            let answer = service.exchange(head.as_bytes()).await;
-            answer
+            let response = service.exchange(head.as_bytes()).await;
+            response
                 .split("x-request-id: ")
                 .nth(1)
                 .and_then(|id| id.lines().next())
                 .expect("an id")
                 .to_string()
         };
-        assert_eq!(ask("my-request").await, "my-request");
-        let made = ask("a b\"c").await;
-        assert_eq!(made.len(), 32);
+        assert_eq!(returned_id("my-request").await, "my-request");
+        let generated = returned_id("a b\"c").await;
+        assert_eq!(generated.len(), 32);
         let lines = service.log();
-        let of = |id: &str| {
+        let count = |id: &str| {
             lines
                 .lines()
-                .filter(|line| line.contains("answered") && line.contains(id))
+                .filter(|line| line.contains("request completed") && line.contains(id))
                 .count()
         };
-        assert_eq!((of("my-request"), of(&made)), (1, 1), "{lines}");
+        assert_eq!((count("my-request"), count(&generated)), (1, 1), "{lines}");
         assert!(!lines.contains('\u{1b}'), "{lines}");
     }
-    // On a terminal there are colours. It ends since its port is taken.
-    let dir = tempfile::tempdir().expect("a folder");
+    // The log is coloured on a terminal. This process exits because its port is in use.
+    let dir = tempfile::tempdir().expect("a directory");
     let listen = format!(
         "export FLASHLOCK_LISTEN={}; exec script -qefc \"$0 serve $*\" /dev/null",
         text.address
@@ -728,10 +778,10 @@ async fn lines_of_a_request_have_its_id() {
         .output()
         .await
         .expect("script");
-    let said = String::from_utf8_lossy(&on_terminal.stdout);
+    let message = String::from_utf8_lossy(&on_terminal.stdout);
     assert!(
-        said.contains("\u{1b}[33m WARN") && said.contains("in use"),
-        "{said}"
+        message.contains("\u{1b}[33m WARN") && message.contains("in use"),
+        "{message}"
     );
     for line in json.log().lines() {
         let line: Value =

@@ -1,4 +1,4 @@
-//! Whatever is sent, the answer says what is wrong with it, and nothing happens.
+//! Invalid input is rejected with an explanation and has no effect.
 
 use futures::future::join_all;
 use reqwest::Method;
@@ -8,7 +8,7 @@ use super::api::validator;
 use super::shop::{DATABASES, Shop, text};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_purchase_that_makes_no_sense_is_refused() {
+async fn an_invalid_purchase_is_rejected() {
     for database in DATABASES {
         let shop = &Shop::open(database, 1, "").await;
         let activity = &shop
@@ -19,7 +19,10 @@ async fn a_purchase_that_makes_no_sense_is_refused() {
             )
             .await;
         let path = &format!("/v1/activities/{activity}/orders");
-        let line = |sku: Value, quantity: Value| json!({"user_id": "a", "lines": [{"sku": sku, "quantity": quantity}]});
+        let line = |sku: Value, quantity: Value| {
+            let line = json!({"sku": sku, "quantity": quantity});
+            json!({"user_id": "a", "lines": [line]})
+        };
         let user = |user: Value| json!({"user_id": user, "lines": [{"sku": "tea", "quantity": 1}]});
         let bodies = [
             json!({}),
@@ -44,10 +47,13 @@ async fn a_purchase_that_makes_no_sense_is_refused() {
             line(json!(""), json!(1)),
             line(json!("t".repeat(65)), json!(1)),
             line(json!("tea\0"), json!(1)),
-            // Each alone would do; together they are too many, or overflow.
+            // The sum of the quantities exceeds the limit or overflows.
             json!({"user_id": "a", "lines": vec![json!({"sku": "tea", "quantity": 6}); 2]}),
             json!({"user_id": "a", "lines": vec![json!({"sku": "tea", "quantity": i64::MAX}); 3]}),
-            json!({"user_id": "a", "lines": [{"sku": "tea", "quantity": 6}, {"sku": "cup", "quantity": 6}]}),
+            json!({
+                "user_id": "a",
+                "lines": [{"sku": "tea", "quantity": 6}, {"sku": "cup", "quantity": 6}],
+            }),
             user(json!("")),
             user(json!(null)),
             user(json!(7)),
@@ -95,7 +101,7 @@ async fn a_purchase_that_makes_no_sense_is_refused() {
             }
         }
         assert_eq!(shop.check_books(activity).await, [9, 9], "{database}");
-        // The limits themselves are fine, and a key means one purchase.
+        // Boundary values are accepted, and an idempotency key identifies one purchase.
         let longest = "ü".repeat(64);
         let order = shop
             .click(0, activity, &longest, &"k".repeat(128), "tea=5 tea=4")
@@ -114,7 +120,7 @@ async fn a_purchase_that_makes_no_sense_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_activity_that_makes_no_sense_is_refused() {
+async fn an_invalid_activity_is_rejected() {
     let shop = &Shop::open("sqlite", 1, "").await;
     let good = json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 1}]});
     let changes = [
@@ -128,7 +134,9 @@ async fn an_activity_that_makes_no_sense_is_refused() {
         json!({"skus": [{"sku": "tea", "stock": 0}]}),
         json!({"skus": [{"sku": "tea", "stock": 100_000_001}]}),
         json!({"skus": [{"sku": "tea", "stock": 1}, {"sku": "tea", "stock": 1}]}),
-        json!({"skus": (0..101).map(|n| json!({"sku": n.to_string(), "stock": 1})).collect::<Vec<_>>()}),
+        json!({
+            "skus": (0..101).map(|n| json!({"sku": n.to_string(), "stock": 1})).collect::<Vec<_>>(),
+        }),
         json!({"opens_at": "tomorrow"}),
         json!({"opens_at": "2030-01-02T00:00:00Z", "closes_at": "2030-01-01T00:00:00Z"}),
         json!({"opens_at": "9999-12-30T22:00:00Z"}),
@@ -167,8 +175,14 @@ async fn an_activity_that_makes_no_sense_is_refused() {
         json!({"add": [{"sku": "tea", "units": -1}]}),
         json!({"add": [{"sku": "tea", "units": i64::MAX}]}),
         json!({"add": [{"sku": "tea", "units": 1}, {"sku": "tea", "units": 1}]}),
-        json!({"add": [{"sku": "a", "units": 1}, {"sku": "tea", "units": 1}], "closes_at": "2099-01-01T00:00:00Z"}),
-        json!({"add": [{"sku": "tea", "units": 1}, {"sku": "z", "units": 1}], "closes_at": "2099-01-01T00:00:00Z"}),
+        json!({
+            "add": [{"sku": "a", "units": 1}, {"sku": "tea", "units": 1}],
+            "closes_at": "2099-01-01T00:00:00Z",
+        }),
+        json!({
+            "add": [{"sku": "tea", "units": 1}, {"sku": "z", "units": 1}],
+            "closes_at": "2099-01-01T00:00:00Z",
+        }),
         json!({"strategy": "db-version"}),
     ];
     let change = async |key, change: &Value| shop.send(Method::PATCH, 0, path, key, change).await;
@@ -185,12 +199,14 @@ async fn an_activity_that_makes_no_sense_is_refused() {
         (&made.body["skus"], &made.body["closes_at"]),
         "none is half done"
     );
-    // The same key adds the same units once, however much was corrected since.
+    // A replay adds no stock, however many corrections were recorded in between.
     let add = |units: i64| json!({"add": [{"sku": "tea", "units": units}]});
     assert_eq!(change("1", &add(5)).await.status, 200);
     shop.execute(
-        "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 100) \
-         INSERT INTO correction SELECT printf('%08x-0000-4000-8000-000000000000', n), activity_id, sku, 'gate', \
+        "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers \
+         WHERE n < 100) \
+         INSERT INTO correction SELECT printf('%08x-0000-4000-8000-000000000000', n), \
+         activity_id, sku, 'gate', \
          0, 1, NULL, created_at + n FROM correction, numbers",
     )
     .await;
@@ -219,8 +235,10 @@ async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
     let activity = &shop.create("db-version", &[("tea", 999)], json!({})).await;
     let order = &shop.buy(0, activity, "ann", "1", "tea").await.id();
     let settings = json!({
-        "strategy": "redis-set-nx", "skus": [{"sku": "tea", "stock": 1}], "lock": {"ttl_ms": 500, "watchdog": true},
-        "opens_at": "2998-01-01T00:00:00Z", "closes_at": "2999-01-01T00:00:00Z", "batch_max": 1, "booking": "sync",
+        "strategy": "redis-set-nx", "skus": [{"sku": "tea", "stock": 1}],
+        "lock": {"ttl_ms": 500, "watchdog": true},
+        "opens_at": "2998-01-01T00:00:00Z", "closes_at": "2999-01-01T00:00:00Z",
+        "batch_max": 1, "booking": "sync",
     });
     let requests = [
         (
@@ -228,7 +246,8 @@ async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
             "/v1/activities",
             activity,
             settings,
-            "/strategy /skus /skus/0/sku /skus/0/stock /lock/ttl_ms /lock/watchdog /opens_at /closes_at /batch_max /booking",
+            "/strategy /skus /skus/0/sku /skus/0/stock /lock/ttl_ms /lock/watchdog /opens_at \
+             /closes_at /batch_max /booking",
         ),
         (
             Method::PATCH,

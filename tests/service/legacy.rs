@@ -440,7 +440,8 @@ async fn whatever_is_changed_or_left_out_is_reported_by_id() {
     }
 }
 
-/// Adds paid orders to the activity with the largest stock, each with a payment and an unsent event.
+/// Adds paid orders to the activity with the largest stock, each with a payment and an unsent
+/// event.
 async fn add_old_orders(shop: &Shop, count: i64) {
     let activity = column(shop, "SELECT id FROM activity WHERE state = 'DRAFT'")
         .await
@@ -477,7 +478,8 @@ async fn add_old_orders(shop: &Shop, count: i64) {
     .await;
 }
 
-/// Kills a migration as soon as it logs a change to the database. Returns false if it had nothing left to change.
+/// Kills a migration as soon as it logs a change to the database. Returns false if it had nothing
+/// left to change.
 async fn kill_after_next_change(shop: &Shop) -> bool {
     let mut process = flashlock(shop, "migrate")
         .stdout(Stdio::null())
@@ -515,7 +517,8 @@ async fn a_conversion_that_is_killed_repeatedly_copies_every_row_once() {
             kills += 1;
             assert!(kills < 100, "{database}: the conversion does not resume");
 
-            // With more than one batch of events missing, a commit that is still in flight cannot finish the work.
+            // With more than one batch of events missing, a commit that is still in flight cannot
+            // finish the work.
             let events = sqlx::query_scalar("SELECT COUNT(*) FROM outbox")
                 .fetch_one(&shop.pool)
                 .await;

@@ -1,4 +1,4 @@
-//! Servers that ask for TLS and a client's certificate, and what the service finds out about a Redis.
+//! Tests mutual TLS with each server, and the service's checks of Redis's version and settings.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::Path;
@@ -13,35 +13,35 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::edge::{Service, refusal};
 
-/// Writes certificates of a server and its client into the server's folder, and a CA that has signed neither.
-fn certify(node: &Node) {
+/// Writes server and client certificates, their CA and an unrelated CA to the server's directory.
+fn write_certificates(node: &Node) {
     let authority = |name: &str| {
-        let mut terms = CertificateParams::default();
-        terms.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        terms.distinguished_name.push(DnType::CommonName, name);
+        let mut settings = CertificateParams::default();
+        settings.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        settings.distinguished_name.push(DnType::CommonName, name);
         let key = KeyPair::generate().expect("a key");
-        let ca = terms.self_signed(&key).expect("a certificate");
+        let ca = settings.self_signed(&key).expect("a certificate");
         write(&node.dir, &format!("{name}.pem"), &ca.pem());
-        Issuer::new(terms, key)
+        Issuer::new(settings, key)
     };
     let (ca, _other) = (authority("ca"), authority("other"));
     for (file, name) in [
         ("server", node.ip.to_string()),
         ("client", "flashlock".to_string()),
     ] {
-        let mut terms = CertificateParams::new([name.clone()]).expect("a name");
-        terms.distinguished_name.push(DnType::CommonName, name);
+        let mut settings = CertificateParams::new([name.clone()]).expect("a name");
+        settings.distinguished_name.push(DnType::CommonName, name);
         let key = KeyPair::generate().expect("a key");
-        let certificate = terms.signed_by(&key, &ca).expect("a certificate");
+        let certificate = settings.signed_by(&key, &ca).expect("a certificate");
         write(&node.dir, &format!("{file}.pem"), &certificate.pem());
         write(&node.dir, &format!("{file}.key"), &key.serialize_pem());
     }
 }
 
-/// As a file of the server's user, which nobody else may read.
+/// Writes a file that only the server's user can read.
 fn write(dir: &Path, name: &str, text: &str) {
-    let (path, owner) = (dir.join(name), dir.metadata().expect("a folder"));
-    std::fs::write(&path, text).expect("is written");
+    let (path, owner) = (dir.join(name), dir.metadata().expect("a directory"));
+    std::fs::write(&path, text).expect("the write succeeds");
     std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).expect("is private");
     chown(&path, Some(owner.uid()), Some(owner.gid())).expect("is the server's");
 }
@@ -52,22 +52,22 @@ async fn start(kind: &'static flashlock::server::ServerKind) -> Node {
         .await
         .expect("a server")
         .remove(0);
-    certify(&node);
+    write_certificates(&node);
     node
 }
 
-/// The system's CAs are many, and read for each connection, which takes a second without optimisation. One that has
-/// signed nothing stands for them.
-fn system(node: &Node) -> String {
+/// Returns a shell command that replaces the system's CAs with one unrelated CA. Loading the real
+/// ones takes a second per connection in a debug build.
+fn stub_system_cas(node: &Node) -> String {
     format!("export SSL_CERT_FILE={}/other.pem", node.dir.display())
 }
 
-/// A purchase through all that these servers are for.
+/// Asserts that a purchase succeeds with each of `strategies`.
 async fn check_sale(service: &Service, strategies: &[&str]) {
     for strategy in strategies {
-        let terms = json!({"strategy": strategy, "skus": [{"sku": "tea", "stock": 5}]});
+        let settings = json!({"strategy": strategy, "skus": [{"sku": "tea", "stock": 5}]});
         let (status, activity) = service
-            .send(Method::POST, "/v1/activities", "", terms)
+            .send(Method::POST, "/v1/activities", "", settings)
             .await;
         assert_eq!(status, 201, "{strategy} {activity}");
         let path = format!(
@@ -89,7 +89,7 @@ async fn warnings(service: &Service) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn redis_by_tls() {
+async fn redis_works_over_mutual_tls() {
     let node = start(&REDIS).await;
     let tls = "redis-cli -e -h $IP config set tls-cert-file server.pem tls-key-file server.key \
                tls-ca-cert-file ca.pem tls-auth-clients yes tls-port 6380";
@@ -99,20 +99,27 @@ async fn redis_by_tls() {
         format!("rediss://{}:6380?sslrootcert={dir}/{ca}.pem{rest}", node.ip)
     };
     let client = format!("&sslcert={dir}/client.pem&sslkey={dir}/client.key");
-    let service = Service::start(&system(&node), &["--redis-url", &url("ca", &client)]).await;
+    let service = Service::start(
+        &stub_system_cas(&node),
+        &["--redis-url", &url("ca", &client)],
+    )
+    .await;
     assert_eq!(warnings(&service).await, "{}");
     check_sale(&service, &["redis-set-nx", "redis-lua", "redis-watch"]).await;
     let sentinel = "redis-cli -e -h $IP acl setuser shop on '>a,b' '~*' '&*' +@all
         echo sentinel monitor flashlock $IP 6380 1 > sentinel
-        redis-server sentinel --sentinel --daemonize yes --bind $IP --protected-mode no --port 0 --tls-port 26379 \
-            --tls-replication yes --tls-cert-file server.pem --tls-key-file server.key --tls-ca-cert-file ca.pem
-        until redis-cli -h $IP -p 26379 --tls --cert client.pem --key client.key --cacert ca.pem ping; do sleep 0.05; done";
+        redis-server sentinel --sentinel --daemonize yes --bind $IP --protected-mode no \
+            --port 0 --tls-port 26379 \
+            --tls-replication yes --tls-cert-file server.pem --tls-key-file server.key \
+            --tls-ca-cert-file ca.pem
+        until redis-cli -h $IP -p 26379 --tls --cert client.pem --key client.key \
+            --cacert ca.pem ping; do sleep 0.05; done";
     node.sh(sentinel).await.expect("a sentinel");
     let by_name = format!(
         "rediss-sentinel://shop:a,b@{}/1?sslrootcert={dir}/ca.pem{client}#flashlock",
         node.ip
     );
-    let service = Service::start(&system(&node), &["--redis-url", &by_name]).await;
+    let service = Service::start(&stub_system_cas(&node), &["--redis-url", &by_name]).await;
     assert_eq!(warnings(&service).await, "{}");
     check_sale(&service, &["redis-set-nx", "redis-lua"]).await;
     let keys = node
@@ -124,23 +131,28 @@ async fn redis_by_tls() {
         (url("other", &client), "UnknownIssuer"),
         (url("ca", ""), "ertificate"),
     ] {
-        let service = Service::start(&system(&node), &["--redis-url", &url]).await;
-        let said = warnings(&service).await;
-        assert!(said.contains("unknown") && said.contains(why), "{said}");
+        let service = Service::start(&stub_system_cas(&node), &["--redis-url", &url]).await;
+        let stderr = warnings(&service).await;
+        assert!(
+            stderr.contains("unknown") && stderr.contains(why),
+            "{stderr}"
+        );
     }
-    let said = refusal(&system(&node), &["--redis-url", &url("none", "")]).await;
-    assert!(said.contains("none.pem: No such file"), "{said}");
+    let stderr = refusal(&stub_system_cas(&node), &["--redis-url", &url("none", "")]).await;
+    assert!(stderr.contains("none.pem: No such file"), "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres_by_tls() {
+async fn postgres_works_over_mutual_tls() {
     let node = start(&POSTGRES).await;
     write(
         &node.dir,
         "data/pg_hba.conf",
-        "hostssl flashlock flashlock all trust clientcert=verify-full\nhost postgres flashlock all trust\n",
+        "hostssl flashlock flashlock all trust clientcert=verify-full\n\
+         host postgres flashlock all trust\n",
     );
-    let conf = "ssl = on\nssl_cert_file = '../server.pem'\nssl_key_file = '../server.key'\nssl_ca_file = '../ca.pem'\n";
+    let conf = "ssl = on\nssl_cert_file = '../server.pem'\nssl_key_file = '../server.key'\n\
+                ssl_ca_file = '../ca.pem'\n";
     write(&node.dir, "conf", &format!("{}\n{conf}", POSTGRES.conf));
     let reload = "psql -h $IP -U flashlock postgres -c 'SELECT pg_reload_conf()'";
     node.sh(reload).await.expect("PostgreSQL takes TLS");
@@ -148,23 +160,28 @@ async fn postgres_by_tls() {
     let url = |ca: &str, rest: &str| {
         let host = node.ip;
         format!(
-            "postgres://flashlock@{host}/flashlock?sslmode=verify-full&sslrootcert={dir}/{ca}.pem{rest}"
+            "postgres://flashlock@{host}/flashlock?sslmode=verify-full\
+             &sslrootcert={dir}/{ca}.pem{rest}"
         )
     };
     let client = format!("&sslcert={dir}/client.pem&sslkey={dir}/client.key");
-    let service = Service::start(&system(&node), &["--database-url", &url("ca", &client)]).await;
+    let service = Service::start(
+        &stub_system_cas(&node),
+        &["--database-url", &url("ca", &client)],
+    )
+    .await;
     check_sale(&service, &["db-conditional-update", "db-unique-insert"]).await;
     for (url, why) in [
         (url("other", &client), "UnknownIssuer"),
         (url("ca", ""), "certificate"),
     ] {
-        let said = refusal(&system(&node), &["--database-url", &url]).await;
-        assert!(said.contains(why), "{said}");
+        let stderr = refusal(&stub_system_cas(&node), &["--database-url", &url]).await;
+        assert!(stderr.contains(why), "{stderr}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb_by_tls() {
+async fn mariadb_works_over_mutual_tls() {
     let node = start(&MARIADB).await;
     let dir = node.dir.display();
     let conf = format!(
@@ -174,7 +191,8 @@ async fn mariadb_by_tls() {
     write(&node.dir, "conf", &conf);
     node.restart().await.expect("MariaDB starts again");
     let tls = "mariadb --no-defaults -h $IP -u root -e \"SET GLOBAL require_secure_transport = ON;
-               CREATE USER shop REQUIRE SUBJECT '/CN=flashlock'; GRANT ALL ON flashlock.* TO shop\"";
+               CREATE USER shop REQUIRE SUBJECT '/CN=flashlock'; \
+               GRANT ALL ON flashlock.* TO shop\"";
     node.sh(tls).await.expect("MariaDB takes TLS");
     let url = |ca: &str, rest: &str| {
         format!(
@@ -183,9 +201,13 @@ async fn mariadb_by_tls() {
         )
     };
     let client = format!("&ssl-cert={dir}/client.pem&ssl-key={dir}/client.key");
-    let service = Service::start(&system(&node), &["--database-url", &url("ca", &client)]).await;
+    let service = Service::start(
+        &stub_system_cas(&node),
+        &["--database-url", &url("ca", &client)],
+    )
+    .await;
     check_sale(&service, &["db-conditional-update", "db-unique-insert"]).await;
-    // A primary that became a replica is away, and the service has no defect.
+    // A primary that was demoted to a replica is reported as unavailable, not as an internal error.
     let set = async |read_only: &str| {
         let set = format!(
             "mariadb --no-defaults -h $IP -u root --ssl -e 'SET GLOBAL read_only = {read_only}'"
@@ -193,9 +215,10 @@ async fn mariadb_by_tls() {
         node.sh(&set).await.expect("is set");
     };
     set("ON").await;
-    let terms = json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 5}]});
+    let settings =
+        json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 5}]});
     let (status, refused) = service
-        .send(Method::POST, "/v1/activities", "", terms)
+        .send(Method::POST, "/v1/activities", "", settings)
         .await;
     assert_eq!(
         (status.as_u16(), &refused["type"]),
@@ -207,13 +230,13 @@ async fn mariadb_by_tls() {
         (url("other", &client), "UnknownIssuer"),
         (url("ca", ""), "Access denied"),
     ] {
-        let said = refusal(&system(&node), &["--database-url", &url]).await;
-        assert!(said.contains(why), "{said}");
+        let stderr = refusal(&stub_system_cas(&node), &["--database-url", &url]).await;
+        assert!(stderr.contains(why), "{stderr}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_redis_is_named_that_may_lose_stock_or_says_nothing() {
+async fn unsafe_or_unreadable_redis_settings_cause_a_warning() {
     let node = Lab::of_process()
         .start(&REDIS, &[])
         .await
@@ -240,18 +263,18 @@ async fn a_redis_is_named_that_may_lose_stock_or_says_nothing() {
             .await
             .expect("settings");
         let service = Service::start("", &["--redis-url", &url]).await;
-        let said = warnings(&service).await;
+        let stderr = warnings(&service).await;
         assert!(
-            said.contains(why) && service.log().contains(why),
-            "{said} {}",
+            stderr.contains(why) && service.log().contains(why),
+            "{stderr} {}",
             service.log()
         );
     }
 }
 
-/// There is no old Redis to install: this one says that it is.
+/// No old Redis is available to install, so a stub reports an old version.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_redis_is_refused_at_the_start() {
+async fn an_old_redis_is_rejected_at_startup() {
     let node = Lab::of_process()
         .start(&REDIS, &[])
         .await
@@ -270,16 +293,16 @@ async fn an_old_redis_is_refused_at_the_start() {
             tokio::spawn(async move {
                 let mut bytes = vec![0; 1 << 16];
                 while let Ok(length @ 1..) = from_server.read(&mut bytes).await {
-                    let said = String::from_utf8_lossy(&bytes[..length])
+                    let stderr = String::from_utf8_lossy(&bytes[..length])
                         .replace("redis_version:7.", "redis_version:6.");
                     to_client
-                        .write_all(said.as_bytes())
+                        .write_all(stderr.as_bytes())
                         .await
                         .expect("is passed on");
                 }
             });
         }
     });
-    let said = refusal("", &["--redis-url", &format!("redis://{address}")]).await;
-    assert!(said.contains("needs 7 or newer"), "{said}");
+    let stderr = refusal("", &["--redis-url", &format!("redis://{address}")]).await;
+    assert!(stderr.contains("needs 7 or newer"), "{stderr}");
 }

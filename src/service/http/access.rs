@@ -1,4 +1,4 @@
-//! Who may do what: three scopes, a bearer token for each; and no web page of another site.
+//! Middleware for the `/v1` routes: origin checks, authorization and load shedding.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,64 +16,68 @@ use crate::domain::error::Refusal;
 use crate::service::auth::{Scope, Tokens};
 use crate::service::bulkhead::Bulkhead;
 
-/// What is asked of a request before a handler sees it.
+/// The access rules and concurrency limits that a `/v1` request must pass to reach its handler.
 #[derive(Debug)]
 pub struct Access {
     tokens: Tokens,
-    /// Names of the service, beside loopback.
+    /// The allowed host names, in addition to loopback.
     hosts: Vec<String>,
-    /// Requests that may be under way at once.
-    turns: Semaphore,
-    /// Keeps the requests of one activity from taking all of those.
+    /// Limits the number of concurrent requests.
+    in_flight: Semaphore,
+    /// Prevents one activity from taking all permits of `in_flight`.
     per_activity: Bulkhead<Option<Uuid>>,
 }
 
-// === impl Access ===
-
 impl Access {
+    /// Allows requests that present one of `tokens` and are addressed to loopback or one of
+    /// `hosts`. Concurrent requests beyond `requests_max` fail with [`Refusal::Busy`].
     pub fn new(tokens: Tokens, hosts: Vec<String>, requests_max: usize) -> Self {
         let per_activity = Bulkhead::new(requests_max / 4 * 3, requests_max.div_ceil(16));
         Self {
             tokens,
             hosts,
-            turns: Semaphore::new(requests_max),
+            in_flight: Semaphore::new(requests_max),
             per_activity,
         }
     }
 
-    /// A browser names the host that it was led to, and the site whose page asks: no page can read or change what
-    /// the service has, also if the page's own name leads here.
+    /// Rejects requests made by another site's web pages. Checking `Host` prevents DNS rebinding,
+    /// and checking `Origin` and `Sec-Fetch-Site` prevents cross-site request forgery.
     fn check_origin(&self, request: &Request) -> Result<(), Refusal> {
-        let header = |name: HeaderName| {
-            request
-                .headers()
-                .get(name)
-                .map(|value| value.to_str().unwrap_or_default())
-        };
-        let host = header(header::HOST)
+        let host = header_text(request, header::HOST)
             .or(request.uri().authority().map(Authority::as_str))
             .unwrap_or_default();
-        if !is_loopback(name_of(host)) && !self.is_own(host) {
+        if !is_loopback(host_name(host)) && !self.is_allowed_host(host) {
             return Err(Refusal::MisdirectedRequest);
         }
-        let origin =
-            header(header::ORIGIN).map(|origin| origin.split_once("://").unwrap_or_default().1);
-        let is_foreign = origin.is_some_and(|origin| origin != host && !self.is_own(origin));
-        if is_foreign || header(HeaderName::from_static("sec-fetch-site")) == Some("cross-site") {
+
+        let origin = header_text(request, header::ORIGIN)
+            .map(|origin| origin.split_once("://").unwrap_or_default().1);
+        let is_foreign =
+            origin.is_some_and(|origin| origin != host && !self.is_allowed_host(origin));
+        if is_foreign
+            || header_text(request, HeaderName::from_static("sec-fetch-site")) == Some("cross-site")
+        {
             return Err(Refusal::ForeignOrigin);
         }
         Ok(())
     }
 
-    fn is_own(&self, host: &str) -> bool {
+    fn is_allowed_host(&self, host: &str) -> bool {
         self.hosts
             .iter()
-            .any(|own| own.eq_ignore_ascii_case(name_of(host)))
+            .any(|allowed| allowed.eq_ignore_ascii_case(host_name(host)))
     }
 }
 
-/// A host without its port.
-fn name_of(host: &str) -> &str {
+/// Returns a header's value if it is present. A value that is not ASCII reads as empty.
+fn header_text(request: &Request, name: HeaderName) -> Option<&str> {
+    let value = request.headers().get(name)?;
+    Some(value.to_str().unwrap_or_default())
+}
+
+/// Strips the port, and the brackets of an IPv6 address, from `host`.
+fn host_name(host: &str) -> &str {
     let port = host
         .rsplit_once(':')
         .filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
@@ -94,41 +98,41 @@ fn activity_of(path: &str) -> Option<Uuid> {
 }
 
 fn is_json(request: &Request) -> bool {
-    let media_type = request
-        .headers()
-        .get(header::CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok());
-    let media_type = media_type
+    let media_type = header_text(request, header::CONTENT_TYPE)
         .and_then(|value| value.split(';').next())
         .unwrap_or_default();
     media_type.trim().eq_ignore_ascii_case("application/json")
 }
 
-/// Lets a request through if its token has this scope, and tells the handler which one it has.
-pub async fn check(
-    State((access, needed)): State<(Arc<Access>, Scope)>,
+/// Runs the handler if the request passes all checks and its token grants the required scope. The
+/// handler receives the token's [`Scope`] as a request extension.
+pub(super) async fn check(
+    State((access, required)): State<(Arc<Access>, Scope)>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Refusal> {
     access.check_origin(&request)?;
+
     let authorization = request.headers().get(header::AUTHORIZATION);
     let scope = access
         .tokens
         .scope(authorization.and_then(|value| value.to_str().ok()))?;
-    if scope != needed && scope != Scope::Operator {
+    if scope != required && scope != Scope::Operator {
         return Err(Refusal::Forbidden);
     }
     if !request.body().is_end_stream() && !is_json(&request) {
         return Err(Refusal::UnsupportedMediaType);
     }
-    let _activity_turn = access
+
+    let _activity_permit = access
         .per_activity
         .try_acquire(|| activity_of(request.uri().path()))
         .ok_or(Refusal::Busy)?;
-    let _turn = access
-        .turns
+    let _permit = access
+        .in_flight
         .try_acquire()
-        .map_err(|_none_is_free| Refusal::Busy)?;
+        .map_err(|_exhausted| Refusal::Busy)?;
+
     request.extensions_mut().insert(scope);
     Ok(next.run(request).await)
 }

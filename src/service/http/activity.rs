@@ -1,4 +1,4 @@
-//! Activities: created, read, changed, paused and closed by an operator.
+//! Routes that create, read and manage activities. An activity is one flash sale.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::{Body, List, Page, Path, Query, Shared, idempotency_key};
+use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
+use super::page::{Page, PageQuery};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku, is_units};
-use crate::domain::error::Refusal;
+use crate::domain::error::{ProblemType, Refusal};
 use crate::service::app::{App, ChangeRequest, Reconciliation};
+use crate::service::legacy;
 
 /// An activity with its current state and stock.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
@@ -22,46 +24,85 @@ pub(super) struct ActivityStatus {
     state: ActivityState,
     phase: Phase,
     #[serde(flatten)]
-    terms: Activity,
+    settings: Activity,
     available: Vec<Available>,
 }
 
+/// The unsold stock of one SKU.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 struct Available {
     sku: Sku,
     units: i64,
 }
 
-/// Terms that were left out are filled in: it opens now, by the database's clock, for a day.
+/// Create an activity
+///
+/// Creates a flash sale. Omitted settings take their defaults.
+#[utoipa::path(
+    post,
+    path = "/v1/activities",
+    operation_id = "create-activity",
+    request_body = Activity,
+    responses(
+        (
+            status = 201,
+            description = "The settings of the new activity.",
+            body = Activity,
+            headers(("Location" = String, description = "The path of the activity.")),
+        ),
+    ),
+    extensions(("x-problems" = json!([ProblemType::ActivityExists]))),
+)]
 pub(super) async fn create(
-    State(app): Shared,
-    Body(mut terms): Body<Map<String, Value>>,
+    State(app): AppState,
+    Body(mut settings): Body<Map<String, Value>>,
 ) -> Result<impl IntoResponse, Refusal> {
-    crate::service::legacy::translate_settings(&mut terms)?;
-    let opens_at: Timestamp = match terms.get("opens_at") {
+    legacy::translate_settings(&mut settings)?;
+    fill_default_times(&app, &mut settings).await?;
+    let activity =
+        serde_path_to_error::deserialize(Value::Object(settings)).map_err(Refusal::invalid)?;
+    let activity = app.create_activity(activity).await?;
+
+    // Clients may parse this response as `Activity`, which rejects unknown fields. It must
+    // therefore not gain the fields of `ActivityStatus`.
+    let location = [(header::LOCATION, format!("/v1/activities/{}", activity.id))];
+    Ok((StatusCode::CREATED, location, Json(activity)))
+}
+
+/// Defaults `opens_at` to the database's current time and `closes_at` to 24 hours after `opens_at`.
+async fn fill_default_times(app: &App, settings: &mut Map<String, Value>) -> Result<(), Refusal> {
+    let opens_at: Timestamp = match settings.get("opens_at") {
         Some(opens_at) => serde_json::from_value(opens_at.clone()).map_err(invalid_opens_at)?,
         None => app.store.now().await?,
     };
-    terms.insert("opens_at".to_string(), json!(opens_at));
-    if !terms.contains_key("closes_at") {
+    settings.insert("opens_at".to_string(), json!(opens_at));
+
+    if !settings.contains_key("closes_at") {
         let day_later = opens_at
             .checked_add(SignedDuration::from_hours(24))
             .map_err(invalid_opens_at)?;
-        terms.insert("closes_at".to_string(), json!(day_later));
+        settings.insert("closes_at".to_string(), json!(day_later));
     }
-    let activity =
-        serde_path_to_error::deserialize(Value::Object(terms)).map_err(Refusal::invalid)?;
-    let activity = app.create_activity(activity).await?;
-    let location = [(header::LOCATION, format!("/v1/activities/{}", activity.id))];
-    Ok((StatusCode::CREATED, location, Json(activity)))
+    Ok(())
 }
 
 fn invalid_opens_at(cause: impl std::fmt::Display) -> Refusal {
     Refusal::invalid(format!("opens_at: {cause}"))
 }
 
+/// Read an activity
+///
+/// Returns the activity's settings, state, phase and available stock.
+#[utoipa::path(
+    get,
+    path = "/v1/activities/{id}",
+    operation_id = "read-activity",
+    params(("id" = Uuid, Path)),
+    responses((status = 200, description = "The current activity.", body = ActivityStatus)),
+    extensions(("x-problems" = json!([ProblemType::NotFound]))),
+)]
 pub(super) async fn read(
-    State(app): Shared,
+    State(app): AppState,
     Path(id): Path<Uuid>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
     let activity = app.store.activity(id).await?;
@@ -72,7 +113,7 @@ pub(super) async fn read(
         .ok_or(Refusal::Internal)
 }
 
-/// Adds the current phase and stock to stored activities. Every route that reports a status goes through this.
+/// Adds the current phase and stock to stored activities.
 async fn statuses(
     app: &App,
     activities: Vec<(Activity, ActivityState)>,
@@ -82,9 +123,9 @@ async fn statuses(
     let now = app.store.now().await?;
 
     let mut statuses = Vec::new();
-    for (mut terms, state) in activities {
-        let counts = counts.remove(&terms.id).unwrap_or_default();
-        for line in &mut terms.skus {
+    for (mut settings, state) in activities {
+        let counts = counts.remove(&settings.id).unwrap_or_default();
+        for line in &mut settings.skus {
             line.stock = counts
                 .get(&line.sku)
                 .map_or(line.stock, |units| units.total);
@@ -96,30 +137,39 @@ async fn statuses(
                 units: units.left,
             })
             .collect();
-        let phase = Phase::at(now, state, terms.opens_at..terms.closes_at);
+        let phase = Phase::at(now, state, settings.opens_at..settings.closes_at);
         statuses.push(ActivityStatus {
             state,
             phase,
-            terms,
+            settings,
             available,
         });
     }
     Ok(statuses)
 }
 
-/// The newest first.
+/// List activities
+///
+/// Returns the activities in descending order of id, which is newest first for generated ids.
+#[utoipa::path(
+    get,
+    path = "/v1/activities",
+    operation_id = "list-activities",
+    params(PageQuery<Uuid>),
+    responses(Page<ActivityStatus>),
+)]
 pub(super) async fn list(
-    State(app): Shared,
-    Query(page): Query<Page<Uuid>>,
-) -> Result<Json<List<ActivityStatus>>, Refusal> {
-    let activities = app.store.activities(page.cursor, page.limit()?).await?;
+    State(app): AppState,
+    Query(query): Query<PageQuery<Uuid>>,
+) -> Result<Json<Page<ActivityStatus>>, Refusal> {
+    let activities = app.store.activities(query.cursor, query.limit()?).await?;
     let activities = statuses(&app, activities).await?;
-    Ok(Json(page.list(activities, |activity| {
-        activity.terms.id.to_string()
+    Ok(Json(query.page(activities, |activity| {
+        activity.settings.id.to_string()
     })))
 }
 
-/// What may change while an activity sells.
+/// The settings that can change after an activity is created.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ActivityChange {
@@ -131,6 +181,7 @@ pub(super) struct ActivityChange {
     add: Vec<AddedStock>,
 }
 
+/// Units to add to the stock of one SKU.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AddedStock {
@@ -139,13 +190,29 @@ struct AddedStock {
     units: i64,
 }
 
+/// Change an activity
+///
+/// Moves the closing time, adds stock, or both. Each idempotency key takes effect once.
+#[utoipa::path(
+    patch,
+    path = "/v1/activities/{id}",
+    operation_id = "change-activity",
+    params(("id" = Uuid, Path), IdempotencyKey),
+    request_body = ActivityChange,
+    responses((status = 200, description = "The current activity.", body = ActivityStatus)),
+    extensions(("x-problems" = json!([
+        ProblemType::NotFound,
+        ProblemType::ActivityEnded,
+        ProblemType::IdempotencyKeyReused,
+    ]))),
+)]
 pub(super) async fn change(
-    State(app): Shared,
+    State(app): AppState,
     Path(id): Path<Uuid>,
     headers: HeaderMap,
     Body(change): Body<ActivityChange>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
-    let key = idempotency_key(&headers)?;
+    let key = IdempotencyKey::require(&headers)?;
     let units: BTreeMap<Sku, i64> = change
         .add
         .iter()
@@ -156,51 +223,105 @@ pub(super) async fn change(
             "add must name each SKU once, with 1 to 100,000,000 units",
         ));
     }
-    app.change_activity(
-        id,
-        &ChangeRequest {
-            add: units,
-            closes_at: change.closes_at,
-        },
-        key,
-    )
-    .await?;
+
+    let request = ChangeRequest {
+        add: units,
+        closes_at: change.closes_at,
+    };
+    app.change_activity(id, &request, key).await?;
     read(State(app), Path(id)).await
 }
 
+/// Pause an activity
+///
+/// Suspends purchases. Payments, cancellations and order expiry continue.
+#[utoipa::path(
+    post,
+    path = "/v1/activities/{id}/pause",
+    operation_id = "pause-activity",
+    params(("id" = Uuid, Path)),
+    responses((status = 200, description = "The current activity.", body = ActivityStatus)),
+    extensions(("x-problems" = json!([ProblemType::NotFound, ProblemType::ActivityEnded]))),
+)]
 pub(super) async fn pause(
-    State(app): Shared,
+    State(app): AppState,
     Path(id): Path<Uuid>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
     app.set_state(id, ActivityState::Paused).await?;
     read(State(app), Path(id)).await
 }
 
+/// Resume an activity
+///
+/// Allows purchases again after a pause.
+#[utoipa::path(
+    post,
+    path = "/v1/activities/{id}/resume",
+    operation_id = "resume-activity",
+    params(("id" = Uuid, Path)),
+    responses((status = 200, description = "The current activity.", body = ActivityStatus)),
+    extensions(("x-problems" = json!([ProblemType::NotFound, ProblemType::ActivityEnded]))),
+)]
 pub(super) async fn resume(
-    State(app): Shared,
+    State(app): AppState,
     Path(id): Path<Uuid>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
     app.set_state(id, ActivityState::Open).await?;
     read(State(app), Path(id)).await
 }
 
+/// Close an activity
+///
+/// Ends the sale permanently.
+#[utoipa::path(
+    post,
+    path = "/v1/activities/{id}/close",
+    operation_id = "close-activity",
+    params(("id" = Uuid, Path)),
+    responses((status = 200, description = "The current activity.", body = ActivityStatus)),
+    extensions(("x-problems" = json!([ProblemType::NotFound, ProblemType::ActivityEnded]))),
+)]
 pub(super) async fn close(
-    State(app): Shared,
+    State(app): AppState,
     Path(id): Path<Uuid>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
     app.set_state(id, ActivityState::Closed).await?;
     read(State(app), Path(id)).await
 }
 
-pub(super) async fn books(
-    State(app): Shared,
+/// Read the reconciliation report
+///
+/// Compares the stock counts with the orders and with the gate (admission control in Redis), and
+/// lists earlier corrections.
+#[utoipa::path(
+    get,
+    path = "/v1/activities/{id}/reconciliation",
+    operation_id = "read-reconciliation",
+    params(("id" = Uuid, Path)),
+    responses((status = 200, description = "The reconciliation report.", body = Reconciliation)),
+    extensions(("x-problems" = json!([ProblemType::NotFound]))),
+)]
+pub(super) async fn read_reconciliation(
+    State(app): AppState,
     Path(id): Path<Uuid>,
 ) -> Result<Json<Reconciliation>, Refusal> {
     app.reconciliation(id).await.map(Json)
 }
 
+/// Reconcile an activity
+///
+/// Corrects the stock counts in the database and in Redis, and reports the result. A background job
+/// does the same, except for experimental controls (strategy `no-lock` or guard `none`).
+#[utoipa::path(
+    post,
+    path = "/v1/activities/{id}/reconciliation",
+    operation_id = "reconcile-activity",
+    params(("id" = Uuid, Path)),
+    responses((status = 200, description = "The reconciliation report.", body = Reconciliation)),
+    extensions(("x-problems" = json!([ProblemType::NotFound]))),
+)]
 pub(super) async fn reconcile(
-    State(app): Shared,
+    State(app): AppState,
     Path(id): Path<Uuid>,
 ) -> Result<Json<Reconciliation>, Refusal> {
     app.reconcile(id).await.map(Json)

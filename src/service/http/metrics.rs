@@ -1,5 +1,7 @@
-//! What the service measures, for Prometheus. A metric's unit is the last word of its name, and its labels have few
-//! values.
+//! Prometheus metrics: the recorder, the help texts and the `/metrics` route.
+//!
+//! A histogram's name ends with its unit, which selects its buckets. Labels must have low
+//! cardinality.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -11,86 +13,91 @@ use axum::response::{IntoResponse, Response};
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-use super::Shared;
+use super::extract::AppState;
 
-/// From a look in memory to the longest that a client waits.
-const SECONDS: [f64; 14] = [
+/// The buckets range from an in-memory check to the deadline of a request.
+const DURATION_BUCKETS_S: [f64; 14] = [
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
-const ORDERS: [f64; 10] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
+const COUNT_BUCKETS: [f64; 10] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
 const METHODS: [&str; 4] = ["GET", "HEAD", "PATCH", "POST"];
-/// What was measured is added up so often; until then each value takes memory.
-const UPKEEP: Duration = Duration::from_secs(5);
+/// How often histogram samples are aggregated. Each sample occupies memory until then.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-static EXPORTER: LazyLock<PrometheusHandle> = LazyLock::new(|| {
-    let builder = PrometheusBuilder::new()
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_string()), &SECONDS)
-        .and_then(|builder| {
-            builder.set_buckets_for_metric(Matcher::Suffix("_orders".to_string()), &ORDERS)
-        })
-        .and_then(|builder| {
-            builder.set_buckets_for_metric(Matcher::Suffix("_units".to_string()), &ORDERS)
-        });
+static EXPORTER: LazyLock<PrometheusHandle> = LazyLock::new(install_recorder);
+
+fn install_recorder() -> PrometheusHandle {
+    let mut builder = PrometheusBuilder::new();
+    for (suffix, buckets) in [
+        ("_seconds", DURATION_BUCKETS_S.as_slice()),
+        ("_orders", &COUNT_BUCKETS),
+        ("_units", &COUNT_BUCKETS),
+    ] {
+        builder = builder
+            .set_buckets_for_metric(Matcher::Suffix(suffix.to_string()), buckets)
+            .expect("the buckets are not empty");
+    }
     let exporter = builder
-        .expect("there are buckets")
         .install_recorder()
-        .expect("nobody else measures");
+        .expect("no other metrics recorder is installed");
+
     describe();
+    set_initial_values();
     exporter
-});
+}
 
 fn describe() {
     describe_histogram!(
         "flashlock_http_request_duration_seconds",
-        "Requests by route, method and status."
+        "HTTP request latency by route, method and status."
     );
     describe_counter!(
         "flashlock_purchases_total",
-        "Purchases by strategy and outcome: booked, or why not."
+        "Purchases by strategy and outcome (booked, accepted, replayed or a problem type)."
     );
     describe_counter!(
         "flashlock_orders_closed_total",
-        "Orders closed by their user, or by time."
+        "Unpaid orders closed by cancellation or timeout."
     );
     describe_histogram!(
         "flashlock_lock_wait_seconds",
-        "From asking for a lock to its grant, or to giving up."
+        "Time spent acquiring a lock, including failed attempts."
     );
     describe_histogram!(
         "flashlock_lock_hold_seconds",
-        "From the grant of a lock to the commit under it."
+        "Time from acquiring a lock to committing the transaction that it protects."
     );
     describe_counter!(
         "flashlock_fence_refusals_total",
-        "Writes of holders whose lock another had got since."
+        "Stock writes rejected because of a stale fencing token."
     );
     describe_counter!(
         "flashlock_fence_generations_total",
-        "Lock servers that had lost their counter."
+        "Fencing generations started because a lock server lost its token counter."
     );
     describe_histogram!(
         "flashlock_batch_orders",
-        "Orders that shared a booking, a look, or a call of the gate."
+        "Orders per batched transaction, pre-check or Redis gate call."
     );
     describe_histogram!(
         "flashlock_gate_drift_units",
-        "By how much a figure of a gate was wrong when it was healed."
+        "Size of the corrections that reconciliation made to stock counts in Redis."
     );
     describe_gauge!(
         "flashlock_gates_not_ready",
-        "Gates that are not filled, from a minute before their sale on."
+        "Activities that are open, or open within a minute, whose stock is not loaded into Redis."
     );
     describe_counter!(
         "flashlock_stock_corrections_total",
-        "Stock that did not fit the orders, and was corrected."
+        "Database stock counts corrected because they did not match the orders."
     );
     describe_gauge!(
         "flashlock_outbox_events",
-        "Events that wait for their receiver, and dead letters."
+        "Undelivered events by state (waiting or dead)."
     );
     describe_counter!(
         "flashlock_event_deliveries_total",
-        "Events sent, by what came of it."
+        "Event delivery attempts by result."
     );
     describe_gauge!(
         "flashlock_unreadable_rows",
@@ -98,31 +105,46 @@ fn describe() {
     );
     describe_gauge!(
         "flashlock_database_up",
-        "1 while the database answers this process."
+        "1 if this process can reach the database, otherwise 0."
     );
     describe_gauge!(
         "process_start_time_seconds",
-        "When this process began, in Unix time."
+        "Start time of the process in seconds since the Unix epoch."
     );
-    gauge!("process_start_time_seconds").set(jiff::Timestamp::now().as_second() as f64);
-    // An alert sees a counter rise from 0, but not one that begins with 1.
-    counter!("flashlock_stock_corrections_total").absolute(0);
-    counter!("flashlock_fence_generations_total").absolute(0);
-    let _from_zero = histogram!("flashlock_gate_drift_units");
 }
 
-/// Begins to measure.
+fn set_initial_values() {
+    gauge!("process_start_time_seconds").set(jiff::Timestamp::now().as_second() as f64);
+
+    // PromQL's `increase` misses the first increment unless the series was exported as 0 before.
+    counter!("flashlock_stock_corrections_total").absolute(0);
+    counter!("flashlock_fence_generations_total").absolute(0);
+    let _registered = histogram!("flashlock_gate_drift_units");
+}
+
+/// Installs the recorder on the first call, and spawns a task that aggregates its samples.
 pub(super) fn start() {
     LazyLock::force(&EXPORTER);
     tokio::spawn(async {
         loop {
-            tokio::time::sleep(UPKEEP).await;
+            tokio::time::sleep(UPKEEP_INTERVAL).await;
             EXPORTER.run_upkeep();
         }
     });
 }
 
-pub(super) async fn read(State(app): Shared) -> impl IntoResponse {
+/// Read metrics
+///
+/// Returns the counters, gauges and histograms of this process.
+#[utoipa::path(
+    get,
+    path = "/metrics",
+    operation_id = "read-metrics",
+    responses(
+        (status = 200, description = "Metrics in the Prometheus text format.", body = String),
+    ),
+)]
+pub(super) async fn read(State(app): AppState) -> impl IntoResponse {
     gauge!("flashlock_database_up").set(u8::from(app.is_ready()));
     gauge!("flashlock_unreadable_rows").set(app.store.unreadable_rows().len() as f64);
     (
@@ -131,22 +153,29 @@ pub(super) async fn read(State(app): Shared) -> impl IntoResponse {
     )
 }
 
-/// Measures a request. All without a route have the label `none`.
-pub(super) async fn measure(request: Request, next: Next) -> Response {
+/// Records a request's latency. Requests that match no route share the route label `none`.
+pub(super) async fn record_request(request: Request, next: Next) -> Response {
     let route = request
         .extensions()
         .get::<MatchedPath>()
         .map_or("none", MatchedPath::as_str)
         .to_string();
-    // Anybody may make one up.
+    // Clients can send arbitrary methods, which must not create new time series.
     let method = METHODS
         .into_iter()
         .find(|method| request.method() == method)
         .unwrap_or("other");
-    let begun = Instant::now();
+
+    let started = Instant::now();
     let response = next.run(request).await;
+
     let status = response.status().as_str().to_string();
-    histogram!("flashlock_http_request_duration_seconds", "route" => route, "method" => method, "status" => status)
-        .record(begun.elapsed());
+    histogram!(
+        "flashlock_http_request_duration_seconds",
+        "route" => route,
+        "method" => method,
+        "status" => status,
+    )
+    .record(started.elapsed());
     response
 }

@@ -1,189 +1,224 @@
-//! Orders: bought, read, cancelled and paid, each under the name of its user.
+//! Routes that create, read, list and cancel orders.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use uuid::Uuid;
 
-use super::{Body, List, Page, Path, Query, Scope, Shared, idempotency_key};
+use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
+use super::page::{Page, PageQuery};
 use crate::domain::activity::UserId;
-use crate::domain::error::Refusal;
+use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
 use crate::service::app::Outcome;
+use crate::service::auth::Scope;
 use crate::service::legacy::OrderIds;
-use crate::service::store::{OrdersOf, Payment, PaymentOutcome};
+use crate::service::store::OrdersOf;
 
+/// A buyer and the items to buy.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PurchaseRequest {
     user_id: UserId,
-    /// The quantities may add up to the activity's `units_per_user_max`.
+    /// The quantities must add up to at most the activity's `units_per_user_max`.
     #[schema(min_items = 1)]
     lines: Vec<Line>,
 }
 
+/// Purchase
+///
+/// Creates an order for a user. Requests with the same user, idempotency key and body create at
+/// most one order, so they are safe to retry.
+#[utoipa::path(
+    post,
+    path = "/v1/activities/{id}/orders",
+    operation_id = "purchase",
+    params(("id" = Uuid, Path), IdempotencyKey),
+    request_body = PurchaseRequest,
+    responses(
+        (
+            status = 201,
+            description = "The order is committed to the database and awaits payment.",
+            body = Order,
+            headers(("Location" = String, description = "The path of the order.")),
+        ),
+        (
+            status = 202,
+            description = "The order is queued (`booking` is `async`) and may still be rejected.",
+            body = Order,
+            headers(("Location" = String, description = "The path of the order.")),
+        ),
+        (
+            status = 200,
+            description = "The request is a replay. The body is the order in its current state.",
+            body = Order,
+            headers(("Idempotent-Replay" = String, description = "Always `true`.")),
+        ),
+    ),
+    extensions(("x-problems" = json!([
+        ProblemType::NotFound,
+        ProblemType::SoldOut,
+        ProblemType::AlreadyPurchased,
+        ProblemType::ActivityNotOpen,
+        ProblemType::ActivityEnded,
+        ProblemType::IdempotencyKeyReused,
+        ProblemType::Limited,
+        ProblemType::ActivityPaused,
+    ]))),
+)]
 pub(super) async fn purchase(
-    State(app): Shared,
+    State(app): AppState,
     Path(activity): Path<Uuid>,
     order_ids: OrderIds,
     headers: HeaderMap,
     Body(request): Body<PurchaseRequest>,
 ) -> Result<Response, Refusal> {
-    let id = order_ids.derive(activity, &request.user_id, idempotency_key(&headers)?);
-    let location = [(header::LOCATION, format!("/v1/orders/{id}"))];
-    Ok(
-        match app
-            .purchase(NewOrder::new(id, request.user_id, request.lines)?)
-            .await?
-        {
-            Outcome::Booked(order) => (StatusCode::CREATED, location, Json(order)).into_response(),
-            Outcome::Accepted(order) => {
-                (StatusCode::ACCEPTED, location, Json(order)).into_response()
-            }
-            Outcome::Replayed(order) => {
-                ([("idempotent-replay", "true")], Json(order)).into_response()
-            }
-        },
-    )
+    let key = IdempotencyKey::require(&headers)?;
+    let id = order_ids.derive(activity, &request.user_id, key);
+    let order = NewOrder::new(id, request.user_id, request.lines)?;
+
+    let location = || [(header::LOCATION, format!("/v1/orders/{id}"))];
+    let response = match app.purchase(order).await? {
+        Outcome::Booked(order) => (StatusCode::CREATED, location(), Json(order)).into_response(),
+        Outcome::Accepted(order) => (StatusCode::ACCEPTED, location(), Json(order)).into_response(),
+        Outcome::Replayed(order) => ([("idempotent-replay", "true")], Json(order)).into_response(),
+    };
+    Ok(response)
 }
 
-/// Whose order it is. An id is no permission: only an operator may leave the user out.
+/// The owner of an order. Knowing an order id does not grant access to the order, so only an
+/// operator may omit `user_id`.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OfUser {
-    user_id: Option<UserId>,
+    pub user_id: Option<UserId>,
 }
 
 impl OfUser {
-    fn check(&self, scope: Scope) -> Result<Option<&UserId>, Refusal> {
+    /// Returns the user who must own the order, or `None` if an operator omitted the user.
+    pub(super) fn required_for(&self, scope: Scope) -> Result<Option<&UserId>, Refusal> {
         match &self.user_id {
-            None if scope != Scope::Operator => {
-                Err(Refusal::invalid("user_id is missing: whose order is it"))
-            }
+            None if scope != Scope::Operator => Err(Refusal::invalid(
+                "user_id is required, except for operators",
+            )),
             user => Ok(user.as_ref()),
         }
     }
 }
 
+/// Read an order
+///
+/// Returns the order if it belongs to `user_id`. Only an operator may omit `user_id`.
+#[utoipa::path(
+    get,
+    path = "/v1/orders/{id}",
+    operation_id = "read-order",
+    params(("id" = String, Path), ("user_id" = inline(Option<UserId>), Query)),
+    responses((status = 200, description = "The order in its current state.", body = Order)),
+    extensions(("x-problems" = json!([ProblemType::OrderNotFound]))),
+)]
 pub(super) async fn read(
-    State(app): Shared,
+    State(app): AppState,
     Extension(scope): Extension<Scope>,
     Path(id): Path<OrderId>,
-    Query(of): Query<OfUser>,
+    Query(owner): Query<OfUser>,
 ) -> Result<Json<Order>, Refusal> {
-    app.order(id, of.check(scope)?).await.map(Json)
+    app.order(id, owner.required_for(scope)?).await.map(Json)
 }
 
+/// Cancel an order
+///
+/// Closes an unpaid order and returns its units to the stock. The request is idempotent.
+#[utoipa::path(
+    post,
+    path = "/v1/orders/{id}/cancel",
+    operation_id = "cancel-order",
+    params(("id" = String, Path)),
+    request_body = OfUser,
+    responses((status = 200, description = "The closed order.", body = Order)),
+    extensions(("x-problems" = json!([
+        ProblemType::OrderNotFound,
+        ProblemType::NotAllowedInState,
+    ]))),
+)]
 pub(super) async fn cancel(
-    State(app): Shared,
+    State(app): AppState,
     Extension(scope): Extension<Scope>,
     Path(id): Path<OrderId>,
-    Body(of): Body<OfUser>,
+    Body(owner): Body<OfUser>,
 ) -> Result<Json<Order>, Refusal> {
-    app.cancel(id, of.check(scope)?).await.map(Json)
+    app.cancel(id, owner.required_for(scope)?).await.map(Json)
 }
 
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct PaymentRequest {
-    user_id: Option<UserId>,
-    /// At most 64 bytes of UTF-8.
-    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
-    provider: String,
-    /// The provider's transaction id, at most 255 bytes of UTF-8.
-    #[schema(
-        min_length = 1,
-        max_length = 255,
-        pattern = r"^[^\x00-\x1F\x7F-\x9F]+$"
-    )]
-    provider_txn: String,
-}
-
-#[derive(Debug, Serialize, utoipa::ToSchema)]
-pub(super) struct PaymentResult {
-    /// `REFUND_DUE`: the order could not take it, and the money has to go back.
-    outcome: PaymentOutcome,
-    order: Order,
-}
-
-pub(super) async fn pay(
-    State(app): Shared,
-    Extension(scope): Extension<Scope>,
-    Path(id): Path<OrderId>,
-    Body(request): Body<PaymentRequest>,
-) -> Result<Json<PaymentResult>, Refusal> {
-    let PaymentRequest {
-        user_id,
-        provider,
-        provider_txn,
-    } = request;
-    for (field, text, max) in [
-        ("provider", &provider, 64),
-        ("provider_txn", &provider_txn, 255),
-    ] {
-        if !(1..=max).contains(&text.len()) || text.chars().any(char::is_control) {
-            return Err(Refusal::invalid(format!(
-                "{field} must have 1 to {max} bytes and no control characters"
-            )));
-        }
-    }
-    let of = OfUser { user_id };
-    let (outcome, order) = app
-        .pay(
-            id,
-            of.check(scope)?,
-            &Payment {
-                provider,
-                provider_txn,
-            },
-        )
-        .await?;
-    Ok(Json(PaymentResult { outcome, order }))
-}
-
-/// The orders of an activity, the newest first.
-pub(super) async fn list(
-    State(app): Shared,
+/// List an activity's orders
+///
+/// Returns the orders of all users, newest first.
+#[utoipa::path(
+    get,
+    path = "/v1/activities/{id}/orders",
+    operation_id = "list-orders-of-activity",
+    params(("id" = Uuid, Path), PageQuery<String>),
+    responses(Page<Order>),
+)]
+pub(super) async fn list_by_activity(
+    State(app): AppState,
     Path(activity): Path<Uuid>,
-    Query(page): Query<Page<String>>,
-) -> Result<Json<List<Order>>, Refusal> {
+    Query(query): Query<PageQuery<String>>,
+) -> Result<Json<Page<Order>>, Refusal> {
     let orders = app
         .store
-        .orders(OrdersOf::Activity(activity), before(&page)?, page.limit()?)
+        .orders(
+            OrdersOf::Activity(activity),
+            decode_cursor(&query)?,
+            query.limit()?,
+        )
         .await?;
-    Ok(Json(page.list(orders, cursor)))
+    Ok(Json(query.page(orders, encode_cursor)))
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct UserPage {
+pub(super) struct UserPageQuery {
     user_id: UserId,
     cursor: Option<String>,
     limit: Option<i64>,
 }
 
-/// The orders of a user over all activities, the newest first.
-pub(super) async fn list_of_user(
-    State(app): Shared,
-    Query(UserPage {
+/// List a user's orders
+///
+/// Returns the user's orders in all activities, newest first.
+#[utoipa::path(
+    get,
+    path = "/v1/orders",
+    operation_id = "list-orders-of-user",
+    params(("user_id" = inline(UserId), Query), PageQuery<String>),
+    responses(Page<Order>),
+)]
+pub(super) async fn list_by_user(
+    State(app): AppState,
+    Query(UserPageQuery {
         user_id,
-        cursor: at,
+        cursor,
         limit,
-    }): Query<UserPage>,
-) -> Result<Json<List<Order>>, Refusal> {
-    let page = Page { cursor: at, limit };
+    }): Query<UserPageQuery>,
+) -> Result<Json<Page<Order>>, Refusal> {
+    let query = PageQuery { cursor, limit };
     let orders = app
         .store
-        .orders(OrdersOf::User(&user_id), before(&page)?, page.limit()?)
+        .orders(
+            OrdersOf::User(&user_id),
+            decode_cursor(&query)?,
+            query.limit()?,
+        )
         .await?;
-    Ok(Json(page.list(orders, cursor)))
+    Ok(Json(query.page(orders, encode_cursor)))
 }
 
-/// `<milliseconds>.<purchase>` of the last order of a page.
-fn cursor(order: &Order) -> String {
+/// Encodes an order's sort key as `<creation time in milliseconds>.<purchase id>`.
+fn encode_cursor(order: &Order) -> String {
     format!(
         "{}.{}",
         order.created_at.as_millisecond(),
@@ -191,18 +226,18 @@ fn cursor(order: &Order) -> String {
     )
 }
 
-fn before(page: &Page<String>) -> Result<Option<(Timestamp, Uuid)>, Refusal> {
-    let Some(cursor) = &page.cursor else {
+/// Returns the sort key of the last order on the previous page, or `None` for the first page.
+fn decode_cursor(query: &PageQuery<String>) -> Result<Option<(Timestamp, Uuid)>, Refusal> {
+    let Some(cursor) = &query.cursor else {
         return Ok(None);
     };
-    let parse = || {
-        let (at, id) = cursor.split_once('.')?;
-        Some((
-            Timestamp::from_millisecond(at.parse().ok()?).ok()?,
-            id.parse().ok()?,
-        ))
-    };
-    parse()
+    parse_sort_key(cursor)
         .map(Some)
-        .ok_or_else(|| Refusal::invalid("cursor must be `next` of an earlier page"))
+        .ok_or_else(|| Refusal::invalid("cursor must be the `next` field of an earlier page"))
+}
+
+fn parse_sort_key(cursor: &str) -> Option<(Timestamp, Uuid)> {
+    let (created_ms, purchase) = cursor.split_once('.')?;
+    let created_at = Timestamp::from_millisecond(created_ms.parse().ok()?).ok()?;
+    Some((created_at, purchase.parse().ok()?))
 }

@@ -1,6 +1,6 @@
-//! Turns a refusal into an HTTP response.
+//! Converts a [`Refusal`] to an RFC 9457 problem response.
 
-use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use strum::EnumProperty;
 
@@ -9,12 +9,10 @@ use crate::domain::error::{PROBLEM_JSON, Refusal};
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let media_type = [(header::CONTENT_TYPE, PROBLEM_JSON)];
-        let mut response = (
-            StatusCode::from_u16(self.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
-            media_type,
-            self.problem(),
-        )
-            .into_response();
+        let status =
+            StatusCode::from_u16(self.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let mut response = (status, media_type, self.problem()).into_response();
+
         let headers = response.headers_mut();
         if let Some(challenge) = self.get_str("www_authenticate") {
             headers.insert(
@@ -31,21 +29,25 @@ impl IntoResponse for Refusal {
             wait_s,
         } = self
         {
-            let fields = [
-                ("ratelimit-policy", format!("\"{limit}\";q={quota}")),
-                ("ratelimit", format!("\"{limit}\";r=0;t={wait_s}")),
-            ];
-            headers.extend(fields.into_iter().filter_map(|(name, value)| {
-                Some((
-                    HeaderName::from_static(name),
-                    HeaderValue::try_from(value).ok()?,
-                ))
-            }));
+            insert_rate_limit(headers, limit, quota, wait_s);
         }
-        if response.status().is_server_error() {
-            // For the log.
+
+        if status.is_server_error() {
+            // The server reads this extension to log the problem type with the request id.
             response.extensions_mut().insert(self);
         }
         response
+    }
+}
+
+/// Adds the headers of the IETF draft "RateLimit header fields for HTTP".
+fn insert_rate_limit(headers: &mut HeaderMap, limit: &str, quota: u64, wait_s: u64) {
+    for (name, value) in [
+        ("ratelimit-policy", format!("\"{limit}\";q={quota}")),
+        ("ratelimit", format!("\"{limit}\";r=0;t={wait_s}")),
+    ] {
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.insert(name, value);
+        }
     }
 }

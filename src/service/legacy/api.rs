@@ -1,6 +1,5 @@
-//! Accepts the request spellings of cc06ec7 and documents its routes as deprecated.
+//! Accepts the request spellings of cc06ec7.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::{Body, HttpBody};
@@ -24,7 +23,8 @@ const NULLABLE_SETTINGS: [&str; 6] = [
 ];
 const NULLABLE_LOCK_SETTINGS: [&str; 3] = ["ttl_ms", "wait_ms", "watchdog"];
 
-/// Rewrites the old spellings in a request to create an activity. Other values are left to the usual validation.
+/// Rewrites the old spellings in a request to create an activity. Other values are left to the
+/// usual validation.
 pub(crate) fn translate_settings(settings: &mut Map<String, Value>) -> Result<(), Refusal> {
     remove_nulls(settings, &NULLABLE_SETTINGS);
 
@@ -69,63 +69,4 @@ async fn fill_empty_body(mut request: Request) -> Request {
         *request.body_mut() = Body::from("{}");
     }
     request
-}
-
-/// A POST route of cc06ec7.
-struct DeprecatedRoute {
-    path: &'static str,
-    operation_id: &'static str,
-    summary: &'static str,
-    description: &'static str,
-    /// The current POST route whose parameters, security and responses apply.
-    template: &'static str,
-    has_dry_run: bool,
-}
-
-const DEPRECATED_ROUTES: [DeprecatedRoute; 3] = [
-    DeprecatedRoute {
-        path: "/v1/activities/{id}/warm-up",
-        operation_id: "warm-up-activity",
-        summary: "Warm up activity",
-        description: "Returns the activity and changes nothing, because warm-up is automatic.",
-        template: "/v1/activities/{id}/resume",
-        has_dry_run: false,
-    },
-    DeprecatedRoute {
-        path: "/v1/activities/{id}/open",
-        operation_id: "open-activity",
-        summary: "Open activity",
-        description: "Resumes the activity if it is paused, and returns it. Use `resume` instead.",
-        template: "/v1/activities/{id}/resume",
-        has_dry_run: false,
-    },
-    DeprecatedRoute {
-        path: "/v1/activities/{id}/reconcile",
-        operation_id: "reconcile-activity-deprecated",
-        summary: "Reconcile activity",
-        description: "Corrects the stock and the gate, unless `dry_run` is set. Use `reconciliation` instead.",
-        template: "/v1/activities/{id}/reconciliation",
-        has_dry_run: true,
-    },
-];
-
-/// Adds the deprecated routes to the paths of the OpenAPI document.
-pub(crate) fn describe_routes(paths: &mut BTreeMap<&str, Map<String, Value>>) {
-    for route in DEPRECATED_ROUTES {
-        let mut operation = paths[route.template]["post"].clone();
-        operation["operationId"] = json!(route.operation_id);
-        operation["summary"] = json!(route.summary);
-        operation["description"] = json!(route.description);
-        operation["deprecated"] = json!(true);
-
-        if route.has_dry_run {
-            let schema = json!({"type": "object", "properties": {"dry_run": {"type": "boolean", "default": false}}});
-            operation["requestBody"] =
-                json!({"required": false, "content": {"application/json": {"schema": schema}}});
-        }
-        paths
-            .entry(route.path)
-            .or_default()
-            .insert("post".to_string(), operation);
-    }
 }

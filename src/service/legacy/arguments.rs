@@ -40,7 +40,8 @@ pub(crate) fn log_filter() -> Result<EnvFilter, FromEnvError> {
     EnvFilter::try_from_env("FLASHLOCK_LOG")
 }
 
-/// Logs old variables that have no equivalent. Unlike an unknown flag, an unknown variable causes no error.
+/// Logs old variables that have no equivalent. Unlike an unknown flag, an unknown variable causes
+/// no error.
 pub(crate) fn warn_about_ignored_variables() {
     let has_partial_roles =
         env::var("FLASHLOCK_ROLES").is_ok_and(|roles| Roles::parse(&roles).is_none());

@@ -1,8 +1,8 @@
 //! Converts a cc06ec7 database to today's schema, offline and in batches.
 //!
-//! The conversion reads the old tables twice. The first pass writes nothing, so an invalid row is found while cc06ec7
-//! can still use the database. The second pass commits each batch together with its position, so a rerun continues
-//! where an interrupted run stopped.
+//! The conversion reads the old tables twice. The first pass writes nothing, so an invalid row is
+//! found while cc06ec7 can still use the database. The second pass commits each batch together with
+//! its position, so a rerun continues where an interrupted run stopped.
 
 mod activity;
 mod batch;
@@ -32,8 +32,8 @@ enum Step {
 
 /// Converts the database if cc06ec7 wrote it, and does nothing otherwise.
 ///
-/// Prints a notice to stdout for each record that cannot be converted unchanged. A resumed run prints all notices
-/// again.
+/// Prints a notice to stdout for each record that cannot be converted unchanged. A resumed run
+/// prints all notices again.
 pub(crate) async fn convert(database: &mut Migrator) -> Result<(), LegacyError> {
     database.lock().await?;
     match schema::stage(database).await? {
@@ -121,12 +121,15 @@ impl Step {
             Self::Activities => "SELECT id AS row_key FROM {old}activity WHERE id > ?",
             Self::Orders => "SELECT id AS row_key FROM {old}orders WHERE id > ?",
             Self::Reservations => {
-                "SELECT DISTINCT rid AS row_key FROM {old}compensation WHERE state <> 'DONE' AND rid > ?"
+                "SELECT DISTINCT rid AS row_key FROM {old}compensation WHERE state <> 'DONE' \
+                 AND rid > ?"
             }
             Self::Payments => "SELECT id AS row_key FROM {old}payment WHERE id > ?",
-            // With `IS NULL`, SQLite would use the index on `published_at` and sort all unsent events for each batch.
+            // With `IS NULL`, SQLite would use the index on `published_at` and sort all unsent
+            // events for each batch.
             Self::Events => {
-                "SELECT event_id AS row_key FROM {old}outbox WHERE COALESCE(published_at, 0) < 1 AND event_id > ?"
+                "SELECT event_id AS row_key FROM {old}outbox \
+                 WHERE COALESCE(published_at, 0) < 1 AND event_id > ?"
             }
         };
         source.keys(select, last_key).await

@@ -7,7 +7,8 @@ use crate::service::store::OpenError;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LegacyError {
     #[error(
-        "the database was written by version cc06ec7; stop that version and run `flashlock migrate` to convert it"
+        "the database was written by version cc06ec7; \
+         stop that version and run `flashlock migrate` to convert it"
     )]
     Unconverted,
     #[error(
@@ -22,7 +23,7 @@ pub(crate) enum LegacyError {
         id: String,
         cause: String,
     },
-    #[error("the database: {0}")]
+    #[error("database error: {0}")]
     Database(#[from] sqlx::Error),
     #[error(transparent)]
     Open(#[from] OpenError),

@@ -1,7 +1,8 @@
 //! Keeps the idempotency keys of converted activities valid.
 //!
-//! An order id is a hash of the activity, the user and the idempotency key, and cc06ec7 hashed them differently. Keys
-//! are not stored, so old ids cannot be recomputed. Instead, a converted activity keeps the old hash for all its orders.
+//! An order id is a hash of the activity, the user and the idempotency key, and cc06ec7 hashed them
+//! differently. Keys are not stored, so old ids cannot be recomputed. Instead, a converted activity
+//! keeps the old hash for all its orders.
 
 use std::collections::HashSet;
 use std::convert::Infallible;
@@ -26,7 +27,8 @@ pub(crate) struct OrderIds {
 }
 
 impl OrderIds {
-    /// Reads which activities were converted, and fails if the database still needs `flashlock migrate`.
+    /// Reads which activities were converted, and fails if the database still needs `flashlock
+    /// migrate`.
     ///
     /// Call this before opening the store, which would accept a partly converted database.
     pub(crate) async fn load(database_url: &str) -> Result<Self, LegacyError> {
@@ -43,7 +45,8 @@ impl OrderIds {
         })
     }
 
-    /// Makes the converted activities known to the handlers of `router`. Without any, it adds no layer.
+    /// Makes the converted activities known to the handlers of `router`. Without any, it adds no
+    /// layer.
     pub(crate) fn attach(self, router: Router) -> Router {
         if self.converted_activities.is_some() {
             router.layer(Extension(self))

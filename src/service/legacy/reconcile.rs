@@ -1,11 +1,7 @@
 //! The `reconcile` route and subcommand of cc06ec7. Both return today's reconciliation report.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{Path, State};
 use serde::Deserialize;
 use uuid::Uuid;
 
@@ -15,32 +11,25 @@ use crate::service::app::{App, Reconciliation};
 use crate::service::config::{Config, Servers};
 use crate::service::store::Store;
 
-#[derive(Debug, Deserialize, clap::Args)]
+#[derive(Debug, Deserialize, clap::Args, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReconcileOptions {
     /// Report without correcting anything
     #[arg(long)]
     #[serde(default)]
+    #[schema(default = false)]
     dry_run: bool,
 }
 
 impl ReconcileOptions {
-    async fn apply(&self, app: &App, activity: Uuid) -> Result<Reconciliation, Refusal> {
+    /// Reconciles the activity unless this is a dry run, and returns the report.
+    pub(crate) async fn apply(&self, app: &App, activity: Uuid) -> Result<Reconciliation, Refusal> {
         if self.dry_run {
             app.reconciliation(activity).await
         } else {
             app.reconcile(activity).await
         }
     }
-}
-
-/// Handles `POST /v1/activities/{id}/reconcile`.
-pub(crate) async fn reconcile(
-    State(app): State<Arc<App>>,
-    activity: Result<Path<Uuid>, PathRejection>,
-    options: Result<Json<ReconcileOptions>, JsonRejection>,
-) -> Result<Json<Reconciliation>, Refusal> {
-    options?.apply(&app, *activity?).await.map(Json)
 }
 
 #[derive(Debug, clap::Args)]
@@ -55,7 +44,8 @@ pub(crate) struct ReconcileCommand {
 }
 
 impl ReconcileCommand {
-    /// Prints the report as JSON. Exits with status 1 if the stock and the orders differ or the gate is unreachable.
+    /// Prints the report as JSON. Exits with status 1 if the stock and the orders differ or the
+    /// gate is unreachable.
     pub(crate) async fn run(&self) -> Result<(), Box<dyn std::error::Error>> {
         self.config.check()?;
         OrderIds::load(&self.config.database_url).await?;
@@ -77,7 +67,7 @@ impl ReconcileCommand {
         let is_balanced = report
             .stock
             .iter()
-            .all(|book| book.available + book.held == book.total);
+            .all(|stock| stock.available + stock.held == stock.total);
         if !is_balanced || report.gate_error.is_some() {
             std::process::exit(1);
         }

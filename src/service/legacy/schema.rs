@@ -1,7 +1,8 @@
 //! Recognizes the cc06ec7 schema and makes the schema changes of a conversion.
 //!
-//! The stage of a conversion follows from which tables exist. Each change below is atomic, also on MariaDB, where DDL
-//! is not transactional, so an interruption always leaves the database in one of the stages.
+//! The stage of a conversion follows from which tables exist. Each change below is atomic, also on
+//! MariaDB, where DDL is not transactional, so an interruption always leaves the database in one of
+//! the stages.
 
 use crate::service::store::{Dialect, Migrator, text};
 
@@ -44,7 +45,8 @@ pub(super) async fn stage(database: &mut Migrator) -> sqlx::Result<Stage> {
     let select = match database.dialect {
         Dialect::Sqlite => "SELECT name FROM sqlite_master WHERE type = 'table'",
         Dialect::Postgres => {
-            "SELECT CAST(tablename AS TEXT) AS name FROM pg_tables WHERE schemaname = current_schema()"
+            "SELECT CAST(tablename AS TEXT) AS name FROM pg_tables \
+             WHERE schemaname = current_schema()"
         }
         Dialect::Mariadb | Dialect::Mysql => {
             "SELECT table_name AS name FROM information_schema.tables \
@@ -71,9 +73,11 @@ pub(super) async fn stage(database: &mut Migrator) -> sqlx::Result<Stage> {
 
 /// Moves the database from [`Stage::Unconverted`] to [`Stage::Copying`].
 pub(super) async fn archive_old_tables(database: &mut Migrator) -> sqlx::Result<()> {
-    // The progress table comes first: without it, `serve` would mistake the database for an empty one.
+    // The progress table comes first: without it, `serve` would mistake the database for an empty
+    // one.
     let mut statements = vec![
-        "CREATE TABLE IF NOT EXISTS legacy_progress (step VARCHAR(16) PRIMARY KEY, last_key VARCHAR(36) NOT NULL)"
+        "CREATE TABLE IF NOT EXISTS legacy_progress (step VARCHAR(16) PRIMARY KEY, \
+         last_key VARCHAR(36) NOT NULL)"
             .to_string(),
         "CREATE TABLE IF NOT EXISTS legacy_activity (id VARCHAR(36) PRIMARY KEY)".to_string(),
     ];
@@ -98,19 +102,21 @@ pub(super) async fn archive_old_tables(database: &mut Migrator) -> sqlx::Result<
     database.run("COMMIT").await
 }
 
-/// Returns the statements that rename the indexes of `table`. In SQLite and PostgreSQL, index names are unique per
-/// schema, and today's tables reuse some of them.
+/// Returns the statements that rename the indexes of `table`. In SQLite and PostgreSQL, index names
+/// are unique per schema, and today's tables reuse some of them.
 async fn index_renames(database: &mut Migrator, table: &str) -> sqlx::Result<Vec<String>> {
     let select = if database.dialect == Dialect::Sqlite {
         // SQLite cannot rename an index, so the index is rebuilt.
         format!(
             "SELECT format('DROP INDEX \"%w\"; ', name) \
              || replace(sql, 'INDEX ' || name, 'INDEX {ARCHIVE_PREFIX}' || name) \
-             AS statement FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL AND tbl_name = ?"
+             AS statement FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL \
+             AND tbl_name = ?"
         )
     } else {
         format!(
-            "SELECT format('ALTER INDEX %I RENAME TO %I', indexname, '{ARCHIVE_PREFIX}' || indexname) AS statement \
+            "SELECT format('ALTER INDEX %I RENAME TO %I', indexname, \
+             '{ARCHIVE_PREFIX}' || indexname) AS statement \
              FROM pg_indexes WHERE schemaname = current_schema() AND tablename = ?"
         )
     };

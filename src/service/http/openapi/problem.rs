@@ -1,153 +1,165 @@
-//! The problems of the OpenAPI document: one refusal of each type, answered as it would be.
+//! Describes error responses in the OpenAPI document.
+//!
+//! Status codes, headers and bodies are taken from a rendered example of each [`Refusal`], so they
+//! match what the service sends.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
 use axum::response::IntoResponse;
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use strum::IntoEnumIterator;
 use utoipa::PartialSchema;
 use uuid::Uuid;
 
-use super::operation::headers;
 use crate::domain::activity::Sku;
-use crate::domain::error::Refusal;
+use crate::domain::error::{PROBLEM_JSON, ProblemType, Refusal};
 use crate::domain::order::{OrderId, OrderState};
 
-/// A refusal as its client sees it.
-struct Problem {
-    name: &'static str,
-    status: u16,
-    headers: Vec<String>,
-    body: Value,
-}
+/// The name and description of each header that an error response can have.
+const HEADERS: [(&str, &str); 4] = [
+    (
+        "Retry-After",
+        "Seconds to wait before retrying with the same idempotency key.",
+    ),
+    (
+        "RateLimit",
+        "The exceeded limit, its remaining quota and the seconds until more is available.",
+    ),
+    ("RateLimit-Policy", "The exceeded limit and its quota."),
+    ("WWW-Authenticate", "The bearer token challenge."),
+];
 
-fn refusals() -> Vec<Refusal> {
-    let sku = Sku::try_from("tea".to_string()).expect("a valid SKU");
-    let order_id = OrderId {
-        activity: Uuid::nil(),
-        purchase: Uuid::nil(),
-    };
-    let at = Timestamp::UNIX_EPOCH;
-    vec![
-        Refusal::invalid("lines must have entries"),
-        Refusal::Unauthorized,
-        Refusal::Forbidden,
-        Refusal::ForeignOrigin,
-        Refusal::NotFound { what: "activity" },
-        Refusal::MethodNotAllowed,
-        Refusal::RequestTimeout,
-        Refusal::ContentTooLarge,
-        Refusal::UriTooLong,
-        Refusal::UnsupportedMediaType,
-        Refusal::MisdirectedRequest,
-        Refusal::HeaderFieldsTooLarge,
-        Refusal::OrderNotFound,
-        Refusal::ActivityExists,
-        Refusal::IdempotencyKeyReused,
-        Refusal::SoldOut { sku, left: 0 },
-        Refusal::AlreadyPurchased {
-            order_id,
+fn example(problem: ProblemType) -> Refusal {
+    match problem {
+        ProblemType::InvalidRequest => Refusal::invalid("lines must not be empty"),
+        ProblemType::Unauthorized => Refusal::Unauthorized,
+        ProblemType::Forbidden => Refusal::Forbidden,
+        ProblemType::ForeignOrigin => Refusal::ForeignOrigin,
+        ProblemType::NotFound => Refusal::NotFound { what: "activity" },
+        ProblemType::MethodNotAllowed => Refusal::MethodNotAllowed,
+        ProblemType::RequestTimeout => Refusal::RequestTimeout,
+        ProblemType::ContentTooLarge => Refusal::ContentTooLarge,
+        ProblemType::UriTooLong => Refusal::UriTooLong,
+        ProblemType::UnsupportedMediaType => Refusal::UnsupportedMediaType,
+        ProblemType::MisdirectedRequest => Refusal::MisdirectedRequest,
+        ProblemType::HeaderFieldsTooLarge => Refusal::HeaderFieldsTooLarge,
+        ProblemType::OrderNotFound => Refusal::OrderNotFound,
+        ProblemType::ActivityExists => Refusal::ActivityExists,
+        ProblemType::IdempotencyKeyReused => Refusal::IdempotencyKeyReused,
+        ProblemType::SoldOut => Refusal::SoldOut {
+            sku: Sku::try_from("tea".to_string()).expect("a valid SKU"),
+            left: 0,
+        },
+        ProblemType::AlreadyPurchased => Refusal::AlreadyPurchased {
+            order_id: OrderId {
+                activity: Uuid::nil(),
+                purchase: Uuid::nil(),
+            },
             status: OrderState::PendingPayment,
         },
-        Refusal::ActivityNotOpen { opens_at: at },
-        Refusal::ActivityEnded { closes_at: at },
-        Refusal::NotAllowedInState {
+        ProblemType::ActivityNotOpen => Refusal::ActivityNotOpen {
+            opens_at: Timestamp::UNIX_EPOCH,
+        },
+        ProblemType::ActivityEnded => Refusal::ActivityEnded {
+            closes_at: Timestamp::UNIX_EPOCH,
+        },
+        ProblemType::NotAllowedInState => Refusal::NotAllowedInState {
             status: OrderState::Paid,
         },
-        Refusal::Limited {
+        ProblemType::Limited => Refusal::Limited {
             limit: "user",
             quota: 10,
             wait_s: 1,
         },
-        Refusal::ActivityPaused,
-        Refusal::Busy,
-        Refusal::OutcomeUnknown,
-        Refusal::Unavailable {
+        ProblemType::ActivityPaused => Refusal::ActivityPaused,
+        ProblemType::Busy => Refusal::Busy,
+        ProblemType::OutcomeUnknown => Refusal::OutcomeUnknown,
+        ProblemType::Unavailable => Refusal::Unavailable {
             server: "the database",
         },
-        Refusal::Internal,
-        Refusal::Conflict,
-    ]
-}
-
-static PROBLEMS: LazyLock<Vec<Problem>> = LazyLock::new(|| {
-    let problem = |refusal: Refusal| {
-        let (name, body) = (refusal.name(), refusal.problem());
-        let answer = refusal.into_response();
-        Problem {
-            name,
-            status: answer.status().as_u16(),
-            headers: answer.headers().keys().map(ToString::to_string).collect(),
-            body: serde_json::from_str(&body).unwrap_or_default(),
-        }
-    };
-    refusals().into_iter().map(problem).collect()
-});
-
-/// What these problems look like as answers, by status.
-pub(super) fn responses(names: &[&str]) -> Vec<(u16, Value)> {
-    let mut by_status: BTreeMap<u16, Vec<&Problem>> = BTreeMap::new();
-    for name in names {
-        let problem = PROBLEMS.iter().find(|problem| problem.name == *name);
-        let problem = problem.unwrap_or_else(|| panic!("there is no refusal {name}"));
-        by_status.entry(problem.status).or_default().push(problem);
+        ProblemType::Internal => Refusal::Internal,
+        ProblemType::Conflict => Refusal::Conflict,
     }
-    let response = |(status, problems): (u16, Vec<&Problem>)| {
-        let titles: Vec<&str> = problems
-            .iter()
-            .filter_map(|problem| problem.body["title"].as_str())
-            .collect();
-        let types: Vec<&Value> = problems
-            .iter()
-            .map(|problem| &problem.body["type"])
-            .collect();
-        let example = |problem: &&Problem| {
-            (
-                problem.name,
-                json!({"$ref": format!("#/components/examples/{}", problem.name)}),
-            )
-        };
-        let examples: BTreeMap<&str, Value> = problems.iter().map(example).collect();
-        let schema = json!({"$ref": "#/components/schemas/Problem", "properties": {"type": {"enum": types}}});
-        let response = json!({
-            "description": titles.join(". ") + ".",
-            "headers": headers(&problems.iter().flat_map(|problem| &problem.headers).collect::<Vec<_>>()),
-            "content": {"application/problem+json": {"schema": schema, "examples": examples}},
-        });
-        (status, response)
-    };
-    by_status.into_iter().map(response).collect()
 }
 
-/// The body of each, by name. That of a wrong method has no route that it belongs to.
-pub(super) fn examples() -> BTreeMap<&'static str, Value> {
-    let belong = PROBLEMS
-        .iter()
-        .filter(|problem| problem.name != "method-not-allowed");
-    belong
-        .map(|problem| (problem.name, json!({"value": problem.body})))
+fn body(refusal: &Refusal) -> Value {
+    serde_json::from_str(&refusal.problem()).unwrap_or_default()
+}
+
+/// Returns one OpenAPI response for each status code that `problems` use.
+pub(super) fn responses(problems: &[ProblemType]) -> BTreeMap<u16, Value> {
+    let mut by_status: BTreeMap<u16, Vec<Refusal>> = BTreeMap::new();
+    for refusal in problems.iter().copied().map(example) {
+        by_status.entry(refusal.status()).or_default().push(refusal);
+    }
+    by_status
+        .into_iter()
+        .map(|(status, refusals)| (status, response(&refusals)))
         .collect()
 }
 
+/// Describes a response that is any one of `refusals`.
+fn response(refusals: &[Refusal]) -> Value {
+    let mut examples = json!({});
+    let mut headers = json!({});
+    for refusal in refusals {
+        let name = refusal.name();
+        examples[name] = json!({"$ref": format!("#/components/examples/{name}")});
+
+        let rendered = refusal.clone().into_response();
+        for (header, description) in HEADERS {
+            if rendered.headers().contains_key(header) {
+                headers[header] = json!({"description": description, "schema": {"type": "string"}});
+            }
+        }
+    }
+
+    let titles: Vec<&str> = refusals.iter().map(Refusal::title).collect();
+    let types: Vec<String> = refusals.iter().map(Refusal::type_uri).collect();
+    let schema = json!({
+        "$ref": "#/components/schemas/Problem",
+        "properties": {"type": {"enum": types}},
+    });
+    json!({
+        "description": titles.join(". ") + ".",
+        "headers": headers,
+        "content": {PROBLEM_JSON: {"schema": schema, "examples": examples}},
+    })
+}
+
+/// Returns the example bodies by name, except `method-not-allowed`, which belongs to no operation.
+pub(super) fn examples() -> Value {
+    ProblemType::iter()
+        .filter(|problem| *problem != ProblemType::MethodNotAllowed)
+        .map(example)
+        .map(|refusal| (refusal.name(), json!({"value": body(&refusal)})))
+        .collect()
+}
+
+/// Returns the schema that all error bodies share.
 pub(super) fn schema() -> Value {
-    let types: Vec<&Value> = PROBLEMS
-        .iter()
-        .map(|problem| &problem.body["type"])
+    let types: Vec<String> = ProblemType::iter()
+        .map(|problem| example(problem).type_uri())
         .collect();
     let time = json!({"type": "string", "format": "date-time"});
     json!({
         "type": "object",
-        "description": "RFC 9457. Those with `Retry-After` may be sent again with the same key.",
+        "description": "An RFC 9457 problem. If the response has a `Retry-After` header, retry \
+                        with the same idempotency key.",
         "required": ["type", "title", "status", "detail"],
         "properties": {
             "type": {"enum": types, "type": "string"},
             "title": {"type": "string"},
             "status": {"type": "integer"},
-            "detail": {"type": "string", "description": "What to do, for people."},
-            "server": {"type": "string"}, "sku": {"type": "string"}, "left": {"type": "integer"},
-            "order_id": {"type": "string"}, "order_status": OrderState::schema(),
-            "opens_at": time, "closes_at": time,
+            "detail": {"type": "string", "description": "A human-readable explanation."},
+            "server": {"type": "string"},
+            "sku": {"type": "string"},
+            "left": {"type": "integer"},
+            "order_id": {"type": "string"},
+            "order_status": OrderState::schema(),
+            "opens_at": time,
+            "closes_at": time,
         },
     })
 }

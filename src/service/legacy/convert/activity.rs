@@ -19,14 +19,16 @@ const UNITS_PER_USER_MAX: i64 = 100_000_000;
 const GATE_STOCK_MAX: i64 = 999_999_999;
 
 const SELECT_ACTIVITIES: &str = "\
-    SELECT id, state, strategy, guard_mode, batch_max, booking, lock_ttl_ms, lock_wait_ms, lock_watchdog, limits, \
+    SELECT id, state, strategy, guard_mode, batch_max, booking, lock_ttl_ms, lock_wait_ms, \
+           lock_watchdog, limits, \
       opens_at, closes_at, pay_window_s, units_per_user_max, {now} AS now_ms \
     FROM {old}activity WHERE id IN ({keys}) ORDER BY id";
 
 const SELECT_STOCK: &str = "\
     SELECT s.sku, s.total, s.available, CAST(COALESCE(live.units, 0) AS {bigint}) AS held \
     FROM {old}activity_sku s LEFT JOIN ( \
-      SELECT l.sku, SUM(l.quantity) AS units FROM {old}orders o JOIN {old}order_line l ON l.order_id = o.id \
+      SELECT l.sku, SUM(l.quantity) AS units FROM {old}orders o \
+      JOIN {old}order_line l ON l.order_id = o.id \
       WHERE o.activity_id = ? AND o.state IN ('PENDING_PAYMENT', 'PAID') GROUP BY l.sku \
     ) live ON live.sku = s.sku WHERE s.activity_id = ?";
 
@@ -164,7 +166,8 @@ impl OldActivity {
         let available = (total - held).max(0);
         if recorded + held != total {
             self.notices.push(format!(
-                "live orders hold {held} of {total} units of {sku}, but {recorded} were available; now {available} are"
+                "live orders hold {held} of {total} units of {sku}, \
+                 but {recorded} were available; now {available} are"
             ));
         }
         Ok(Stock {

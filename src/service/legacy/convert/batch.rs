@@ -19,7 +19,8 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Adds a row, given as a JSON object of strings, integers and nulls. All rows of a table name the same columns.
+    /// Adds a row, given as a JSON object of strings, integers and nulls. All rows of a table name
+    /// the same columns.
     pub(super) fn add(&mut self, table: &'static str, row: Value) {
         let Value::Object(row) = row else {
             unreachable!("a row is a JSON object")
@@ -30,7 +31,8 @@ impl Batch {
     pub(super) async fn insert(&self, database: &mut Migrator) -> sqlx::Result<()> {
         for (table, rows) in &self.rows_by_table {
             for rows in rows.chunks(ROWS_PER_INSERT) {
-                // The statement's text depends on where the nulls are, so caching it would only use memory.
+                // The statement's text depends on where the nulls are, so caching it would only use
+                // memory.
                 let mut insert = database
                     .dialect
                     .sql(&insert_statement(table, rows))

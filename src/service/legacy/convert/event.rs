@@ -13,7 +13,8 @@ use crate::service::legacy::error::LegacyError;
 use crate::service::store::text;
 
 const SELECT_EVENTS: &str = "\
-    SELECT event_id, aggregate_id, kind, created_at, attempts, dead_at, COALESCE(last_error, '') AS last_error, \
+    SELECT event_id, aggregate_id, kind, created_at, attempts, dead_at, \
+           COALESCE(last_error, '') AS last_error, \
       {now} AS now_ms \
     FROM {old}outbox WHERE event_id IN ({keys})";
 
@@ -29,7 +30,8 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
     for (row, order_id) in rows.iter().zip(&order_ids) {
         match event(row, orders.get(order_id)) {
             Ok(event) => batch.add("outbox", event),
-            // cc06ec7 kept unreadable events as dead letters, so they must not block the conversion.
+            // cc06ec7 kept unreadable events as dead letters, so they must not block the
+            // conversion.
             Err(cause) => batch.notices.push(format!(
                 "event {}: not converted: {cause}",
                 text(row, "event_id")?
@@ -65,7 +67,8 @@ fn event(row: &AnyRow, order: Option<&Order>) -> RowResult<Value> {
     let last_error = text(row, "last_error")?;
 
     Ok(json!({
-        // The outbox finds an order's earlier event by this id in order to deliver events in sequence.
+        // The outbox finds an order's earlier event by this id in order to deliver events in
+        // sequence.
         "id": Uuid::new_v5(&order.id.purchase, kind.as_bytes()),
         "order_id": order.id,
         "payload": payload.to_string(),

@@ -15,10 +15,12 @@ use crate::service::store::text;
 
 /// cc06ec7 stored the reason for a rejection only in the order's event.
 const SELECT_ORDERS: &str = "\
-    SELECT o.id, o.activity_id, o.user_id, o.state, o.close_reason, o.created_at, o.pay_deadline, o.closed_at, \
+    SELECT o.id, o.activity_id, o.user_id, o.state, o.close_reason, o.created_at, \
+           o.pay_deadline, o.closed_at, \
       a.created_at AS activity_created_at, COALESCE(e.payload, '') AS rejection \
     FROM {old}orders o LEFT JOIN {old}activity a ON a.id = o.activity_id \
-    LEFT JOIN {old}outbox e ON o.state = 'REJECTED' AND e.aggregate_id = o.id AND e.kind = 'order.rejected' \
+    LEFT JOIN {old}outbox e ON o.state = 'REJECTED' AND e.aggregate_id = o.id \
+      AND e.kind = 'order.rejected' \
     WHERE o.id IN ({keys})";
 
 const SELECT_LINES: &str =
@@ -50,7 +52,8 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
     Ok(batch)
 }
 
-/// Reports purchases whose outcome in Redis was still unknown. They have no order and hold no stock in the database.
+/// Reports purchases whose outcome in Redis was still unknown. They have no order and hold no stock
+/// in the database.
 pub(super) async fn report_reservations(
     source: &mut Source<'_>,
     ids: &[String],
@@ -90,7 +93,8 @@ fn order(row: &AnyRow, line_rows: &[AnyRow]) -> RowResult<Order> {
         return Err("its activity does not exist".into());
     }
 
-    // A replay is compared with the stored lines, which must be in byte order whatever the database's collation is.
+    // A replay is compared with the stored lines, which must be in byte order whatever the
+    // database's collation is.
     let mut lines = line_rows.iter().map(line).collect::<RowResult<Vec<_>>>()?;
     lines.sort_by(|a, b| a.sku.cmp(&b.sku));
 

@@ -31,7 +31,8 @@ fn payment(row: &AnyRow) -> RowResult<Value> {
     let provider = text(row, "provider")?;
     let provider_txn = text(row, "provider_txn")?;
 
-    // `Store::pay` recognizes a replay by this id. The old id was random and never appeared in the API.
+    // `Store::pay` recognizes a replay by this id. The old id was random and never appeared in the
+    // API.
     let id = Uuid::new_v5(
         &Uuid::NAMESPACE_URL,
         format!("{provider}\0{provider_txn}").as_bytes(),

@@ -27,7 +27,8 @@ impl<'a> Source<'a> {
         Self { database, prefix }
     }
 
-    /// Returns one batch of the column `row_key`, in ascending order. `select` has one parameter, `last_key`.
+    /// Returns one batch of the column `row_key`, in ascending order. `select` has one parameter,
+    /// `last_key`.
     pub(super) async fn keys(&mut self, select: &str, last_key: &str) -> sqlx::Result<Vec<String>> {
         let select = format!("{select} ORDER BY row_key LIMIT {BATCH_SIZE}");
         let rows = self.rows(&select, &[last_key.to_string()]).await?;

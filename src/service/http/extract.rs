@@ -1,0 +1,86 @@
+//! Request extractors that reject invalid input with a [`Refusal`] instead of axum's plain text.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
+use axum::extract::{FromRequest, FromRequestParts, State};
+use axum::http::HeaderMap;
+use utoipa::IntoParams;
+use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
+use utoipa::openapi::{ObjectBuilder, Required, Type};
+
+use crate::domain::error::Refusal;
+use crate::service::app::App;
+
+pub(super) type AppState = State<Arc<App>>;
+
+#[derive(FromRequest)]
+#[from_request(via(Json), rejection(Refusal))]
+pub(super) struct Body<T>(pub T);
+
+#[derive(FromRequestParts)]
+#[from_request(via(axum::extract::Path), rejection(Refusal))]
+pub(super) struct Path<T>(pub T);
+
+#[derive(FromRequestParts)]
+#[from_request(via(axum::extract::Query), rejection(Refusal))]
+pub(super) struct Query<T>(pub T);
+
+impl From<JsonRejection> for Refusal {
+    fn from(rejection: JsonRejection) -> Self {
+        match rejection {
+            JsonRejection::MissingJsonContentType(_) => Self::UnsupportedMediaType,
+            rejection => Self::invalid(rejection.body_text()),
+        }
+    }
+}
+
+impl From<PathRejection> for Refusal {
+    fn from(rejection: PathRejection) -> Self {
+        Self::invalid(rejection.body_text())
+    }
+}
+
+impl From<QueryRejection> for Refusal {
+    fn from(rejection: QueryRejection) -> Self {
+        Self::invalid(rejection.body_text())
+    }
+}
+
+/// The `Idempotency-Key` header, which makes a request safe to retry.
+pub(super) struct IdempotencyKey;
+
+impl IdempotencyKey {
+    const LENGTH_MAX: usize = 128;
+
+    /// Returns the request's key, or an error if it is missing or malformed.
+    pub(super) fn require(headers: &HeaderMap) -> Result<&str, Refusal> {
+        headers
+            .get("idempotency-key")
+            .and_then(|key| key.to_str().ok())
+            .filter(|key| (1..=Self::LENGTH_MAX).contains(&key.len()))
+            .ok_or_else(|| {
+                Refusal::invalid("the Idempotency-Key header must have 1 to 128 ASCII characters")
+            })
+    }
+}
+
+impl IntoParams for IdempotencyKey {
+    fn into_params(_location: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        let schema = ObjectBuilder::new()
+            .schema_type(Type::String)
+            .min_length(Some(1))
+            .max_length(Some(Self::LENGTH_MAX))
+            .pattern(Some(r"^[\t -~]+$"));
+        let header = ParameterBuilder::new()
+            .name("Idempotency-Key")
+            .parameter_in(ParameterIn::Header)
+            .required(Required::True)
+            .description(Some(
+                "Identifies the request. Send the same key with every retry.",
+            ))
+            .schema(Some(schema));
+        vec![header.build()]
+    }
+}

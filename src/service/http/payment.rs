@@ -1,0 +1,119 @@
+//! Routes that record payments and track the refunds that are due.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::extract::{AppState, Body, Path, Query};
+use super::order::OfUser;
+use super::page::{Page, PageQuery};
+use crate::domain::activity::UserId;
+use crate::domain::error::{ProblemType, Refusal};
+use crate::domain::order::{Order, OrderId};
+use crate::service::auth::Scope;
+use crate::service::store::{Payment, PaymentOutcome, Refund};
+
+/// A transaction that a payment provider has completed.
+#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PaymentRequest {
+    user_id: Option<UserId>,
+    /// The payment provider's name, at most 64 bytes of UTF-8.
+    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
+    provider: String,
+    /// The provider's transaction id, at most 255 bytes of UTF-8.
+    #[schema(
+        min_length = 1,
+        max_length = 255,
+        pattern = r"^[^\x00-\x1F\x7F-\x9F]+$"
+    )]
+    provider_txn: String,
+}
+
+/// The outcome of a payment and the resulting order.
+#[derive(Debug, Serialize, utoipa::ToSchema)]
+pub(super) struct PaymentResult {
+    /// `REFUND_DUE` means that the order was not payable and the payment must be refunded.
+    outcome: PaymentOutcome,
+    order: Order,
+}
+
+/// Pay for an order
+///
+/// Records a provider's transaction once. If the order is not payable, a refund becomes due.
+#[utoipa::path(
+    post,
+    path = "/v1/orders/{id}/payments",
+    operation_id = "pay-order",
+    params(("id" = String, Path)),
+    request_body = PaymentRequest,
+    responses((status = 200, description = "The outcome of the payment.", body = PaymentResult)),
+    extensions(("x-problems" = json!([ProblemType::OrderNotFound]))),
+)]
+pub(super) async fn pay(
+    State(app): AppState,
+    Extension(scope): Extension<Scope>,
+    Path(id): Path<OrderId>,
+    Body(request): Body<PaymentRequest>,
+) -> Result<Json<PaymentResult>, Refusal> {
+    check_text("provider", &request.provider, 64)?;
+    check_text("provider_txn", &request.provider_txn, 255)?;
+
+    let owner = OfUser {
+        user_id: request.user_id,
+    };
+    let payment = Payment {
+        provider: request.provider,
+        provider_txn: request.provider_txn,
+    };
+    let (outcome, order) = app.pay(id, owner.required_for(scope)?, &payment).await?;
+    Ok(Json(PaymentResult { outcome, order }))
+}
+
+fn check_text(field: &str, text: &str, bytes_max: usize) -> Result<(), Refusal> {
+    if !(1..=bytes_max).contains(&text.len()) || text.chars().any(char::is_control) {
+        return Err(Refusal::invalid(format!(
+            "{field} must have 1 to {bytes_max} bytes and no control characters"
+        )));
+    }
+    Ok(())
+}
+
+/// List due refunds
+///
+/// Returns the payments that could not be applied to their orders and must be refunded.
+#[utoipa::path(
+    get,
+    path = "/v1/refunds",
+    operation_id = "list-refunds",
+    params(PageQuery<Uuid>),
+    responses(Page<Refund>),
+)]
+pub(super) async fn list_refunds(
+    State(app): AppState,
+    Query(query): Query<PageQuery<Uuid>>,
+) -> Result<Json<Page<Refund>>, Refusal> {
+    let refunds = app.store.refunds(query.cursor, query.limit()?).await?;
+    Ok(Json(query.page(refunds, |refund| refund.id.to_string())))
+}
+
+/// Mark a refund as done
+///
+/// Records that the payment was refunded. The request is idempotent.
+#[utoipa::path(
+    post,
+    path = "/v1/refunds/{id}/done",
+    operation_id = "finish-refund",
+    params(("id" = Uuid, Path)),
+    responses((status = 204, description = "The refund is recorded.")),
+    extensions(("x-problems" = json!([ProblemType::NotFound]))),
+)]
+pub(super) async fn finish_refund(
+    State(app): AppState,
+    Path(id): Path<Uuid>,
+) -> Result<StatusCode, Refusal> {
+    app.store.refund_done(id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,50 @@
+//! The route that describes the concurrency control strategies.
+
+use axum::Json;
+use axum::extract::State;
+use serde::Serialize;
+use strum::IntoEnumIterator;
+
+use super::extract::AppState;
+use crate::domain::strategy::{Profile, StrategyKind};
+use crate::service::app::App;
+
+/// A strategy and whether this process is configured to use it.
+#[derive(Debug, Serialize, utoipa::ToSchema)]
+pub(super) struct StrategyStatus {
+    name: StrategyKind,
+    #[serde(flatten)]
+    profile: Profile,
+    /// The fault scenarios in which the strategy does not oversell with its default settings.
+    /// `flashlock faults NAME` runs one.
+    shown_by: Vec<String>,
+    available: bool,
+    /// The configuration that an unavailable strategy needs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missing: Option<String>,
+}
+
+/// List strategies
+///
+/// Describes how each strategy works, how it behaves under failure and whether it is available.
+#[utoipa::path(
+    get,
+    path = "/v1/strategies",
+    operation_id = "list-strategies",
+    responses((status = 200, description = "All strategies.", body = Vec<StrategyStatus>)),
+)]
+pub(super) async fn list(State(app): AppState) -> Json<Vec<StrategyStatus>> {
+    let statuses = StrategyKind::iter().map(|kind| status(&app, kind));
+    Json(statuses.collect())
+}
+
+fn status(app: &App, kind: StrategyKind) -> StrategyStatus {
+    let missing = kind.open(&app.servers).err().map(|error| error.to_string());
+    StrategyStatus {
+        name: kind,
+        profile: kind.profile(),
+        shown_by: kind.evidence().map(String::from).collect(),
+        available: missing.is_none(),
+        missing,
+    }
+}
