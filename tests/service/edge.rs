@@ -758,6 +758,12 @@ async fn log_lines_include_the_request_id() {
         assert_eq!(returned_id("my-request").await, "my-request");
         let generated = returned_id("a b\"c").await;
         assert_eq!(generated.len(), 32);
+
+        // A background thread writes the log, so a line can appear after its response.
+        eventually("the last request is logged", async || {
+            service.log().contains(&generated)
+        })
+        .await;
         let lines = service.log();
         let count = |id: &str| {
             lines
