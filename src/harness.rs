@@ -1,4 +1,5 @@
-//! The comparison harness: it starts servers, generates load, injects faults, checks invariants and writes reports.
+//! The comparison harness: it starts servers, generates load, injects faults, checks invariants and
+//! writes reports.
 
 pub mod advise;
 pub mod bench;

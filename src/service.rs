@@ -11,6 +11,7 @@ pub mod gate;
 pub mod http;
 pub(crate) mod legacy;
 pub(crate) mod logging;
+mod redis_health;
 pub mod serve;
 pub(crate) mod sink;
 pub mod store;

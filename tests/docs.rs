@@ -9,12 +9,12 @@ use flashlock::error::Refusal;
 use flashlock::strategy::StrategyKind;
 use strum::{IntoEnumIterator, VariantNames};
 
-fn read(path: impl AsRef<Path>) -> String {
+pub fn read(path: impl AsRef<Path>) -> String {
     read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.as_ref().display()))
 }
 
 /// Those below a folder whose names end so.
-fn files(folder: &Path, end: &str) -> Vec<PathBuf> {
+pub fn files(folder: &Path, end: &str) -> Vec<PathBuf> {
     let entries = read_dir(folder)
         .expect("a folder")
         .map(|entry| entry.expect("an entry").path());

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::ops::Range;
+use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -173,6 +174,16 @@ fn number<const N: i64>() -> i64 {
 
 fn yes() -> bool {
     true
+}
+
+impl LockTerms {
+    pub(crate) fn ttl(&self) -> Duration {
+        Duration::from_millis(self.ttl_ms.unsigned_abs())
+    }
+
+    pub(crate) fn wait(&self) -> Duration {
+        Duration::from_millis(self.wait_ms.unsigned_abs())
+    }
 }
 
 impl Default for LockTerms {

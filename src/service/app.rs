@@ -1,13 +1,16 @@
-//! What the service does: a file for each thing.
+//! The application layer: purchases, payments, changes to activities, and background jobs.
 
+mod admission;
 mod batch;
+mod booking;
 mod change;
 mod close;
+mod deadline;
 mod events;
 mod jobs;
 mod limit;
-mod look;
 mod open_sale;
+mod precheck;
 mod purchase;
 mod reconcile;
 
@@ -23,46 +26,45 @@ use uuid::Uuid;
 use crate::domain::activity::{Activity, ActivityState, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
-use crate::service::config::Servers;
 use crate::service::gate;
 pub use crate::service::sink::Receiver;
-use crate::service::store::{Payment, PaymentOutcome, Store, Watched};
-use crate::service::strategy::check_control;
+use crate::service::store::{Payment, PaymentOutcome, Store};
+use crate::service::strategy::{Servers, check_control};
+pub use booking::Outcome;
 pub(crate) use change::ChangeRequest;
 pub use jobs::start as start_jobs;
 use open_sale::OpenSale;
-pub use purchase::Outcome;
 pub use reconcile::Reconciliation;
 
-/// How long a sale is kept ready after its end, for buyers who come late.
-const KEEP_OPEN: SignedDuration = SignedDuration::from_hours(1);
-/// Without an answer for so long, the service says that it is not ready.
-const DATABASE_AWAY: Duration = Duration::from_secs(5);
+/// An activity stays cached for this long after it closes, for late buyers.
+const CACHE_AFTER_END: SignedDuration = SignedDuration::from_hours(1);
+/// The service is not ready when the database has not responded for this long.
+const READINESS_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The operations of the service, independent of HTTP.
 #[derive(Debug)]
 pub struct App {
     pub store: Store,
     pub servers: Servers,
-    /// Where events go.
+    /// The destination of events.
     pub receiver: Option<Receiver>,
-    /// What has ended longer ago is deleted.
+    /// How long ended activities are kept.
     pub retention: Duration,
-    /// Purchases go on though their buyers leave.
+    /// The tasks that a graceful shutdown waits for.
     pub tasks: TaskTracker,
     relay: Option<tokio::sync::Mutex<events::Relay>>,
     open_sales: RwLock<HashMap<Uuid, Arc<OpenSale>>>,
-    /// When the database has answered a job last.
+    /// When the database last passed its health check.
     database_seen_at: Mutex<Instant>,
-    /// What an operator should see to, by activity.
-    alarms: Mutex<BTreeMap<Uuid, String>>,
-    /// How activities stood when their stock was last compared with their orders (`None`: that failed), and until when
-    /// that is not done again.
-    checked: Mutex<HashMap<Uuid, (Option<Watched>, Instant)>>,
-    /// How often gates were healed.
-    healings: AtomicUsize,
+    /// The reason why each failing gate could not be reconciled.
+    gate_alarms: Mutex<BTreeMap<Uuid, String>>,
+    audits: Mutex<HashMap<Uuid, reconcile::LastAudit>>,
+    /// Counts the runs of the gate reconciliation job.
+    gate_runs: AtomicUsize,
 }
 
 impl App {
+    /// Creates the service. [`start_jobs`] starts its background work.
     pub fn new(
         store: Store,
         servers: Servers,
@@ -77,14 +79,15 @@ impl App {
             tasks: TaskTracker::new(),
             open_sales: RwLock::default(),
             database_seen_at: Mutex::new(Instant::now()),
-            alarms: Mutex::default(),
-            checked: Mutex::default(),
-            healings: AtomicUsize::default(),
+            gate_alarms: Mutex::default(),
+            audits: Mutex::default(),
+            gate_runs: AtomicUsize::default(),
             relay: None,
         }
         .with_relay(&[])
     }
 
+    /// Validates and stores a new activity, and returns it with its defaults filled in.
     pub async fn create_activity(&self, activity: Activity) -> Result<Activity, Refusal> {
         let activity = activity.complete()?;
         if activity.is_control() {
@@ -95,7 +98,7 @@ impl App {
         Ok(activity)
     }
 
-    /// Pauses a sale, lets it go on, or closes it for good.
+    /// Pauses, resumes or permanently closes an activity.
     pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<(), Refusal> {
         let (activity, _) = self.store.activity(id).await?;
         if !self.store.set_state(id, state).await? {
@@ -103,29 +106,30 @@ impl App {
                 closes_at: activity.closes_at,
             });
         }
-        self.tell_gate(&*self.sale(id).await?).await;
+        self.refresh_gate(&*self.sale(id).await?).await;
         Ok(())
     }
 
-    /// Moves the end of a sale. `false`: it is over, or closed.
+    /// Moves the closing time. Returns `false` if the activity has already ended.
     pub async fn set_closes_at(&self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
         let is_moved = self.store.set_closes_at(id, closes_at).await?;
         if is_moved {
-            self.tell_gate(&*self.sale(id).await?).await;
+            self.refresh_gate(&*self.sale(id).await?).await;
         }
         Ok(is_moved)
     }
 
-    /// The database has changed. The gate follows; if it cannot now, a job heals it.
-    async fn tell_gate(&self, sale: &OpenSale) {
-        if let Some(gate) = &sale.gate
-            && let Err(error) = gate::heal(&self.store, gate).await
+    /// Propagates a change in the database to Redis. If this fails, the background job does it.
+    async fn refresh_gate(&self, sale: &OpenSale) {
+        if let Some(gate) = sale.gate()
+            && let Err(error) = gate::reconcile_one(&self.store, gate).await
         {
-            tracing::warn!(activity = %gate.activity, %error, "the gate will follow later");
+            tracing::warn!(activity = %gate.activity, %error, "the gate will be updated later");
         }
     }
 
-    /// An order as its user may see it; without a user, as an operator may.
+    /// Returns an order from the database or from its reservation. If `user` is given, another
+    /// user's order is not found.
     pub async fn order(&self, id: OrderId, user: Option<&UserId>) -> Result<Order, Refusal> {
         let order = match self.store.order(id).await? {
             Some(order) => Some(order),
@@ -138,7 +142,7 @@ impl App {
                         refusal => refusal,
                     })?;
                 match sale.accepted(id).await? {
-                    // It may have been booked in between.
+                    // The order may have been booked between the two reads.
                     None => self.store.order(id).await?,
                     accepted => accepted,
                 }
@@ -149,7 +153,7 @@ impl App {
             .ok_or(Refusal::OrderNotFound)
     }
 
-    /// Applies a provider's transaction to an order. What the order cannot take is a refund that is due.
+    /// Records a payment once. If the order is no longer payable, the payment becomes a due refund.
     pub async fn pay(
         &self,
         id: OrderId,
@@ -165,12 +169,12 @@ impl App {
         }
     }
 
-    /// Whether the database has answered lately.
+    /// Returns whether the database has responded recently.
     pub fn is_ready(&self) -> bool {
-        lock(&self.database_seen_at).elapsed() < DATABASE_AWAY
+        lock(&self.database_seen_at).elapsed() < READINESS_TIMEOUT
     }
 
-    /// What an operator should see to.
+    /// Returns the problems that need an operator's attention, by activity.
     pub fn alarms(&self) -> BTreeMap<Uuid, String> {
         let mut alarms: BTreeMap<_, _> = self
             .store
@@ -178,11 +182,11 @@ impl App {
             .into_iter()
             .map(|row| (row.activity, row.message))
             .collect();
-        alarms.extend(lock(&self.alarms).clone());
+        alarms.extend(lock(&self.gate_alarms).clone());
         alarms
     }
 
-    /// A sale as this process takes part in it. Most of its terms never change, so they are read once.
+    /// Returns the cached state of an activity, loading it on first use.
     async fn sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
         let known = self
             .open_sales
@@ -192,20 +196,20 @@ impl App {
             .cloned();
         match known {
             Some(sale) => Ok(sale),
-            // Boxed: it happens once, and would make the future of every purchase larger.
-            None => Box::pin(self.join_sale(id)).await,
+            // Boxing this rare path keeps the future of every purchase small.
+            None => Box::pin(self.load_sale(id)).await,
         }
     }
 
-    async fn join_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
+    async fn load_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
         let (activity, _) = self.store.activity(id).await?;
         let sale = Arc::new(OpenSale::new(activity, &self.store, &self.servers)?);
         let mut open_sales = self
             .open_sales
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        let late = Timestamp::now() - KEEP_OPEN;
-        open_sales.retain(|_, sale| sale.activity.closes_at > late);
+        let cutoff = Timestamp::now() - CACHE_AFTER_END;
+        open_sales.retain(|_, sale| sale.activity.closes_at > cutoff);
         Ok(Arc::clone(open_sales.entry(id).or_insert(sale)))
     }
 }

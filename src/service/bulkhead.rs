@@ -33,7 +33,8 @@ impl<K: Eq + Hash> Bulkhead<K> {
         }
     }
 
-    /// Takes a permit without waiting. `key` is evaluated only when the shared permits have run out.
+    /// Takes a permit without waiting. `key` is evaluated only when the shared permits have run
+    /// out.
     pub(crate) fn try_acquire(&self, key: impl FnOnce() -> K) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.shared)
             .try_acquire_owned()

@@ -14,7 +14,8 @@ const BUFFERED_LINES: usize = 10_000;
 /// The exit code that shells report for a process killed by SIGPIPE.
 const EXIT_BROKEN_PIPE: i32 = 141;
 
-/// Logs from a background thread, so that requests never wait for stderr. Dropping the guard flushes the log.
+/// Logs from a background thread, so that requests never wait for stderr. Dropping the guard
+/// flushes the log.
 pub(crate) fn start_buffered(format: LogFormat) -> WorkerGuard {
     let (writer, guard) = NonBlockingBuilder::default()
         .buffered_lines_limit(BUFFERED_LINES)
@@ -23,7 +24,8 @@ pub(crate) fn start_buffered(format: LogFormat) -> WorkerGuard {
     guard
 }
 
-/// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused them.
+/// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused
+/// them.
 pub(crate) fn start(
     format: LogFormat,
     writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
@@ -31,7 +33,8 @@ pub(crate) fn start(
     let filter = EnvFilter::try_from_default_env()
         .or_else(|_unset| crate::service::legacy::log_filter())
         .unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
-    // The subscriber reports its own write errors with `eprintln!`, which panics when stderr is what failed.
+    // The subscriber reports its own write errors with `eprintln!`, which panics when stderr is
+    // what failed.
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(writer)

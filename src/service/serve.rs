@@ -1,4 +1,4 @@
-//! The service as a process: its parts put together, and its end.
+//! Starts the service, and shuts it down gracefully.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,16 +15,20 @@ use crate::service::legacy::OrderIds;
 use crate::service::store::Store;
 use crate::service::strategy::locked::plant::PLANTED;
 
-/// What has begun when the service is asked to end may take so long: a purchase is answered within half of it.
-const END_MAX: Duration = Duration::from_secs(20);
+/// The time that work in progress gets at shutdown: twice the response deadline of a purchase.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Runs the service until it is asked to end. `more`: routes for callers beside its own.
-pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn std::error::Error>> {
+/// Runs the service until SIGTERM or Ctrl-C. `extra_routes` are served with the caller scope.
+pub async fn run(
+    config: Config,
+    extra_routes: Router<Arc<App>>,
+) -> Result<(), Box<dyn std::error::Error>> {
     config.check()?;
     if let Some(plant) = config.plant {
-        tracing::warn!(?plant, "a mistake is planted under the locks");
+        tracing::warn!(?plant, "running with a seeded locking bug");
         let _first = PLANTED.set(plant);
     }
+
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;
     let store = Store::open(&config.database_url, config.database_connections_max).await?;
@@ -32,6 +36,7 @@ pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn s
     servers.all_redis.check().await?;
     let receiver = config.receiver(&servers)?;
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);
+
     let stop = stop_at_signal()?;
     let listener = TcpListener::bind(config.listen)
         .await
@@ -42,28 +47,27 @@ pub async fn run(config: Config, more: Router<Arc<App>>) -> Result<(), Box<dyn s
         App::new(store, servers, receiver, retention).with_relay(&config.extra_webhook_keys()?),
     );
     app::start_jobs(&app, &stop, config.without_jobs);
+
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
     let serving = async {
-        let router = order_ids.attach(http::router(Arc::clone(&app), access, more));
+        let router = order_ids.attach(http::router(Arc::clone(&app), access, extra_routes));
         http::serve(listener, router, connections, stop.clone()).await;
         app.tasks.close();
         app.tasks.wait().await;
     };
     tokio::select! {
-        () = serving => tracing::info!("ended"),
-        () = async { stop.cancelled().await; tokio::time::sleep(END_MAX).await } => {
-            tracing::warn!(tasks = app.tasks.len(), "ended before all was done; other processes find the rest");
+        () = serving => tracing::info!("shutdown complete"),
+        () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {
+            tracing::warn!(tasks = app.tasks.len(), "shutdown timed out with work in progress");
         }
     }
     Ok(())
 }
 
-/// Cancelled by SIGTERM or Ctrl-C.
+/// Returns a token that SIGTERM or Ctrl-C cancels.
 fn stop_at_signal() -> std::io::Result<CancellationToken> {
-    let (mut term, mut int) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
+    let mut term = signal(SignalKind::terminate())?;
+    let mut int = signal(SignalKind::interrupt())?;
     let stop = CancellationToken::new();
     let stopping = stop.clone();
     tokio::spawn(async move {
@@ -71,7 +75,7 @@ fn stop_at_signal() -> std::io::Result<CancellationToken> {
             _ = term.recv() => {}
             _ = int.recv() => {}
         }
-        tracing::info!("ending: what has begun is finished");
+        tracing::info!("shutting down after the requests in progress");
         stopping.cancel();
     });
     Ok(stop)

@@ -44,7 +44,8 @@ pub(crate) enum Failure {
 /// The configured destination of events.
 #[derive(Clone)]
 pub enum Receiver {
-    /// One `POST` per event, signed according to [Standard Webhooks](https://www.standardwebhooks.com).
+    /// One `POST` per event, signed according to [Standard
+    /// Webhooks](https://www.standardwebhooks.com).
     Webhook {
         client: reqwest::Client,
         url: String,
@@ -65,14 +66,14 @@ impl SendError {
 }
 
 impl Receiver {
-    /// Configures a webhook. `secret` is `whsec_` followed by a base64 key, or plain text whose bytes are the key. Of a
-    /// list of `whsec_` keys, this uses the first.
+    /// Configures a webhook. `secret` is `whsec_` followed by a base64 key, or plain text whose
+    /// bytes are the key. Of a list of `whsec_` keys, this uses the first.
     pub fn webhook(url: String, secret: &str) -> Result<Self, String> {
         let key = signing_keys(secret)?.swap_remove(0);
         if !secret.starts_with(webhook::KEY_PREFIX) {
             tracing::warn!(
-                "the webhook secret is used as plain text; Standard Webhooks libraries expect it as whsec_ followed by \
-                 its base64 encoding"
+                "the webhook secret is used as plain text; Standard Webhooks libraries expect it \
+                 as whsec_ followed by its base64 encoding"
             );
         }
         Ok(Self::Webhook {

@@ -1,7 +1,7 @@
 //! Storage on SQLite, PostgreSQL, MariaDB and MySQL. All of the service's SQL is in this module.
 //!
-//! Statements name their columns. A prepared statement that selects all columns would fail as soon as a newer process
-//! adds one during a rolling upgrade.
+//! Statements name their columns. A prepared statement that selects all columns would fail as soon
+//! as a newer process adds one during a rolling upgrade.
 
 mod activity;
 mod change;
@@ -21,6 +21,7 @@ mod settings;
 mod stock;
 pub(crate) mod tag;
 mod transaction;
+mod transition;
 mod unreadable;
 
 use std::sync::Arc;
@@ -40,7 +41,7 @@ pub use gate::GateView;
 pub(crate) use isolation::Workload;
 pub(crate) use migration::Migrator;
 pub use migration::OpenError;
-pub use order::{OrdersOf, Written};
+pub use order::OrdersOf;
 pub(crate) use outbox::{ClaimedEvent, REJECTIONS_MAX};
 pub use outbox::{DeadLetter, Event};
 pub use payment::{Payment, PaymentOutcome, Refund};
@@ -49,6 +50,7 @@ pub use pool::STATEMENT_MAX;
 pub(crate) use pool::pool_options;
 pub use stock::{Book, Fence, Stock, Units};
 pub use transaction::{TRANSACTION_MAX, Tx};
+pub use transition::Written;
 use unreadable::{Decoder, Reports};
 
 /// A handle to the database. Clones share one connection pool.
@@ -61,7 +63,8 @@ pub struct Store {
     bulkhead: Arc<Bulkhead<Workload>>,
     workload: Option<Workload>,
     unreadable: Arc<Reports>,
-    /// False for a PostgreSQL database with a legacy encoding, which no session or column can override.
+    /// False for a PostgreSQL database with a legacy encoding, which no session or column can
+    /// override.
     stores_unicode: bool,
 }
 
@@ -105,7 +108,8 @@ impl Store {
         self.stores_unicode || text.is_ascii()
     }
 
-    /// Checks that the database responds. One connection is reserved for this, so calls must not overlap.
+    /// Checks that the database responds. One connection is reserved for this, so calls must not
+    /// overlap.
     pub async fn check(&self) -> Result<(), Refusal> {
         self.pool.ping().await
     }
@@ -126,8 +130,8 @@ impl Store {
         Ok(changed)
     }
 
-    /// Deletes the rows whose ids `select` returns, and reports whether there were any. It takes two statements because
-    /// MariaDB would scan the whole table for a DELETE with a subquery.
+    /// Deletes the rows whose ids `select` returns, and reports whether there were any. It takes
+    /// two statements because MariaDB would scan the whole table for a DELETE with a subquery.
     async fn delete(&self, table: &str, select: Statement) -> Result<bool, Refusal> {
         let rows = self.rows(select).await?;
         let ids = rows

@@ -1,4 +1,4 @@
-//! How an activity keeps two buyers apart: one file each, and a line in each table here.
+//! The concurrency control strategies, one critical section per file.
 
 pub mod db_advisory;
 pub mod db_conditional_update;
@@ -9,6 +9,7 @@ pub mod no_lock;
 pub mod redis_lua;
 pub mod redis_watch;
 pub mod rslock;
+mod servers;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -20,61 +21,82 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Order};
 pub use crate::domain::strategy::{
     Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind,
+    StrategyKindIter,
 };
-use crate::service::config::Servers;
 use crate::service::gate::Admit;
 use crate::service::store::Store;
+use locked::journal::Journaled;
+use locked::plant::{PLANTED, WithBug};
+pub use servers::Servers;
 
-/// The orders that were written, as `Written::orders` has them. `Err(Conflict)`: none, since another was faster.
+/// The orders that a critical section wrote, with `None` for each purchase that it left out.
+/// `Conflict` means that it lost a race and wrote nothing.
 pub type Applied = Result<Vec<Option<Order>>, Refusal>;
 
+/// A method of concurrency control. Every change to the stock goes through it.
 #[async_trait]
 pub trait Strategy: Debug + Send + Sync {
-    /// The critical section: reads the stock, checks it, and writes orders and stock in one transaction, while nobody
-    /// else can change that stock unseen.
+    /// Reads the stock, checks the change against it, and commits the orders and the new stock in
+    /// one transaction.
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied;
 }
 
-/// Who sells a control oversells, so a service has to be started for it.
+/// Fails unless the service was started with `--allow-control`, which permits overselling.
 pub fn check_control(servers: &Servers) -> Result<(), Refusal> {
-    let why = "this oversells; it is for comparisons, and needs the option --allow-control";
-    if servers.allow_control {
-        Ok(())
-    } else {
-        Err(Refusal::invalid(why))
+    if !servers.allow_control {
+        return Err(Refusal::invalid(
+            "no-lock and the guard none can oversell, and need the option --allow-control",
+        ));
     }
+    Ok(())
 }
 
 impl StrategyKind {
-    /// `InvalidRequest` says what to configure.
+    /// Builds the strategy's critical section. If a server is missing, the error says what to
+    /// configure.
     pub fn open(self, servers: &Servers) -> Result<Arc<dyn Strategy>, Refusal> {
+        if !self.spec().supports(Feature::Sqlite) {
+            servers.check_advisory(self)?;
+        }
+        match self.spec().family {
+            Family::Gate => drop(servers.redis(self)?),
+            Family::Control => check_control(servers)?,
+            Family::Database | Family::Lock => {}
+        }
+
         Ok(match self {
+            Self::DbConditionalUpdate | Self::RedisLua | Self::RedisWatch => {
+                Arc::new(db_conditional_update::ConditionalUpdate)
+            }
+            Self::DbForUpdate => Arc::new(db_for_update::ForUpdate),
+            Self::DbVersion => Arc::new(db_version::Version),
+            Self::DbAdvisory => Arc::new(db_advisory::Advisory),
             Self::RedisSetNx
             | Self::Redlock
             | Self::Zookeeper
             | Self::Etcd
-            | Self::DbUniqueInsert => Arc::new(locked::Locked(servers.lock(self)?)),
-            Self::Rslock => Arc::new(locked::Locked(servers.rslock(self)?)),
-            Self::DbForUpdate => Arc::new(db_for_update::ForUpdate),
-            Self::DbVersion => Arc::new(db_version::Version),
-            Self::DbAdvisory => servers
-                .check_advisory(self)
-                .map(|()| Arc::new(db_advisory::Advisory))?,
-            Self::DbConditionalUpdate => Arc::new(db_conditional_update::ConditionalUpdate),
-            Self::RedisLua | Self::RedisWatch => servers
-                .redis(self)
-                .map(|_| Arc::new(db_conditional_update::ConditionalUpdate))?,
-            Self::NoLock => check_control(servers)
-                .map(|()| Arc::new(locked::Locked(no_lock::NoLock::default())))?,
+            | Self::DbUniqueInsert => under_lock(servers.lock(self)?),
+            Self::Rslock => under_lock(servers.rslock(self)?),
+            Self::NoLock => under_lock(no_lock::NoLock::default()),
         })
     }
 
-    /// How the gate of such an activity admits, if it has one.
+    /// Returns how the strategy reserves stock in Redis, if it does.
     pub fn admit(self) -> Option<&'static dyn Admit> {
         match self {
             Self::RedisLua => Some(&redis_lua::Lua),
             Self::RedisWatch => Some(&redis_watch::Watch),
             _ => None,
         }
+    }
+}
+
+/// Builds the locked critical section, with the journal and the seeded bug that the harness may
+/// have enabled.
+fn under_lock(lock: impl locked::Lock + 'static) -> Arc<dyn Strategy> {
+    let lock = Journaled(lock);
+    match PLANTED.get() {
+        Some(&bug) => Arc::new(WithBug { lock, bug }),
+        None => Arc::new(locked::Locked(lock)),
     }
 }

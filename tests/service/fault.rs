@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use flashlock::strategy::{Renewal, StrategyKind};
 use futures::future::{join_all, try_join_all};
 use serde_json::json;
 
@@ -210,14 +211,9 @@ async fn a_purchase_survives_kill_9_at_every_point() {
                         last_step(&shop.services[*victim]),
                         Some(Step::Granted { .. } | Step::Renewed { .. })
                     );
-                    let is_in_journal = [
-                        "redis-set-nx",
-                        "redlock",
-                        "zookeeper",
-                        "etcd",
-                        "db-unique-insert",
-                    ]
-                    .contains(strategy);
+                    // Only the lock library renews leases, and only its locks write to the journal.
+                    let is_in_journal = strategy.parse::<StrategyKind>().unwrap().spec().renewal
+                        == Renewal::Watchdog;
                     assert_eq!(is_held, is_in_journal, "{context}");
                     let order = shop.buy_at(0, activity, user, "1", "tea").await;
                     assert!(order.status < 300, "{context}: {order:?}");

@@ -423,7 +423,7 @@ async fn a_sale_does_without_redis_and_operators_hear_of_it() {
     let log = shop.services[0].log();
     assert!(
         log.lines()
-            .any(|line| line.contains("the gate is not filled") && line.contains(&soon)),
+            .any(|line| line.contains("the gate is not ready") && line.contains(&soon)),
         "{log}"
     );
     // The database's books are there all the same.

@@ -9,40 +9,29 @@ use flashlock::server::redis::{REDIS, REDLOCK};
 use flashlock::server::{
     etcd::ETCD, flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER,
 };
+use flashlock::strategy::{Family, Feature, StrategyKind};
 use futures::future::join_all;
 use reqwest::{Client, Method, header::HeaderMap};
 use serde_json::{Value, json};
 use sqlx::{Any, AnyPool, AssertSqlSafe, Row, Transaction};
+use strum::IntoEnumIterator;
 
 pub const DATABASES: [&str; 3] = ["sqlite", "postgres", "mariadb"];
 
 /// For what comes about by itself within seconds on a quiet machine.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Strategies that never oversell.
-const STRATEGIES: [&str; 12] = [
-    "db-conditional-update",
-    "db-for-update",
-    "db-version",
-    "db-advisory",
-    "db-unique-insert",
-    "redis-set-nx",
-    "redlock",
-    "rslock",
-    "redis-lua",
-    "redis-watch",
-    "zookeeper",
-    "etcd",
-];
-
-/// PostgreSQL is tried with all of them. To another database, one lock that is kept elsewhere is as good as the next.
+/// Returns the safe strategies to test on a database. PostgreSQL gets all of them. For the others,
+/// one lock and one gate in Redis represent the strategies that need another server.
 pub fn strategies(database: &str) -> impl Iterator<Item = &'static str> {
-    let is_tried = move |strategy: &&str| match database {
-        "postgres" => true,
-        "sqlite" if *strategy == "db-advisory" => false,
-        _ => strategy.starts_with("db-") || ["redis-set-nx", "redis-lua"].contains(strategy),
-    };
-    STRATEGIES.into_iter().filter(is_tried)
+    let representatives = [StrategyKind::RedisSetNx, StrategyKind::RedisLua];
+    StrategyKind::iter()
+        .filter(|kind| kind.spec().family != Family::Control)
+        .filter(move |kind| database != "sqlite" || kind.spec().supports(Feature::Sqlite))
+        .filter(move |kind| {
+            database == "postgres" || kind.spec().server.is_none() || representatives.contains(kind)
+        })
+        .map(Into::into)
 }
 
 /// Tries a claim with these strategies on every database, at two services; the strategies side by side.

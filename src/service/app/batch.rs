@@ -21,8 +21,9 @@ struct Request<T, R> {
 }
 
 impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
-    /// Starts `workers` tasks that pass up to `size` items to `call`, in order of arrival. `call` returns one result per
-    /// item, and must be safe to repeat after an error. `name` labels the batch size metric.
+    /// Starts `workers` tasks that pass up to `size` items to `call`, in order of arrival. `call`
+    /// returns one result per item, and must be safe to repeat after an error. `name` labels the
+    /// batch size metric.
     pub fn new<F>(
         name: &'static str,
         size: usize,
@@ -52,7 +53,8 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
         Self { queue }
     }
 
-    /// Queues an item and waits for its result. If this is cancelled before its batch starts, the item is dropped.
+    /// Queues an item and waits for its result. If this is cancelled before its batch starts, the
+    /// item is dropped.
     pub async fn submit(&self, item: T) -> Result<R, Refusal> {
         let (reply, result) = oneshot::channel();
         if self.queue.try_send(Request { item, reply }).is_err() {
@@ -62,7 +64,8 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     }
 }
 
-/// Runs one batch. After an error that a single item can cause, it bisects the batch so that only that item fails.
+/// Runs one batch. After an error that a single item can cause, it bisects the batch so that only
+/// that item fails.
 async fn process<T: Clone, R: Send + 'static, F>(
     batch: Vec<Request<T, R>>,
     call: &impl Fn(Vec<T>) -> F,
@@ -72,7 +75,8 @@ async fn process<T: Clone, R: Send + 'static, F>(
     let mut pending = vec![batch];
     while let Some(mut batch) = pending.pop() {
         let items = batch.iter().map(|request| request.item.clone()).collect();
-        // The call runs in its own task, so that a panic fails the batch without stopping the worker.
+        // The call runs in its own task, so that a panic fails the batch without stopping the
+        // worker.
         match tokio::spawn(call(items))
             .await
             .unwrap_or(Err(Refusal::OutcomeUnknown))

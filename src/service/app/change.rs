@@ -21,8 +21,8 @@ pub(crate) struct ChangeRequest {
 }
 
 impl App {
-    /// Applies a change once per idempotency key. A retry completes an interrupted change. An invalid request changes
-    /// nothing and does not use up its key.
+    /// Applies a change once per idempotency key. A retry completes an interrupted change. An
+    /// invalid request changes nothing and does not use up its key.
     pub(crate) async fn change_activity(
         &self,
         id: Uuid,
@@ -40,7 +40,8 @@ impl App {
             fingerprint: Uuid::new_v5(&id, body.as_bytes()),
         };
 
-        // These reads come first: if the change then proves to be new, no concurrent replay has affected them.
+        // These reads come first: if the change then proves to be new, no concurrent replay has
+        // affected them.
         let stock = self.store.stock(id).await?;
         let added = self.added_with_key(id, &stock, key).await?;
         match self.store.change_progress(change).await? {
@@ -63,7 +64,8 @@ impl App {
             Ok(false) => Err(Refusal::ActivityEnded {
                 closes_at: stock.closes_at,
             }),
-            // These errors state that nothing was done, but an earlier step may have been committed.
+            // These errors state that nothing was done, but an earlier step may have been
+            // committed.
             Err(Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }) => {
                 Err(Refusal::OutcomeUnknown)
             }
@@ -71,7 +73,8 @@ impl App {
         }
     }
 
-    /// Adds units to a running activity, once per key and SKU. All additions are validated before the first is made.
+    /// Adds units to a running activity, once per key and SKU. All additions are validated before
+    /// the first is made.
     pub async fn add_stock(
         &self,
         id: Uuid,
@@ -91,7 +94,7 @@ impl App {
 
             check_additions(&remaining, &stock)?;
             let Some((sku, units)) = remaining.pop_first() else {
-                self.tell_gate(&sale).await;
+                self.refresh_gate(&sale).await;
                 return Ok(());
             };
             check_not_ended(&stock)?;
@@ -147,7 +150,8 @@ fn check_request(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> 
     }
     match request.closes_at {
         Some(closes_at) if closes_at <= stock.now => Err(Refusal::invalid(
-            "closes_at must be in the future; to end the sale now, use POST /v1/activities/{id}/close",
+            "closes_at must be in the future; to end the sale now, use POST \
+             /v1/activities/{id}/close",
         )),
         Some(closes_at) if closes_at.as_millisecond() <= stock.opens_at.as_millisecond() => {
             Err(Refusal::invalid("closes_at must be after opens_at"))

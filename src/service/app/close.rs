@@ -1,4 +1,4 @@
-//! Closing orders that are not paid: by their buyer, or because their time is over.
+//! Closes unpaid orders, on cancellation or when their payment deadline passes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,17 +12,18 @@ use crate::domain::activity::UserId;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
 
-/// Orders closed in one critical section: few enough not to keep buyers waiting.
-const BATCH: i64 = 500;
-/// Activities whose orders are closed at once.
-const AT_ONCE: usize = 64;
-/// Longer than that takes while the lock is free. What waits for longer does so on its own.
+/// The most orders that one critical section closes, which bounds the delay for buyers.
+const BATCH_SIZE: i64 = 500;
+/// How many activities have their orders closed concurrently.
+const CONCURRENCY: usize = 64;
+/// The job waits this long for a batch, which then continues in the background.
 const BATCH_WAIT: Duration = Duration::from_secs(3);
+const CANCEL_ATTEMPTS: u32 = 3;
 
 impl App {
-    /// Closes an order for its buyer and gives its units back. A repeat answers the same.
+    /// Cancels an unpaid order and returns its units. Cancelling a closed order has no effect.
     pub async fn cancel(&self, id: OrderId, user: Option<&UserId>) -> Result<Order, Refusal> {
-        for _ in 0..3 {
+        for _ in 0..CANCEL_ATTEMPTS {
             let order = self.order(id, user).await?;
             match order.status {
                 OrderState::Accepted => return Err(Refusal::Busy),
@@ -44,31 +45,31 @@ impl App {
         Err(Refusal::Busy)
     }
 
-    /// Closes a batch of overdue orders. `true`: there may be more.
+    /// Closes one batch of overdue orders, and returns whether more may be due.
     pub async fn close_due(&self) -> Result<bool, Refusal> {
-        let claimed = self.store.claim_due_orders(BATCH).await?;
+        let claimed = self.store.claim_due_orders(BATCH_SIZE).await?;
         // A full batch can come back short, because unreadable rows are left out.
-        let has_more = claimed.len() as i64 > BATCH / 2;
+        let has_more = claimed.len() as i64 > BATCH_SIZE / 2;
         let mut due: BTreeMap<Uuid, Vec<Order>> = BTreeMap::new();
         for order in claimed {
             due.entry(order.activity_id).or_default().push(order);
         }
-        // One activity whose server is away must not keep the others waiting.
+        // An activity whose lock server is unavailable must not delay the others.
         let due = futures::stream::iter(due);
-        due.for_each_concurrent(AT_ONCE, async |(activity, orders)| {
+        due.for_each_concurrent(CONCURRENCY, async |(activity, orders)| {
             if let Err(error) = self.expire(activity, orders).await {
-                tracing::warn!(%activity, %error, "cannot close overdue orders; trying again in 10 s");
+                tracing::warn!(%activity, %error, "cannot close overdue orders yet");
             }
         })
         .await;
         Ok(has_more)
     }
 
-    /// Closes one activity's overdue orders. After a failure its further batches are skipped for a while, so that a
-    /// blocked activity with a large backlog does not delay the others.
+    /// Closes one activity's overdue orders. After a failure its further batches are skipped for a
+    /// while, so that a blocked activity with a large backlog does not delay the others.
     async fn expire(&self, activity: Uuid, orders: Vec<Order>) -> Result<(), Refusal> {
         let sale = self.sale(activity).await?;
-        if !sale.expiry_backoff.is_over() {
+        if sale.expiry_backoff.is_pending() {
             return Err(Refusal::Busy);
         }
         let closed = timeout(
@@ -81,20 +82,20 @@ impl App {
             .inspect_err(|_| sale.expiry_backoff.set(BATCH_WAIT))
     }
 
-    /// In a task of its own: who leaves during COMMIT must not let go of a lock while it is on its way.
+    /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
     async fn close_orders(
         &self,
         activity: Uuid,
         orders: Vec<Order>,
-        why: CloseReason,
+        reason: CloseReason,
     ) -> Result<(), Refusal> {
         let sale = self.sale(activity).await?;
         let closing = self.tasks.spawn(async move {
-            let closed = sale.apply(&Change::Close(&orders, why)).await?;
+            let closed = sale.apply(&Change::Close(&orders, reason)).await?;
             let closed: Vec<NewOrder> = closed.iter().flatten().map(Into::into).collect();
-            metrics::counter!("flashlock_orders_closed_total", "reason" => why.to_string())
+            metrics::counter!("flashlock_orders_closed_total", "reason" => reason.to_string())
                 .increment(closed.len() as u64);
-            if let Some(gate) = &sale.gate {
+            if let Some(gate) = sale.gate() {
                 gate.ended(&closed).await;
             }
             Ok(())

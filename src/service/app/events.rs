@@ -1,4 +1,5 @@
-//! Relays the outbox to the sink: at least once, at the receiver's pace, and in sequence for each order.
+//! Relays the outbox to the sink: at least once, at the receiver's pace, and in sequence for each
+//! order.
 
 mod pacer;
 mod retry;
@@ -22,7 +23,8 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Failures are logged at most this often, because an outage fails every event.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The state of delivery in this process. It survives database errors, so that they cause no duplicates.
+/// The state of delivery in this process. It survives database errors, so that they cause no
+/// duplicates.
 #[derive(Debug)]
 pub(super) struct Relay {
     sink: Arc<dyn Sink>,
@@ -42,7 +44,8 @@ struct Attempt {
 }
 
 impl App {
-    /// Sets up delivery to the receiver. A webhook also signs with `extra_keys`, for secret rotation.
+    /// Sets up delivery to the receiver. A webhook also signs with `extra_keys`, for secret
+    /// rotation.
     pub(crate) fn with_relay(mut self, extra_keys: &[Vec<u8>]) -> Self {
         self.relay = self
             .receiver
@@ -51,7 +54,8 @@ impl App {
         self
     }
 
-    /// Updates the outbox metrics if a receiver is configured. Always returns `false`: no work remains.
+    /// Updates the outbox metrics if a receiver is configured. Always returns `false`: no work
+    /// remains.
     pub async fn count_events(&self) -> Result<bool, Refusal> {
         if self.receiver.is_some() {
             let (waiting, dead) = self.store.count_events().await?;
@@ -61,7 +65,8 @@ impl App {
         Ok(false)
     }
 
-    /// Starts sending due events and records finished attempts. Call it again for as long as it returns `true`.
+    /// Starts sending due events and records finished attempts. Call it again for as long as it
+    /// returns `true`.
     pub async fn send_events(&self) -> Result<bool, Refusal> {
         let Some(relay) = &self.relay else {
             return Ok(false);
@@ -100,7 +105,8 @@ impl Relay {
                     .claim_sendable_events(count as i64, ClaimOrder::OldestFirst)
                     .await?
             }
-            // Events that make the receiver hang tend to be adjacent, so the probe comes from the other end.
+            // Events that make the receiver hang tend to be adjacent, so the probe comes from the
+            // other end.
             Allowance::Probe => {
                 store
                     .claim_sendable_events(1, ClaimOrder::NewestFirst)
@@ -125,7 +131,8 @@ impl Relay {
         Ok(claim.any_due)
     }
 
-    /// Waits briefly for an attempt to finish, and records all that have. Returns whether any was in flight.
+    /// Waits briefly for an attempt to finish, and records all that have. Returns whether any was
+    /// in flight.
     async fn collect(&mut self, store: &Store) -> Result<bool, Refusal> {
         let was_sending = !self.in_flight.is_empty();
         let mut finished = timeout(POLL_INTERVAL, self.in_flight.join_next())
@@ -133,7 +140,8 @@ impl Relay {
             .unwrap_or_default();
         while let Some(attempt) = finished {
             let Ok(attempt) = attempt else {
-                // The sink panicked and its ticket is lost. The events become due again when their leases end.
+                // The sink panicked and its ticket is lost. The events become due again when their
+                // leases end.
                 *self = Self::new(Arc::clone(&self.sink));
                 return Err(Refusal::Internal);
             };

@@ -1,4 +1,5 @@
-//! Per-process limits on purchases: a token bucket for each user, and a concurrency limit for the activity.
+//! Per-process limits on purchases: a token bucket for each user, and a concurrency limit for the
+//! activity.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -24,8 +25,8 @@ pub struct Limits {
     in_flight_max: AtomicU64,
 }
 
-/// Counts one purchase as in flight until it is dropped. A finished purchase holds nothing, so the limit cannot keep
-/// buyers from units that have been returned.
+/// Counts one purchase as in flight until it is dropped. A finished purchase holds nothing, so the
+/// limit cannot keep buyers from units that have been returned.
 #[derive(Debug)]
 pub struct InFlight<'a>(&'a AtomicU64);
 
@@ -62,7 +63,8 @@ impl Limits {
         Ok(in_flight)
     }
 
-    /// Sizes the concurrency limit for the current total stock. The first pre-check does so before any purchase enters.
+    /// Sizes the concurrency limit for the current total stock. The first pre-check does so before
+    /// any purchase enters.
     pub fn resize(&self, stock: &Stock) {
         let units: u64 = stock
             .skus

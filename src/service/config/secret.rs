@@ -7,8 +7,8 @@ use clap::{Arg, ArgMatches, Command, Parser};
 /// The subcommands whose secrets can be given as files.
 const SUBCOMMANDS: [&str; 3] = ["serve", "migrate", "reconcile"];
 
-/// Parses the command line. Each secret can also be read from a file, as in `--redis-url-file FILE` or the variable
-/// `FLASHLOCK_REDIS_URL_FILE`.
+/// Parses the command line. Each secret can also be read from a file, as in `--redis-url-file FILE`
+/// or the variable `FLASHLOCK_REDIS_URL_FILE`.
 pub fn parse<P: Parser>() -> P {
     parse_from(&std::env::args_os().collect::<Vec<_>>())
 }

@@ -1,4 +1,5 @@
-//! The Redis client of the gate and the event stream. It reconnects through the lock library's connection layer.
+//! The Redis client of the gate and the event stream. It reconnects through the lock library's
+//! connection layer.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,7 +17,8 @@ use crate::lock::CallError;
 use crate::lock::connection::{Connection, Session};
 use crate::lock::redis::{Master, is_stale};
 
-/// A Redis client that replaces its connection after a disconnect, a timeout or a failover. Clones share the connection.
+/// A Redis client that replaces its connection after a disconnect, a timeout or a failover. Clones
+/// share the connection.
 #[derive(Clone)]
 pub struct Redis {
     server: Arc<Server>,
@@ -81,7 +83,8 @@ impl Redis {
     fn close_if_stale(&self, session: &Session<Transport>, outcome: Result<&[Value], &RedisError>) {
         let must_close = match **session {
             Transport::One(_) => is_stale(outcome),
-            // The cluster client follows failovers itself, but does not notice an unresponsive node.
+            // The cluster client follows failovers itself, but does not notice an unresponsive
+            // node.
             Transport::Cluster(_) => outcome.is_err_and(RedisError::is_timeout),
         };
         if must_close {

@@ -36,7 +36,8 @@ pub(super) fn client() -> Result<Client, String> {
         .map_err(|error| error.to_string())
 }
 
-/// Parses a plain secret, or one or more `whsec_` keys separated by commas or whitespace. The result is never empty.
+/// Parses a plain secret, or one or more `whsec_` keys separated by commas or whitespace. The
+/// result is never empty.
 pub(crate) fn signing_keys(secret: &str) -> Result<Vec<Vec<u8>>, String> {
     let keys = if secret.starts_with(KEY_PREFIX) {
         secret

@@ -1,4 +1,4 @@
-//! The rows of activities.
+//! Stores activities, and deletes them after the retention period.
 
 use std::time::Duration;
 
@@ -23,22 +23,23 @@ const WATCHED: Decoder<Watched> = Decoder {
     decode: decode_watched,
 };
 const COLUMNS: &str = "id, state, opens_at, closes_at, min_reader_version, terms";
-/// Rows that are deleted at once: few enough not to keep others waiting.
+/// The most rows that one statement deletes, which keeps its locks short.
 pub(super) const DELETE_MAX: i64 = 1000;
 
-/// An activity that the jobs look after: from a minute before it opens until nothing of it is left to do.
+/// An activity that background jobs maintain, from a minute before it opens until it is settled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watched {
     pub id: Uuid,
     pub strategy: StrategyKind,
     pub is_over: bool,
-    /// Of the stock, over all SKUs. While neither moves, nothing was sold, given back, or changed by hand.
+    /// The sum of the SKUs' versions. Together with `available`, it reveals any change to the
+    /// stock.
     pub version: i64,
     pub available: i64,
 }
 
 impl Store {
-    /// The database's clock.
+    /// Returns the database's current time.
     pub async fn now(&self) -> Result<Timestamp, Refusal> {
         let rows = self
             .rows(self.dialect.sql("SELECT {now} AS now_ms"))
@@ -46,12 +47,13 @@ impl Store {
         Ok(time(rows.first().ok_or(Refusal::Internal)?, "now_ms")?)
     }
 
+    /// Inserts an open activity with its stock, or returns `ActivityExists`.
     pub async fn create_activity(&self, activity: &Activity) -> Result<(), Refusal> {
         let mut tx = self.isolated(Workload::Stock(activity.id)).begin().await?;
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
-        let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, min_reader_version, terms) \
-                      VALUES (?, ?, ?, ?, ?, ?, ?)";
+        let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, \
+            min_reader_version, terms) VALUES (?, ?, ?, ?, ?, ?, ?)";
         let insert = self
             .dialect
             .sql(insert)
@@ -83,6 +85,7 @@ impl Store {
         tx.commit().await
     }
 
+    /// Returns an activity's settings, with its initial stock, and its state.
     pub async fn activity(&self, id: Uuid) -> Result<(Activity, ActivityState), Refusal> {
         let select = self
             .dialect
@@ -96,20 +99,21 @@ impl Store {
         self.decode(&ACTIVITY, &row)
     }
 
-    /// The newest first, from after `after` on.
+    /// Lists activities in descending order of id, which for generated ids is newest first.
     pub async fn activities(
         &self,
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
         let select = &format!(
-            "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} AND id < ? ORDER BY id DESC LIMIT ?"
+            "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} AND id \
+             < ? ORDER BY id DESC LIMIT ?"
         );
         let after = after.map_or("~".to_string(), |id| id.to_string());
         self.read_page_by_id(&ACTIVITY, select, &after, limit).await
     }
 
-    /// `false`: it was closed before, and that is for good.
+    /// Sets the state. Returns `false` if the activity has been closed, which is permanent.
     pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<bool, Refusal> {
         let update = self
             .dialect
@@ -128,18 +132,19 @@ impl Store {
         tx.commit().await.map(|()| is_updated)
     }
 
+    /// Returns the activities that background jobs currently maintain.
     pub async fn watched(&self) -> Result<Vec<Watched>, Refusal> {
         let select = self.dialect.sql(
-            "SELECT id, strategy, CASE WHEN state = 'CLOSED' OR closes_at <= {now} THEN 1 ELSE 0 END AS is_over, \
-             CAST(SUM(version) AS {bigint}) AS version, CAST(SUM(available) AS {bigint}) AS available \
-             FROM activity JOIN activity_sku ON activity_id = id \
-             WHERE settled_at IS NULL AND opens_at < (SELECT {now}) + 60000 AND min_reader_version <= ? \
-             GROUP BY id, strategy, state, closes_at",
+            "SELECT id, strategy, CASE WHEN state = 'CLOSED' OR closes_at <= {now} THEN 1 ELSE 0 \
+             END AS is_over, CAST(SUM(version) AS {bigint}) AS version, CAST(SUM(available) AS \
+             {bigint}) AS available FROM activity JOIN activity_sku ON activity_id = id WHERE \
+             settled_at IS NULL AND opens_at < (SELECT {now}) + 60000 AND min_reader_version <= \
+             ? GROUP BY id, strategy, state, closes_at",
         );
         Ok(self.decode_readable(&WATCHED, &self.rows(select.bind(READER_VERSION)).await?))
     }
 
-    /// The jobs have nothing to do for it any more.
+    /// Marks an ended activity as settled, which stops its jobs and starts its retention period.
     pub async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
         let update = self
             .dialect
@@ -150,15 +155,16 @@ impl Store {
             .map(drop)
     }
 
-    /// Deletes a batch of an activity that is through for so long, unless money or an order of it is still open, or an event
-    /// is a dead letter. `true`: there may be more.
+    /// Deletes one batch of rows of an activity that was settled more than `age` ago, unless it has
+    /// an unpaid order, a due refund or a dead letter. Returns whether more may remain.
     pub async fn purge(&self, age: Duration) -> Result<bool, Refusal> {
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
         let ended = self.dialect.sql(
             "SELECT id FROM activity WHERE settled_at < {now} - ? AND min_reader_version <= ? \
-             AND NOT EXISTS (SELECT 1 FROM orders WHERE activity_id = activity.id AND due_at IS NOT NULL) \
-             AND NOT EXISTS (SELECT 1 FROM payment WHERE activity_id = activity.id AND outcome = 'REFUND_DUE') \
-             AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL AND order_id LIKE activity.id || '.%') LIMIT 1",
+             AND NOT EXISTS (SELECT 1 FROM orders WHERE activity_id = activity.id AND due_at IS \
+             NOT NULL) AND NOT EXISTS (SELECT 1 FROM payment WHERE activity_id = activity.id AND \
+             outcome = 'REFUND_DUE') AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL \
+             AND order_id LIKE activity.id || '.%') LIMIT 1",
         );
         let Some(row) = self
             .rows(ended.bind(age_ms).bind(READER_VERSION))
@@ -200,7 +206,8 @@ impl Tx {
         id: Uuid,
         closes_at: Timestamp,
     ) -> Result<bool, Refusal> {
-        let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND closes_at > {now}";
+        let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND \
+            closes_at > {now}";
         self.update_activity(
             id,
             self.dialect
@@ -211,14 +218,14 @@ impl Tx {
         .await
     }
 
-    /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are already under way.
+    /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are
+    /// already under way.
     async fn update_activity(&mut self, id: Uuid, update: Statement) -> Result<bool, Refusal> {
         if self.execute(update).await? == 0 {
             return Ok(false);
         }
-        let copy = "UPDATE activity_sku SET sells_until = \
-                    (SELECT CASE state WHEN 'OPEN' THEN closes_at ELSE 0 END FROM activity WHERE id = ?) \
-                    WHERE activity_id = ?";
+        let copy = "UPDATE activity_sku SET sells_until = (SELECT CASE state WHEN 'OPEN' THEN \
+            closes_at ELSE 0 END FROM activity WHERE id = ?) WHERE activity_id = ?";
         self.execute(
             self.dialect
                 .sql(copy)

@@ -24,7 +24,8 @@ pub(crate) enum ChangeProgress {
 }
 
 impl Store {
-    /// Returns how far a change has come, or `IdempotencyKeyReused` if its key belongs to a different request.
+    /// Returns how far a change has come, or `IdempotencyKeyReused` if its key belongs to a
+    /// different request.
     pub(crate) async fn change_progress(&self, key: ChangeKey) -> Result<ChangeProgress, Refusal> {
         let select =
             "SELECT fingerprint, applied_at FROM activity_change WHERE activity_id = ? AND id = ?";
@@ -43,7 +44,8 @@ impl Store {
             .map_or(ChangeProgress::Started, |_| ChangeProgress::Applied))
     }
 
-    /// Binds the key to its request. Of concurrent requests with the same key and different bodies, only one succeeds.
+    /// Binds the key to its request. Of concurrent requests with the same key and different bodies,
+    /// only one succeeds.
     pub(crate) async fn start_change(&self, key: ChangeKey) -> Result<(), Refusal> {
         let insert = self
             .dialect
@@ -64,15 +66,16 @@ impl Store {
         }
     }
 
-    /// Marks the change as applied and moves `closes_at` in one transaction, unless a replay has already done so.
-    /// Returns `false` if `closes_at` cannot move because the activity has ended.
+    /// Marks the change as applied and moves `closes_at` in one transaction, unless a replay has
+    /// already done so. Returns `false` if `closes_at` cannot move because the activity has ended.
     pub(crate) async fn finish_change(
         &self,
         key: ChangeKey,
         closes_at: Option<Timestamp>,
     ) -> Result<bool, Refusal> {
         let mut tx = self.isolated(Workload::Stock(key.activity)).begin().await?;
-        let mark = "UPDATE activity_change SET applied_at = {now} WHERE activity_id = ? AND id = ? AND applied_at IS NULL";
+        let mark = "UPDATE activity_change SET applied_at = {now} WHERE activity_id = ? AND id = \
+            ? AND applied_at IS NULL";
         let mark = self
             .dialect
             .sql(mark)

@@ -32,7 +32,8 @@ pub(super) fn time(row: &AnyRow, column: &str) -> Result<Timestamp, sqlx::Error>
 /// Reads a nullable time in Unix milliseconds.
 pub(super) fn time_or_null(row: &AnyRow, column: &str) -> Result<Option<Timestamp>, sqlx::Error> {
     let millis: Option<i64> = row.try_get(column)?;
-    // Unlike `from_millisecond`, this covers every timestamp that can be parsed, up to the last fraction of a second.
+    // Unlike `from_millisecond`, this covers every timestamp that can be parsed, up to the last
+    // fraction of a second.
     let time = millis.map(|millis| Timestamp::from_duration(SignedDuration::from_millis(millis)));
     time.transpose().map_err(|error| invalid(column, error))
 }

@@ -1,4 +1,4 @@
-//! The rows of corrections: changes of a figure that no order explains.
+//! Stores corrections: changes to a stock count that no order caused.
 
 use sqlx::Row;
 use sqlx::any::AnyRow;
@@ -14,11 +14,11 @@ const CORRECTION: Decoder<Correction> = Decoder {
     decode: decode_correction,
 };
 const COLUMNS: &str = "id, activity_id, sku, kind, was, became, live_orders, created_at";
-const INSERT: &str = "INSERT INTO correction (id, activity_id, sku, kind, was, became, live_orders, created_at) \
-                      VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
+const INSERT: &str = "INSERT INTO correction (id, activity_id, sku, kind, was, became, \
+    live_orders, created_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
 
 impl Store {
-    /// Records what was corrected elsewhere than in the stock.
+    /// Records a correction that was made in Redis.
     pub async fn record_correction(
         &self,
         activity: Uuid,
@@ -29,10 +29,11 @@ impl Store {
             .map(drop)
     }
 
-    /// The last hundred.
+    /// Returns the activity's last 100 corrections, newest first.
     pub async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, Refusal> {
         let select = &format!(
-            "SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id LIMIT 100"
+            "SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id \
+             LIMIT 100"
         );
         let rows = self
             .rows(self.dialect.sql(select).bind(activity.to_string()))
@@ -40,7 +41,7 @@ impl Store {
         Ok(self.decode_readable(&CORRECTION, &rows))
     }
 
-    /// Those of these that were made.
+    /// Returns the recorded corrections that have one of these ids.
     pub async fn corrections_made(&self, ids: &[Uuid]) -> Result<Vec<Correction>, Refusal> {
         let select = format!(
             "SELECT {COLUMNS} FROM correction WHERE id IN ({})",
@@ -54,7 +55,7 @@ impl Store {
 }
 
 impl Tx {
-    /// `Conflict`: this correction was made before.
+    /// Returns `Conflict` if the correction has already been made.
     pub(super) async fn insert_correction(
         &mut self,
         activity: Uuid,

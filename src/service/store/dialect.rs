@@ -15,7 +15,8 @@ pub(crate) enum Dialect {
 }
 
 impl Dialect {
-    /// Returns the dialect of a URL's scheme. Only [`Self::inspect_server`] can distinguish MySQL from MariaDB.
+    /// Returns the dialect of a URL's scheme. Only [`Self::inspect_server`] can distinguish MySQL
+    /// from MariaDB.
     pub(crate) fn of_url(url: &str) -> Self {
         match url.split(':').next().unwrap_or_default() {
             "sqlite" => Self::Sqlite,
@@ -45,8 +46,9 @@ impl Dialect {
         }
     }
 
-    /// Builds a statement. `?` is a parameter, `{now}` is the database's clock in Unix milliseconds, and `{bigint}` is
-    /// the type to cast sums to, because some servers return them as decimals.
+    /// Builds a statement. `?` is a parameter, `{now}` is the database's clock in Unix
+    /// milliseconds, and `{bigint}` is the type to cast sums to, because some servers return them
+    /// as decimals.
     pub(crate) fn sql(self, sql: &str) -> Statement {
         let (now, bigint) = match self {
             Self::Sqlite => ("CAST(unixepoch('subsec') * 1000 AS INTEGER)", "BIGINT"),
@@ -69,11 +71,11 @@ impl Dialect {
         sqlx::query(AssertSqlSafe(sql))
     }
 
-    /// Returns the SQL that every connection runs first. It sets timeouts, and overrides each server default that would
-    /// change the meaning of a statement.
+    /// Returns the SQL that every connection runs first. It sets timeouts, and overrides each
+    /// server default that would change the meaning of a statement.
     ///
-    /// MySQL reads `/*M! … */` as a comment. It has no idle transaction timeout, so a paused process keeps its row locks
-    /// there until its connection closes.
+    /// MySQL reads `/*M! … */` as a comment. It has no idle transaction timeout, so a paused
+    /// process keeps its row locks there until its connection closes.
     pub(super) fn session(self) -> &'static str {
         match self {
             Self::Sqlite => {
@@ -85,19 +87,19 @@ impl Dialect {
                  SET idle_in_transaction_session_timeout = '12s'"
             }
             Self::Mariadb | Self::Mysql => {
-                "SET SESSION sql_mode = 'STRICT_ALL_TABLES,PIPES_AS_CONCAT,NO_ENGINE_SUBSTITUTION'; \
-                 SET NAMES utf8mb4 COLLATE utf8mb4_bin; \
-                 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
+                "SET SESSION sql_mode = \
+                 'STRICT_ALL_TABLES,PIPES_AS_CONCAT,NO_ENGINE_SUBSTITUTION'; SET NAMES utf8mb4 \
+                 COLLATE utf8mb4_bin; SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
                  SET SESSION time_zone = '+00:00', autocommit = 1, completion_type = 'NO_CHAIN', \
-                 sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = 18446744073709551615, \
-                 innodb_lock_wait_timeout = 3, lock_wait_timeout = 3 \
-                 /*M! , max_statement_time = 5, idle_transaction_timeout = 12 */"
+                 sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = \
+                 18446744073709551615, innodb_lock_wait_timeout = 3, lock_wait_timeout = 3 /*M! \
+                 , max_statement_time = 5, idle_transaction_timeout = 12 */"
             }
         }
     }
 
-    /// Returns the SQL that a migration runs after [`Self::session`]. Statements may run long, but lock waits stay
-    /// short, because purchases queue behind a waiting DDL statement.
+    /// Returns the SQL that a migration runs after [`Self::session`]. Statements may run long, but
+    /// lock waits stay short, because purchases queue behind a waiting DDL statement.
     pub(super) fn migration_session(self) -> &'static str {
         match self {
             Self::Sqlite => "PRAGMA busy_timeout = 8000",
@@ -108,7 +110,8 @@ impl Dialect {
         }
     }
 
-    /// Returns the clause that locks the selected rows of `table`. SQLite's single writer needs none.
+    /// Returns the clause that locks the selected rows of `table`. SQLite's single writer needs
+    /// none.
     pub(super) fn for_update(self, table: &str) -> String {
         match self {
             Self::Sqlite => String::new(),
@@ -117,8 +120,8 @@ impl Dialect {
         }
     }
 
-    /// Returns a table expression `r` that expands one parameter, a JSON array of objects, into rows. `columns` has the
-    /// form `name type, …`, where each type is `text` or `bigint`.
+    /// Returns a table expression `r` that expands one parameter, a JSON array of objects, into
+    /// rows. `columns` has the form `name type, …`, where each type is `text` or `bigint`.
     pub(crate) fn json_table(self, columns: &str) -> String {
         let each = |column: fn(&str, &str) -> String| {
             let columns = columns
@@ -136,7 +139,8 @@ impl Dialect {
             }
             Self::Postgres => format!("json_to_recordset(CAST(? AS json)) AS r ({columns})"),
             Self::Mariadb | Self::Mysql => {
-                // Without an explicit character set, the text is converted to the database's default, often latin1.
+                // Without an explicit character set, the text is converted to the database's
+                // default, often latin1.
                 const TEXT: &str = "LONGTEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
                 let columns = each(|name, kind| {
                     let kind = if kind == "text" { TEXT } else { "BIGINT" };
@@ -148,8 +152,8 @@ impl Dialect {
     }
 }
 
-/// Returns `?, ?, …` for [`bind_all`]. The count is rounded up to a power of two, which limits the number of prepared
-/// statements on each connection.
+/// Returns `?, ?, …` for [`bind_all`]. The count is rounded up to a power of two, which limits the
+/// number of prepared statements on each connection.
 pub(crate) fn placeholders(count: usize) -> String {
     vec!["?"; count.next_power_of_two()].join(", ")
 }

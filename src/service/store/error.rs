@@ -2,7 +2,8 @@
 
 use crate::domain::error::Refusal;
 
-/// What the codes of the three databases mean. None of them stands for two things.
+/// Maps PostgreSQL's SQLSTATEs, MySQL's error numbers and SQLite's result codes. The codes used
+/// here do not overlap.
 impl From<sqlx::Error> for Refusal {
     fn from(error: sqlx::Error) -> Self {
         const DATABASE: Refusal = Refusal::Unavailable {
@@ -13,11 +14,11 @@ impl From<sqlx::Error> for Refusal {
                 sqlx::Error::Decode(_)
                 | sqlx::Error::ColumnNotFound(_)
                 | sqlx::Error::ColumnDecode { .. } => {
-                    tracing::error!(%error, "a row does not decode");
+                    tracing::error!(%error, "cannot decode a row");
                     Self::Internal
                 }
                 _ => {
-                    tracing::warn!(%error, "the database is out of reach");
+                    tracing::warn!(%error, "the database is unreachable");
                     DATABASE
                 }
             };
@@ -32,12 +33,12 @@ impl From<sqlx::Error> for Refusal {
             "40001" | "40P01" | "1213" | "1020" | "517" => Self::Conflict,
             // A lock was not granted in time, or a statement took too long.
             "55P03" | "57014" | "25P03" | "1205" | "1969" | "5" | "6" | "261" => Self::Busy,
-            // Too many connections or statements, no disk or memory left, starting up, shutting down, idle for too long,
-            // or a read-only replica that was the primary.
+            // The server is out of resources, starting, stopping or read-only, or it closed an idle
+            // session.
             "53100" | "53200" | "53300" | "57P01" | "57P02" | "57P03" | "57P05" | "25006"
             | "13" | "1021" | "1040" | "1053" | "1114" | "1203" | "1226" | "1290" | "1317"
             | "1461" | "1792" | "1836" | "1927" | "4031" => {
-                tracing::warn!(%error, "the database does not serve");
+                tracing::warn!(%error, "the database is unavailable");
                 DATABASE
             }
             _ => {

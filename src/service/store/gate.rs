@@ -1,4 +1,5 @@
-//! What the gates are compared with, read in one statement: stock and orders as of one moment, and no row locked.
+//! Reads the data from which Redis is reconciled. A single statement gives a consistent snapshot of
+//! stock and orders without locking rows.
 
 use std::collections::BTreeMap;
 
@@ -21,24 +22,24 @@ const ORDER: Decoder<(NewOrder, OrderState)> = Decoder {
     table: "orders",
     decode: decode_order,
 };
-/// Orders that were closed so lately may still be on their way to the gate. At most so many are read: what they leave
-/// wrong in the gate is seen by the next healing.
-const LATELY_MS: i64 = 3_000;
-const LATELY_MAX: i64 = 2_000;
+/// Orders closed this recently may not have been released in Redis yet. Any beyond `RECENT_MAX` are
+/// covered by the next reconciliation.
+const RECENT_MS: i64 = 3_000;
+const RECENT_MAX: i64 = 2_000;
 
-/// What the database has of an activity with a gate.
+/// The database's view of an activity that reserves stock in Redis.
 #[derive(Debug)]
 pub struct GateView {
     pub now: Timestamp,
-    /// Whether buyers may be admitted now, or soon.
+    /// Whether the activity is open or scheduled.
     pub sells: bool,
     pub available: BTreeMap<Sku, i64>,
-    /// Those that were asked for, and those that were closed lately.
+    /// The orders of the requested reservations, and recently closed orders.
     pub orders: Vec<Order>,
 }
 
 impl Store {
-    /// `holds`: purchases that a gate has, and the database perhaps.
+    /// Returns a view of each activity. `holds` are the purchase ids that are reserved in Redis.
     pub async fn gate_views(
         &self,
         activities: &[Uuid],
@@ -46,13 +47,14 @@ impl Store {
     ) -> Result<BTreeMap<Uuid, GateView>, Refusal> {
         let ids = self.dialect.json_table("item text");
         let select = self.dialect.sql(&format!(
-            "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, NULL AS id, NULL AS user_id, \
-             NULL AS state, NULL AS cart FROM activity_sku WHERE activity_id IN (SELECT item FROM {ids}) \
-             UNION ALL SELECT activity_id, 0, NULL, 0, 0, id, user_id, state, cart FROM orders \
-             WHERE id IN (SELECT item FROM {ids}) \
-             UNION ALL SELECT activity_id, 0, NULL, 0, 0, id, user_id, state, cart FROM \
-             (SELECT activity_id, id, user_id, state, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) \
-             AND closed_at > (SELECT {{now}}) - {LATELY_MS} ORDER BY closed_at DESC LIMIT {LATELY_MAX}) AS lately"
+            "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, NULL AS id, \
+             NULL AS user_id, NULL AS state, NULL AS cart FROM activity_sku WHERE activity_id IN \
+             (SELECT item FROM {ids}) UNION ALL SELECT activity_id, 0, NULL, 0, 0, id, user_id, \
+             state, cart FROM orders WHERE id IN (SELECT item FROM {ids}) UNION ALL SELECT \
+             activity_id, 0, NULL, 0, 0, id, user_id, state, cart FROM (SELECT activity_id, id, \
+             user_id, state, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) AND \
+             closed_at > (SELECT {{now}}) - {RECENT_MS} ORDER BY closed_at DESC LIMIT \
+             {RECENT_MAX}) AS recent"
         ));
         let items = |ids: &[Uuid]| {
             json!(ids.iter().map(|id| json!({"item": id})).collect::<Vec<_>>()).to_string()

@@ -9,7 +9,8 @@ use super::pool::CONNECTION_WAIT;
 use crate::domain::error::Refusal;
 use crate::service::bulkhead::Bulkhead;
 
-/// A kind of work for one activity. Each has one reserved connection, so payments continue while the stock is locked.
+/// A kind of work for one activity. Each has one reserved connection, so payments continue while
+/// the stock is locked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Workload {
     /// Writes to the activity or its stock.
@@ -25,7 +26,8 @@ pub(super) fn bulkhead(pool_size: u32) -> Bulkhead<Workload> {
 }
 
 impl Store {
-    /// Returns a handle whose writes count against `workload`. Plain reads are exempt, because they wait for no locks.
+    /// Returns a handle whose writes count against `workload`. Plain reads are exempt, because they
+    /// wait for no locks.
     pub(crate) fn isolated(&self, workload: Workload) -> Self {
         Self {
             workload: Some(workload),

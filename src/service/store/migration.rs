@@ -1,7 +1,8 @@
 //! Applies the numbered migrations in `migrations/`, and checks that this binary can use a schema.
 //!
-//! The history is kept in sqlx's table and format. sqlx's own runner is not used, because it needs DDL rights even when
-//! nothing is pending, waits for its lock without a deadline, and cannot resume a failed migration on MySQL.
+//! The history is kept in sqlx's table and format. sqlx's own runner is not used, because it needs
+//! DDL rights even when nothing is pending, waits for its lock without a deadline, and cannot
+//! resume a failed migration on MySQL.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -19,7 +20,8 @@ use crate::lock::database::code;
 const HISTORY: &str = "_sqlx_migrations";
 /// The deadline for connecting and for queries of the catalogue or the history.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The deadline for a migration's own SQL, which may index a large table. Its lock waits end after three seconds.
+/// The deadline for a migration's own SQL, which may index a large table. Its lock waits end after
+/// three seconds.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(900);
 /// How long a process waits for another one to finish migrating.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,8 +39,9 @@ pub enum OpenError {
     #[error("the database: {0}")]
     Database(#[from] sqlx::Error),
     #[error(
-        "the database has a migration history that this version does not recognize. If flashlock cc06ec7 wrote it, \
-         stop that version and run `flashlock migrate`. Otherwise give flashlock a database or schema of its own"
+        "the database has a migration history that this version does not recognize. If flashlock \
+         cc06ec7 wrote it, stop that version and run `flashlock migrate`. Otherwise give \
+         flashlock a database or schema of its own"
     )]
     OtherVersion,
     #[error(
@@ -141,14 +144,16 @@ impl Migrator {
         })
     }
 
-    /// Waits until no other process is migrating. On SQLite, each migration takes the write lock instead.
+    /// Waits until no other process is migrating. On SQLite, each migration takes the write lock
+    /// instead.
     pub(crate) async fn lock(&mut self) -> Result<(), OpenError> {
         let try_lock = match self.dialect {
             Dialect::Sqlite => return Ok(()),
             // The two-key form cannot collide with the single keys of the db-advisory strategy.
             Dialect::Postgres => "SELECT 1 WHERE pg_try_advisory_lock(1718378867, 1)",
             Dialect::Mariadb | Dialect::Mysql => {
-                "SELECT 1 FROM DUAL WHERE GET_LOCK(CONCAT('flashlock.migrate.', CRC32(DATABASE())), 0) = 1"
+                "SELECT 1 FROM DUAL WHERE GET_LOCK(CONCAT('flashlock.migrate.', \
+                 CRC32(DATABASE())), 0) = 1"
             }
         };
 
@@ -164,7 +169,8 @@ impl Migrator {
         Ok(())
     }
 
-    /// Applies the pending migrations and returns the schema version. It only reads if none is pending.
+    /// Applies the pending migrations and returns the schema version. It only reads if none is
+    /// pending.
     pub(crate) async fn upgrade(&mut self) -> Result<i64, OpenError> {
         let history = self.history().await?;
         self.check_compatibility(&history).await?;
@@ -188,7 +194,8 @@ impl Migrator {
         Ok(version)
     }
 
-    /// Accepts migrations of later releases, unless one of them has raised the schema's minimum reader version.
+    /// Accepts migrations of later releases, unless one of them has raised the schema's minimum
+    /// reader version.
     async fn check_compatibility(&mut self, history: &[Recorded]) -> Result<(), OpenError> {
         let scripts = scripts(self.dialect);
         if history
@@ -218,7 +225,8 @@ impl Migrator {
             {
                 let required: i64 = row.try_get(0)?;
                 let reason = format!(
-                    "its schema needs a newer flashlock (reader version {required}; this one has {READER_VERSION})"
+                    "its schema needs a newer flashlock (reader version {required}; this one has \
+                     {READER_VERSION})"
                 );
                 return Err(sqlx::Error::InvalidArgument(reason).into());
             }
@@ -226,7 +234,8 @@ impl Migrator {
         Ok(())
     }
 
-    /// Runs one script. Where DDL is transactional, a failure is rolled back when the connection is dropped.
+    /// Runs one script. Where DDL is transactional, a failure is rolled back when the connection is
+    /// dropped.
     async fn apply(&mut self, script: &Script) -> Result<(), OpenError> {
         match self.dialect {
             Dialect::Sqlite => self.run("BEGIN IMMEDIATE").await?,
@@ -274,12 +283,14 @@ impl Migrator {
         Ok(())
     }
 
-    /// Checks for name clashes first, so that a resumed migration never adopts another application's table.
+    /// Checks for name clashes first, so that a resumed migration never adopts another
+    /// application's table.
     async fn record_start(&mut self, script: &Script) -> Result<(), OpenError> {
         for table in script.new_tables() {
             if self.has_table(table).await? {
                 return Err(blocked(format!(
-                    "the table `{table}` already exists, and flashlock needs a database or schema of its own"
+                    "the table `{table}` already exists, and flashlock needs a database or \
+                     schema of its own"
                 )));
             }
         }
@@ -304,7 +315,8 @@ impl Migrator {
         Ok(())
     }
 
-    /// MySQL commits each DDL statement, so this skips whatever an interrupted attempt has already created.
+    /// MySQL commits each DDL statement, so this skips whatever an interrupted attempt has already
+    /// created.
     async fn run_resumably(&mut self, script: &Script) -> Result<(), sqlx::Error> {
         for statement in script.statements() {
             match self.run(&statement).await {
@@ -320,7 +332,8 @@ impl Migrator {
             return Ok(Vec::new());
         }
         let select = format!(
-            "SELECT version, checksum, CASE WHEN success THEN 1 ELSE 0 END FROM {HISTORY} ORDER BY 1"
+            "SELECT version, checksum, CASE WHEN success THEN 1 ELSE 0 END FROM {HISTORY} ORDER \
+             BY 1"
         );
         let rows = self.rows(self.dialect.sql(&select)).await?;
         rows.iter()
@@ -344,7 +357,8 @@ impl Migrator {
                  WHERE nspname = current_schema() AND relname = ?"
             }
             Dialect::Mariadb | Dialect::Mysql => {
-                "SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?"
+                "SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND \
+                 table_name = ?"
             }
         };
         Ok(!self
@@ -392,7 +406,8 @@ fn has_code(error: &sqlx::Error, codes: &[&str]) -> bool {
         .is_some_and(|error| codes.contains(&code(error).as_str()))
 }
 
-/// Returns whether the server may still be starting, or another process is initializing the SQLite file.
+/// Returns whether the server may still be starting, or another process is initializing the SQLite
+/// file.
 fn is_starting(error: &sqlx::Error) -> bool {
     match error {
         sqlx::Error::Io(error) => error.kind() == io::ErrorKind::ConnectionRefused,

@@ -1,4 +1,5 @@
-//! The outbox: a row for each transition of an order, written with it, and gone once it was delivered.
+//! The transactional outbox. An event is inserted with its order's transition, and deleted once it
+//! is delivered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +42,8 @@ const CLOSED: &str = "order.closed";
 const REJECTED: &str = "order.rejected";
 /// An event waits this long past its predecessor's next attempt before it is checked again.
 const PREDECESSOR_WAIT_MS: i64 = 500;
-/// An event behind a dead letter is checked this often. Replaying the dead letter also makes it due.
+/// An event behind a dead letter is checked this often. Replaying the dead letter also makes it
+/// due.
 const DEAD_PREDECESSOR_WAIT_MS: i64 = 600_000;
 
 /// The result of leasing due events.
@@ -60,17 +62,17 @@ pub(crate) struct ClaimedEvent {
     predecessor: Option<Uuid>,
 }
 
-/// An event as it is sent. Its id is the same for the same transition, so that a receiver knows a repeat.
+/// An event to deliver. Its id derives from the transition, so receivers can deduplicate.
 #[derive(Debug, Clone)]
 pub struct Event {
     pub id: Uuid,
     /// A JSON object.
     pub payload: String,
-    /// With the one that is being made.
+    /// The number of attempts, including the current one.
     pub attempts: i64,
 }
 
-/// An event that its receiver does not take.
+/// An event that the receiver has rejected too often.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
 pub struct DeadLetter {
     pub id: Uuid,
@@ -80,7 +82,8 @@ pub struct DeadLetter {
 }
 
 impl Store {
-    /// Leases up to `limit` due events, the longest overdue first, leaving out those that wait for an earlier event.
+    /// Leases up to `limit` due events, the longest overdue first, leaving out those that wait for
+    /// an earlier event.
     pub async fn claim_events(&self, limit: i64) -> Result<Vec<Event>, Refusal> {
         let claim = self
             .claim_sendable_events(limit, ClaimOrder::OldestFirst)
@@ -92,7 +95,8 @@ impl Store {
             .collect())
     }
 
-    /// Leases due events, and postpones each one whose order still has an earlier event in the outbox.
+    /// Leases due events, and postpones each one whose order still has an earlier event in the
+    /// outbox.
     pub(crate) async fn claim_sendable_events(
         &self,
         limit: i64,
@@ -128,14 +132,16 @@ impl Store {
         })
     }
 
-    /// For each of these events that is still in the outbox, returns the time at which it may have been delivered.
+    /// For each of these events that is still in the outbox, returns the time at which it may have
+    /// been delivered.
     async fn recheck_times(&self, ids: &[Uuid]) -> Result<BTreeMap<Uuid, i64>, Refusal> {
         if ids.is_empty() {
             return Ok(BTreeMap::new());
         }
         let marks = placeholders(ids.len());
         let select = format!(
-            "SELECT id, next_at, attempts, (SELECT {{now}}) AS now_ms FROM outbox WHERE id IN ({marks})"
+            "SELECT id, next_at, attempts, (SELECT {{now}}) AS now_ms FROM outbox WHERE id IN \
+             ({marks})"
         );
 
         let mut times = BTreeMap::new();
@@ -147,7 +153,8 @@ impl Store {
                 Some(retry_at) if has_failed => {
                     retry_at.max(now).saturating_add(PREDECESSOR_WAIT_MS)
                 }
-                // The first attempt is queued or in flight, and will usually finish long before its lease ends.
+                // The first attempt is queued or in flight, and will usually finish long before its
+                // lease ends.
                 Some(_) => now + PREDECESSOR_WAIT_MS,
             };
             times.insert(parse(&row, "id")?, time);
@@ -155,6 +162,7 @@ impl Store {
         Ok(times)
     }
 
+    /// Deletes delivered events.
     pub async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), Refusal> {
         if !ids.is_empty() {
             let delete = format!(
@@ -167,8 +175,8 @@ impl Store {
         Ok(())
     }
 
-    /// The event is due again after `pause`, unless its receiver has refused it too often. A receiver that is out of
-    /// reach has refused nothing.
+    /// Schedules a retry after `pause`. A failure with `is_refused` counts towards making the event
+    /// a dead letter.
     pub async fn event_failed(
         &self,
         id: Uuid,
@@ -177,18 +185,17 @@ impl Store {
         is_refused: bool,
     ) -> Result<(), Refusal> {
         let update = self.dialect.sql(&format!(
-            "UPDATE outbox SET next_at = CASE WHEN refusals + ? >= {REJECTIONS_MAX} THEN NULL ELSE {{now}} + ? END, \
-             attempts = attempts + 1, refusals = refusals + ?, last_error = ? WHERE id = ?"
+            "UPDATE outbox SET next_at = CASE WHEN refusals + ? >= {REJECTIONS_MAX} THEN NULL \
+             ELSE {{now}} + ? END, attempts = attempts + 1, refusals = refusals + ?, last_error \
+             = ? WHERE id = ?"
         ));
-        let (refusal, pause_ms) = (
-            i64::from(is_refused),
-            i64::try_from(pause.as_millis()).unwrap_or(i64::MAX),
-        );
+        let refusal = i64::from(is_refused);
+        let pause_ms = i64::try_from(pause.as_millis()).unwrap_or(i64::MAX);
         let update = update.bind(refusal).bind(pause_ms).bind(refusal).bind(why);
         self.execute(update.bind(id.to_string())).await.map(drop)
     }
 
-    /// Deletes a batch of older events that were not sent. `true`: there may be more.
+    /// Deletes one batch of undelivered events older than `age`. Returns whether more may remain.
     pub async fn purge_events(&self, age: Duration) -> Result<bool, Refusal> {
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
         let old = self
@@ -198,11 +205,12 @@ impl Store {
             .await
     }
 
-    /// How many wait to be sent, and how many are dead letters; 100,000 stands for more, too.
+    /// Returns the numbers of pending events and of dead letters, each capped at 100,000.
     pub async fn count_events(&self) -> Result<(i64, i64), Refusal> {
         let count = |which| {
             format!(
-                "(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT 100000) AS counted)"
+                "(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT \
+                 100000) AS counted)"
             )
         };
         let select = format!(
@@ -215,7 +223,7 @@ impl Store {
         Ok((row.try_get("waiting")?, row.try_get("dead")?))
     }
 
-    /// In the order of their ids, from after `after` on.
+    /// Lists dead letters in ascending order of id, starting after `after`.
     pub async fn dead_letters(
         &self,
         after: Option<Uuid>,
@@ -228,10 +236,12 @@ impl Store {
             .await
     }
 
-    /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is not a dead letter.
+    /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is
+    /// not a dead letter.
     pub async fn replay_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
         let mut tx = self.begin().await?;
-        let update = "UPDATE outbox SET next_at = {now}, attempts = 0, refusals = 0 WHERE id = ? AND next_at IS NULL";
+        let update = "UPDATE outbox SET next_at = {now}, attempts = 0, refusals = 0 WHERE id = ? \
+            AND next_at IS NULL";
         if tx
             .execute(self.dialect.sql(update).bind(id.to_string()))
             .await?
@@ -264,7 +274,8 @@ impl Store {
 }
 
 impl Tx {
-    /// Announces what these orders have become, at this time, or else as of their creation or their end.
+    /// Inserts an event for each order's current state. `at` defaults to its closing or creation
+    /// time.
     pub(super) async fn insert_events(
         &mut self,
         orders: &[&Order],
@@ -273,24 +284,14 @@ impl Tx {
         if orders.is_empty() {
             return Ok(());
         }
-        let row = |order: &&Order| {
-            let at = at.or(order.closed_at).unwrap_or(order.created_at);
-            let kind = match order.status {
-                OrderState::Accepted | OrderState::PendingPayment => CREATED,
-                OrderState::Paid => PAID,
-                OrderState::Closed => CLOSED,
-                OrderState::Rejected => REJECTED,
-            };
-            let id = event_id(order.id, kind);
-            let payload = json!({"type": kind, "timestamp": at, "data": order}).to_string();
-            json!({"id": id, "order_id": order.id, "payload": payload})
-        };
-        let rows: Vec<_> = orders.iter().map(row).collect();
+
+        let rows: Vec<_> = orders.iter().map(|order| event_row(order, at)).collect();
         let table = self
             .dialect
             .json_table("id text, order_id text, payload text");
         let insert = format!(
-            "INSERT INTO outbox (id, order_id, payload, next_at) SELECT id, order_id, payload, {{now}} FROM {table}"
+            "INSERT INTO outbox (id, order_id, payload, next_at) SELECT id, order_id, payload, \
+             {{now}} FROM {table}"
         );
         self.execute(self.dialect.sql(&insert).bind(json!(rows).to_string()))
             .await
@@ -329,4 +330,17 @@ fn decode_event(row: &AnyRow) -> Result<ClaimedEvent, sqlx::Error> {
 
 fn event_id(order: OrderId, kind: &str) -> Uuid {
     Uuid::new_v5(&order.purchase, kind.as_bytes())
+}
+
+fn event_row(order: &Order, at: Option<Timestamp>) -> serde_json::Value {
+    let at = at.or(order.closed_at).unwrap_or(order.created_at);
+    let kind = match order.status {
+        OrderState::Accepted | OrderState::PendingPayment => CREATED,
+        OrderState::Paid => PAID,
+        OrderState::Closed => CLOSED,
+        OrderState::Rejected => REJECTED,
+    };
+    let id = event_id(order.id, kind);
+    let payload = json!({"type": kind, "timestamp": at, "data": order}).to_string();
+    json!({"id": id, "order_id": order.id, "payload": payload})
 }

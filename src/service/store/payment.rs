@@ -1,4 +1,4 @@
-//! The rows of payments, and of the refunds that are due.
+//! Stores payments and due refunds.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -28,15 +28,15 @@ pub struct Payment {
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 #[strum(serialize_all = "SCREAMING_SNAKE_CASE")]
 pub enum PaymentOutcome {
-    /// The order is paid with it.
+    /// The payment has paid the order.
     Applied,
-    /// The order could not take it: the money has to go back.
+    /// The order was not payable, so the payment has to be refunded.
     RefundDue,
-    /// The money went back.
+    /// An operator has recorded the refund.
     Refunded,
 }
 
-/// Money that has to go back.
+/// A payment that has to be refunded.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
 pub struct Refund {
     pub id: Uuid,
@@ -47,7 +47,7 @@ pub struct Refund {
 }
 
 impl Store {
-    /// Applies a provider's transaction once; a repeat answers what came of it.
+    /// Records a provider's transaction once. A replay returns its recorded outcome.
     pub async fn pay(
         &self,
         id: OrderId,
@@ -61,15 +61,16 @@ impl Store {
             &Uuid::NAMESPACE_URL,
             format!("{provider}\0{provider_txn}").as_bytes(),
         );
+
         let mut tx = self
             .isolated(Workload::Payment(id.activity))
             .begin()
             .await?;
         let lock = self.dialect.for_update("orders");
         let select = format!(
-            "SELECT {}, {{now}} AS now_ms, \
-             (SELECT min_reader_version FROM activity a WHERE a.id = activity_id) AS min_reader_version \
-             FROM orders WHERE id = ? AND activity_id = ? {lock}",
+            "SELECT {}, {{now}} AS now_ms, (SELECT min_reader_version FROM activity a WHERE a.id \
+             = activity_id) AS min_reader_version FROM orders WHERE id = ? AND activity_id = ? \
+             {lock}",
             order::COLUMNS
         );
         let select = self
@@ -93,6 +94,7 @@ impl Store {
                 )),
             };
         }
+
         let outcome = if paid.status == Transition::Pay.source() {
             PaymentOutcome::Applied
         } else {
@@ -108,8 +110,9 @@ impl Store {
             paid.status = Transition::Pay.target();
             tx.insert_events(&[&paid], Some(now)).await?;
         }
-        let insert = "INSERT INTO payment (id, order_id, activity_id, provider, provider_txn, outcome, created_at) \
-                      VALUES (?, ?, ?, ?, ?, ?, ?)";
+
+        let insert = "INSERT INTO payment (id, order_id, activity_id, provider, provider_txn, \
+            outcome, created_at) VALUES (?, ?, ?, ?, ?, ?, ?)";
         let insert = self
             .dialect
             .sql(insert)
@@ -125,15 +128,15 @@ impl Store {
         Ok((outcome, paid))
     }
 
-    /// Those that are due, in the order of their ids, from after `after` on.
+    /// Lists due refunds in ascending order of id, starting after `after`.
     pub async fn refunds(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<Refund>, Refusal> {
-        let select = "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM payment \
-                      WHERE outcome = 'REFUND_DUE' AND id > ? ORDER BY id LIMIT ?";
+        let select = "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM \
+            payment WHERE outcome = 'REFUND_DUE' AND id > ? ORDER BY id LIMIT ?";
         let after = after.map(|id| id.to_string()).unwrap_or_default();
         self.read_page_by_id(&REFUND, select, &after, limit).await
     }
 
-    /// The money went back. A repeat is fine.
+    /// Records that a refund has been made. Repeating this has no effect.
     pub async fn refund_done(&self, id: Uuid) -> Result<(), Refusal> {
         let update =
             "UPDATE payment SET outcome = 'REFUNDED' WHERE id = ? AND outcome <> 'APPLIED'";

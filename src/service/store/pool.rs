@@ -31,7 +31,8 @@ pub(super) struct Pool {
     permits: Arc<Semaphore>,
 }
 
-/// Idle connections are kept here because sqlx pings each one that it takes back, which costs a round trip.
+/// Idle connections are kept here because sqlx pings each one that it takes back, which costs a
+/// round trip.
 #[derive(Debug, Clone, Default)]
 struct IdleList(Arc<Mutex<Vec<Idle>>>);
 
@@ -41,11 +42,13 @@ struct Idle {
     connection: PoolConnection<Any>,
 }
 
-/// A connection in use. Dropping it returns it to the pool if it is reusable, and closes it otherwise.
+/// A connection in use. Dropping it returns it to the pool if it is reusable, and closes it
+/// otherwise.
 #[derive(Debug)]
 pub(super) struct Connection {
     inner: Option<PoolConnection<Any>>,
-    /// False while a statement is in flight, and after the server has proved unreachable or read-only.
+    /// False while a statement is in flight, and after the server has proved unreachable or
+    /// read-only.
     pub(super) is_reusable: bool,
     idle: IdleList,
     _permit: Option<OwnedSemaphorePermit>,
@@ -180,7 +183,8 @@ impl Drop for Connection {
                 since: Instant::now(),
                 connection,
             }),
-            // sqlx would wait forever for an unresponsive server, and would reuse one that has become a replica.
+            // sqlx would wait forever for an unresponsive server, and would reuse one that has
+            // become a replica.
             connection => drop(connection.map(PoolConnection::detach)),
         }
     }

@@ -1,7 +1,8 @@
 //! The stored form of an activity's settings: the JSON in `activity.terms`.
 //!
-//! These types are separate from the API's, so that a change to a request field or its default cannot change what a
-//! stored activity means. Unknown fields are errors, because ignoring a setting could oversell.
+//! These types are separate from the API's, so that a change to a request field or its default
+//! cannot change what a stored activity means. Unknown fields are errors, because ignoring a
+//! setting could oversell.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -13,8 +14,8 @@ use crate::domain::activity::{Activity, Booking, Guard, LockTerms, Sku, SkuStock
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 
-/// The newest stored format that this binary understands. The schema and each activity record the lowest reader version
-/// that may use them.
+/// The newest stored format that this binary understands. The schema and each activity record the
+/// lowest reader version that may use them.
 pub(super) const READER_VERSION: i64 = 1;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -54,14 +55,16 @@ struct InitialStock {
 impl Settings {
     /// Returns the lowest reader version that understands these settings.
     ///
-    /// A new setting raises [`READER_VERSION`], and raises this value only for activities that use it. At its default,
-    /// the setting must be left out of the JSON, so that older processes can still serve the activity.
+    /// A new setting raises [`READER_VERSION`], and raises this value only for activities that use
+    /// it. At its default, the setting must be left out of the JSON, so that older processes can
+    /// still serve the activity.
     pub(super) fn min_reader_version(&self) -> i64 {
         1
     }
 }
 
-/// Refuses an activity that needs a newer binary. The error is retryable, because a retry may reach an upgraded process.
+/// Refuses an activity that needs a newer binary. The error is retryable, because a retry may reach
+/// an upgraded process.
 pub(super) fn check_reader_version(row: &AnyRow) -> Result<(), Refusal> {
     if row.try_get::<i64, _>("min_reader_version")? > READER_VERSION {
         return Err(Refusal::Unavailable {

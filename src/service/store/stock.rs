@@ -1,4 +1,4 @@
-//! The rows of the stock: read, and written in the way of each strategy.
+//! Reads, locks and writes stock counts, with one primitive for each kind of concurrency control.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -18,15 +18,15 @@ use crate::domain::activity::{ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::Line;
 
-/// What can be sold, and when, as of one moment.
+/// A consistent snapshot of an activity's state and stock.
 #[derive(Debug, Clone)]
 pub struct Stock {
     pub state: ActivityState,
     pub opens_at: Timestamp,
     pub closes_at: Timestamp,
-    /// The database's clock.
+    /// The database's time at the read.
     pub now: Timestamp,
-    /// By this process's clock, before it was read.
+    /// A time just before the read, by this process's clock.
     pub asked_at: Instant,
     pub skus: BTreeMap<Sku, Units>,
     pub fence: Fence,
@@ -36,34 +36,32 @@ pub struct Stock {
 pub struct Units {
     pub total: i64,
     pub left: i64,
-    /// Grows with each write.
+    /// Incremented by every write of the count.
     pub version: i64,
 }
 
-/// Who has claimed the stock last. Tokens are compared within a generation.
+/// The fencing token of the latest lock holder. Tokens are comparable only within a generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fence {
     pub generation: i64,
     pub token: i64,
 }
 
-/// The books of one SKU: `total = available + held`, always.
+/// The balance of one SKU. The invariant is `total = available + held`.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
 pub struct Book {
     pub sku: Sku,
     pub total: i64,
     pub available: i64,
-    /// Units of live orders.
+    /// The units of unpaid and paid orders.
     pub held: i64,
     pub live_orders: i64,
     /// How often `available` was corrected.
     pub corrections: i64,
 }
 
-// === impl Stock ===
-
 impl Stock {
-    /// The first SKU that there is too little of.
+    /// Returns the first SKU whose available stock is less than the requested quantity.
     pub fn short_of<'a>(&self, lines: &'a [Line]) -> Option<&'a Sku> {
         let short = lines
             .iter()
@@ -71,11 +69,12 @@ impl Stock {
         short.map(|line| &line.sku)
     }
 
+    /// Returns a SKU's available stock, or 0 if the activity does not sell it.
     pub fn left_of(&self, sku: &Sku) -> i64 {
         self.skus.get(sku).map_or(0, |units| units.left)
     }
 
-    /// Whether it sells now.
+    /// Returns the refusal for a purchase unless the activity is open.
     pub fn check_open(&self) -> Result<(), Refusal> {
         match Phase::at(self.now, self.state, self.opens_at..self.closes_at) {
             Phase::Scheduled => Err(Refusal::ActivityNotOpen {
@@ -91,6 +90,7 @@ impl Stock {
 }
 
 impl Store {
+    /// Reads the stock without locking it.
     pub async fn stock(&self, activity: Uuid) -> Result<Stock, Refusal> {
         let asked_at = Instant::now();
         stock(
@@ -109,7 +109,8 @@ impl Store {
             return Ok(counts);
         }
         let select = self.dialect.sql(&format!(
-            "SELECT activity_id, sku, total, available, version FROM activity_sku WHERE activity_id IN ({})",
+            "SELECT activity_id, sku, total, available, version FROM activity_sku WHERE \
+             activity_id IN ({})",
             placeholders(activities.len())
         ));
         let rows = self.rows(bind_all(select, activities)).await?;
@@ -129,8 +130,8 @@ impl Store {
         Ok(counts)
     }
 
-    /// Claims the stock for the holder of a lock, and reads it: who had the lock earlier cannot write any more.
-    /// `token`: what the lock issued; without it the database issues one. `Conflict`: there was a higher one.
+    /// Stores a fencing token, which stops earlier lock holders from writing, and then reads the
+    /// stock. Without a `token`, the database issues one. Returns `Conflict` if the token is stale.
     pub async fn claim(&self, activity: Uuid, token: Option<i64>) -> Result<Stock, Refusal> {
         let mut tx = self.begin().await?;
         let claim = match token {
@@ -164,7 +165,8 @@ impl Store {
         Ok(stock)
     }
 
-    /// Lets tokens begin anew after a lock server has lost its counter, unless another holder has done so.
+    /// Starts a new generation of tokens after a lock server has lost its counter. It has no effect
+    /// unless the current generation is `from`.
     pub async fn raise_fence_generation(&self, activity: Uuid, from: i64) -> Result<(), Refusal> {
         let raise = "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
                      WHERE activity_id = ? AND fence_generation = ?";
@@ -178,14 +180,15 @@ impl Store {
         .map(drop)
     }
 
-    /// One statement, so that stock and orders are of one moment.
+    /// Returns each SKU's balance. It is a single statement, so stock and orders are consistent.
     pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
         let select = self.dialect.sql(
-            "SELECT s.sku, total, available, COALESCE(units, 0) AS held, COALESCE(live_orders, 0) AS live_orders, \
-             (SELECT COUNT(*) FROM correction c WHERE c.activity_id = s.activity_id AND c.sku = s.sku AND kind = 'stock') \
-             AS corrections FROM activity_sku s LEFT JOIN (SELECT sku, CAST(SUM(quantity) AS {bigint}) AS units, \
-             COUNT(*) AS live_orders FROM live_line WHERE activity_id = ? GROUP BY sku) held ON held.sku = s.sku \
-             WHERE s.activity_id = ? ORDER BY s.sku",
+            "SELECT s.sku, total, available, COALESCE(units, 0) AS held, COALESCE(live_orders, \
+             0) AS live_orders, (SELECT COUNT(*) FROM correction c WHERE c.activity_id = \
+             s.activity_id AND c.sku = s.sku AND kind = 'stock') AS corrections FROM \
+             activity_sku s LEFT JOIN (SELECT sku, CAST(SUM(quantity) AS {bigint}) AS units, \
+             COUNT(*) AS live_orders FROM live_line WHERE activity_id = ? GROUP BY sku) held ON \
+             held.sku = s.sku WHERE s.activity_id = ? ORDER BY s.sku",
         );
         let _permit = self
             .isolated(Workload::Audit(activity))
@@ -209,13 +212,13 @@ impl Store {
 }
 
 impl Tx {
-    /// Reads the stock, and keeps others from writing it until this transaction ends.
+    /// Reads the stock, and locks its rows until the transaction ends.
     pub async fn stock_for_update(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
         let select = select_stock(self.dialect, activity, &self.dialect.for_update("s"));
         stock(&self.rows(select).await?, self.begun)
     }
 
-    /// Reads the stock as it was committed last.
+    /// Reads the latest committed stock.
     pub async fn stock(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
         stock(
             &self.rows(select_stock(self.dialect, activity, "")).await?,
@@ -223,7 +226,7 @@ impl Tx {
         )
     }
 
-    /// Takes the database's own lock for this activity, until the transaction has ended.
+    /// Takes the activity's advisory lock until the transaction ends.
     pub async fn advisory_lock(&mut self, activity: Uuid) -> Result<(), Refusal> {
         match self.dialect {
             Dialect::Sqlite => Err(Refusal::invalid("SQLite has no advisory locks")),
@@ -233,7 +236,7 @@ impl Tx {
                 self.rows(lock.bind(number)).await.map(drop)
             }
             Dialect::Mariadb | Dialect::Mysql => {
-                // Kept until the connection ends, so COMMIT has to be followed by a release.
+                // GET_LOCK belongs to the session, so it must be released after COMMIT.
                 self.release = Some("DO RELEASE_ALL_LOCKS()");
                 let lock = self.dialect.sql("SELECT GET_LOCK(?, 3) AS is_granted");
                 let rows = self.rows(lock.bind(activity.to_string())).await?;
@@ -249,7 +252,7 @@ impl Tx {
         }
     }
 
-    /// The present units of a SKU, and the version to write them with.
+    /// Returns a SKU's available stock and its version.
     pub async fn stock_version(
         &mut self,
         activity: Uuid,
@@ -269,7 +272,7 @@ impl Tx {
         Ok((row.try_get("available")?, row.try_get("version")?))
     }
 
-    /// `false`: there are fewer than would be taken.
+    /// Adds `units`, which may be negative. Returns `false` if the stock would fall below zero.
     pub async fn add_stock(
         &mut self,
         activity: Uuid,
@@ -287,7 +290,8 @@ impl Tx {
         .await
     }
 
-    /// Writes an absolute figure: only what kept others away since it was read makes it right.
+    /// Overwrites the count. This is correct only if the caller has had mutual exclusion since
+    /// reading it.
     pub async fn set_stock(
         &mut self,
         activity: Uuid,
@@ -298,7 +302,8 @@ impl Tx {
             .await
     }
 
-    /// `false`: another holder has claimed the stock since.
+    /// Overwrites the count, or returns `false` if a later lock holder has stored its fencing
+    /// token.
     pub async fn set_stock_fenced(
         &mut self,
         activity: Uuid,
@@ -318,7 +323,7 @@ impl Tx {
         .await
     }
 
-    /// `false`: it was written since that version was read.
+    /// Overwrites the count, or returns `false` if its version has changed.
     pub async fn set_stock_at(
         &mut self,
         activity: Uuid,
@@ -330,7 +335,8 @@ impl Tx {
             .await
     }
 
-    /// A sale is written only while the activity sells: it may have been closed since it was looked at.
+    /// Updates a count if `condition` holds. A booking also requires that the activity has not been
+    /// paused or closed since the read.
     async fn write_stock(
         &mut self,
         available: &str,
@@ -360,7 +366,8 @@ impl Tx {
     }
 }
 
-/// One statement, so that state and stock are of one moment. Ascending, so that no two transactions lock crosswise.
+/// Reads state and stock in one statement. Sorting by SKU gives row locks a fixed order, which
+/// prevents deadlocks.
 fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
     let tag = if lock.is_empty() {
         READ_STOCK
@@ -368,16 +375,17 @@ fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
         LOCK_STOCK
     };
     let select = format!(
-        "{tag} SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, \
-         sku, total, available, version, fence_generation, fence \
-         FROM activity_sku s JOIN activity a ON a.id = s.activity_id WHERE s.activity_id = ? ORDER BY sku {lock}"
+        "{tag} SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, sku, \
+         total, available, version, fence_generation, fence FROM activity_sku s JOIN activity a \
+         ON a.id = s.activity_id WHERE s.activity_id = ? ORDER BY sku {lock}"
     );
     dialect.sql(&select).bind(activity.to_string())
 }
 
 fn stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
     let first = rows.first().ok_or(Refusal::NotFound { what: "activity" })?;
-    // Every critical section reads the stock, so this also stops a process that has cached the settings.
+    // Every critical section reads the stock, so this also stops a process that has cached the
+    // settings.
     check_reader_version(first)?;
     let mut stock = Stock {
         state: parse(first, "state")?,

@@ -10,7 +10,8 @@ use super::dialect::{Dialect, Statement};
 use super::pool::{self, Connection};
 use crate::domain::error::Refusal;
 
-/// A transaction that has taken longer is rolled back. This bounds how far back a scan for new orders has to reach.
+/// A transaction that has taken longer is rolled back. This bounds how far back a scan for new
+/// orders has to reach.
 pub const TRANSACTION_MAX: Duration = Duration::from_secs(10);
 
 /// A write transaction. Dropping it rolls it back.
@@ -54,7 +55,8 @@ impl Store {
 }
 
 impl Tx {
-    /// Commits. Returns `OutcomeUnknown` if the server did not respond, because it may have committed.
+    /// Commits. Returns `OutcomeUnknown` if the server did not respond, because it may have
+    /// committed.
     pub async fn commit(mut self) -> Result<(), Refusal> {
         if self.begun.elapsed() > TRANSACTION_MAX {
             return Err(Refusal::Busy);

@@ -1,4 +1,5 @@
-//! Isolates rows that cannot be decoded: they are reported, and batches and lists continue without them.
+//! Isolates rows that cannot be decoded: they are reported, and batches and lists continue without
+//! them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -95,7 +96,8 @@ impl Store {
 
     /// Reads `limit` readable rows, so that a shorter page still means the end of the list.
     ///
-    /// `select` builds the query that continues after a given row. Its last parameter, the row limit, is bound here.
+    /// `select` builds the query that continues after a given row. Its last parameter, the row
+    /// limit, is bound here.
     pub(super) async fn read_page<T>(
         &self,
         decoder: &Decoder<T>,
@@ -117,7 +119,8 @@ impl Store {
         Ok(page)
     }
 
-    /// Like [`Self::read_page`], for a query whose two parameters are the id to continue after and the row limit.
+    /// Like [`Self::read_page`], for a query whose two parameters are the id to continue after and
+    /// the row limit.
     pub(super) async fn read_page_by_id<T>(
         &self,
         decoder: &Decoder<T>,

@@ -1,5 +1,6 @@
-//! `db-advisory`: the database's own named lock (`pg_advisory_xact_lock`, `GET_LOCK`) around read, check and write.
-//! Lock and stock are one server and one connection, so a holder cannot outlive its lock.
+//! `db-advisory`: an advisory lock (`pg_advisory_xact_lock` or `GET_LOCK`) surrounds the read,
+//! check and write. The lock and the write use the same connection, so a holder cannot outlive its
+//! lock.
 
 use async_trait::async_trait;
 
@@ -9,6 +10,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::service::store::Store;
 
+/// Sells under an advisory lock.
 #[derive(Debug)]
 pub struct Advisory;
 
@@ -17,17 +19,19 @@ impl Strategy for Advisory {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         let mut tx = store.begin().await?;
         tx.advisory_lock(activity.id).await?;
-        // After the lock: what was read earlier may have been sold since.
+        // The stock must be read after locking, or it could already be stale.
         let stock = tx.stock(activity.id).await?;
+
         let written = tx.write(activity, change, &stock).await?;
-        for (sku, units) in &written.units {
+        for (sku, delta) in &written.units {
             if !tx
-                .set_stock(activity.id, sku, stock.left_of(sku) + units)
+                .set_stock(activity.id, sku, stock.left_of(sku) + delta)
                 .await?
             {
                 return Err(Refusal::Conflict);
             }
         }
+
         tx.commit().await?;
         Ok(written.orders)
     }

@@ -1,5 +1,5 @@
-//! `db-for-update`: `SELECT … FOR UPDATE`, then check and write, in one transaction. The rows stay locked from the
-//! read to the commit, so buyers queue in the database.
+//! `db-for-update`: `SELECT … FOR UPDATE`, then check and write, in one transaction. The rows stay
+//! locked from the read to the commit, so buyers queue in the database.
 
 use async_trait::async_trait;
 
@@ -9,6 +9,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::service::store::Store;
 
+/// Sells under row locks (pessimistic locking).
 #[derive(Debug)]
 pub struct ForUpdate;
 
@@ -17,15 +18,17 @@ impl Strategy for ForUpdate {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         let mut tx = store.begin().await?;
         let stock = tx.stock_for_update(activity.id).await?;
+
         let written = tx.write(activity, change, &stock).await?;
-        for (sku, units) in &written.units {
+        for (sku, delta) in &written.units {
             if !tx
-                .set_stock(activity.id, sku, stock.left_of(sku) + units)
+                .set_stock(activity.id, sku, stock.left_of(sku) + delta)
                 .await?
             {
                 return Err(Refusal::Conflict);
             }
         }
+
         tx.commit().await?;
         Ok(written.orders)
     }

@@ -1,5 +1,5 @@
-//! `db-version`: read without a lock, write `WHERE version = :read`, and try again when another was faster
-//! (optimistic locking).
+//! `db-version`: optimistic locking. It reads without a lock, writes with `WHERE version = ?`, and
+//! retries after a conflict.
 
 use std::time::Duration;
 
@@ -11,9 +11,10 @@ use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::service::store::Store;
 
-/// With random pauses in between, this outlasts a crowd of a few dozen transactions.
-const TRIES_MAX: u64 = 16;
+/// With random backoff, this is enough for a few dozen concurrent transactions.
+const ATTEMPTS_MAX: u64 = 16;
 
+/// Sells with a version check (optimistic locking).
 #[derive(Debug)]
 pub struct Version;
 
@@ -22,16 +23,18 @@ impl Strategy for Version {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         let stock = store.stock(activity.id).await?;
         let mut tx = store.begin().await?;
+
         let written = tx.write(activity, change, &stock).await?;
-        for (sku, units) in &written.units {
-            // Read as late as can be, and again when another was faster: the orders stay written.
+        for (sku, delta) in &written.units {
+            // Reading just before the write keeps conflicts rare. A retry keeps the inserted
+            // orders.
             for attempt in 1.. {
                 let (left, version) = tx.stock_version(activity.id, sku).await?;
-                if left + units < 0 || attempt == TRIES_MAX {
+                if left + delta < 0 || attempt == ATTEMPTS_MAX {
                     return Err(Refusal::Conflict);
                 }
                 if tx
-                    .set_stock_at(activity.id, sku, left + units, version)
+                    .set_stock_at(activity.id, sku, left + delta, version)
                     .await?
                 {
                     break;
@@ -39,6 +42,7 @@ impl Strategy for Version {
                 tokio::time::sleep(Duration::from_millis(rand::random_range(0..=attempt))).await;
             }
         }
+
         tx.commit().await?;
         Ok(written.orders)
     }

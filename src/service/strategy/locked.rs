@@ -1,184 +1,139 @@
-//! Selling under a lock that another server keeps: lock, read, check, write, commit, release. The lock alone keeps two
-//! buyers apart here: without it this oversells. A guard stops a holder whose lease has ended.
+//! The critical section under a distributed lock: acquire, read, check, write, commit, release.
+//!
+//! The new stock count is written as an absolute value, so without mutual exclusion this oversells.
+//! The activity's [`Guard`] decides what stops a holder whose lease has expired.
 
+mod client;
 pub mod journal;
 pub mod plant;
 pub(crate) mod record;
 
 use std::fmt::Debug;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use async_trait::async_trait;
+use metrics::{counter, histogram};
 use uuid::Uuid;
 
-use self::plant::{PLANTED, Plant};
 use super::{Applied, Strategy};
 use crate::domain::activity::{Activity, Guard};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::lock::{AcquireError, LockClient, LockGuard, LockOptions};
 use crate::service::store::{Stock, Store};
 
-/// Longest renewal of a lease: longer than any critical section may take.
-const HOLD_MAX: Duration = Duration::from_secs(30);
-
+/// The strategy that sells under the lock `L`.
 #[derive(Debug)]
 pub struct Locked<L>(pub L);
 
+/// A source of one lock per activity.
 #[async_trait]
 pub trait Lock: Debug + Send + Sync {
-    /// `Busy`: others held it for the whole wait.
+    /// Acquires the activity's lock, or returns `Busy` if others hold it for the whole wait.
     async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal>;
 }
 
-/// A lock that is held. Dropped, it is released in the background. One that no server keeps has neither
-/// token nor lease.
+/// An acquired lock. The default methods describe one without a token or a lease.
 #[async_trait]
 pub trait Held: Send + Sync {
-    /// Higher than that of every earlier holder, if the lock server issues one.
+    /// Returns the fencing token, which exceeds those of earlier holders, if the lock issues one.
     fn token(&self) -> Option<i64> {
         None
     }
 
-    /// Whether the lease has not ended yet, by this process's clock.
+    /// Returns whether the lease is still valid by this process's clock.
     fn is_held(&self) -> bool {
         true
     }
 
+    /// Releases the lock. If that fails, the lock expires with its lease.
     async fn release(self: Box<Self>) {}
 }
 
 #[async_trait]
 impl<L: Lock> Strategy for Locked<L> {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
-        let strategy = activity.strategy.to_string();
-        let asked_at = Instant::now();
-        let planted = PLANTED.get();
-        let early = match planted {
-            Some(Plant::ReadBeforeLock) => Some(store.stock(activity.id).await?),
-            Some(Plant::ReleaseBeforeCommit | Plant::ConstantToken) | None => None,
+        let labels = [("strategy", <&str>::from(activity.strategy))];
+        let requested_at = Instant::now();
+        let acquired = self.0.acquire(activity).await;
+        histogram!("flashlock_lock_wait_seconds", &labels).record(requested_at.elapsed());
+        let lock = acquired?;
+
+        let acquired_at = Instant::now();
+        let result = match read(store, activity, &*lock).await {
+            Ok(stock) => write(store, activity, change, &stock, &*lock).await,
+            Err(refusal) => Err(refusal),
         };
-        let lock = journal::acquire(&self.0, activity).await;
-        metrics::histogram!("flashlock_lock_wait_seconds", "strategy" => strategy.clone())
-            .record(asked_at.elapsed());
-        let (mut lock, held_from) = (lock?, Instant::now());
-        if planted == Some(&Plant::ReleaseBeforeCommit) {
-            lock = plant::give_back(lock).await;
-        }
-        let written = write(store, activity, change, &*lock, early).await;
-        metrics::histogram!("flashlock_lock_hold_seconds", "strategy" => strategy)
-            .record(held_from.elapsed());
-        // After the commit: who got the lock earlier would read the old stock.
+        histogram!("flashlock_lock_hold_seconds", &labels).record(acquired_at.elapsed());
+
+        // Releasing before the commit would let the next holder read the old stock.
         lock.release().await;
-        written
+        result
     }
 }
 
+async fn read(store: &Store, activity: &Activity, lock: &dyn Held) -> Result<Stock, Refusal> {
+    match activity.guard.unwrap_or_default() {
+        Guard::Fence => fence_and_read(store, activity.id, lock).await,
+        Guard::None | Guard::Lease => store.stock(activity.id).await,
+    }
+}
+
+/// Checks the change against `stock`, writes the orders and the new counts, and commits.
 async fn write(
     store: &Store,
     activity: &Activity,
     change: &Change<'_>,
+    stock: &Stock,
     lock: &dyn Held,
-    early: Option<Stock>,
 ) -> Applied {
     let guard = activity.guard.unwrap_or_default();
-    let may_write = || guard != Guard::Lease || lock.is_held();
-    let mut stock = match guard {
-        Guard::Fence => claim(store, activity.id, lock).await?,
-        Guard::None | Guard::Lease => store.stock(activity.id).await?,
-    };
-    if let Some(early) = early {
-        stock.skus = early.skus;
-    }
-    if !may_write() {
-        return Err(Refusal::Conflict);
-    }
+    check_lease(guard, lock)?;
+
     let mut tx = store.begin().await?;
-    let written = tx.write(activity, change, &stock).await?;
-    for (sku, units) in &written.units {
-        let left = stock.left_of(sku) + units;
+    let written = tx.write(activity, change, stock).await?;
+    for (sku, delta) in &written.units {
+        let count = stock.left_of(sku) + delta;
         let is_written = match guard {
             Guard::Fence => {
-                tx.set_stock_fenced(activity.id, sku, left, stock.fence)
+                tx.set_stock_fenced(activity.id, sku, count, stock.fence)
                     .await?
             }
-            Guard::None | Guard::Lease => tx.set_stock(activity.id, sku, left).await?,
+            Guard::None | Guard::Lease => tx.set_stock(activity.id, sku, count).await?,
         };
         if !is_written {
-            metrics::counter!("flashlock_fence_refusals_total").increment(1);
+            counter!("flashlock_fence_refusals_total").increment(1);
             return Err(Refusal::Conflict);
         }
     }
-    // The last moment at which a late holder can stop: a COMMIT on its way cannot be taken back.
-    if !may_write() {
-        return Err(Refusal::Conflict);
-    }
+
+    // This is the last chance to notice an expired lease. A pause after it defeats the lease guard.
+    check_lease(guard, lock)?;
     tx.commit().await?;
     Ok(written.orders)
 }
 
-/// Claims the stock for this holder, before it is read. A holder whose lease is valid and whose token is too low has it
-/// from a lock server that lost its counter: then tokens begin anew.
-async fn claim(store: &Store, activity: Uuid, lock: &dyn Held) -> Result<Stock, Refusal> {
-    match store.claim(activity, lock.token()).await {
+fn check_lease(guard: Guard, lock: &dyn Held) -> Result<(), Refusal> {
+    if guard == Guard::Lease && !lock.is_held() {
+        return Err(Refusal::Conflict);
+    }
+    Ok(())
+}
+
+/// Stores this holder's fencing token before reading, so that no earlier holder can write
+/// afterwards.
+async fn fence_and_read(store: &Store, activity: Uuid, lock: &dyn Held) -> Result<Stock, Refusal> {
+    let token = lock.token();
+    match store.claim(activity, token).await {
+        // A valid lease with a stale token means that the lock server has lost its counter.
         Err(Refusal::Conflict) if lock.is_held() => {
             let fence = store.stock(activity).await?.fence;
             store
                 .raise_fence_generation(activity, fence.generation)
                 .await?;
-            metrics::counter!("flashlock_fence_generations_total").increment(1);
-            tracing::warn!(%activity, ?fence, token = lock.token(), "the lock server has lost its counter");
-            store.claim(activity, lock.token()).await
+            counter!("flashlock_fence_generations_total").increment(1);
+            tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
+            store.claim(activity, token).await
         }
-        claimed => claimed,
-    }
-}
-
-// === The locks of `crate::lock` ===
-
-#[async_trait]
-impl Lock for LockClient {
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
-        let terms = activity.lock.unwrap_or_default();
-        let ms = |ms: i64| Duration::from_millis(ms.unsigned_abs());
-        let ttl = ms(terms.ttl_ms);
-        let hold_max = if terms.watchdog {
-            HOLD_MAX.max(ttl)
-        } else {
-            ttl
-        };
-        let client = self.with(LockOptions {
-            wait: ms(terms.wait_ms),
-            ttl,
-            hold_max,
-        });
-        let name = activity.id.to_string().parse().map_err(Refusal::invalid)?;
-        match LockClient::acquire(&client, &name).await {
-            Ok(guard) => Ok(Box::new(guard)),
-            Err(AcquireError::Busy) => Err(Refusal::Busy),
-            Err(error @ (AcquireError::Unavailable(_) | AcquireError::Unknown(_))) => {
-                tracing::warn!(%error, "no lock");
-                Err(Refusal::Unavailable {
-                    server: "the lock server",
-                })
-            }
-        }
-    }
-}
-
-#[async_trait]
-impl Held for LockGuard {
-    fn token(&self) -> Option<i64> {
-        plant::token(self.fencing_token())
-    }
-
-    fn is_held(&self) -> bool {
-        LockGuard::is_held(self)
-    }
-
-    async fn release(self: Box<Self>) {
-        if let Err(error) = LockGuard::release(*self).await {
-            tracing::warn!(%error, "a lock was not released in time");
-        }
+        result => result,
     }
 }

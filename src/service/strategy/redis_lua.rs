@@ -1,5 +1,5 @@
-//! `redis-lua`: one Lua script checks, deducts and holds, and Redis runs nothing else meanwhile. No lock, no retry.
-//! What it admits is booked with `db-conditional-update`.
+//! `redis-lua`: a Lua script checks and reserves stock atomically, without a lock or retries.
+//! Admitted purchases are then written to the database with `db-conditional-update`.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
 use crate::service::gate::{Admission, Admit, Gate, HOLDS_MAX, record};
 
+/// Reserves stock with `lua/admit.lua`.
 #[derive(Debug)]
 pub struct Lua;
 
@@ -40,15 +41,15 @@ impl Admit for Lua {
         }
         match gate.query::<Vec<Vec<String>>>(&admit).await {
             Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => Ok(None),
-            answers => Ok(Some(
-                answers?.iter().map(|answer| admission(answer)).collect(),
+            replies => Ok(Some(
+                replies?.iter().map(|reply| admission(reply)).collect(),
             )),
         }
     }
 }
 
-fn admission(answer: &[String]) -> Admission {
-    let words: Vec<&str> = answer.iter().map(String::as_str).collect();
+fn admission(reply: &[String]) -> Admission {
+    let words: Vec<&str> = reply.iter().map(String::as_str).collect();
     match words[..] {
         ["ADMITTED"] => Admission::Admitted,
         ["REPLAY"] => Admission::Replay,

@@ -1,6 +1,6 @@
-//! `rslock`: RedLock by the crate of that name, used as it is shipped, to stand beside `redlock`. It has no queue, no
-//! renewal and no token, tells a lock that is held from servers that are away by nothing, and leaves what it does not
-//! reach to the end of its lease.
+//! `rslock`: RedLock from the unmodified crate of that name, for comparison with `redlock`. It has
+//! no queue, renewal or fencing token. It cannot distinguish a held lock from unavailable servers,
+//! and does not retry a failed release.
 
 use std::time::{Duration, Instant};
 
@@ -12,9 +12,10 @@ use super::locked::{Held, Lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 
-/// Longest pause before it asks again.
+/// The longest random delay between two attempts.
 const RETRY: Duration = Duration::from_millis(5);
 
+/// A RedLock client from the `rslock` crate.
 #[derive(Debug, Clone)]
 pub struct Rslock(LockManager);
 
@@ -26,7 +27,7 @@ struct Lease {
 impl Rslock {
     pub fn new(nodes: Vec<ConnectionInfo>) -> Self {
         let mut locks = LockManager::new(nodes);
-        // Its own tries know no deadline.
+        // The crate's retries have no deadline, so `acquire` does the retrying.
         locks.set_retry(1, RETRY);
         Self(locks)
     }
@@ -35,16 +36,17 @@ impl Rslock {
 #[async_trait]
 impl Lock for Rslock {
     async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
-        let terms = activity.lock.unwrap_or_default();
-        let ms = |ms: i64| Duration::from_millis(ms.unsigned_abs());
-        let (name, begun_at) = (format!("flashlock:rslock:{}", activity.id), Instant::now());
+        let settings = activity.lock.unwrap_or_default();
+        let name = format!("flashlock:rslock:{}", activity.id);
+        let started = Instant::now();
+
         loop {
-            let asked_at = Instant::now();
-            if let Ok(taken) = self.0.lock(name.as_str(), ms(terms.ttl_ms)).await {
-                let until = asked_at + Duration::from_millis(taken.validity_time as u64);
+            let requested_at = Instant::now();
+            if let Ok(taken) = self.0.lock(name.as_str(), settings.ttl()).await {
+                let until = requested_at + Duration::from_millis(taken.validity_time as u64);
                 return Ok(Box::new(Lease { taken, until }));
             }
-            if begun_at.elapsed() >= ms(terms.wait_ms) {
+            if started.elapsed() >= settings.wait() {
                 return Err(Refusal::Busy);
             }
             tokio::time::sleep(RETRY.mul_f64(rand::random())).await;

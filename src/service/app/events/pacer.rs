@@ -1,7 +1,8 @@
-//! Adapts the number of events in flight to the receiver's capacity, by additive increase and multiplicative decrease.
+//! Adapts the number of events in flight to the receiver's capacity, by additive increase and
+//! multiplicative decrease.
 //!
-//! The window shrinks on high latency, well before requests time out. A receiver usually still processes a request that
-//! has timed out, so retrying it would add load and create a duplicate.
+//! The window shrinks on high latency, well before requests time out. A receiver usually still
+//! processes a request that has timed out, so retrying it would add load and create a duplicate.
 
 use std::time::{Duration, Instant};
 
@@ -12,11 +13,13 @@ const INITIAL_WINDOW: f64 = 2.0;
 const LOW_LATENCY: Duration = Duration::from_millis(500);
 /// Above this latency the window is halved.
 const HIGH_LATENCY: Duration = Duration::from_secs(5);
-/// For a receiver that is slow even without load, both thresholds rise to this multiple of its unloaded latency. They
-/// rise only so far, because that latency may include queueing caused by other processes.
+/// For a receiver that is slow even without load, both thresholds rise to this multiple of its
+/// unloaded latency. They rise only so far, because that latency may include queueing caused by
+/// other processes.
 const LATENCY_TOLERANCE: f64 = 1.25;
 const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// This many consecutive failures are attributed to the receiver rather than to single events, and pause all delivery.
+/// This many consecutive failures are attributed to the receiver rather than to single events, and
+/// pause all delivery.
 const OUTAGE_THRESHOLD: u32 = 8;
 const OUTAGE_PAUSE_MIN: Duration = Duration::from_millis(100);
 const OUTAGE_PAUSE_MAX: Duration = Duration::from_mins(1);
@@ -40,8 +43,8 @@ pub(super) struct Pacer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Allowance {
     Events(usize),
-    /// The window is full and nothing has finished for a while. One extra event shows whether the receiver is
-    /// overloaded, or hangs only on the events in flight.
+    /// The window is full and nothing has finished for a while. One extra event shows whether the
+    /// receiver is overloaded, or hangs only on the events in flight.
     Probe,
     Nothing,
 }
@@ -134,7 +137,8 @@ impl Pacer {
             return;
         }
 
-        // The window grows only as far as it has been tested, so a trickle of events does not open it for a burst.
+        // The window grows only as far as it has been tested, so a trickle of events does not open
+        // it for a burst.
         let ceiling = (2 * ticket.concurrency).min(self.window_max) as f64;
         let increase = match latency <= tolerated.clamp(LOW_LATENCY, HIGH_LATENCY / 2) {
             true if ticket.is_probe => ceiling,
@@ -162,8 +166,8 @@ mod tests {
     const EVENTS: u32 = 1000;
     const TIMEOUT: Duration = Duration::from_secs(15);
 
-    /// Simulates a receiver with a FIFO queue that also processes abandoned requests. Returns the number of posts and
-    /// the simulated time that delivery took.
+    /// Simulates a receiver with a FIFO queue that also processes abandoned requests. Returns the
+    /// number of posts and the simulated time that delivery took.
     fn simulate(processes: usize, workers: usize, service_time: Duration) -> (u32, Duration) {
         let mut random = StdRng::seed_from_u64(1);
         let start = Instant::now();
@@ -222,7 +226,8 @@ mod tests {
             let (posts, elapsed) = simulate(processes, workers, service_time);
             let ideal = service_time * EVENTS / workers as u32;
             let context = format!(
-                "{processes} processes, {workers} workers, {service_ms} ms: {posts} posts, {elapsed:?}"
+                "{processes} processes, {workers} workers, {service_ms} ms: {posts} posts, \
+                 {elapsed:?}"
             );
             assert!(posts < EVENTS * 11 / 10, "{context}");
             assert!(elapsed < ideal.mul_f64(1.3), "{context}");

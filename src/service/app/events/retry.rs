@@ -5,7 +5,8 @@ use std::time::Duration;
 use crate::service::sink::{Failure, SendError};
 use crate::service::store::{ClaimedEvent, REJECTIONS_MAX};
 
-/// The delay after each rejection but the last, which makes the event a dead letter. They add up to three days.
+/// The delay after each rejection but the last, which makes the event a dead letter. They add up to
+/// three days.
 const AFTER_REJECTION: [Duration; REJECTIONS_MAX - 1] = [
     Duration::from_secs(2),
     Duration::from_secs(10),

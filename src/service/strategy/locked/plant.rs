@@ -1,23 +1,73 @@
-//! Mistakes that a comparison plants into the critical section, to show that its checks find them.
+//! Seeded bugs: common locking mistakes, injected to show that the harness detects them.
 
 use std::sync::OnceLock;
 
-use super::Held;
+use async_trait::async_trait;
 
-/// Set once, before anything is sold; only where controls are allowed.
+use super::{Held, Lock, read, write};
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::Change;
+use crate::service::store::Store;
+use crate::service::strategy::{Applied, Strategy};
+
+/// The bug that this process runs with. It is set at startup, and only with `--allow-control`.
 pub static PLANTED: OnceLock<Plant> = OnceLock::new();
 
+/// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Plant {
-    /// The lock is given back before the work is done.
+    /// The lock is released before the transaction commits.
     ReleaseBeforeCommit,
-    /// What is written rests on what was read before the lock was there.
+    /// The stock is read before the lock is acquired.
     ReadBeforeLock,
-    /// Each holder gets the same token.
+    /// Every holder uses the same fencing token.
     ConstantToken,
 }
 
-/// The token that is planted, or the true one.
+/// The locked critical section with one bug in it.
+#[derive(Debug)]
+pub(crate) struct WithBug<L> {
+    pub lock: L,
+    pub bug: Plant,
+}
+
+/// What the critical section believes that it holds.
+struct ApparentLock {
+    token: Option<i64>,
+    /// `None` once the real lock has been released.
+    real: Option<Box<dyn Held>>,
+}
+
+#[async_trait]
+impl<L: Lock> Strategy for WithBug<L> {
+    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+        let mut stale_counts = None;
+        if self.bug == Plant::ReadBeforeLock {
+            stale_counts = Some(store.stock(activity.id).await?.skus);
+        }
+
+        let real = self.lock.acquire(activity).await?;
+        let mut lock = ApparentLock {
+            token: token(real.token()),
+            real: Some(real),
+        };
+        if self.bug == Plant::ReleaseBeforeCommit {
+            lock.release_real().await;
+        }
+
+        let result: Result<_, Refusal> = async {
+            let mut stock = read(store, activity, &lock).await?;
+            stock.skus = stale_counts.unwrap_or(stock.skus);
+            write(store, activity, change, &stock, &lock).await
+        }
+        .await;
+        lock.release_real().await;
+        result
+    }
+}
+
+/// Returns the token that this process uses in place of the one that was issued.
 pub(super) fn token(issued: Option<i64>) -> Option<i64> {
     if PLANTED.get() == Some(&Plant::ConstantToken) {
         Some(1)
@@ -26,17 +76,20 @@ pub(super) fn token(issued: Option<i64>) -> Option<i64> {
     }
 }
 
-/// Looks like a lock that is held.
-struct GivenBack(Option<i64>);
-
-pub(super) async fn give_back(lock: Box<dyn Held>) -> Box<dyn Held> {
-    let token = lock.token();
-    lock.release().await;
-    Box::new(GivenBack(token))
+impl ApparentLock {
+    async fn release_real(&mut self) {
+        if let Some(real) = self.real.take() {
+            real.release().await;
+        }
+    }
 }
 
-impl Held for GivenBack {
+impl Held for ApparentLock {
     fn token(&self) -> Option<i64> {
-        self.0
+        self.token
+    }
+
+    fn is_held(&self) -> bool {
+        self.real.as_ref().is_none_or(|real| real.is_held())
     }
 }

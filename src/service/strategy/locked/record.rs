@@ -3,25 +3,26 @@
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
+/// One event in the life of a lock.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LockStep {
     pub name: String,
-    /// Another one each time the lock is asked for.
+    /// A new id for each attempt to acquire the lock.
     pub owner: String,
     pub step: Step,
 }
 
-/// Deadlines are times as those of events.
+/// What happened to a lock. Deadlines use the clock of [`now`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
-    /// A service has called `acquire`, which has to return by then. The owner is the call.
+    /// The service called `acquire`, which must return before `answer_by`.
     Called {
         answer_by: u64,
     },
-    /// That call has returned, with the lock or without it.
+    /// The `acquire` call returned, successfully or not.
     Returned,
-    /// The server is about to be asked.
+    /// The request to the lock server is about to be sent.
     Asked,
     Granted {
         token: Option<i64>,
@@ -32,10 +33,11 @@ pub enum Step {
     },
     /// The lease ended before it was released.
     Lost,
-    /// The server is asked to release it next.
+    /// The release is about to be sent.
     Released,
 }
 
+/// Returns the monotonic time in nanoseconds, which all processes on a machine share.
 pub fn now() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64

@@ -1,4 +1,4 @@
-//! What the service has to know of every Redis: its version, and whether it keeps what it is given.
+//! Monitors the version, persistence and eviction policy of every Redis.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,28 +7,31 @@ use std::time::Duration;
 use futures::future::join_all;
 use redis::{AsyncConnectionConfig, RedisResult};
 
-use super::REDIS_ANSWER_MAX;
 use crate::lock::redis::Master;
 
-/// A Redis is asked again after this: it may have been away, or be another one now.
-const PAUSE: Duration = Duration::from_secs(10);
-/// Older ones may forget the scripts of the gate while they run.
+/// Redis normally responds within a millisecond. After this time it counts as unavailable.
+pub(crate) const REDIS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The check repeats, because a server may come back or be replaced.
+const INTERVAL: Duration = Duration::from_secs(10);
+/// The gate's scripts use flags that older versions do not support.
 const MAJOR_MIN: u32 = 7;
 
+/// The monitor of all configured Redis servers. Clones share their warnings.
 #[derive(Debug, Clone, Default)]
 pub struct AllRedis {
-    /// By their options and addresses.
-    servers: Vec<(String, Master)>,
+    /// The key is the option and the address.
+    servers: BTreeMap<String, Master>,
     warnings: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl AllRedis {
+    /// Adds a server, with the option that configured it.
     pub fn add(&mut self, option: &str, server: Master) {
         self.servers
-            .push((format!("{option} {}", server.info.addr()), server));
+            .insert(format!("{option} {}", server.info.addr()), server);
     }
 
-    /// What an operator should know of each. What a server does not say is unknown, and never taken as right.
+    /// Returns the current warnings by server. A setting that cannot be read also causes a warning.
     pub fn warnings(&self) -> BTreeMap<String, String> {
         self.warnings
             .lock()
@@ -36,19 +39,19 @@ impl AllRedis {
             .clone()
     }
 
-    /// Asks each. `Err`: one answers that is too old. One that is away may come later.
+    /// Updates the warnings. Fails if a server is too old, but not if one is unavailable.
     pub async fn check(&self) -> Result<(), String> {
-        let answers = self
+        let replies = self
             .servers
             .iter()
             .map(async |(name, server)| (name, info(server).await));
         let mut result = Ok(());
-        for (name, answer) in join_all(answers).await {
-            let warning = match &answer {
-                Ok(info) => judge(info),
+        for (name, reply) in join_all(replies).await {
+            let warning = match &reply {
+                Ok(info) => warning_for(info),
                 Err(error) => Some(format!("its version and settings are unknown: {error}")),
             };
-            if let (Some(warning), Ok(info)) = (&warning, &answer)
+            if let (Some(warning), Ok(info)) = (&warning, &reply)
                 && major(info).is_some_and(|major| major < MAJOR_MIN)
             {
                 result = Err(format!("{name}: {warning}"));
@@ -58,14 +61,15 @@ impl AllRedis {
         result
     }
 
+    /// Repeats [`Self::check`] until the future is dropped.
     pub async fn watch(self) {
         loop {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(INTERVAL).await;
             let _warned = self.check().await;
         }
     }
 
-    /// Logs what is new.
+    /// Stores a server's warning, and logs it if it has changed.
     fn warn(&self, name: &String, warning: Option<String>) {
         let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
         if warnings.get(name) == warning.as_ref() {
@@ -77,7 +81,7 @@ impl AllRedis {
                 warnings.insert(name.clone(), warning);
             }
             None => {
-                tracing::info!(server = name, "its version and settings are right now");
+                tracing::info!(server = name, "its version and settings are now correct");
                 warnings.remove(name);
             }
         }
@@ -86,8 +90,8 @@ impl AllRedis {
 
 async fn info(server: &Master) -> RedisResult<HashMap<String, String>> {
     let limits = AsyncConnectionConfig::new()
-        .set_connection_timeout(Some(REDIS_ANSWER_MAX))
-        .set_response_timeout(Some(REDIS_ANSWER_MAX));
+        .set_connection_timeout(Some(REDIS_TIMEOUT))
+        .set_response_timeout(Some(REDIS_TIMEOUT));
     let mut connection = server.connect(&limits).await?;
     let info: String = redis::cmd("INFO").query_async(&mut connection).await?;
     let facts = info.lines().filter_map(|line| line.split_once(':'));
@@ -100,23 +104,23 @@ fn major(info: &HashMap<String, String>) -> Option<u32> {
     info.get("redis_version")?.split('.').next()?.parse().ok()
 }
 
-fn judge(info: &HashMap<String, String>) -> Option<String> {
-    let says = |name: &str| info.get(name).map_or("unknown", String::as_str);
-    match (major(info), says("maxmemory_policy"), says("aof_enabled")) {
+fn warning_for(info: &HashMap<String, String>) -> Option<String> {
+    let field = |name: &str| info.get(name).map_or("unknown", String::as_str);
+    match (major(info), field("maxmemory_policy"), field("aof_enabled")) {
         (None, ..) => Some("its version is unknown".to_string()),
         (Some(major), ..) if major < MAJOR_MIN => Some(format!(
             "this is Redis {major}, and flashlock needs {MAJOR_MIN} or newer"
         )),
         (_, "noeviction", "1") => None,
         (_, "noeviction", "0") => {
-            Some("it forgets locks when it restarts: set appendonly to yes".to_string())
+            Some("it loses locks when it restarts: set appendonly to yes".to_string())
         }
         (_, "noeviction", _) => Some("its appendonly is unknown, and has to be yes".to_string()),
         (_, "unknown", _) => {
             Some("its maxmemory-policy is unknown, and has to be noeviction".to_string())
         }
         (_, policy, _) => Some(format!(
-            "it drops locks and stock when it is full: set maxmemory-policy {policy} to noeviction"
+            "it evicts locks and stock counts: set maxmemory-policy {policy} to noeviction"
         )),
     }
 }

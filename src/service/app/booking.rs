@@ -1,0 +1,236 @@
+//! Writes an order to the database, and then settles its reservation in Redis.
+
+use std::sync::Arc;
+
+use super::open_sale::OpenSale;
+use crate::domain::activity::Booking;
+use crate::domain::error::Refusal;
+use crate::domain::order::{NewOrder, Order};
+use crate::service::gate::Gate;
+
+/// How often a purchase is attempted while it loses races against others.
+const ATTEMPTS_MAX: u32 = 5;
+
+/// The result of a successful purchase.
+#[derive(Debug)]
+pub enum Outcome {
+    /// The order was written to the database.
+    Booked(Order),
+    /// Redis has reserved the units, and the order will be written after the response.
+    Accepted(Order),
+    /// The idempotency key was used before. This is the current state of that order.
+    Replayed(Order),
+}
+
+/// What is known about a purchase's reservation in Redis.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Reservation {
+    Held,
+    /// Redis did not confirm one, but may have made one in a call that timed out.
+    Unconfirmed,
+}
+
+/// What has to happen in Redis after an attempt to write an order.
+#[derive(Debug)]
+enum Settlement<'a> {
+    Nothing,
+    /// Record that the user has an order which bypassed Redis.
+    RecordBuyer,
+    /// Delete the reservation, because the database now accounts for its units.
+    Confirm(&'a Order),
+    /// Delete the reservation and return these units.
+    Release(NewOrder),
+    /// Like `Release`, without waiting, because Redis may be unresponsive.
+    ReleaseInBackground(NewOrder),
+    /// Release the reservation, after recording the refusal for a buyer who has received 202.
+    Reject(&'a Refusal),
+    /// A job may still book the reservation, so the buyer must not be told that nothing happened.
+    LeaveUndecided,
+}
+
+impl OpenSale {
+    /// Books an order, or finds that it is a replay or has to be refused.
+    pub(super) async fn book(
+        &self,
+        order: Arc<NewOrder>,
+        reservation: Reservation,
+    ) -> Result<Outcome, Refusal> {
+        let result = self.write_with_retries(&order).await;
+        let Some(gate) = self.gate() else {
+            return result;
+        };
+
+        let settlement = match reservation {
+            Reservation::Held => settle_held(&order, &result, self.activity.booking),
+            Reservation::Unconfirmed => settle_unconfirmed(&order, &result, self.activity.booking),
+        };
+        match settlement {
+            Settlement::Nothing => {}
+            Settlement::RecordBuyer => gate.remember(&order.user, order.id),
+            Settlement::Confirm(booked) => gate.booked(std::iter::once(booked)),
+            Settlement::Release(units) => gate.ended(&[units]).await,
+            Settlement::ReleaseInBackground(units) => {
+                let gate = gate.clone();
+                tokio::spawn(async move { gate.ended(&[units]).await });
+            }
+            Settlement::Reject(refusal) => self.reject(gate, &order, refusal).await,
+            Settlement::LeaveUndecided => return Err(Refusal::OutcomeUnknown),
+        }
+        result
+    }
+
+    async fn write_with_retries(&self, order: &Arc<NewOrder>) -> Result<Outcome, Refusal> {
+        for _ in 0..ATTEMPTS_MAX {
+            if let Some(booked) = self.bookings.submit(Arc::clone(order)).await? {
+                return Ok(Outcome::Booked(booked));
+            }
+            if let Some(original) = self.precheck.check(order).await? {
+                return Ok(Outcome::Replayed(original));
+            }
+        }
+        Err(Refusal::Conflict)
+    }
+
+    async fn reject(&self, gate: &Gate, order: &NewOrder, refusal: &Refusal) {
+        if self.activity.booking == Booking::Async
+            && self.store.reject(order, refusal).await.is_err()
+        {
+            // The reservation stays, so that a job will try again.
+            return;
+        }
+        gate.ended(&[returnable_units(order, refusal)]).await;
+        if let Refusal::AlreadyPurchased { order_id, .. } = refusal {
+            gate.remember(&order.user, *order_id);
+        }
+    }
+}
+
+fn settle_held<'a>(
+    order: &NewOrder,
+    result: &'a Result<Outcome, Refusal>,
+    booking: Booking,
+) -> Settlement<'a> {
+    match result {
+        // The batch that wrote the order has confirmed the reservation.
+        Ok(Outcome::Booked(_) | Outcome::Accepted(_)) => Settlement::Nothing,
+        Ok(Outcome::Replayed(original)) if original.is_live() => Settlement::Confirm(original),
+        Ok(Outcome::Replayed(original)) => Settlement::Release(original.into()),
+        Err(Refusal::ActivityPaused) => match booking {
+            // An accepted order waits for the sale to resume.
+            Booking::Async => Settlement::Nothing,
+            Booking::Sync => Settlement::Release(order.clone()),
+        },
+        Err(refusal) if refusal.is_final() => Settlement::Reject(refusal),
+        Err(_) => Settlement::LeaveUndecided,
+    }
+}
+
+fn settle_unconfirmed<'a>(
+    order: &NewOrder,
+    result: &'a Result<Outcome, Refusal>,
+    booking: Booking,
+) -> Settlement<'a> {
+    let refusal = match result {
+        Ok(Outcome::Booked(_)) => return Settlement::RecordBuyer,
+        Ok(Outcome::Accepted(_) | Outcome::Replayed(_)) => return Settlement::Nothing,
+        Err(refusal) => refusal,
+    };
+    match (refusal, booking) {
+        (Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }, _) => {
+            Settlement::LeaveUndecided
+        }
+        // An earlier request may have received 202, and returned units may still fulfil it.
+        (Refusal::SoldOut { .. }, Booking::Async) => Settlement::LeaveUndecided,
+        (_, Booking::Sync) if refusal.is_final() => {
+            Settlement::ReleaseInBackground(returnable_units(order, refusal))
+        }
+        _ => Settlement::Nothing,
+    }
+}
+
+/// Leaves out a SKU that the database reports as sold out, because its count in Redis was too high.
+fn returnable_units(order: &NewOrder, refusal: &Refusal) -> NewOrder {
+    let mut units = order.clone();
+    if let Refusal::SoldOut { sku, .. } = refusal {
+        units.lines.retain(|line| line.sku != *sku);
+    }
+    units
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::domain::order::{Line, OrderId, OrderState};
+
+    fn name(settlement: Settlement) -> String {
+        match settlement {
+            Settlement::Nothing => "nothing".into(),
+            Settlement::RecordBuyer => "record".into(),
+            Settlement::Confirm(_) => "confirm".into(),
+            Settlement::Release(units) => format!("release-{}", units.units()),
+            Settlement::ReleaseInBackground(units) => format!("background-{}", units.units()),
+            Settlement::Reject(_) => "reject".into(),
+            Settlement::LeaveUndecided => "undecided".into(),
+        }
+    }
+
+    #[test]
+    fn each_result_has_its_settlement() {
+        let user = "ann".to_string().try_into().unwrap();
+        let lines = ["cup", "tea"].map(|sku| Line {
+            sku: sku.to_string().try_into().unwrap(),
+            quantity: 1,
+        });
+        let order =
+            NewOrder::new(OrderId::new(Uuid::nil(), &user, "1"), user, lines.to_vec()).unwrap();
+        let live = order.into_order(OrderState::PendingPayment, Timestamp::UNIX_EPOCH);
+        let closed = order.into_order(OrderState::Closed, Timestamp::UNIX_EPOCH);
+        let sold_out = Refusal::SoldOut {
+            sku: lines[0].sku.clone(),
+            left: 0,
+        };
+
+        for (result, expected) in [
+            (
+                Ok(Outcome::Booked(live.clone())),
+                "nothing nothing record record",
+            ),
+            (
+                Ok(Outcome::Replayed(live)),
+                "confirm confirm nothing nothing",
+            ),
+            (
+                Ok(Outcome::Replayed(closed)),
+                "release-2 release-2 nothing nothing",
+            ),
+            (Err(sold_out), "reject reject background-1 undecided"),
+            (
+                Err(Refusal::IdempotencyKeyReused),
+                "reject reject background-2 nothing",
+            ),
+            (
+                Err(Refusal::ActivityPaused),
+                "release-2 nothing nothing nothing",
+            ),
+            (
+                Err(Refusal::Busy),
+                "undecided undecided undecided undecided",
+            ),
+            (
+                Err(Refusal::Internal),
+                "undecided undecided nothing nothing",
+            ),
+        ] {
+            let settlements = [
+                settle_held(&order, &result, Booking::Sync),
+                settle_held(&order, &result, Booking::Async),
+                settle_unconfirmed(&order, &result, Booking::Sync),
+                settle_unconfirmed(&order, &result, Booking::Async),
+            ];
+            assert_eq!(settlements.map(name).join(" "), expected, "{result:?}");
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Decides replays and refusals from one database read that concurrent purchases share.
+//!
+//! The reads are ordered: reservations, then stock, then orders. A reservation that has just become
+//! an order is therefore found, and the buyer of the last unit is never told that it is sold out.
+
+mod buyer_index;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use uuid::Uuid;
+
+use super::admission::GateClient;
+use super::batch::Batcher;
+use super::deadline::Deadline;
+use super::limit::Limits;
+use crate::domain::activity::Sku;
+use crate::domain::error::Refusal;
+use crate::domain::order::{NewOrder, Order};
+use crate::service::store::{Stock, Store};
+use buyer_index::BuyerIndex;
+
+const BATCH_SIZE: usize = 512;
+/// Purchases skip the pre-check for this long after one has found the activity open and in stock.
+const SKIP_TIME: Duration = Duration::from_secs(1);
+
+/// The existing order for a replay, `None` if the purchase may proceed, or the reason why it may
+/// not.
+pub(super) type Verdict = Result<Option<Order>, Refusal>;
+
+#[derive(Debug)]
+pub(super) struct Precheck {
+    reads: Batcher<Arc<NewOrder>, Finding>,
+    skip: Deadline,
+}
+
+#[derive(Debug)]
+struct Finding {
+    verdict: Verdict,
+    /// Whether Redis held a reservation for the purchase before the database was read.
+    was_reserved: bool,
+}
+
+struct Reader {
+    activity: Uuid,
+    store: Store,
+    gate: Option<Arc<GateClient>>,
+    limits: Arc<Limits>,
+    skip: Deadline,
+    buyers: Mutex<BuyerIndex>,
+}
+
+impl Precheck {
+    pub fn new(
+        activity: Uuid,
+        store: Store,
+        gate: Option<Arc<GateClient>>,
+        limits: Arc<Limits>,
+    ) -> Self {
+        let skip = Deadline::expired();
+        let reader = Arc::new(Reader {
+            activity,
+            store,
+            gate,
+            limits,
+            skip: skip.clone(),
+            buyers: Mutex::new(BuyerIndex::new(activity)),
+        });
+        // "look" is the released value of the metric's label.
+        let reads = Batcher::new("look", BATCH_SIZE, 1, move |orders| {
+            Arc::clone(&reader).read(orders)
+        });
+        Self { reads, skip }
+    }
+
+    /// Returns whether purchases are likely to succeed, so that a pre-check would be wasted.
+    pub fn can_skip(&self) -> bool {
+        self.skip.is_pending()
+    }
+
+    /// Checks a purchase against a read that starts after this call.
+    pub async fn check(&self, order: &Arc<NewOrder>) -> Verdict {
+        self.find(order).await?.verdict
+    }
+
+    /// Checks a purchase that has just arrived. One that has a reservation from an earlier request
+    /// proceeds even without stock: if it were refused here, it could still be booked once units
+    /// are returned.
+    pub async fn check_on_arrival(&self, order: &Arc<NewOrder>) -> Verdict {
+        let finding = self.find(order).await?;
+        match finding.verdict {
+            Err(Refusal::SoldOut { .. }) if finding.was_reserved => Ok(None),
+            verdict => verdict,
+        }
+    }
+
+    async fn find(&self, order: &Arc<NewOrder>) -> Result<Finding, Refusal> {
+        let finding = self.reads.submit(Arc::clone(order)).await?;
+        if finding.verdict.is_err() {
+            self.skip.set(Duration::ZERO);
+        }
+        Ok(finding)
+    }
+}
+
+impl Reader {
+    async fn read(self: Arc<Self>, purchases: Vec<Arc<NewOrder>>) -> Result<Vec<Finding>, Refusal> {
+        let reservations = match &self.gate {
+            Some(gate) => gate.reservations(&purchases).await,
+            None => Vec::new(),
+        };
+        let stock = self.store.stock(self.activity).await?;
+        let orders = self.existing_orders(&purchases, &stock).await?;
+
+        self.limits.resize(&stock);
+        self.skip.set(skip_time(&stock));
+
+        let findings = purchases
+            .iter()
+            .enumerate()
+            .map(|(index, purchase)| Finding {
+                verdict: decide(purchase, &stock, &orders),
+                was_reserved: reservations.get(index) == Some(&true),
+            });
+        Ok(findings.collect())
+    }
+
+    /// Queries orders only for buyers who may have one or may get one. A spike before the opening
+    /// or after the sell-out therefore costs just the read of the stock.
+    async fn existing_orders(
+        &self,
+        purchases: &[Arc<NewOrder>],
+        stock: &Stock,
+    ) -> Result<Vec<Order>, Refusal> {
+        let mut buyers = self.buyers.lock().await;
+        let unavailable: Vec<&Sku> = purchases
+            .iter()
+            .filter_map(|purchase| unavailable_sku(purchase, stock))
+            .collect();
+        if !unavailable.is_empty() {
+            buyers.refresh(&self.store, stock, &unavailable).await?;
+        }
+
+        let candidates: Vec<_> = purchases
+            .iter()
+            .filter(|purchase| {
+                unavailable_sku(purchase, stock).is_none() || buyers.may_contain(purchase)
+            })
+            .cloned()
+            .collect();
+        self.store.orders_of(self.activity, &candidates).await
+    }
+}
+
+/// Checks, in order of precedence: a replay, the user's other order, the activity's phase, and the
+/// stock.
+fn decide(purchase: &NewOrder, stock: &Stock, orders: &[Order]) -> Verdict {
+    if let Some(original) = orders.iter().find(|order| order.id == purchase.id) {
+        if original.lines != purchase.lines {
+            return Err(Refusal::IdempotencyKeyReused);
+        }
+        return Ok(Some(original.clone()));
+    }
+
+    let mut live = orders.iter().filter(|order| order.is_live());
+    if let Some(other) = live.find(|order| order.user_id == purchase.user) {
+        return Err(Refusal::AlreadyPurchased {
+            order_id: other.id,
+            status: other.status,
+        });
+    }
+
+    stock.check_open()?;
+    match stock.short_of(&purchase.lines) {
+        Some(sku) => Err(Refusal::SoldOut {
+            sku: sku.clone(),
+            left: stock.left_of(sku),
+        }),
+        None => Ok(None),
+    }
+}
+
+/// Returns a SKU of the purchase that cannot be sold now. Any original of a replay contains that
+/// SKU too.
+fn unavailable_sku<'a>(purchase: &'a NewOrder, stock: &Stock) -> Option<&'a Sku> {
+    let is_closed = stock.check_open().is_err();
+    let first = purchase.lines.first().map(|line| &line.sku);
+    stock
+        .short_of(&purchase.lines)
+        .or(first.filter(|_| is_closed))
+}
+
+/// Returns how long pre-checks may be skipped. They resume a second before the activity closes.
+fn skip_time(stock: &Stock) -> Duration {
+    let has_units = stock.skus.values().any(|units| units.left > 0);
+    if !has_units || stock.check_open().is_err() {
+        return Duration::ZERO;
+    }
+    let remaining =
+        Duration::try_from(stock.closes_at.duration_since(stock.now)).unwrap_or_default();
+    SKIP_TIME.min(remaining.saturating_sub(SKIP_TIME))
+}

@@ -1,0 +1,132 @@
+//! The job that maintains the gates, which reserve stock in Redis. It loads and corrects their
+//! counts, books abandoned reservations, and deletes the gates of ended activities.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use uuid::Uuid;
+
+use super::CONCURRENCY;
+use crate::domain::error::Refusal;
+use crate::service::app::booking::Reservation;
+use crate::service::app::{App, lock};
+use crate::service::gate::{self, Gate, Reconciled};
+use crate::service::store::Watched;
+
+/// With more gates than this, the shards take turns over several runs.
+const GATES_PER_RUN: usize = 1000;
+
+/// Activities that are reconciled together, and their gates in the same order.
+#[derive(Default)]
+struct Shard {
+    activities: Vec<Watched>,
+    gates: Vec<Gate>,
+}
+
+impl App {
+    /// Reconciles Redis with the database for the current activities. Always returns `false`: no
+    /// work remains.
+    pub async fn heal_gates(&self) -> Result<bool, Refusal> {
+        let mut shards: BTreeMap<u8, Shard> = BTreeMap::new();
+        let mut ids = HashSet::new();
+        for activity in self.store.watched().await? {
+            if activity.strategy.has_gate()
+                && let Ok(redis) = self.servers.redis(activity.strategy)
+            {
+                ids.insert(activity.id);
+                let shard = shards.entry(gate::shard(activity.id)).or_default();
+                shard.gates.push(Gate::new(activity.id, redis));
+                shard.activities.push(activity);
+            }
+        }
+        lock(&self.gate_alarms).retain(|id, _| ids.contains(id));
+
+        let turns = ids.len().div_ceil(GATES_PER_RUN).max(1);
+        let turn = self.gate_runs.fetch_add(1, Ordering::Relaxed) % turns;
+        shards.retain(|number, _| usize::from(*number) % turns == turn);
+        stream::iter(shards.into_values())
+            .for_each_concurrent(CONCURRENCY, |shard| self.reconcile_shard(shard))
+            .await;
+
+        metrics::gauge!("flashlock_gates_not_ready").set(lock(&self.gate_alarms).len() as f64);
+        Ok(false)
+    }
+
+    /// Only the process that holds the shard's lease does the work, and any process that has an
+    /// alarm to clear.
+    async fn reconcile_shard(&self, Shard { activities, gates }: Shard) {
+        let has_alarm = gates
+            .iter()
+            .any(|gate| lock(&self.gate_alarms).contains_key(&gate.activity));
+        let results = match gates[0].claim_healing().await {
+            Ok(false) if !has_alarm => return,
+            Ok(_) => gate::reconcile_shard(&self.store, &gates).await,
+            Err(refusal) => Err(refusal),
+        };
+        let results =
+            results.unwrap_or_else(|refusal| gates.iter().map(|_| Err(refusal.clone())).collect());
+
+        for ((activity, gate), result) in activities.iter().zip(&gates).zip(results) {
+            let result = async { self.follow_up(activity, gate, result?).await }.await;
+            self.update_alarm(activity.id, result);
+        }
+    }
+
+    async fn follow_up(
+        &self,
+        activity: &Watched,
+        gate: &Gate,
+        reconciled: Reconciled,
+    ) -> Result<(), Refusal> {
+        self.record_drift(activity.id, &reconciled).await?;
+        if activity.is_over && reconciled.holds == 0 {
+            gate.remove().await?;
+            self.store.settled(activity.id).await?;
+        }
+
+        // Reservations wait during a pause. After the end, booking them records their rejection.
+        if !reconciled.orphans.is_empty() && (reconciled.sells || activity.is_over) {
+            let sale = self.sale(activity.id).await?;
+            self.tasks.spawn(async move {
+                // The previous run's attempt may still be waiting for the database.
+                let Ok(_recovering) = sale.orphan_recovery.try_lock() else {
+                    return;
+                };
+                let orphans = reconciled.orphans.into_iter().map(Arc::new);
+                join_all(orphans.map(|order| sale.book(order, Reservation::Held))).await;
+            });
+        }
+        Ok(())
+    }
+
+    /// Records the counts that were wrong. The initial load of a count is not drift.
+    pub(super) async fn record_drift(
+        &self,
+        id: Uuid,
+        reconciled: &Reconciled,
+    ) -> Result<(), Refusal> {
+        for correction in &reconciled.corrections {
+            if let Some(previous) = correction.was {
+                let drift = correction.became.abs_diff(previous);
+                metrics::histogram!("flashlock_gate_drift_units").record(drift as f64);
+                self.store.record_correction(id, correction).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn update_alarm(&self, activity: Uuid, result: Result<(), Refusal>) {
+        let mut alarms = lock(&self.gate_alarms);
+        let Err(error) = result else {
+            alarms.remove(&activity);
+            return;
+        };
+        let alarm = format!("the gate is not ready: {error}");
+        if alarms.insert(activity, alarm.clone()).as_ref() != Some(&alarm) {
+            tracing::error!(%activity, "{alarm}");
+        }
+    }
+}

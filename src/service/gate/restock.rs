@@ -1,0 +1,82 @@
+//! Calls `lua/restock.lua`, which releases reservations and corrects stock counts.
+
+use std::sync::LazyLock;
+
+use redis::{RedisResult, Script};
+
+use super::{Gate, log_failure};
+use crate::domain::activity::Sku;
+use crate::domain::order::NewOrder;
+
+/// Releasing this many orders in one call blocks Redis for less than a millisecond.
+pub(super) const BATCH_SIZE: usize = 100;
+
+static SCRIPT: LazyLock<Script> =
+    LazyLock::new(|| Script::new(include_str!("../../../lua/restock.lua")));
+
+/// A compare-and-set of one SKU's count.
+pub(super) struct CountUpdate {
+    pub sku: Sku,
+    pub expected_count: Option<i64>,
+    pub expected_version: Option<i64>,
+    pub new_count: i64,
+}
+
+pub(super) enum UpdateResult {
+    Applied {
+        previous: Option<i64>,
+    },
+    /// The count has changed since it was read.
+    Skipped,
+}
+
+impl Gate {
+    /// Returns the units of refused or closed orders, once each, and lets their users buy again.
+    /// Failures are logged and left to reconciliation.
+    pub async fn ended(&self, orders: &[NewOrder]) {
+        for batch in orders.chunks(BATCH_SIZE) {
+            if let Err(error) = self.restock(&[], batch).await {
+                return log_failure(&error);
+            }
+        }
+    }
+
+    /// Applies `updates` and releases `ended` atomically. A new count must already include the
+    /// released units.
+    pub(super) async fn restock(
+        &self,
+        updates: &[CountUpdate],
+        ended: &[NewOrder],
+    ) -> RedisResult<Vec<UpdateResult>> {
+        let mut call = SCRIPT.prepare_invoke();
+        call.key(&self.left).key(&self.holds).key(&self.buyers);
+        call.arg(updates.len());
+        for update in updates {
+            call.arg(update.sku.as_ref())
+                .arg(number_or_empty(update.expected_count))
+                .arg(number_or_empty(update.expected_version))
+                .arg(update.new_count);
+        }
+        for order in ended {
+            call.arg(order.id.purchase.to_string())
+                .arg(order.user.as_ref())
+                .arg(order.lines.len());
+            for line in &order.lines {
+                call.arg(line.sku.as_ref()).arg(line.quantity);
+            }
+        }
+
+        let replies: Vec<Option<String>> = call.invoke_async(&mut self.redis.clone()).await?;
+        let results = replies.into_iter().map(|reply| match reply {
+            Some(previous) => UpdateResult::Applied {
+                previous: previous.parse().ok(),
+            },
+            None => UpdateResult::Skipped,
+        });
+        Ok(results.collect())
+    }
+}
+
+fn number_or_empty(number: Option<i64>) -> String {
+    number.map(|number| number.to_string()).unwrap_or_default()
+}

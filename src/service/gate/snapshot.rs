@@ -1,0 +1,140 @@
+//! Reads stock counts and reservations from Redis.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use redis::{RedisResult, Value, cmd, from_redis_value_ref, pipe};
+use serde::Serialize;
+
+use super::Gate;
+use crate::domain::activity::Sku;
+use crate::domain::error::Refusal;
+use crate::domain::order::{NewOrder, OrderId};
+
+/// Appended to a SKU, this names the version field of its count. No SKU contains it.
+const VERSION_SUFFIX: char = '#';
+
+/// A reservation: an order that Redis has admitted and that is not known to be in the database.
+#[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
+pub struct Hold {
+    #[serde(flatten)]
+    pub order: NewOrder,
+    /// The time of admission, by the clock of Redis.
+    pub admitted_at: Timestamp,
+    pub age_ms: i64,
+}
+
+/// The contents of a gate when it was read.
+#[derive(Debug, Default)]
+pub struct Snapshot {
+    /// The unreserved units under `SKU`, and the version of that count under `SKU#`.
+    pub left: HashMap<String, i64>,
+    pub holds: Vec<Hold>,
+}
+
+impl Snapshot {
+    pub(crate) fn counts(&self) -> BTreeMap<String, i64> {
+        self.left
+            .iter()
+            .filter(|(field, _)| !field.ends_with(VERSION_SUFFIX))
+            .map(|(sku, units)| (sku.clone(), *units))
+            .collect()
+    }
+
+    pub(super) fn count(&self, sku: &Sku) -> Option<i64> {
+        self.left.get(sku.as_ref()).copied()
+    }
+
+    pub(super) fn version(&self, sku: &Sku) -> Option<i64> {
+        self.left.get(&format!("{sku}{VERSION_SUFFIX}")).copied()
+    }
+}
+
+impl Gate {
+    /// Returns the order's reservation, if it has one.
+    pub async fn hold(&self, id: OrderId) -> Result<Option<Hold>, Refusal> {
+        let purchase = id.purchase.to_string();
+        let (time, record): (_, Option<String>) = pipe()
+            .cmd("TIME")
+            .hget(&self.holds, &purchase)
+            .query_async(&mut self.redis.clone())
+            .await?;
+        Ok(record.and_then(|record| self.parse_hold(&purchase, &record, time_ms(time))))
+    }
+
+    /// Returns whether each of the orders has a reservation.
+    pub async fn are_held(&self, orders: &[Arc<NewOrder>]) -> Result<Vec<bool>, Refusal> {
+        let ids: Vec<String> = orders
+            .iter()
+            .map(|order| order.id.purchase.to_string())
+            .collect();
+        let records: Vec<Option<String>> =
+            self.query(cmd("HMGET").arg(&self.holds).arg(ids)).await?;
+        Ok(records.iter().map(Option::is_some).collect())
+    }
+
+    /// Returns a snapshot of the counts and the reservations.
+    pub async fn picture(&self) -> Result<Snapshot, Refusal> {
+        read_all(std::slice::from_ref(self))
+            .await?
+            .pop()
+            .ok_or(Refusal::Internal)?
+    }
+
+    fn parse_snapshot(&self, [left, holds, time]: &[Value; 3]) -> RedisResult<Snapshot> {
+        let records: HashMap<String, String> = from_redis_value_ref(holds)?;
+        let now_ms = time_ms(from_redis_value_ref(time)?);
+        let holds = records
+            .iter()
+            .filter_map(|(purchase, record)| self.parse_hold(purchase, record, now_ms))
+            .collect();
+        Ok(Snapshot {
+            left: from_redis_value_ref(left)?,
+            holds,
+        })
+    }
+
+    fn parse_hold(&self, purchase: &str, record: &str, now_ms: i64) -> Option<Hold> {
+        let (admitted_ms, json) = record.split_once(' ')?;
+        let admitted_ms: i64 = admitted_ms.parse().ok()?;
+        let (user, lines) = serde_json::from_str(json).ok()?;
+        let id = OrderId {
+            activity: self.activity,
+            purchase: purchase.parse().ok()?,
+        };
+        Some(Hold {
+            order: NewOrder { id, user, lines },
+            admitted_at: Timestamp::from_millisecond(admitted_ms).ok()?,
+            age_ms: now_ms - admitted_ms,
+        })
+    }
+}
+
+/// Reads gates of one shard in a single pipeline. A damaged key fails only its own gate.
+pub(super) async fn read_all(gates: &[Gate]) -> Result<Vec<Result<Snapshot, Refusal>>, Refusal> {
+    let Some(first) = gates.first() else {
+        return Ok(Vec::new());
+    };
+
+    let mut read = pipe();
+    read.ignore_errors();
+    for gate in gates {
+        // The counts come first, so that an admission between the two reads shows up as a changed
+        // count when reconciliation writes.
+        read.hgetall(&gate.left).hgetall(&gate.holds).cmd("TIME");
+    }
+    let replies: Vec<Value> = read.query_async(&mut first.redis.clone()).await?;
+
+    let (per_gate, _) = replies.as_chunks();
+    Ok(gates
+        .iter()
+        .zip(per_gate)
+        .map(|(gate, replies)| Ok(gate.parse_snapshot(replies)?))
+        .collect())
+}
+
+/// Converts a reply to `TIME` into Unix milliseconds.
+pub(crate) fn time_ms((seconds, microseconds): (i64, i64)) -> i64 {
+    seconds * 1000 + microseconds / 1000
+}

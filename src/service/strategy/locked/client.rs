@@ -1,0 +1,60 @@
+//! Adapts the lock library to the service's [`Lock`] trait.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use super::{Held, Lock};
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::lock::{AcquireError, LockClient, LockGuard, LockOptions};
+
+/// The watchdog stops renewing after this time, which exceeds any critical section.
+const HOLD_MAX: Duration = Duration::from_secs(30);
+
+#[async_trait]
+impl Lock for LockClient {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+        let settings = activity.lock.unwrap_or_default();
+        let ttl = settings.ttl();
+        let hold_max = if settings.watchdog {
+            HOLD_MAX.max(ttl)
+        } else {
+            ttl
+        };
+        let client = self.with(LockOptions {
+            wait: settings.wait(),
+            ttl,
+            hold_max,
+        });
+
+        let name = activity.id.to_string().parse().map_err(Refusal::invalid)?;
+        match LockClient::acquire(&client, &name).await {
+            Ok(guard) => Ok(Box::new(guard)),
+            Err(AcquireError::Busy) => Err(Refusal::Busy),
+            Err(error @ (AcquireError::Unavailable(_) | AcquireError::Unknown(_))) => {
+                tracing::warn!(%error, "cannot acquire the lock");
+                Err(Refusal::Unavailable {
+                    server: "the lock server",
+                })
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Held for LockGuard {
+    fn token(&self) -> Option<i64> {
+        self.fencing_token()
+    }
+
+    fn is_held(&self) -> bool {
+        LockGuard::is_held(self)
+    }
+
+    async fn release(self: Box<Self>) {
+        if let Err(error) = LockGuard::release(*self).await {
+            tracing::warn!(%error, "a lock was not released in time");
+        }
+    }
+}
