@@ -5,4 +5,6 @@ pub mod advise;
 pub mod bench;
 pub mod lab;
 pub mod report;
+mod run;
 pub mod server;
+mod text;

@@ -1,0 +1,116 @@
+//! Builds `report.json` (see `docs/report.schema.json`) and `faults.json`. Neither is translated.
+
+use serde_json::{Value as Json, json};
+
+use crate::harness::run::{NO_OVERSELLING, Outcome, Row, Run};
+
+const SCHEMA_VERSION: u8 = 2;
+
+/// Returns the content of `report.json`.
+pub(in crate::harness::report) fn report(run: &Run) -> Json {
+    let results: Json = run
+        .results
+        .iter()
+        .filter(|row| !row.trial.is_twin)
+        .map(|row| result(run, row))
+        .collect();
+    let curves: Json = run.curves.iter().map(|row| result(run, row)).collect();
+
+    json!({
+        "schema": SCHEMA_VERSION,
+        "outcome": run.outcome,
+        "validity": validity(run),
+        "plan": run.plan,
+        "environment": run.environment,
+        "results": results,
+        "loads": run.loads,
+        "curves": curves,
+        "faults": run.faults,
+    })
+}
+
+/// Returns the content of `faults.json`. A journal that does not name its scenario yields `null`.
+pub(in crate::harness::report) fn faults(run: &Run) -> Json {
+    run.faults.iter().map(scenario).collect()
+}
+
+fn validity(run: &Run) -> Json {
+    let control = run.results.iter().find(|row| row.is_control());
+    json!({
+        "is_valid": run.outcome != Outcome::NotValid,
+        "control_oversold": control.map(|row| [row.oversold_in, row.trials]),
+        "a_a_band": run.band().and_then(|(_, ratio)| ratio.interval),
+        "client_bound": names_where(run, Row::is_client_bound),
+        "disturbed": names_where(run, |row| row.void > 0),
+    })
+}
+
+fn names_where(run: &Run, predicate: fn(&Row) -> bool) -> Json {
+    run.results
+        .iter()
+        .filter(|row| predicate(row))
+        .map(|row| row.name.as_str())
+        .collect()
+}
+
+/// Returns the fields of `row`, extended by a summary that includes its capacity and its faults.
+fn result(run: &Run, row: &Row) -> Json {
+    let worst_count = |id| {
+        run.faults_of(row)
+            .chain([row])
+            .map(|row| row.checks[id].count)
+            .max()
+    };
+    let (lock, database) = run.durability(row);
+    let summary = json!({
+        "strategy": row.trial.strategy,
+        "database": row.trial.database,
+        "guard": row.trial.guard,
+        "booking": row.trial.booking,
+        "batch_max": row.trial.batch_max,
+        "selling_rate_per_s": row.throughput(),
+        "time_to_sell_out_s": row.figure("time_to_sell_out_s"),
+        "answers_per_s_after": row.figure("answers_per_s_after"),
+        "capacity_per_s": run.capacity(row).map(|capacity| capacity.value),
+        "durability": {"lock": lock, "database": database},
+        "safety": {
+            "verdict": run.verdict(row),
+            "oversold": worst_count(NO_OVERSELLING),
+            "duplicate_orders": worst_count("S3"),
+            "lost_orders": worst_count("S4"),
+            "phantom_orders": worst_count("S5"),
+        },
+    });
+
+    let mut result = json!(row);
+    if let Json::Object(fields) = &mut result
+        && let Json::Object(summary) = summary
+    {
+        fields.extend(summary);
+    }
+    result
+}
+
+fn scenario(row: &Row) -> Option<Json> {
+    let scenario = row.scenario.as_ref()?;
+    let id = row.scenario_id()?;
+    Some(json!({
+        "cell": scenario.name,
+        "strategy": id.strategy,
+        "fault": id.fault,
+        "point": id.point,
+        "guard": if row.kind().has_lock() { id.guard } else { "–" },
+        "verdict": row.observed_verdict().to_string(),
+        "expected": row.expected_verdict().to_string(),
+        "is_expected": row.expectation().is_met(),
+        "why": scenario.why,
+        "oversold": row.oversold_units(),
+        "refused_by_fence": row.figure("refused_by_fence"),
+        "selling_rate_during": row.figure("selling_rate_during"),
+        "recovery_ms": row.figure("recovery_ms"),
+        "unknown": row.figure("unanswered"),
+        "unsold": row.figure("unsold"),
+        "overlap_belief_ms": row.figure("overlap_belief_ms"),
+        "landed": row.is_fault_confirmed(),
+    }))
+}

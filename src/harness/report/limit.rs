@@ -1,0 +1,161 @@
+//! Performance thresholds (`--fail-if`).
+
+use std::str::FromStr;
+
+use super::baseline::counterpart;
+use crate::harness::bench::figure;
+use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
+
+/// A condition that fails a run, such as `redis-lua.selling_rate_per_s < 0.9 * baseline`.
+///
+/// The left side is a strategy or a row name, a dot and a metric. The operator is `<` or `>`. The
+/// right side is a number, `baseline`, or their product.
+#[derive(Debug, Clone)]
+pub struct Limit {
+    /// The condition as the user wrote it.
+    source: String,
+    /// The name of a strategy or of one row.
+    subject: String,
+    metric: &'static str,
+    operator: Operator,
+    threshold: Threshold,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Operator {
+    Below,
+    Above,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Threshold {
+    Absolute(f64),
+    TimesBaseline(f64),
+}
+
+impl FromStr for Limit {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::parse(text).ok_or_else(|| {
+            "expected a condition on a metric of report.json, such as \
+             'redis-lua.selling_rate_per_s < 0.9 * baseline'"
+                .to_string()
+        })
+    }
+}
+
+impl Limit {
+    fn parse(source: &str) -> Option<Self> {
+        let (left, right) = source.split_once(['<', '>'])?;
+        let (subject, metric) = left.trim().split_once('.')?;
+        let operator = if source.contains('<') {
+            Operator::Below
+        } else {
+            Operator::Above
+        };
+
+        Some(Self {
+            source: source.to_string(),
+            subject: subject.to_string(),
+            metric: figure::all().find(|known| known.name == metric)?.name,
+            operator,
+            threshold: Threshold::parse(right)?,
+        })
+    }
+
+    /// Returns a message for each row that meets the condition, or that lacks a metric which its
+    /// baseline has. Fails if the condition cannot be evaluated.
+    pub(super) fn breaches(
+        &self,
+        run: &Run,
+        baseline: Option<&Run>,
+    ) -> Result<Vec<String>, String> {
+        let source = &self.source;
+        let rows = run.results.iter().chain(&run.loads);
+        let mut breaches = Vec::new();
+        let mut is_measured = false;
+
+        for row in rows.filter(|row| self.applies_to(row)) {
+            let name = &row.name;
+            let new = row.figure(self.metric);
+            let old = baseline.and_then(|run| counterpart(row, run)?.figure(self.metric));
+            is_measured |= new.or(old).is_some();
+
+            if let Some(new) = new {
+                let bound = self.bound(baseline, old)?;
+                if self.operator.holds(new, bound) {
+                    breaches.push(format!(
+                        "{source}: {name} has {new:.1}, and the limit is {bound:.1}"
+                    ));
+                }
+            } else if let Some(old) = old {
+                breaches.push(format!(
+                    "{source}: {name} has none, and the baseline has {old:.1}"
+                ));
+            }
+        }
+
+        if !is_measured {
+            return Err(format!("{source}: this run did not measure that metric"));
+        }
+        Ok(breaches)
+    }
+
+    fn applies_to(&self, row: &Row) -> bool {
+        let trial = &row.trial;
+        let is_representative = match trial.lasts_ms {
+            None => trial.pay_window_s.is_none(),
+            // A capacity ramp ends in overload, so its other metrics are not representative.
+            Some(_) => {
+                trial.load_percent == Some(TYPICAL_LOAD_PERCENT)
+                    || self.metric == figure::CAPACITY.name
+            }
+        };
+        let matches_strategy = trial.strategy == self.subject && is_representative;
+        !trial.is_twin && (matches_strategy || row.name == self.subject)
+    }
+
+    /// Resolves the threshold for a row whose value in `baseline` is `old`.
+    fn bound(&self, baseline: Option<&Run>, old: Option<f64>) -> Result<f64, String> {
+        let source = &self.source;
+        match self.threshold {
+            Threshold::Absolute(bound) => Ok(bound),
+            Threshold::TimesBaseline(_) if baseline.is_none() => {
+                Err(format!("{source}: `baseline` requires --against"))
+            }
+            Threshold::TimesBaseline(factor) => old
+                .map(|old| factor * old)
+                .ok_or_else(|| format!("{source}: the baseline did not measure that metric")),
+        }
+    }
+}
+
+impl Operator {
+    fn holds(self, value: f64, bound: f64) -> bool {
+        match self {
+            Self::Below => value < bound,
+            Self::Above => value > bound,
+        }
+    }
+}
+
+impl Threshold {
+    fn parse(source: &str) -> Option<Self> {
+        let (baselines, numbers): (Vec<_>, Vec<_>) = source
+            .split('*')
+            .map(str::trim)
+            .partition(|factor| *factor == "baseline");
+        let number = match numbers.as_slice() {
+            [] => 1.0,
+            [number] => number.parse().ok()?,
+            _ => return None,
+        };
+
+        if baselines.is_empty() {
+            Some(Self::Absolute(number))
+        } else {
+            Some(Self::TimesBaseline(number))
+        }
+    }
+}

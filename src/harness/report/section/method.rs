@@ -1,0 +1,145 @@
+//! The sections on a run's validity, its environment and how to reproduce it.
+
+use std::path::Path;
+
+use serde_json::Value as Json;
+
+use crate::domain::activity::Guard;
+use crate::harness::report::document::{Cell, Section, Table};
+use crate::harness::run::{DURABILITY_FIELD, Row, Run};
+use crate::harness::text::{Text, by_id, text};
+
+/// The field of a fault plan that holds the positional arguments of `flashlock faults`.
+const POSITIONAL_FIELD: &str = "only";
+
+/// Reports the control, the A/A ratio, and anything that disturbed the measurements.
+pub(super) fn validity(run: &Run) -> Section {
+    let control = run
+        .results
+        .iter()
+        .find(|row| row.is_control() && row.has_guard(Guard::None));
+    let oversold = control.map_or(Cell::Missing, |row| {
+        Cell::Text(text!(
+            "count-of-total",
+            count = row.oversold_in,
+            total = row.trials
+        ))
+    });
+    let a_a_ratio = Cell::value(run.band().map(|(_, ratio)| ratio));
+
+    let planned = run.plan["blocks"].as_u64().unwrap_or(0);
+    let completed = run.choices().map(|row| row.trials).max().unwrap_or(0);
+    let blocks = Cell::Text(text!("count-of-total", count = completed, total = planned));
+
+    let client_bound = results_where(run, Row::is_client_bound);
+    let disturbed = results_where(run, |row| row.void > 0);
+
+    let rows = [
+        vec![Cell::Text(text!("validity-control")), oversold],
+        vec![Cell::Text(text!("validity-a-a-ratio")), a_a_ratio],
+        vec![Cell::Text(text!("validity-blocks")), blocks],
+        vec![Cell::Text(text!("validity-client-bound")), client_bound],
+        vec![Cell::Text(text!("validity-disturbed")), disturbed],
+    ];
+    let table = Table::new([Text::EMPTY], rows);
+    Section::new(text!("validity-title"), text!("validity-note"), table)
+}
+
+fn results_where(run: &Run, predicate: fn(&Row) -> bool) -> Cell {
+    let labels: Vec<_> = run
+        .results
+        .iter()
+        .filter(|row| predicate(row))
+        .map(Row::label)
+        .collect();
+    if labels.is_empty() {
+        Cell::Text(text!("validity-none"))
+    } else {
+        Cell::list(labels)
+    }
+}
+
+/// Lists the run's options and the settings that the machine and the servers reported.
+pub(super) fn environment(run: &Run) -> Section {
+    let mut rows = Vec::new();
+    for (name, value) in plan_fields(run) {
+        rows.push(["plan".into(), by_id::field(name), value.to_string().into()]);
+    }
+    for (server, settings) in &run.environment {
+        for (name, value) in settings {
+            let server = Text::from(server.as_str());
+            if name == DURABILITY_FIELD {
+                rows.push([server, text!("durability"), by_id::durability(value)]);
+            } else {
+                rows.push([server, by_id::field(name), value.as_str().into()]);
+            }
+        }
+    }
+
+    let rows = rows.into_iter().map(|row| row.map(Cell::Text).into());
+    let table = Table::new([Text::EMPTY; 2], rows);
+    Section::new(text!("environment-title"), text!("environment-note"), table)
+}
+
+/// Lists the commands that repeat the run or analyse it again.
+pub(super) fn reproduction(run: &Run, dir: &Path) -> Section {
+    let dir = dir.display();
+    let subcommand = if run.results.is_empty() && run.curves.is_empty() {
+        "faults"
+    } else {
+        "compare"
+    };
+    let arguments: Vec<_> = plan_fields(run)
+        .filter_map(|(name, value)| to_argument(name, value))
+        .collect();
+    let arguments = arguments.join(" ");
+
+    let rows = [
+        command_row(text!("reproduce-run"), format!("{subcommand} {arguments}")),
+        command_row(text!("reproduce-report"), format!("report {dir}")),
+        command_row(text!("reproduce-check"), format!("check {dir}")),
+        command_row(text!("reproduce-advise"), format!("advise --run {dir}")),
+    ];
+    let table = Table::new([Text::EMPTY], rows);
+    Section::new(text!("reproduce-title"), Text::EMPTY, table)
+}
+
+fn command_row(purpose: Text, arguments: String) -> Vec<Cell> {
+    vec![
+        Cell::Text(purpose),
+        Cell::text(format!("flashlock {arguments}")),
+    ]
+}
+
+fn plan_fields(run: &Run) -> impl Iterator<Item = (&String, &Json)> {
+    run.plan.as_object().into_iter().flatten()
+}
+
+/// Converts a field of `plan.json` back into a command-line argument, unless it is unset.
+fn to_argument(name: &str, value: &Json) -> Option<String> {
+    let flag = format!("--{}", name.replace('_', "-"));
+    match value {
+        Json::Null | Json::Bool(false) => None,
+        Json::Bool(true) => Some(flag),
+        Json::Number(_) | Json::String(_) => Some(format!("{flag} {}", unquoted(value))),
+        Json::Array(values) if values.is_empty() => None,
+        Json::Array(values) if name == POSITIONAL_FIELD => Some(join(values, " ")),
+        Json::Array(values) => Some(format!("{flag} {}", join(values, ","))),
+        // The only object in a plan is the value of `--vary`.
+        Json::Object(_) => {
+            let values = join(value["values"].as_array()?, ",");
+            Some(format!("{flag} {}={values}", unquoted(&value["name"])))
+        }
+    }
+}
+
+fn join(values: &[Json], separator: &str) -> String {
+    let values: Vec<_> = values.iter().map(unquoted).collect();
+    values.join(separator)
+}
+
+fn unquoted(value: &Json) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_string)
+}

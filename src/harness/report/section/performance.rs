@@ -1,0 +1,262 @@
+//! The sections on throughput, latency, capacity and cost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::harness::bench::figure::{ANSWERS, COST, Figure, LATENCY, SPEED};
+use crate::harness::report::document::{Cell, Chart, LineChart, MISSING, Section, Series, Table};
+use crate::harness::run::{
+    Difference, Point, Row, Run, TYPICAL_LOAD_PERCENT, Value, format_number,
+};
+use crate::harness::text::{Text, by_id, text};
+
+/// With fewer blocks than this, a single disturbance could decide the ranking.
+const RANKED_BLOCKS_MIN: usize = 5;
+/// The number of distinguishable line styles in a chart.
+const SERIES_MAX: usize = 16;
+
+/// Reports closed-loop throughput, with a chart of units sold over time.
+pub(super) fn throughput(rows: &[&Row]) -> Section {
+    let series = rows
+        .iter()
+        .filter(|row| !row.trial.is_twin && !row.is_unguarded_lock())
+        .take(SERIES_MAX)
+        .map(|row| Series {
+            name: row.name.clone(),
+            points: row.sales_curve.clone(),
+        });
+    let chart = LineChart {
+        x_label: text!("throughput-x-axis"),
+        y_label: text!("throughput-y-axis"),
+        series: series.collect(),
+    };
+
+    let table = metrics_table(SPEED, rows);
+    Section::new(text!("throughput-title"), text!("throughput-note"), table)
+        .with_chart(Chart::Lines(chart))
+}
+
+/// Reports latency under open-loop load at a fixed arrival rate.
+pub(super) fn latency(rows: &[&Row], rate_per_s: f64) -> Section {
+    let mut note = vec![text!("latency-note", rate = rate_per_s)];
+    if rows.iter().any(|row| row.is_client_bound()) {
+        note.push(text!("latency-client-bound"));
+    }
+
+    let table = metrics_table(LATENCY, rows);
+    Section::new(text!("latency-title"), Text::Sentences(note), table)
+}
+
+/// Reports the resources used per order, and the number of inconclusive responses.
+pub(super) fn cost(rows: &[&Row]) -> Section {
+    let table = metrics_table(&[COST, ANSWERS].concat(), rows);
+    Section::new(text!("cost-title"), text!("cost-note"), table)
+}
+
+/// Reports the throughput of the `no-lock` control.
+pub(super) fn controls(rows: &[&Row]) -> Section {
+    let table = metrics_table(SPEED, rows);
+    Section::new(text!("controls-title"), text!("controls-note"), table)
+}
+
+/// Compares each row's throughput with that of the first configuration. Returns `None` without an
+/// A/A run, because the noise is then unknown.
+pub(super) fn ranking(run: &Run, rows: &[&Row]) -> Option<Section> {
+    let (reference, _) = run.band()?;
+    let rows = rows
+        .iter()
+        .filter(|row| row.name != reference.name)
+        .filter_map(|row| {
+            let ratio = row.throughput_ratio(reference)?;
+            Some(vec![
+                Cell::Text(row.label()),
+                Cell::Number(ratio),
+                Cell::Text(interpret_ratio(run, row, reference, ratio)),
+            ])
+        });
+
+    Some(Section::new(
+        text!("ranking-title"),
+        text!("ranking-note", reference = reference.label()),
+        Table::new([text!("ranking-ratio"), Text::EMPTY], rows),
+    ))
+}
+
+/// States whether `row` is faster or slower than `reference`, or why they cannot be compared.
+fn interpret_ratio(run: &Run, row: &Row, reference: &Row, ratio: Value) -> Text {
+    if row.trial.is_twin {
+        text!("ranking-repeat")
+    } else if !row.always_sold_out() || !reference.always_sold_out() {
+        text!("ranking-not-sold-out")
+    } else if run.class(row) != run.class(reference) {
+        text!("ranking-different-durability")
+    } else if row.is_client_bound() || reference.is_client_bound() {
+        text!("client-bound")
+    } else if row.trials < RANKED_BLOCKS_MIN {
+        text!("ranking-too-few-blocks")
+    } else {
+        match ratio.significant_difference(run.noise_factor()) {
+            Some(Difference::Higher) => text!("ranking-faster"),
+            Some(Difference::Lower) => text!("ranking-slower"),
+            None => text!("not-significant"),
+        }
+    }
+}
+
+/// Reports each configuration's capacity and its latency at fractions of that capacity. Returns
+/// `None` if the run did not measure capacity.
+pub(super) fn capacity(run: &Run) -> Option<Section> {
+    let rows: Vec<_> = run
+        .choices()
+        .filter(|row| run.capacity(row).is_some())
+        .collect();
+    if rows.is_empty() {
+        return None;
+    }
+
+    let percents: BTreeSet<u8> = run
+        .loads
+        .iter()
+        .filter_map(|row| row.trial.load_percent)
+        .collect();
+    let mut headings = vec![text!("capacity-heading")];
+    headings.extend(percents.iter().map(|percent| format!("{percent} %").into()));
+    let table = Table::new(
+        headings,
+        rows.iter().map(|row| capacity_row(run, row, &percents)),
+    );
+
+    let series = rows
+        .iter()
+        .filter_map(|row| run.under_load(row, TYPICAL_LOAD_PERCENT))
+        .map(|row| Series {
+            name: row.trial.strategy.clone(),
+            points: row.latency_curve.clone(),
+        });
+    let chart = LineChart {
+        x_label: text!("capacity-x-axis"),
+        y_label: text!("capacity-y-axis"),
+        series: series.collect(),
+    };
+
+    let section = Section::new(text!("latency-title"), text!("capacity-note"), table);
+    Some(section.with_chart(Chart::Lines(chart)))
+}
+
+fn capacity_row(run: &Run, row: &Row, load_percents: &BTreeSet<u8>) -> Vec<Cell> {
+    let mut cells = vec![Cell::Text(row.label()), Cell::value(run.capacity(row))];
+    for &percent in load_percents {
+        let load = run.under_load(row, percent);
+        cells.push(load.map_or(Cell::Missing, |load| latency_cell(load, &[50, 90, 99])));
+    }
+    cells
+}
+
+/// Reports throughput at each value of the `--vary` parameter, if the run has one.
+pub(super) fn sweep(run: &Run) -> Option<Section> {
+    let (parameter, _) = run.curves.first()?.trial.varied.as_ref()?;
+    let mut values: Vec<f64> = run.curves.iter().filter_map(swept_value).collect();
+    values.sort_unstable_by(f64::total_cmp);
+    values.dedup();
+
+    let mut by_configuration: BTreeMap<String, Vec<&Row>> = BTreeMap::new();
+    for &value in &values {
+        for row in &run.curves {
+            if row.is_candidate() && swept_value(row) == Some(value) {
+                by_configuration
+                    .entry(row.trial.way())
+                    .or_default()
+                    .push(row);
+            }
+        }
+    }
+
+    let mut table_rows = Vec::new();
+    let mut series = Vec::new();
+    for (name, rows) in by_configuration {
+        let mut cells = vec![Cell::Text(rows[0].configuration_label())];
+        cells.extend(rows.iter().map(|row| Cell::value(row.throughput())));
+        table_rows.push(cells);
+
+        let points = rows.into_iter().filter_map(sweep_point).collect();
+        series.push(Series { name, points });
+    }
+
+    let section = Section::new(
+        text!("sweep-title"),
+        text!("sweep-note", parameter = parameter.as_str()),
+        Table::new(values.into_iter().map(Text::from), table_rows),
+    );
+    Some(section.with_chart(Chart::Lines(LineChart {
+        x_label: parameter.as_str().into(),
+        y_label: text!("sweep-y-axis"),
+        series,
+    })))
+}
+
+fn swept_value(row: &Row) -> Option<f64> {
+    row.trial.varied.as_ref().map(|(_, value)| *value)
+}
+
+fn sweep_point(row: &Row) -> Option<Point> {
+    Some(Point {
+        x: swept_value(row)?,
+        y: row.throughput()?.value,
+    })
+}
+
+/// Shows the latencies of an open-loop row at `percentiles`, in milliseconds.
+///
+/// If the last percentile has too few samples, the highest one with enough replaces it.
+pub(super) fn latency_cell(row: &Row, percentiles: &[u8]) -> Cell {
+    if row.trial.rate.is_none() {
+        return Cell::Missing;
+    }
+
+    let mut latencies: Vec<_> = percentiles
+        .iter()
+        .map(|percentile| {
+            row.figure(&format!("booked_p{percentile}_ms"))
+                .map(format_number)
+        })
+        .collect();
+    if let Some(last @ None) = latencies.last_mut() {
+        let highest = row.latency_curve.last().filter(|point| point.x > 50.0);
+        *last = highest.map(|point| format!("{} (p{:.1})", format_number(point.y), point.x));
+    }
+
+    let latencies: Vec<_> = latencies
+        .iter()
+        .map(|latency| latency.as_deref().unwrap_or(MISSING))
+        .collect();
+    let mut parts = vec![Text::from(latencies.join(" / "))];
+    if row.is_client_bound() {
+        parts.push(text!("client-bound"));
+    }
+    Cell::list(parts)
+}
+
+/// Tabulates `metrics` for each row, after a column that counts its sold-out trials.
+fn metrics_table(metrics: &[Figure], rows: &[&Row]) -> Table {
+    let mut headings = vec![text!("sold-out-heading")];
+    headings.extend(metrics.iter().map(by_id::metric));
+    Table::new(headings, rows.iter().map(|row| metrics_row(metrics, row)))
+}
+
+fn metrics_row(metrics: &[Figure], row: &Row) -> Vec<Cell> {
+    let mut sold_out = vec![text!(
+        "count-of-total",
+        count = row.sold_out_in,
+        total = row.trials
+    )];
+    if row.void > 0 {
+        sold_out.push(text!("void-trials", count = row.void));
+    }
+
+    let mut cells = vec![Cell::Text(row.label()), Cell::list(sold_out)];
+    cells.extend(
+        metrics
+            .iter()
+            .map(|metric| Cell::value(row.metric(metric.name))),
+    );
+    cells
+}

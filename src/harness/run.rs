@@ -1,0 +1,212 @@
+//! The results of a run, computed from its journals. Reports and advice both read this model.
+//!
+//! A *configuration* is a strategy with a guard, a booking mode and a batch size. A *trial* is one
+//! sale with one configuration and one load. A *block* runs every trial once, in random order, and
+//! a [`Row`] aggregates a trial's repetitions across blocks.
+
+mod fault;
+mod label;
+mod outcome;
+mod row;
+mod value;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use serde_json::Value as Json;
+
+pub(crate) use self::fault::{Expectation, FaultVerdict, Timeline};
+pub use self::outcome::Outcome;
+pub use self::row::Row;
+pub(crate) use self::row::{NO_OVERSELLING, Point, TYPICAL_LOAD_PERCENT};
+pub use self::value::Value;
+pub(crate) use self::value::{Difference, format_number};
+use crate::domain::activity::Booking;
+use crate::harness::bench::check::Verdict;
+use crate::harness::bench::journal;
+use crate::harness::bench::plan::Database;
+use crate::harness::server::{Durability, Facts};
+
+/// The field of `environment.json` that holds a server's durability class.
+pub(crate) const DURABILITY_FIELD: &str = "an answer survives";
+
+/// The checked and aggregated results of one `compare` or `faults` command.
+#[derive(Debug)]
+pub struct Run {
+    /// The overall result.
+    pub outcome: Outcome,
+    /// The command's options, from `plan.json`.
+    pub plan: Json,
+    /// The versions and settings of the machine and each server, from `environment.json`.
+    pub environment: BTreeMap<String, Facts>,
+    /// The sell-out trials of every configuration, including the control and the A/A run.
+    pub results: Vec<Row>,
+    /// The capacity ramps, the trials at a fraction of capacity, and the order expiry trials.
+    pub loads: Vec<Row>,
+    /// The trials of the parameter sweep (`--vary`).
+    pub curves: Vec<Row>,
+    /// The fault scenarios.
+    pub faults: Vec<Row>,
+}
+
+/// Reads the run in `dir`, checks its invariants and computes its metrics.
+///
+/// Fails if a journal, `plan.json` or `environment.json` cannot be read.
+pub fn load(dir: &Path) -> io::Result<Run> {
+    let rows = Row::aggregate(&journal::read(dir)?);
+    let mut run = Run {
+        outcome: Outcome::of(&rows),
+        plan: serde_json::from_slice(&std::fs::read(dir.join("plan.json"))?)?,
+        environment: serde_json::from_slice(&std::fs::read(dir.join("environment.json"))?)?,
+        results: Vec::new(),
+        loads: Vec::new(),
+        curves: Vec::new(),
+        faults: Vec::new(),
+    };
+
+    for row in rows {
+        if row.trial.fault.is_some() {
+            run.faults.push(row);
+        } else if row.trial.varied.is_some() {
+            run.curves.push(row);
+        } else if row.trial.lasts_ms.is_some() || row.trial.pay_window_s.is_some() {
+            run.loads.push(row);
+        } else {
+            run.results.push(row);
+        }
+    }
+    Ok(run)
+}
+
+impl Run {
+    /// Returns the candidate configurations: the results without the control and the A/A run.
+    pub fn choices(&self) -> impl Iterator<Item = &Row> {
+        self.results.iter().filter(|row| row.is_candidate())
+    }
+
+    /// Returns the A/A comparison: the configuration that ran twice in each block, and the ratio
+    /// of its second throughput to its first. The ratio's distance from 1 is measurement noise.
+    pub fn band(&self) -> Option<(&Row, Value)> {
+        let repeat = self.results.iter().find(|row| row.trial.is_twin)?;
+        let original = self
+            .results
+            .iter()
+            .find(|row| !row.trial.is_twin && row.has_configuration_of(repeat))?;
+        Some((original, repeat.throughput_ratio(original)?))
+    }
+
+    /// Returns the results of `row`'s configuration at `load_percent` of its capacity.
+    pub fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
+        self.loads.iter().find(|load| {
+            load.trial.load_percent == Some(load_percent) && load.has_configuration_of(row)
+        })
+    }
+
+    /// Returns the stepped load ramp that measured the capacity of `row`'s configuration.
+    pub fn stairs(&self, row: &Row) -> Option<&Row> {
+        self.loads
+            .iter()
+            .find(|load| load.capacity().is_some() && load.has_configuration_of(row))
+    }
+
+    /// Returns the highest sustainable rate of `row`'s configuration, in orders per second.
+    pub fn capacity(&self, row: &Row) -> Option<Value> {
+        self.stairs(row)?.capacity()
+    }
+
+    /// Returns the fault scenarios with `row`'s strategy and guard, ignoring its other settings.
+    pub fn faults_of<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
+        self.faults.iter().filter(|fault| {
+            fault.trial.strategy == row.trial.strategy && fault.trial.guard == row.trial.guard
+        })
+    }
+
+    /// Returns the names of the confirmed faults under which `row` did not oversell.
+    pub fn survived<'a>(&'a self, row: &'a Row) -> Vec<&'a str> {
+        self.survived_faults(row)
+            .filter_map(|fault| fault.trial.fault.as_deref())
+            .collect()
+    }
+
+    /// Returns the durability classes of `row`'s lock server, if it has one, and of its database.
+    /// A class is `fsync`, `second`, `memory` or `unknown`.
+    pub fn durability(&self, row: &Row) -> (Option<&str>, &str) {
+        let class_of = |server: &str| {
+            Some(
+                self.environment
+                    .get(server)?
+                    .get(DURABILITY_FIELD)?
+                    .as_str(),
+            )
+        };
+        let lock = row.servers().first().and_then(|server| class_of(server));
+        let database = match row.trial.database {
+            // The service opens SQLite with `synchronous = FULL`.
+            Database::Sqlite => "fsync",
+            database => class_of(&database.to_string()).unwrap_or("unknown"),
+        };
+        (lock, database)
+    }
+
+    /// Returns the durability class of an acknowledged purchase: that of Redis with async booking,
+    /// and otherwise that of the database. Throughput is comparable only within a class.
+    pub fn class(&self, row: &Row) -> &str {
+        let (lock, database) = self.durability(row);
+        lock.filter(|_| row.trial.booking == Booking::Async)
+            .unwrap_or(database)
+    }
+
+    /// Returns the worst verdict on `row` under load and under faults.
+    ///
+    /// A lock without a guard is at best [`Verdict::Unknown`] until a fault has tested it, because
+    /// load alone does not make a holder outlive its lease.
+    pub fn verdict(&self, row: &Row) -> Verdict {
+        let is_untested = row.is_unguarded_lock() && self.confirmed_faults(row).next().is_none();
+        let best_possible = if is_untested {
+            Verdict::Unknown
+        } else {
+            Verdict::Ok
+        };
+
+        self.faults_of(row)
+            .map(Row::worst_under_fault)
+            .chain([row.worst()])
+            .fold(best_possible, Verdict::max)
+    }
+
+    /// Returns [`Self::class`] as an enum, or `None` if the server did not report it.
+    pub(crate) fn purchase_durability(&self, row: &Row) -> Option<Durability> {
+        match self.class(row) {
+            "memory" => Some(Durability::Memory),
+            "second" => Some(Durability::Second),
+            "fsync" => Some(Durability::Fsync),
+            _ => None,
+        }
+    }
+
+    /// Returns the factor by which noise alone may change throughput, in either direction: the
+    /// farther end of the A/A confidence interval.
+    pub(crate) fn noise_factor(&self) -> Option<f64> {
+        let (_, ratio) = self.band()?;
+        let [low, high] = ratio.interval?;
+        Some(high.max(1.0 / low))
+    }
+
+    /// Returns every row except the fault scenarios.
+    pub(crate) fn rows_without_faults(&self) -> impl Iterator<Item = &Row> {
+        self.results.iter().chain(&self.loads).chain(&self.curves)
+    }
+
+    /// Returns the scenarios of `row` in which an independent observation confirmed the fault.
+    pub(crate) fn confirmed_faults<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
+        self.faults_of(row)
+            .filter(|fault| fault.is_fault_confirmed())
+    }
+
+    /// Returns the confirmed scenarios in which `row` did not oversell.
+    pub(crate) fn survived_faults<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
+        self.confirmed_faults(row)
+            .filter(|fault| fault.oversold_units() == 0)
+    }
+}

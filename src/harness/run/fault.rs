@@ -1,0 +1,142 @@
+//! The types that describe the result of a fault scenario.
+
+use std::fmt;
+use std::ops::Range;
+
+use serde::{Serialize, Serializer};
+
+use crate::harness::bench::holds::holds;
+use crate::harness::bench::impact::struck;
+use crate::harness::bench::journal::Answer;
+use crate::harness::bench::seen::Seen;
+
+/// The parts of a scenario's name, `FAULT.STRATEGY.GUARD.POINT`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ScenarioId<'a> {
+    pub fault: &'a str,
+    pub strategy: &'a str,
+    pub guard: &'a str,
+    /// The step of the purchase at which the fault is injected.
+    pub point: &'a str,
+}
+
+/// What the harness recorded when it confirmed that a fault had taken effect.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Confirmation {
+    /// The number of units that must end up oversold, given what other clients bought meanwhile.
+    pub expected_oversold: i64,
+    /// Whether the interrupted request received the response that the scenario predicts.
+    pub is_response_expected: bool,
+}
+
+/// How a scenario's result compares with its prediction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Expectation {
+    Met,
+    /// Sales did not resume within the scenario's deadline.
+    SlowRecovery,
+    /// The violated invariants, the oversold units or the response differ from the prediction.
+    WrongResult,
+    /// The fault was not confirmed, or a check lacked the data to decide.
+    Undecided,
+}
+
+/// A scenario's observed or predicted verdict. `Display` gives the form used in `faults.json`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FaultVerdict {
+    Ok,
+    Unknown,
+    /// An invariant is violated, but no units are known to be oversold.
+    Violated,
+    Oversold {
+        units: i64,
+    },
+}
+
+/// The events around a fault. Times are relative to its injection.
+#[derive(Debug, Clone)]
+pub(crate) struct Timeline {
+    /// When the fault was removed.
+    pub fault_end_ms: f64,
+    /// The periods during which a process believed that it held the lock.
+    pub holds_ms: Vec<Range<f64>>,
+    /// When orders were confirmed.
+    pub orders_ms: Vec<f64>,
+}
+
+impl<'a> ScenarioId<'a> {
+    pub(super) fn parse(name: &'a str) -> Option<Self> {
+        let parts: Vec<_> = name.split('.').collect();
+        let [fault, strategy, guard, point] = parts.try_into().ok()?;
+        Some(Self {
+            fault,
+            strategy,
+            guard,
+            point,
+        })
+    }
+}
+
+impl Confirmation {
+    pub(super) fn of(history: &Seen) -> Option<Self> {
+        let (expected_oversold, is_response_expected) = history.landed()?;
+        Some(Self {
+            expected_oversold,
+            is_response_expected,
+        })
+    }
+}
+
+/// `report.json` stores a confirmation as a two-element array.
+impl Serialize for Confirmation {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.expected_oversold, self.is_response_expected).serialize(serializer)
+    }
+}
+
+impl Expectation {
+    /// Returns whether the prediction came true, or `None` if that is undecided.
+    pub(crate) fn is_met(self) -> Option<bool> {
+        (self != Self::Undecided).then_some(self == Self::Met)
+    }
+}
+
+impl FaultVerdict {
+    pub(super) fn violation(oversold_units: i64) -> Self {
+        match oversold_units {
+            ..=0 => Self::Violated,
+            units => Self::Oversold { units },
+        }
+    }
+}
+
+impl fmt::Display for FaultVerdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ok => f.write_str("ok"),
+            Self::Unknown => f.write_str("unknown"),
+            Self::Violated => f.write_str("violated"),
+            Self::Oversold { units } => write!(f, "violated({units})"),
+        }
+    }
+}
+
+impl Timeline {
+    /// Returns `None` unless `history` contains both the injection and the removal of a fault.
+    pub(super) fn of(history: &Seen) -> Option<Self> {
+        let (start_ns, end_ns) = struck(history)?;
+        let relative_ms = |at_ns: u64| (at_ns as f64 - start_ns as f64) / 1e6;
+        let orders = history
+            .calls()
+            .filter(|(_, _, call)| call.answer == Answer::Booked);
+
+        Some(Self {
+            fault_end_ms: relative_ms(end_ns),
+            holds_ms: holds(history)
+                .iter()
+                .map(|hold| relative_ms(hold.granted)..relative_ms(hold.ended))
+                .collect(),
+            orders_ms: orders.map(|(_, at_ns, _)| relative_ms(at_ns)).collect(),
+        })
+    }
+}

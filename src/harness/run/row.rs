@@ -1,0 +1,353 @@
+//! Aggregates the repetitions of a trial into one row of results.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use strum::IntoEnumIterator;
+
+use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId, Timeline};
+use super::value::Value;
+use crate::domain::activity::Guard;
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
+use crate::harness::bench::figure::{self, Figure};
+use crate::harness::bench::journal::{self, Event};
+use crate::harness::bench::plan::{CONTROL, Trial};
+use crate::harness::bench::seen::Seen;
+use crate::harness::bench::stats;
+
+/// The id of the invariant that no more units are sold than were in stock.
+pub(crate) const NO_OVERSELLING: &str = "S1";
+/// The fraction of capacity at which headline latencies are reported: busy, but not saturated.
+pub(crate) const TYPICAL_LOAD_PERCENT: u8 = 70;
+
+const THROUGHPUT: &str = "selling_rate_per_s";
+/// The load generator runs on one core. Above this utilization, it is the bottleneck.
+const CLIENT_CORES_MAX: f64 = 0.85;
+/// If the load generator sends requests later than this at p99, its delay distorts latencies.
+const SEND_DELAY_MAX_MS: f64 = 1.0;
+
+/// The aggregated results of trials that differ only in their block (their repetition).
+#[derive(Debug, Serialize)]
+pub struct Row {
+    /// The name that the trials share. It is unique within a run.
+    pub name: String,
+    /// The parameters of the first trial.
+    pub trial: Trial,
+    /// The metrics that could be computed, by name.
+    pub figures: BTreeMap<&'static str, Value>,
+    /// The worst finding of any trial, by invariant id.
+    pub checks: BTreeMap<&'static str, Finding>,
+    /// The number of trials.
+    pub trials: usize,
+    /// The number of trials that oversold.
+    pub oversold_in: usize,
+    /// The number of trials that sold out, excluding void ones.
+    pub sold_out_in: usize,
+    /// The number of trials in which a server died unexpectedly. Metrics exclude these.
+    pub void: usize,
+    #[serde(rename = "landed")]
+    confirmation: Option<Confirmation>,
+    /// The response to the request that a fault interrupted, followed by the scenario's reason.
+    #[serde(rename = "fault")]
+    pub(super) fault_note: Option<String>,
+    #[serde(rename = "cell")]
+    pub(crate) scenario: Option<journal::Cell>,
+    #[serde(skip)]
+    pub(crate) timeline: Option<Timeline>,
+    #[serde(skip)]
+    throughput_by_block: BTreeMap<u16, f64>,
+    /// Units sold (y) by elapsed seconds (x), in the middle block.
+    #[serde(skip)]
+    pub(crate) sales_curve: Vec<Point>,
+    /// Latency in milliseconds (y) by percentile (x), over all blocks.
+    #[serde(skip)]
+    pub(crate) latency_curve: Vec<Point>,
+}
+
+/// A point on a curve.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Point {
+    pub x: f64,
+    pub y: f64,
+}
+
+impl Row {
+    /// Returns whether the load generator, rather than the service, limited the results.
+    pub fn is_client_bound(&self) -> bool {
+        let exceeds = |name, max| self.figure(name).is_some_and(|value| value > max);
+        // Near saturation, requests are always sent late, so the delay is not evidence there.
+        let is_near_saturation = self.trial.lasts_ms.is_some()
+            && self
+                .trial
+                .load_percent
+                .is_none_or(|percent| percent > TYPICAL_LOAD_PERCENT);
+
+        exceeds("buyers_cores", CLIENT_CORES_MAX)
+            || (!is_near_saturation && exceeds("late_p99_ms", SEND_DELAY_MAX_MS))
+    }
+
+    /// Returns whether every trial sold out, apart from those in which a server died.
+    pub fn always_sold_out(&self) -> bool {
+        self.sold_out_in + self.void == self.trials
+    }
+
+    /// Returns the row's strategy.
+    pub fn kind(&self) -> StrategyKind {
+        self.trial.kind()
+    }
+
+    /// Returns the names of the servers that the strategy needs in addition to the database.
+    pub fn servers(&self) -> Vec<&'static str> {
+        self.kind()
+            .spec()
+            .server
+            .into_iter()
+            .map(Into::into)
+            .collect()
+    }
+
+    /// Returns the point estimate of the metric `name`, if it was measured.
+    pub fn figure(&self, name: &str) -> Option<f64> {
+        self.metric(name).map(|metric| metric.value)
+    }
+
+    /// Returns the worst verdict on any invariant.
+    pub fn worst(&self) -> Verdict {
+        self.checks
+            .values()
+            .map(|finding| finding.verdict)
+            .max()
+            .unwrap_or(Verdict::Unknown)
+    }
+
+    /// Groups trials into rows, sorted by fault, then strategy, then name.
+    pub(crate) fn aggregate(trials: &[(Trial, Vec<Event>)]) -> Vec<Self> {
+        let mut by_name: BTreeMap<String, Vec<Seen>> = BTreeMap::new();
+        for (trial, events) in trials {
+            by_name
+                .entry(trial.name())
+                .or_default()
+                .push(Seen::new(trial, events));
+        }
+
+        let mut rows: Vec<_> = by_name
+            .into_iter()
+            .map(|(name, histories)| Self::new(name, &histories))
+            .collect();
+        let position = |row: &Self| StrategyKind::iter().position(|kind| kind == row.kind());
+        rows.sort_by_key(|row| (row.trial.fault.clone(), position(row)));
+        rows
+    }
+
+    /// Builds a row from at least one history.
+    fn new(name: String, histories: &[Seen]) -> Self {
+        let first = &histories[0];
+        let middle = &histories[histories.len() / 2];
+        let valid = || histories.iter().filter(|history| !history.is_void());
+
+        let metrics = figure::all()
+            .filter(|metric| is_meaningful(metric, first.trial))
+            .filter_map(|metric| Some((metric.name, Value::aggregate(valid().map(metric.of))?)));
+        let throughputs = valid().filter_map(|history| {
+            Some((history.trial.block, history.booked() / history.selling_s()?))
+        });
+
+        Self {
+            name,
+            trial: first.trial.clone(),
+            figures: metrics.collect(),
+            checks: check::worst(histories.iter()),
+            trials: histories.len(),
+            oversold_in: histories
+                .iter()
+                .filter(|history| has_oversold(history))
+                .count(),
+            sold_out_in: valid().filter(|history| history.is_sold_out()).count(),
+            void: histories.len() - valid().count(),
+            confirmation: Confirmation::of(first),
+            fault_note: first.fault().map(String::from),
+            scenario: first.cell().cloned(),
+            timeline: Timeline::of(first),
+            throughput_by_block: throughputs.collect(),
+            sales_curve: middle
+                .sold_over_time()
+                .into_iter()
+                .map(|(x, y)| Point { x, y })
+                .collect(),
+            latency_curve: latency_curve(valid().flat_map(Seen::waits).collect()),
+        }
+    }
+
+    /// Returns the metric `name` with its confidence interval, if it was measured.
+    pub(crate) fn metric(&self, name: &str) -> Option<Value> {
+        self.figures.get(name).copied()
+    }
+
+    /// Returns the orders per second until sell-out, under closed-loop load.
+    pub(crate) fn throughput(&self) -> Option<Value> {
+        self.metric(THROUGHPUT)
+    }
+
+    /// Returns the highest sustainable orders per second, if this row is a capacity ramp.
+    pub(crate) fn capacity(&self) -> Option<Value> {
+        self.metric(figure::CAPACITY.name)
+    }
+
+    /// Returns the ratio of this row's throughput to `other`'s, paired by block.
+    pub(crate) fn throughput_ratio(&self, other: &Self) -> Option<Value> {
+        let ratios: Vec<f64> = self
+            .throughput_by_block
+            .iter()
+            .filter_map(|(block, throughput)| {
+                Some(throughput / other.throughput_by_block.get(block)?)
+            })
+            .collect();
+        Value::mean_of(&ratios)
+    }
+
+    /// Returns the number of units oversold in the worst trial.
+    pub(crate) fn oversold_units(&self) -> i64 {
+        self.checks[NO_OVERSELLING].count
+    }
+
+    pub(crate) fn has_guard(&self, guard: Guard) -> bool {
+        self.trial.guard == guard.to_string()
+    }
+
+    pub(crate) fn has_configuration_of(&self, other: &Self) -> bool {
+        self.trial.way() == other.trial.way()
+    }
+
+    /// Returns whether the strategy is `no-lock`, which is expected to oversell.
+    pub(crate) fn is_control(&self) -> bool {
+        self.trial.strategy == CONTROL
+    }
+
+    /// Returns whether the row is neither the control nor the A/A run.
+    pub(crate) fn is_candidate(&self) -> bool {
+        !self.is_control() && !self.trial.is_twin
+    }
+
+    /// Returns whether nothing stops a lock holder from writing after its lease has expired.
+    pub(crate) fn is_unguarded_lock(&self) -> bool {
+        self.kind().has_lock() && self.has_guard(Guard::None)
+    }
+
+    /// Returns whether this is the unguarded control and it oversold in every trial, which shows
+    /// that the load exposes races.
+    pub(crate) fn validates_load(&self) -> bool {
+        self.is_control() && self.has_guard(Guard::None) && self.oversold_in == self.trials
+    }
+
+    pub(crate) fn scenario_id(&self) -> Option<ScenarioId<'_>> {
+        ScenarioId::parse(&self.scenario.as_ref()?.name)
+    }
+
+    /// Returns whether an independent observation confirmed that the row's fault took effect.
+    pub(crate) fn is_fault_confirmed(&self) -> bool {
+        self.confirmation.is_some()
+    }
+
+    /// Returns the worst verdict of a fault scenario, which is unknown unless it was confirmed.
+    pub(super) fn worst_under_fault(&self) -> Verdict {
+        if self.is_fault_confirmed() {
+            self.worst()
+        } else {
+            Verdict::Unknown
+        }
+    }
+
+    /// Returns the verdict that the row's fault scenario produced.
+    pub(crate) fn observed_verdict(&self) -> FaultVerdict {
+        match self.worst_under_fault() {
+            Verdict::Ok | Verdict::NotTried => FaultVerdict::Ok,
+            Verdict::Unknown => FaultVerdict::Unknown,
+            Verdict::Violated => FaultVerdict::violation(self.oversold_units()),
+        }
+    }
+
+    /// Returns the verdict that the row's fault scenario predicts. The number of oversold units is
+    /// known only for a confirmed fault, because it depends on what other clients bought.
+    pub(crate) fn expected_verdict(&self) -> FaultVerdict {
+        if self
+            .scenario
+            .as_ref()
+            .is_none_or(|scenario| scenario.breaks.is_empty())
+        {
+            return FaultVerdict::Ok;
+        }
+        FaultVerdict::violation(
+            self.confirmation
+                .map_or(0, |confirmation| confirmation.expected_oversold),
+        )
+    }
+
+    /// Compares the result of the row's fault scenario with its prediction.
+    pub(crate) fn expectation(&self) -> Expectation {
+        let Some((confirmation, scenario)) = self.confirmation.zip(self.scenario.as_ref()) else {
+            return Expectation::Undecided;
+        };
+        if self
+            .checks
+            .values()
+            .any(|finding| finding.verdict == Verdict::Unknown)
+        {
+            return Expectation::Undecided;
+        }
+
+        let has_recovered = self
+            .figure("recovery_ms")
+            .is_some_and(|ms| ms <= scenario.recovery_ms_max as f64);
+        if !has_recovered {
+            return Expectation::SlowRecovery;
+        }
+
+        let violations_match = self.checks.iter().all(|(id, finding)| {
+            let is_predicted = scenario.breaks.iter().any(|predicted| predicted == id);
+            is_predicted == (finding.verdict == Verdict::Violated)
+        });
+        if violations_match
+            && confirmation.is_response_expected
+            && confirmation.expected_oversold == self.oversold_units()
+        {
+            Expectation::Met
+        } else {
+            Expectation::WrongResult
+        }
+    }
+}
+
+/// Returns whether the load of `trial` can measure `metric`.
+fn is_meaningful(metric: &Figure, trial: &Trial) -> bool {
+    match trial.rate {
+        // Under open-loop load, throughput only reflects the arrival rate.
+        Some(_) => metric.name != THROUGHPUT,
+        // Under closed-loop load, coordinated omission would hide stalls from the latencies.
+        None => figure::LATENCY
+            .iter()
+            .all(|latency| latency.name != metric.name),
+    }
+}
+
+fn has_oversold(history: &Seen) -> bool {
+    CHECKS.iter().any(|check| {
+        check.id == NO_OVERSELLING && check.judge(history).verdict == Verdict::Violated
+    })
+}
+
+/// Returns the latency at every tenth of a percentile that has enough samples above it.
+fn latency_curve(mut latencies_ms: Vec<f64>) -> Vec<Point> {
+    latencies_ms.sort_unstable_by(f64::total_cmp);
+    let count = latencies_ms.len();
+
+    (1..1000)
+        .map(|permille| f64::from(permille) / 1000.0)
+        .filter(|q| stats::has_quantile(count, *q))
+        .map(|q| Point {
+            x: q * 100.0,
+            y: latencies_ms[(count as f64 * q) as usize],
+        })
+        .filter(|point| point.y.is_finite())
+        .collect()
+}

@@ -1,0 +1,131 @@
+//! A metric's estimate with its confidence interval.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::harness::bench::figure::Part;
+use crate::harness::bench::stats;
+
+/// The value of a metric, aggregated over blocks.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub struct Value {
+    /// The geometric mean (arithmetic if a sample is zero), or the sum if the metric is a count.
+    pub value: f64,
+    /// The 95% confidence interval of the mean. Counts and single samples have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<[f64; 2]>,
+}
+
+/// The direction of a significant difference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Difference {
+    Higher,
+    Lower,
+}
+
+impl Value {
+    /// Returns whether both values have confidence intervals and these do not overlap.
+    pub fn is_apart(self, other: Self) -> bool {
+        let intervals = self.interval.zip(other.interval);
+        intervals.is_some_and(|([low, high], [other_low, other_high])| {
+            other_high < low || high < other_low
+        })
+    }
+
+    pub(crate) fn without_interval(value: f64) -> Self {
+        Self {
+            value,
+            interval: None,
+        }
+    }
+
+    /// Returns the mean of one sample per block, or `None` if there are no samples.
+    pub(super) fn mean_of(samples: &[f64]) -> Option<Self> {
+        (!samples.is_empty()).then(|| Self {
+            value: stats::mean(samples),
+            interval: stats::interval(samples),
+        })
+    }
+
+    /// Combines one metric's measurements from all trials of a row.
+    ///
+    /// Returns `None` if any trial lacks a mean, or if a quantile has too few samples in total.
+    pub(super) fn aggregate(parts: impl Iterator<Item = Part>) -> Option<Self> {
+        let mut per_block = Vec::new();
+        let mut total = None;
+        let mut quantile = None;
+        let mut sample_count = 0;
+
+        for part in parts {
+            match part {
+                Part::Mean(mean) => per_block.push(mean?),
+                Part::Count(count) => *total.get_or_insert(0) += count,
+                Part::Quantile(q, samples) => {
+                    quantile = Some(q);
+                    sample_count += samples.len();
+                    if !samples.is_empty() {
+                        per_block.push(stats::quantile(samples, q));
+                    }
+                }
+            }
+        }
+
+        if quantile.is_some_and(|q| !stats::has_quantile(sample_count, q)) {
+            return None;
+        }
+        match total {
+            Some(total) => Some(Self::without_interval(total as f64)),
+            None => Self::mean_of(&per_block),
+        }
+    }
+
+    /// Returns the ratio of two independent means. The half-widths of their intervals are added
+    /// in quadrature on the log scale.
+    pub(crate) fn ratio_to(self, other: Self) -> Self {
+        let value = self.value / other.value;
+        let log_half_width = |[low, high]: [f64; 2]| (high / low).ln() / 2.0;
+        let interval = self.interval.zip(other.interval).map(|(own, other)| {
+            let factor = log_half_width(own).hypot(log_half_width(other)).exp();
+            [value / factor, value * factor]
+        });
+        Self {
+            value,
+            interval: interval.filter(|ends| ends.iter().all(|end| end.is_finite())),
+        }
+    }
+
+    /// Returns how this ratio differs from 1, if its whole interval lies beyond `noise_factor`.
+    pub(crate) fn significant_difference(self, noise_factor: Option<f64>) -> Option<Difference> {
+        let noise_factor = noise_factor?;
+        let [low, high] = self.interval?;
+        if low > noise_factor {
+            Some(Difference::Higher)
+        } else if high < 1.0 / noise_factor {
+            Some(Difference::Lower)
+        } else {
+            None
+        }
+    }
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format_number(self.value))?;
+        if let Some([low, high]) = self.interval {
+            write!(f, " [{}, {}]", format_number(low), format_number(high))?;
+        }
+        Ok(())
+    }
+}
+
+/// Formats a number with up to two decimals; larger numbers get fewer.
+pub(crate) fn format_number(value: f64) -> String {
+    match value {
+        f64::INFINITY => "∞".to_string(),
+        100.0.. => format!("{value:.0}"),
+        10.0.. => format!("{value:.1}"),
+        0.0 => "0".to_string(),
+        _ => format!("{value:.2}"),
+    }
+}

@@ -1,0 +1,460 @@
+//! Tests of `report` and `advise` on synthetic journals, which need no servers.
+
+use std::path::Path;
+
+use flashlock::bench::journal::{Answer, Call, Event, Phase, What};
+use flashlock::bench::plan::Trial;
+use flashlock::report::{Language, Options, Outcome, report};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::{Finished, flashlock, report_json};
+
+/// A synthetic trial with a stock of two units.
+#[derive(Clone, Copy)]
+struct Sale {
+    strategy: &'static str,
+    guard: &'static str,
+    block: u16,
+    /// The number of confirmed orders. More than two is overselling.
+    orders: u64,
+    /// The response to the buyer who comes after the last order.
+    last_response: Answer,
+    ms_per_order: f64,
+    is_a_a_run: bool,
+    pay_window_s: Option<u32>,
+}
+
+impl Sale {
+    fn sold_out(strategy: &'static str) -> Self {
+        Self {
+            strategy,
+            guard: "none",
+            block: 0,
+            orders: 2,
+            last_response: Answer::SoldOut,
+            ms_per_order: 5.0,
+            is_a_a_run: false,
+            pay_window_s: None,
+        }
+    }
+
+    fn oversold(strategy: &'static str) -> Self {
+        Self {
+            orders: 3,
+            ..Self::sold_out(strategy)
+        }
+    }
+
+    fn in_block(self, block: u16) -> Self {
+        Self { block, ..self }
+    }
+
+    fn with_ms_per_order(self, ms_per_order: f64) -> Self {
+        Self {
+            ms_per_order,
+            ..self
+        }
+    }
+
+    /// Writes the journal to a file in `dir` whose name starts with the strategy.
+    fn write(self, dir: &Path) {
+        let trial = Trial {
+            strategy: self.strategy.to_string(),
+            guard: self.guard.to_string(),
+            block: self.block,
+            pay_window_s: self.pay_window_s,
+            is_twin: self.is_a_a_run,
+            ..Trial::default()
+        };
+        let mut lines = vec![serde_json::to_string(&trial).unwrap()];
+        for event in self.events() {
+            lines.push(serde_json::to_string(&event).unwrap());
+        }
+
+        let file = dir.join(format!("{}-{}.jsonl", trial.name(), self.block));
+        std::fs::write(file, lines.join("\n")).unwrap();
+    }
+
+    fn events(self) -> Vec<Event> {
+        let mut events = vec![Event(0, "buyers".into(), What::Phase(Phase::Selling))];
+        events.extend((0..self.orders).map(|user| self.purchase(user, Answer::Booked)));
+        events.push(self.purchase(self.orders, self.last_response));
+
+        let end = self.time_ns(9);
+        events.push(Event(end, "buyers".into(), What::Phase(Phase::Over)));
+        for user in 0..self.orders {
+            let order = What::Order {
+                id: user.to_string(),
+                user: format!("u{user}"),
+                state: "PENDING_PAYMENT".to_string(),
+                is_live: true,
+                units: 1,
+                events: 1,
+            };
+            events.push(Event(end, "database".into(), order));
+        }
+
+        let stock = What::Stock {
+            total: 2,
+            available: 0,
+        };
+        events.push(Event(end, "database".into(), stock));
+        events.push(Event(end, "journal".into(), What::End));
+        events
+    }
+
+    fn purchase(self, user: u64, answer: Answer) -> Event {
+        let call = Call {
+            due: 0,
+            sent: 0,
+            user: format!("u{user}"),
+            key: 0,
+            answer,
+            order: (answer == Answer::Booked).then(|| format!("activity.{user}")),
+        };
+        Event(self.time_ns(user + 1), "buyer".into(), What::Call(call))
+    }
+
+    fn time_ns(self, step: u64) -> u64 {
+        (step as f64 * self.ms_per_order * 1e6) as u64
+    }
+}
+
+/// Creates a run directory that contains `sales`.
+fn run_of(sales: &[Sale]) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("plan.json"), "{}").unwrap();
+    std::fs::write(dir.path().join("environment.json"), "{}").unwrap();
+    for sale in sales {
+        sale.write(dir.path());
+    }
+    dir
+}
+
+/// Creates a run of ten blocks with a strategy, its A/A run, a strategy that is twice as fast, and
+/// the control. Timings have up to 3% of random noise.
+fn ten_blocks(ms_per_order: f64, seed: u64) -> TempDir {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut noisy_ms = || ms_per_order * rng.random_range(0.97..1.03);
+
+    let reference = Sale::sold_out("db-conditional-update");
+    let repeat = Sale {
+        is_a_a_run: true,
+        ..reference
+    };
+    let faster = Sale::sold_out("redis-lua");
+    let expiry = Sale {
+        pay_window_s: Some(5),
+        ..faster
+    };
+
+    let mut sales = Vec::new();
+    for block in 0..10 {
+        let trials = [
+            reference.with_ms_per_order(noisy_ms()),
+            repeat.with_ms_per_order(noisy_ms()),
+            faster.with_ms_per_order(noisy_ms() / 2.0),
+            Sale::oversold("no-lock").with_ms_per_order(noisy_ms()),
+            // The expiry trial differs widely between seeds, which comparisons must ignore.
+            expiry.with_ms_per_order(ms_per_order * seed as f64),
+        ];
+        sales.extend(trials.map(|sale| sale.in_block(block)));
+    }
+    run_of(&sales)
+}
+
+/// The output of [`report`].
+struct Report {
+    outcome: Outcome,
+    json: Value,
+    markdown: String,
+    html: String,
+}
+
+impl Report {
+    fn new(dir: &Path, lang: Language) -> Self {
+        Self {
+            outcome: report(dir, &Options { lang }).unwrap(),
+            json: report_json(dir),
+            markdown: std::fs::read_to_string(dir.join("report.md")).unwrap(),
+            html: std::fs::read_to_string(dir.join("report.html")).unwrap(),
+        }
+    }
+
+    fn of(sales: &[Sale]) -> Self {
+        Self::new(run_of(sales).path(), Language::En)
+    }
+}
+
+#[test]
+fn a_run_is_valid_only_if_the_control_oversells_in_every_trial() {
+    let safe = Sale::sold_out("db-version");
+    let control = Sale::oversold("no-lock");
+    let lucky_control = Sale::sold_out("no-lock").in_block(1);
+    assert_eq!(Report::of(&[safe]).outcome, Outcome::NotValid);
+    assert_eq!(Report::of(&[safe, control]).outcome, Outcome::Held);
+    assert_eq!(
+        Report::of(&[safe, control, lucky_control]).outcome,
+        Outcome::NotValid
+    );
+
+    // An unguarded lock counts as tested only if the same load made the control oversell.
+    let lock = Sale::sold_out("redis-set-nx");
+    assert!(Report::of(&[lock]).markdown.contains("not proven"));
+    assert!(!Report::of(&[lock, control]).markdown.contains("not proven"));
+
+    let unsafe_lock = Sale::oversold("redis-set-nx");
+    assert_eq!(Report::of(&[unsafe_lock]).outcome, Outcome::Violated);
+}
+
+/// Averaging only the trials that finished would overstate the throughput.
+#[test]
+fn a_row_that_did_not_always_sell_out_has_no_throughput() {
+    let first = Sale::sold_out("db-version");
+    let second = first.in_block(1);
+    let stalled = Sale {
+        last_response: Answer::Busy,
+        ..second
+    };
+    let throughput = |sales: &[Sale]| {
+        Report::of(sales).json["results"][0]["figures"]["selling_rate_per_s"].clone()
+    };
+
+    assert!(throughput(&[first, second])["value"].is_number());
+    assert!(throughput(&[first, stalled]).is_null());
+}
+
+#[test]
+fn only_violations_are_highlighted_in_either_language() {
+    let dir = run_of(&[Sale::sold_out("db-version"), Sale::oversold("no-lock")]);
+    for lang in [Language::En, Language::Zh] {
+        let html = Report::new(dir.path(), lang).html;
+        // The control violates S1 and S2.
+        assert_eq!(html.matches(r#"class="bad""#).count(), 2, "{html}");
+    }
+}
+
+#[test]
+fn a_slowdown_is_found_and_noise_is_not() {
+    let baseline = ten_blocks(5.0, 1);
+    let against = |now: &TempDir, limits: &[&str]| {
+        let limits = limits.iter().flat_map(|limit| ["--fail-if", limit]);
+        let run = [
+            "report",
+            now.path().to_str().unwrap(),
+            "--against",
+            baseline.path().to_str().unwrap(),
+        ];
+        flashlock(&run.into_iter().chain(limits).collect::<Vec<_>>())
+    };
+    let limit = "redis-lua.selling_rate_per_s < 0.9 * baseline";
+
+    let Finished { code, output } = against(&ten_blocks(5.0, 2), &[limit]);
+    assert_eq!(code, Some(0), "{output}");
+    assert!(
+        output.contains("not told apart")
+            && !output.contains("worse ")
+            && !output.contains("improved "),
+        "{output}"
+    );
+    let Finished { code, output } = against(&ten_blocks(6.0, 3), &[limit]);
+    assert_eq!(code, Some(4), "{output}");
+    assert!(output.contains("worse "), "{output}");
+    assert_eq!(against(&ten_blocks(6.0, 3), &[]).code, Some(0));
+
+    // A metric that only the baseline has breaches the limit.
+    let gone = ten_blocks(5.0, 2);
+    replace(
+        gone.path(),
+        "redis-lua",
+        &[(r#"{"phase":"over"}]"#, r#""died"]"#)],
+    );
+    let Finished { code, output } = against(&gone, &[limit]);
+    assert!(code == Some(4) && output.contains("worse"), "{output}");
+
+    // Runs with different loads are not comparable.
+    let other = ten_blocks(5.0, 2);
+    std::fs::write(other.path().join("plan.json"), r#"{"stock": 7}"#).unwrap();
+    let Finished { code, output } = against(&other, &[]);
+    assert!(
+        code == Some(2) && output.contains("not comparable: they differ in stock"),
+        "{output}"
+    );
+    assert_eq!(against(&other, &["redis-lua.speed < 1"]).code, Some(2));
+}
+
+/// Each requirement rules out the configurations that fail it, and the advice names the
+/// configuration that a relaxed requirement would select.
+#[test]
+fn advice_follows_the_requirements() {
+    let dir = ten_blocks(5.0, 1);
+    let advice = |requirements: &str| advise(dir.path(), requirements);
+    assert_eq!(advice("")["ranked"][0]["name"], "db-conditional-update");
+    assert_eq!(
+        advice(r#"servers = ["redis"]"#)["ranked"][0]["name"],
+        "redis-lua"
+    );
+    // Selling 1,200 units takes 6 s at 200 orders/s, which is too long, and 3 s at 400 orders/s.
+    let many = advice("stock = 1200\npeak_rate_per_s = 100000");
+    assert_eq!(many["ranked"][0]["name"], "redis-lua");
+    assert_eq!(many["ruled_out"][0]["name"], "db-conditional-update");
+    assert_eq!(
+        many["would_change_it"][0],
+        "with a tenth of the stock: db-conditional-update"
+    );
+
+    // Across zones, sales are ten times slower, so the last buyer would wait too long.
+    let far = ten_blocks(50.0, 2);
+    replace(
+        far.path(),
+        "",
+        &[(r#""varied":null"#, r#""varied":["rtt_ms",1.0]"#)],
+    );
+    for file in std::fs::read_dir(far.path()).unwrap().map(Result::unwrap) {
+        let name = file.file_name().into_string().unwrap();
+        std::fs::rename(file.path(), dir.path().join(format!("far-{name}"))).unwrap();
+    }
+    let few = "stock = 150\npeak_rate_per_s = 100000\n";
+    assert_eq!(advice(few)["ranked"][0]["name"], "db-conditional-update");
+    assert_eq!(
+        advice(&format!("{few}zones = 2"))["ranked"][0]["name"],
+        "redis-lua"
+    );
+
+    // An unguarded lock that no fault has tested is not recommended, however fast it is.
+    for (strategy, guard) in [
+        ("zookeeper", "fence"),
+        ("redis-set-nx", "fence"),
+        ("redis-set-nx", "none"),
+        ("redlock", "fence"),
+    ] {
+        let sale = Sale {
+            guard,
+            ms_per_order: 1.0,
+            ..Sale::sold_out(strategy)
+        };
+        (0..10).for_each(|block| sale.in_block(block).write(dir.path()));
+    }
+    let ranked = |requirements: &str| ranked_names(&advice(requirements));
+    assert!(ranked("").contains(&"redis-set-nx + fence".to_string()));
+    assert!(!ranked("").contains(&"redis-set-nx".to_string()));
+    assert!(!ranked("failover = true").contains(&"redis-set-nx + fence".to_string()));
+    assert!(
+        ranked("failover = true").contains(&"zookeeper + fence".to_string()),
+        "zk_leader_kill"
+    );
+
+    // ZooKeeper queues its waiters, whereas RedLock clients poll.
+    let fair = ranked("fairness = true");
+    assert!(ranked("").contains(&"redlock + fence".to_string()));
+    assert!(!fair.contains(&"redlock + fence".to_string()));
+    assert!(fair.contains(&"zookeeper + fence".to_string()));
+}
+
+/// Runs `flashlock advise --json` on the run in `dir`, with `requirements` in TOML.
+fn advise(dir: &Path, requirements: &str) -> Value {
+    let file = dir.join("requirements.toml");
+    std::fs::write(&file, requirements).unwrap();
+
+    let dir = dir.to_str().unwrap();
+    let file = file.to_str().unwrap();
+    let Finished { code, output } =
+        flashlock(&["advise", "--run", dir, "--json", "--requirements", file]);
+    assert_eq!(code, Some(0), "{output}");
+    serde_json::from_str(&output).unwrap()
+}
+
+fn ranked_names(advice: &Value) -> Vec<String> {
+    let choices = advice["ranked"].as_array().unwrap().iter();
+    choices
+        .map(|choice| choice["name"].as_str().unwrap().to_string())
+        .collect()
+}
+
+/// Applies each `(from, to)` replacement to the files in `dir` whose names start with `prefix`.
+fn replace(dir: &Path, prefix: &str, replacements: &[(&str, &str)]) {
+    for file in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        if file.file_name().to_string_lossy().starts_with(prefix) {
+            let text = std::fs::read_to_string(file.path()).unwrap();
+            let text = replacements
+                .iter()
+                .fold(text, |text, (from, to)| text.replace(from, to));
+            std::fs::write(file.path(), text).unwrap();
+        }
+    }
+}
+
+/// Reports on [`ten_blocks`] after applying `replacements` to every journal.
+fn report_with(replacements: &[(&str, &str)]) -> Report {
+    let dir = ten_blocks(5.0, 1);
+    replace(dir.path(), "", replacements);
+    Report::new(dir.path(), Language::En)
+}
+
+#[test]
+fn unreliable_measurements_are_not_ranked() {
+    let Report { markdown, .. } = report_with(&[]);
+    assert!(
+        markdown.contains(" faster ") && !markdown.contains("not told apart from"),
+        "{markdown}"
+    );
+
+    // The load generator saturated its core.
+    let begin = (
+        r#"{"phase":"selling"}]"#,
+        "{\"work\":{\"cpu_us\":0}}]\n[0,\"buyers\",{\"phase\":\"selling\"}]",
+    );
+    let end = (
+        r#"{"phase":"over"}]"#,
+        "{\"work\":{\"cpu_us\":10000}}]\n[10000000,\"buyers\",{\"phase\":\"over\"}]",
+    );
+    let Report { json, markdown, .. } = report_with(&[begin, end]);
+    assert!(
+        markdown.contains(" client-bound ") && !markdown.contains(" faster "),
+        "{markdown}"
+    );
+    assert_eq!(json["validity"]["client_bound"][0], "db-conditional-update");
+
+    // Under open-loop load, throughput only reflects the arrival rate.
+    let Report { json, markdown, .. } = report_with(&[(r#""rate":null"#, r#""rate":100.0"#)]);
+    assert!(json["results"][0]["selling_rate_per_s"].is_null(), "{json}");
+    assert!(
+        markdown.contains("How long do buyers wait?") && !markdown.contains("Which sells faster?"),
+        "{markdown}"
+    );
+
+    // A trial in which a server died contributes no metrics.
+    let died = (
+        r#"{"phase":"over"}]"#,
+        "\"died\"]\n[9,\"buyers\",{\"phase\":\"over\"}]",
+    );
+    let Report { json, .. } = report_with(&[begin, end, died]);
+    assert!(json["results"][0]["figures"]["buyers_cores"].is_null());
+    assert_eq!(json["validity"]["disturbed"][0], "db-conditional-update");
+}
+
+/// Only names, options and commands stay untranslated.
+#[test]
+fn the_chinese_report_is_complete() {
+    let dir = ten_blocks(5.0, 1);
+    let markdown = Report::new(dir.path(), Language::Zh).markdown;
+    let path = dir.path().to_str().unwrap();
+    let against = flashlock(&["report", path, "--against", path, "--lang", "zh"]).output;
+
+    let text = markdown + &against.replace("  ", "|");
+    let untranslated: Vec<_> = text
+        .split(['\n', '|'])
+        .filter(|cell| !cell.contains("flashlock") && has_english_phrase(cell))
+        .collect();
+    assert!(untranslated.is_empty(), "{untranslated:#?}");
+}
+
+/// Returns whether `text` contains two consecutive lowercase ASCII words.
+fn has_english_phrase(text: &str) -> bool {
+    let is_word = |word: &&str| word.len() > 1 && word.chars().all(|c| c.is_ascii_lowercase());
+    let words: Vec<_> = text.split(' ').collect();
+    words.windows(2).any(|pair| pair.iter().all(is_word))
+}
