@@ -36,28 +36,28 @@ impl StrategyKind {
             Self::DbConditionalUpdate => Spec {
                 method: "UPDATE … SET available = available - n WHERE available >= n",
                 on_failure: "sales stop while the database is unavailable",
-                use_case: "most sales: nothing else to operate, and hard to get wrong",
+                use_case: "most sales, because it is simple and needs no extra server",
                 ..DATABASE
             },
             Self::DbForUpdate => Spec {
                 method: "SELECT … FOR UPDATE, then check and write",
                 on_failure: "a paused holder blocks sales for 12 seconds (on MySQL, until it \
                     disconnects)",
-                use_case: "checks that one UPDATE cannot express",
+                use_case: "business rules that a single UPDATE cannot express",
                 ..DATABASE
             },
             Self::DbVersion => Spec {
                 ordering: Ordering::Optimistic,
                 method: "optimistic locking with a version column",
                 on_failure: "sales stop while the database is unavailable",
-                use_case: "stock that few want at the same time",
+                use_case: "sales with low contention",
                 ..DATABASE
             },
             Self::DbAdvisory => Spec {
                 features: &[],
                 method: "an advisory lock: pg_advisory_xact_lock or GET_LOCK",
                 on_failure: "the lock is released when its database connection closes",
-                use_case: "locks across tables without another server",
+                use_case: "locking across several tables without an extra server",
                 ..DATABASE
             },
             Self::RedisLua => Spec {
@@ -65,7 +65,7 @@ impl StrategyKind {
                     order",
                 on_failure: "while Redis is unavailable the database sells alone; Redis is \
                     reconciled afterwards",
-                use_case: "the largest crowds, and answers before the booking (booking async)",
+                use_case: "the largest traffic spikes, and asynchronous booking",
                 ..GATE
             },
             Self::RedisWatch => Spec {
@@ -74,7 +74,7 @@ impl StrategyKind {
                     writes the order",
                 on_failure: "while Redis is unavailable the database sells alone; Redis is \
                     reconciled afterwards",
-                use_case: "a comparison with redis-lua",
+                use_case: "benchmarking against redis-lua",
                 ..GATE
             },
             Self::RedisSetNx => Spec {
@@ -83,7 +83,7 @@ impl StrategyKind {
                     script",
                 on_failure: "sales stop while Redis is unavailable; fencing rejects the writes \
                     of a stale holder",
-                use_case: "a critical section that calls other systems",
+                use_case: "critical sections that call external systems",
                 ..LOCK
             },
             Self::Redlock => Spec {
@@ -93,7 +93,7 @@ impl StrategyKind {
                 method: "SET NX on a majority of independent Redis servers",
                 on_failure: "sales continue while a majority responds; the database issues the \
                     fencing tokens",
-                use_case: "locks that must outlive one Redis server",
+                use_case: "locks that must survive the failure of one Redis server",
                 ..LOCK
             },
             Self::Rslock => Spec {
@@ -104,7 +104,7 @@ impl StrategyKind {
                 method: "RedLock as implemented by the rslock crate",
                 on_failure: "as for redlock, but every purchase waits for a hung server, and \
                     leases are not renewed",
-                use_case: "a comparison with redlock",
+                use_case: "benchmarking against redlock",
                 ..LOCK
             },
             Self::Zookeeper => Spec {
@@ -112,7 +112,7 @@ impl StrategyKind {
                 method: "ephemeral sequential nodes, of which the lowest holds the lock",
                 on_failure: "sales stop without a quorum; a dead holder keeps the lock until \
                     its session expires",
-                use_case: "locks where ZooKeeper is operated already",
+                use_case: "deployments that already run ZooKeeper",
                 ..LOCK
             },
             Self::Etcd => Spec {
@@ -120,14 +120,14 @@ impl StrategyKind {
                 method: "keys attached to leases, of which the oldest holds the lock",
                 on_failure: "sales stop without a quorum; a dead holder keeps the lock until \
                     its lease expires",
-                use_case: "locks where etcd is operated already",
+                use_case: "deployments that already run etcd",
                 ..LOCK
             },
             Self::DbUniqueInsert => Spec {
                 ordering: Ordering::Random,
                 method: "a uniquely named row in a lock table, with a lease",
                 on_failure: "sales stop while the database is unavailable",
-                use_case: "locks without another server",
+                use_case: "distributed locking without an extra server",
                 ..LOCK
             },
             Self::NoLock => Spec {
@@ -137,7 +137,7 @@ impl StrategyKind {
                 fencing: Fencing::Database,
                 method: "no concurrency control",
                 on_failure: "without fencing, it oversells even when nothing fails",
-                use_case: "showing what the others are for",
+                use_case: "demonstrating why concurrency control is needed",
                 ..LOCK
             },
         }

@@ -3,19 +3,19 @@
 
 ## Use cases, by strategy
 
-use-case-db-conditional-update = most sales: nothing else to operate, and hard to get wrong
-use-case-db-for-update = checks that one UPDATE cannot express
-use-case-db-version = stock that few want at the same time
-use-case-db-advisory = locks across tables without another server
-use-case-redis-lua = the largest crowds, and answers before the booking (booking async)
-use-case-redis-watch = a comparison with redis-lua
-use-case-redis-set-nx = a critical section that calls other systems
-use-case-redlock = locks that must outlive one Redis server
-use-case-rslock = a comparison with redlock
-use-case-zookeeper = locks where ZooKeeper is operated already
-use-case-etcd = locks where etcd is operated already
-use-case-db-unique-insert = locks without another server
-use-case-no-lock = showing what the others are for
+use-case-db-conditional-update = most sales, because it is simple and needs no extra server
+use-case-db-for-update = business rules that a single UPDATE cannot express
+use-case-db-version = sales with low contention
+use-case-db-advisory = locking across several tables without an extra server
+use-case-redis-lua = the largest traffic spikes, and asynchronous booking
+use-case-redis-watch = benchmarking against redis-lua
+use-case-redis-set-nx = critical sections that call external systems
+use-case-redlock = locks that must survive the failure of one Redis server
+use-case-rslock = benchmarking against redlock
+use-case-zookeeper = deployments that already run ZooKeeper
+use-case-etcd = deployments that already run etcd
+use-case-db-unique-insert = distributed locking without an extra server
+use-case-no-lock = demonstrating why concurrency control is needed
 
 ## Durability classes
 
