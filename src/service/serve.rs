@@ -1,10 +1,11 @@
 //! Starts the service, and shuts it down gracefully.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +18,9 @@ use crate::service::strategy::locked::plant::PLANTED;
 
 /// The time that work in progress gets at shutdown: twice the response deadline of a purchase.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
+/// With the default of 128, the kernel drops connections when a sale opens. It caps this value at
+/// `net.core.somaxconn`.
+const LISTEN_BACKLOG: u32 = 4096;
 
 /// Runs the service until SIGTERM or Ctrl-C. `extra_routes` are served with the caller scope.
 pub async fn run(
@@ -38,9 +42,7 @@ pub async fn run(
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);
 
     let stop = stop_at_signal()?;
-    let listener = TcpListener::bind(config.listen)
-        .await
-        .map_err(|error| format!("{}: {error}", config.listen))?;
+    let listener = listen(config.listen).map_err(|error| format!("{}: {error}", config.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
     tokio::spawn(servers.all_redis.clone().watch());
     let app = Arc::new(
@@ -62,6 +64,16 @@ pub async fn run(
         }
     }
     Ok(())
+}
+
+fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(LISTEN_BACKLOG)
 }
 
 /// Returns a token that SIGTERM or Ctrl-C cancels.

@@ -583,7 +583,11 @@ async fn shutdown_completes_requests_in_flight() {
             "{}",
             service.log()
         );
-        assert!(service.log().contains(" ended"), "{}", service.log());
+        assert!(
+            service.log().contains(" shutdown complete"),
+            "{}",
+            service.log()
+        );
         assert_eq!(
             (read(idle).await, read(half).await),
             (String::new(), String::new())
