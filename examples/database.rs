@@ -1,6 +1,7 @@
-//! A lock in a database, and a write that its fencing token guards: `cargo run --example database [postgres://…]`.
+//! Shows how a fencing token rejects the write of a holder whose lease has expired.
 //!
-//! Without a URL it uses a file of SQLite. MySQL and MariaDB do as well.
+//! Run `cargo run --example database [URL]` with a PostgreSQL, MySQL or MariaDB URL. The default is
+//! a temporary SQLite file.
 
 use std::error::Error;
 use std::time::Duration;
@@ -13,18 +14,20 @@ use tokio::time::sleep;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let file = std::env::temp_dir().join(format!("lock-example-{}", std::process::id()));
-    let own = format!("sqlite://{}?mode=rwc", file.display());
-    let url = std::env::args().nth(1).unwrap_or(own);
+    let default_url = format!("sqlite://{}?mode=rwc", file.display());
+    let url = std::env::args().nth(1).unwrap_or(default_url);
     sqlx::any::install_default_drivers();
-    // A pool of the locks' own: a renewal must not wait behind the program's queries.
+
+    // The locks get a dedicated pool, so that renewals do not queue behind application queries.
     let pool = || {
         PoolOptions::new()
             .max_connections(4)
             .acquire_timeout(Duration::from_secs(1))
     };
-    let (data, locks) = (pool().connect(&url).await?, pool().connect(&url).await?);
-    let table = Database::new(locks);
-    table.create_table().await?;
+    let data = pool().connect(&url).await?;
+    let backend = Database::new(pool().connect(&url).await?);
+    backend.create_table().await?;
+
     sqlx::query("CREATE TABLE IF NOT EXISTS lock_example (text VARCHAR(99), fence BIGINT)")
         .execute(&data)
         .await?;
@@ -35,24 +38,26 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .execute(&data)
         .await?;
 
-    // A short lease that is not renewed, and a holder that is held up for longer, as by a pause of its machine.
+    // Disable renewal and sleep past the lease, to simulate a holder whose process is paused.
     let ttl = Duration::from_millis(500);
-    let locks = LockClient::new(table).with(LockOptions {
+    let locks = LockClient::new(backend).with(LockOptions {
         ttl,
         hold_max: ttl,
         ..LockOptions::default()
     });
     let slow = locks.acquire(&"report".parse()?).await?;
     sleep(ttl * 2).await;
+
     let fast = locks.acquire(&"report".parse()?).await?;
     println!(
         "fast: {}",
-        write(&data, "by the fast one", fast.fencing_token()).await?
+        write(&data, "by the fast holder", fast.fencing_token()).await?
     );
     println!(
         "slow: {}",
-        write(&data, "by the slow one", slow.fencing_token()).await?
+        write(&data, "by the slow holder", slow.fencing_token()).await?
     );
+
     let report = sqlx::query("SELECT text FROM lock_example")
         .fetch_one(&data)
         .await?;
@@ -66,21 +71,22 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// The row keeps the highest token that has written it, and refuses a lower one in the statement itself: no pause
-/// of its writer can come in between.
+/// Writes `text` unless the row has seen a higher token. The check and the write are one statement,
+/// so a pause cannot separate them.
 async fn write(
     data: &AnyPool,
     text: &str,
     token: Option<i64>,
 ) -> Result<&'static str, sqlx::Error> {
-    let token = token.expect("a lock in a database has tokens");
-    // The number is an i64: it can stand in the text, which then suits every database.
+    let token = token.expect("database locks issue fencing tokens");
+    // Placeholder syntax differs between databases, so this example inlines its own trusted values.
+    // Use bind parameters for user input.
     let sql =
         format!("UPDATE lock_example SET text = '{text}', fence = {token} WHERE fence <= {token}");
-    let done = sqlx::query(sqlx::AssertSqlSafe(sql)).execute(data).await?;
-    Ok(if done.rows_affected() == 1 {
+    let result = sqlx::query(sqlx::AssertSqlSafe(sql)).execute(data).await?;
+    Ok(if result.rows_affected() == 1 {
         "written"
     } else {
-        "refused, since a later holder has written"
+        "rejected because of a stale fencing token"
     })
 }

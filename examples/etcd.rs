@@ -1,4 +1,6 @@
-//! A lock in etcd: `cargo run --example etcd [http://127.0.0.1:2379]`.
+//! Two clients contend for a lock on etcd.
+//!
+//! Run `cargo run --example etcd [http://127.0.0.1:2379]`.
 
 #[path = "shared/work.rs"]
 mod work;

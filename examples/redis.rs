@@ -1,4 +1,6 @@
-//! A lock on one Redis: `cargo run --no-default-features --features lock-redis --example redis [redis://127.0.0.1]`.
+//! Two clients contend for a lock on a single Redis server.
+//!
+//! Run `cargo run --no-default-features --features lock-redis --example redis [redis://127.0.0.1]`.
 
 #[path = "shared/work.rs"]
 mod work;

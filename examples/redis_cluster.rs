@@ -1,4 +1,6 @@
-//! A lock in a Redis Cluster: `cargo run --example redis_cluster [redis://a redis://b]`. One node names the others.
+//! Two clients contend for a lock on Redis Cluster. One seed node is enough.
+//!
+//! Run `cargo run --example redis_cluster [redis://a redis://b]`.
 
 #[path = "shared/work.rs"]
 mod work;

@@ -1,4 +1,6 @@
-//! A lock on a majority of independent Redis: `cargo run --example redlock [redis://a redis://b redis://c]`.
+//! Two clients contend for a lock on a majority of independent Redis servers.
+//!
+//! Run `cargo run --example redlock [redis://a redis://b redis://c]`.
 
 #[path = "shared/work.rs"]
 mod work;

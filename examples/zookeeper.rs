@@ -1,4 +1,6 @@
-//! A lock in ZooKeeper: `cargo run --example zookeeper [127.0.0.1:2181]`.
+//! Two clients contend for a lock on ZooKeeper.
+//!
+//! Run `cargo run --example zookeeper [127.0.0.1:2181]`.
 
 #[path = "shared/work.rs"]
 mod work;

@@ -1,4 +1,4 @@
-//! Distributed locks with a lease, on Redis, RedLock, ZooKeeper, etcd or a database.
+//! Distributed locks with leases and fencing tokens, on Redis, RedLock, ZooKeeper, etcd or SQL.
 //!
 //! ```no_run
 //! # #[cfg(feature = "lock-redis")]
@@ -9,91 +9,106 @@
 //! use flashlock::lock::{AcquireError, LockClient, redis::Redis};
 //!
 //! let redis = Redis::new("redis://127.0.0.1", "app:", Duration::from_secs(1))?;
-//! let locks = LockClient::new(redis); // One for the whole process; clones are cheap.
+//! let locks = LockClient::new(redis); // Create one client per process. Clones are cheap.
 //! let guard = match locks.acquire(&"nightly-report".parse()?).await {
-//!     Err(AcquireError::Busy) => return Ok(()), // Another process writes it.
+//!     Err(AcquireError::Busy) => return Ok(()), // Another process holds the lock.
 //!     guard => guard?,
 //! };
 //! tokio::select! {
 //!     () = write_report(guard.fencing_token()) => {}
-//!     () = guard.lost() => {} // Stop: another may hold the lock now.
+//!     () = guard.lost() => {} // Stop working: another process may hold the lock now.
 //! }
 //! guard.release().await?;
 //! # Ok(()) }
 //! ```
 //!
-//! # A lock is not a mutex
-//! A mutex waits for its holder for ever. A lock in a network cannot: its holder may be dead. So it is held under a
-//! *lease*, which ends after [`LockOptions::ttl`] unless it is renewed. This library renews it in the background for
-//! as long as [`LockOptions::hold_max`] allows, and [`LockGuard::lost`] resolves when that has failed. A holder that
-//! looks at its guard before each write is right nearly always. Nearly, for between the look and the write it can be
-//! paused for longer than the lease, by its machine, its runtime or the network, and goes on as if nothing had been.
+//! # Leases
+//!
+//! The holder of a distributed lock can crash without releasing it. Every lock therefore has a
+//! *lease*, which expires after [`LockOptions::ttl`] unless it is renewed. The client renews the
+//! lease in the background for up to [`LockOptions::hold_max`], and [`LockGuard::lost`] resolves
+//! when the lease ends. Locks are not re-entrant.
+//!
+//! Checking [`LockGuard::is_held`] before each write does not guarantee mutual exclusion. A process
+//! pause or a network delay between the check and the write can outlast the lease.
 //!
 //! # Fencing
-//! What closes that gap is the store that is written to. Each holder has a [fencing
-//! token](LockGuard::fencing_token) that is higher than those before. Store it with what you write, and refuse a
-//! write with a lower one, in the same statement:
+//!
+//! Only the protected resource can reject such a late write. Each holder receives a [fencing
+//! token](LockGuard::fencing_token) that is greater than all earlier tokens of the same lock. Store
+//! the token with the data, and reject lower tokens in the statement that writes:
 //!
 //! ```no_run
 //! # #[cfg(feature = "lock-database")]
-//! /// `false`: a later holder of the lock has written, and this one is too late.
+//! /// Returns `false` if a later holder of the lock has already written.
 //! async fn write(reports: &sqlx::AnyPool, text: &str, token: i64) -> Result<bool, sqlx::Error> {
-//!     // PostgreSQL has $1, $2 and $3 in place of the question marks.
+//!     // PostgreSQL uses $1, $2 and $3 in place of the question marks.
 //!     let sql = "UPDATE report SET text = ?, fence = ? WHERE id = 1 AND fence <= ?";
 //!     let done = sqlx::query(sql).bind(text).bind(token).bind(token).execute(reports).await?;
 //!     Ok(done.rows_affected() == 1)
 //! }
 //! ```
 //!
-//! `examples/database.rs` is a complete program that shows it, with a holder that is too late. Read what you decide
-//! upon after the token is stored: what was read before may be old.
+//! For a read-modify-write, store the token before reading. Otherwise an earlier holder can still
+//! write after the read. `examples/database.rs` shows a stale write being rejected.
 //!
-//! # Which backend
+//! # Choosing a backend
 //!
-//! | | goes on without | tokens | processes wait | choose it if |
-//! |---|---|---|---|---|
-//! | `redis` | - | yes | in order | there is a Redis, and the lock saves work, or the store checks tokens |
-//! | `redis::Master` | a master that has a replica | yes | in order | there is Redis Sentinel |
-//! | `redis::RedisCluster` | a master that has a replica | yes | in order | there is a Redis Cluster |
-//! | `redlock` | a minority of its nodes | no | in any order | there are independent Redis, and no one store to check a token |
-//! | `zookeeper` | a minority of its servers | yes | in order | there is an ensemble, or the lock must hold by itself |
-//! | `etcd` | a minority of its members | yes | in order | the same, for a cluster |
-//! | `database` | as the database does | yes | in any order | the data is there too, and a few hundred locks a second are enough |
+//! | Backend | Tolerates the loss of | Fencing tokens | Order among processes |
+//! |---|---|---|---|
+//! | `redis::Redis` | No server | Yes | FIFO |
+//! | `redis::Redis` with Sentinel | A master that has a replica | Yes | FIFO |
+//! | `redis::RedisCluster` | A master that has a replica | Yes | FIFO |
+//! | `redlock::RedLock` | A minority of nodes | No | None |
+//! | `zookeeper::ZooKeeper` | A minority of servers | Yes | FIFO |
+//! | `etcd::Etcd` | A minority of members | Yes | FIFO |
+//! | `database::Database` | What the database tolerates | Yes | None |
 //!
-//! A lock on one Redis is the fastest by far. If two holders at once would do harm and the store cannot check a
-//! token, take ZooKeeper or etcd.
+//! - Redis is the fastest by far. Use it if the lock only prevents duplicate work, or if the
+//!   resource checks fencing tokens. Each lock name leaves a small key for up to 24 hours.
+//! - Use ZooKeeper or etcd if two holders would cause harm and the resource cannot check tokens.
+//! - Use RedLock if you run independent Redis servers and no single resource could check tokens.
+//! - Use the database that holds your data if a few hundred acquisitions per second are enough.
 //!
-//! # When a server is gone
-//! Every call ends: `acquire` within [`LockOptions::wait`], or a second if that is shorter. An outage is called
-//! [`Unavailable`](AcquireError::Unavailable) or [`Unknown`](AcquireError::Unknown), never
-//! [`Busy`](AcquireError::Busy), which says that another does the work. A holder keeps its lock until its lease
-//! ends by its own clock, before another can get it. What a server may keep for a caller that has left is released in
-//! the background, as soon as the server is back.
+//! # Server outages
+//!
+//! [`LockClient::acquire`] returns within [`LockOptions::wait`] or one second, whichever is longer.
+//! It reports an outage as [`Unavailable`](AcquireError::Unavailable) or
+//! [`Unknown`](AcquireError::Unknown), never as [`Busy`](AcquireError::Busy). A holder that cannot
+//! reach the server keeps its lock until the lease expires on its own clock, which happens before
+//! the server grants the lock again. Anything that a failed request may have left on the server is
+//! released in the background once the server is reachable.
 //!
 //! # Cancel safety
-//! The future of [`LockClient::acquire`] can be dropped at any point: nothing stays behind for longer than a round
-//! trip. One that is not polled for a while, as in a `select!` loop, does not keep the others waiting for longer than a lease.
-//! A dropped [`LockGuard`] is released in the background, which needs a runtime that goes on: at the end of a program,
-//! call [`LockGuard::release`].
 //!
-//! # What no lock can promise
-//! - **Clocks.** Redis and databases end a lease by the time of day. If that is set forward by ten seconds, a
-//!   lease of nine ends at once, and its holder does not know. Let the clocks of servers be slewed, never stepped.
-//!   ZooKeeper and etcd count the seconds that pass, whatever the time of day.
-//! - **Failover.** A replica that becomes the master without the last writes has forgotten who holds a lock. So has a
-//!   Redis that restarts after a power failure with `appendfsync everysec`, if it is back within the lease.
-//! - **Pauses**, as above. A machine that wakes up from its sleep knows how long that was on Linux only.
+//! The future of [`LockClient::acquire`] can be dropped at any point; a lock that was granted in
+//! the meantime is released. A future that is no longer polled, as can happen in a `select!` loop,
+//! blocks other callers for at most one lease. A dropped [`LockGuard`] is released in the
+//! background, which requires a running Tokio runtime, so call [`LockGuard::release`] before exit.
 //!
-//! In all three cases two can believe that they hold the lock, and the fencing token still tells them apart. RedLock
-//! has none.
+//! # Limits
 //!
-//! # How it works
-//! `client` queues up in `queue`. One `keeper` per lock lets one contender of this process at a time ask the server,
-//! renews its `lease`, and asks for the next in the call of the release; `claim` cleans up. `driver` says who polls the
-//! keeper. A server is one file that implements [`Backend`](backend::Backend). Each runtime has queues of its own.
+//! In the following cases, two clients can both believe that they hold a lock. Fencing tokens still
+//! order them, except on RedLock, which has none.
+//!
+//! - **Clock steps.** Redis and databases expire leases by the wall clock. Stepping it forward ends
+//!   leases early without notice, so slew server clocks instead. ZooKeeper and etcd use monotonic
+//!   clocks.
+//! - **Lost writes.** A lagging replica that is promoted may not know the current holder. The same
+//!   applies to a Redis server with `appendfsync everysec` that recovers from a power failure
+//!   within the lease.
+//! - **Process pauses**, as described under [Leases](#leases). Time that the machine spends
+//!   suspended is only guaranteed to count against the lease on Linux.
+//!
+//! # Implementation
+//!
+//! Callers wait in a local FIFO queue, one per lock and Tokio runtime. Each queue is served by a
+//! *keeper*, a future that contacts the server for one caller at a time, renews the lease, and
+//! combines each release with the next acquisition. To support another server, implement
+//! [`Backend`](backend::Backend).
 
 pub mod backend;
-mod claim;
+mod cleanup;
 mod client;
 mod clock;
 #[cfg(any(
@@ -105,6 +120,7 @@ pub(crate) mod connection;
 mod driver;
 mod event;
 mod guard;
+mod held;
 mod keeper;
 mod lease;
 mod name;
@@ -131,49 +147,62 @@ pub use guard::LockGuard;
 pub use name::{InvalidName, LockName};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
-/// A renewal a third of it later has to come in time.
+/// The shortest lease. Renewal starts after a third of it and must complete before it expires.
 const TTL_MIN: Duration = Duration::from_millis(100);
 
-/// How long to wait for a lock, and how long to keep it. `LockClient::with` takes a value out of its bounds
-/// as the nearest in them.
+/// Time limits for acquiring and holding a lock.
+///
+/// [`LockClient::with`] clamps each value to its valid range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockOptions {
-    /// Longest wait for the lock; at most a year.
+    /// The maximum time to wait for the lock, up to one year. Defaults to 5 seconds.
     pub wait: Duration,
-    /// Length of the lease: so long the lock stays held if its holder dies. ZooKeeper and etcd count it anew each
-    /// time that a server restarts. From 100 ms to a year; it should be many round trips to the server.
+    /// The lease duration: how long the lock remains held after its holder crashes.
+    ///
+    /// Ranges from 100 ms to one year and defaults to 3 seconds. It should span many round trips.
+    /// ZooKeeper and etcd restart the countdown when a server restarts.
     pub ttl: Duration,
-    /// Longest hold. Until then the lease is renewed in the background; not at all, if it is `ttl`.
-    /// From `ttl` to a year.
+    /// The maximum time for which background renewal keeps the lock.
+    ///
+    /// Ranges from `ttl`, which disables renewal, to one year. Defaults to 60 seconds.
     pub hold_max: Duration,
 }
 
-/// Why a lock was not acquired.
+/// The reason that a lock was not acquired.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum AcquireError {
+    /// Another caller still held the lock when the wait ended.
     #[error("another client holds the lock")]
     Busy,
-    #[error("the lock server is out of reach, and nothing was acquired: {0}")]
+    /// The server was unreachable or rejected the request. Nothing was acquired.
+    #[error("the lock server is unavailable, and nothing was acquired: {0}")]
     Unavailable(#[source] Source),
-    #[error("the lock server did not answer; what it may have granted is released: {0}")]
+    /// The server neither confirmed a grant nor reported another holder in time. For example, a
+    /// response was lost, or a restarted Redis server is waiting for earlier leases to expire.
+    /// Anything that it may have granted is released in the background.
+    #[error("the lock was not acquired, and any unconfirmed grant will be released: {0}")]
     Unknown(#[source] Source),
 }
 
-/// What went wrong with a release.
+/// The reason that a release did not complete normally.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ReleaseError {
-    #[error("the lease had ended before: another client may have held the lock meanwhile")]
+    /// The lease had already ended, so the critical section may not have been exclusive.
+    #[error("the lease ended before the release, so another client may have held the lock")]
     NotOwner,
-    #[error("the release is not confirmed; it is repeated in the background: {0}")]
+    /// The server did not confirm the release, which is retried in the background.
+    #[error("the release was not confirmed and will be retried in the background: {0}")]
     Pending(#[source] CallError),
 }
 
-/// Why a lease was not extended.
+/// The reason that a lease was not extended.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ExtendError {
-    #[error("the lock is lost")]
+    /// The lease has ended and cannot be restored.
+    #[error("the lock has been lost")]
     Lost,
-    #[error("the renewal is not confirmed; the lock is held until its old deadline: {0}")]
+    /// The server did not confirm the renewal. The previous deadline still applies.
+    #[error("the renewal was not confirmed; the lock is held until its previous deadline: {0}")]
     Unconfirmed(#[source] CallError),
 }
 
@@ -190,7 +219,7 @@ impl Default for LockOptions {
 }
 
 impl LockOptions {
-    fn bounded(self) -> Self {
+    fn clamped(self) -> Self {
         let ttl = self.ttl.clamp(TTL_MIN, YEAR);
         Self {
             wait: self.wait.min(YEAR),

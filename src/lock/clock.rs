@@ -1,5 +1,7 @@
-//! The clock of a lease. It goes on while the machine sleeps; `Instant` stands still on Linux, and a holder
-//! that wakes up would believe in a lease that ended long ago.
+//! The lease clock, which keeps running while the machine is suspended.
+//!
+//! On Linux, `Instant` stops during a suspend, so a resumed holder would trust an expired lease.
+//! Other systems use `CLOCK_MONOTONIC`, whose behaviour during a suspend varies.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -8,29 +10,30 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
 #[cfg(target_os = "linux")]
-const BOOT: ClockId = ClockId::Boottime;
+const LEASE_CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
-const BOOT: ClockId = ClockId::Monotonic;
+const LEASE_CLOCK: ClockId = ClockId::Monotonic;
 
-/// One moment on both clocks. In this order: if something comes in between, a lease seems to end earlier, not later.
+/// The same moment on both clocks. `Instant` is read first, so that a delay between the readings
+/// makes leases appear to end earlier rather than later.
 static START: LazyLock<(Instant, Duration)> = LazyLock::new(|| (Instant::now(), since_boot()));
 
-/// Comparable with other results of this function only.
+/// Returns the current lease time. Use [`to_timer`] before comparing it with `Instant::now()`.
 pub(crate) fn now() -> Instant {
-    let (start, booted) = *START;
-    start + since_boot().saturating_sub(booted)
+    let (start, uptime_at_start) = *START;
+    start + since_boot().saturating_sub(uptime_at_start)
 }
 
-/// The same moment for `Instant`, and for timers.
-pub(crate) fn awake(time: Instant) -> Instant {
-    let awake = Instant::now();
-    let slept = now().saturating_duration_since(awake);
-    // Without what passes between the two readings.
-    time.checked_sub(Duration::from_millis(slept.as_millis() as u64))
+/// Converts a lease time to the clock that `Instant::now()` and Tokio timers use.
+pub(crate) fn to_timer(time: Instant) -> Instant {
+    let timer_now = Instant::now();
+    let suspended = now().saturating_duration_since(timer_now);
+    // Truncating to milliseconds discards the time that passed between the two readings.
+    time.checked_sub(Duration::from_millis(suspended.as_millis() as u64))
         .unwrap_or(time)
 }
 
 fn since_boot() -> Duration {
-    let time = clock_gettime(BOOT);
+    let time = clock_gettime(LEASE_CLOCK);
     Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec as u32)
 }

@@ -1,5 +1,8 @@
-//! Who polls the keeper of a lock: at first the caller that waits for it, as each change to another task costs a good
-//! part of what the lock costs. What lasts longer becomes a task.
+//! Polls a lock's keeper inline, on the caller's task.
+//!
+//! Task switches would account for much of the cost of an uncontended lock. The caller that creates
+//! a keeper therefore polls it directly. A keeper that lives longer than a few milliseconds is
+//! promoted to a task of its own.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -16,56 +19,58 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::sleep;
 
-/// The longest time for which a keeper depends on its caller, who may not poll it.
-const DRIVEN_MAX: Duration = Duration::from_millis(5);
+/// The maximum time that a keeper depends on its caller, which may stop polling it.
+const INLINE_MAX: Duration = Duration::from_millis(5);
 
-/// By runtime, the keepers that are not tasks yet.
+/// The keepers that have not been promoted to tasks, grouped by runtime.
 #[derive(Debug, Default)]
-pub(crate) struct Drivers(Mutex<HashMap<Id, Vec<Arc<Driven>>>>);
+pub(crate) struct Drivers(Mutex<HashMap<Id, Vec<Arc<InlineKeeper>>>>);
 
-/// Polls a keeper for its caller. Dropped, it leaves the rest to a task.
+/// A caller's handle for polling a keeper. Dropping it promotes an unfinished keeper to a task.
 #[derive(Debug, Default)]
-pub(crate) struct Driver(Option<Arc<Driven>>);
+pub(crate) struct Driver(Option<Arc<InlineKeeper>>);
 
-struct Driven {
-    /// `None`: it has ended, or is a task.
+struct InlineKeeper {
+    /// `None` once the keeper has finished or has been promoted.
     keeper: Mutex<Option<BoxFuture<'static, ()>>>,
     runtime: Handle,
-    /// While it waits.
+    /// The caller's waker, registered only while the caller waits.
     caller: AtomicWaker,
     is_woken: AtomicBool,
 }
 
-/// Makes tasks of the keepers of one runtime.
-struct Takeover {
+/// A background task that periodically promotes the inline keepers of one runtime.
+struct Promoter {
     drivers: Arc<Drivers>,
     runtime: Id,
     has_ended: bool,
 }
 
-// === impl Drivers ===
-
 impl Drivers {
+    /// Registers `keeper` for later promotion and returns the handle that polls it until then.
     pub(crate) fn drive(
         self: &Arc<Self>,
         keeper: impl Future<Output = ()> + Send + 'static,
     ) -> Driver {
         let runtime = Handle::current();
         let id = runtime.id();
-        let driven = Arc::new(Driven::new(keeper.boxed(), runtime));
+        let inline = Arc::new(InlineKeeper::new(keeper.boxed(), runtime));
+
         let mut is_first = false;
-        let begin = || {
+        let register_runtime = || {
             is_first = true;
             Vec::new()
         };
         self.lock()
             .entry(id)
-            .or_insert_with(begin)
-            .push(driven.clone());
-        // Not under that lock: a runtime that is ending drops a new task at once, which takes the lock.
+            .or_insert_with(register_runtime)
+            .push(inline.clone());
+
+        // Spawn outside the mutex. A runtime that is shutting down drops the task immediately, and
+        // `Promoter::drop` locks the same mutex.
         if is_first {
             tokio::spawn(
-                Takeover {
+                Promoter {
                     drivers: self.clone(),
                     runtime: id,
                     has_ended: false,
@@ -73,65 +78,65 @@ impl Drivers {
                 .serve(),
             );
         }
-        Driver(Some(driven))
+        Driver(Some(inline))
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<Id, Vec<Arc<Driven>>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Id, Vec<Arc<InlineKeeper>>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl Takeover ===
-
-impl Takeover {
-    /// Until no keeper began in the meantime.
+impl Promoter {
+    /// Runs until a whole interval passes without a new keeper.
     async fn serve(mut self) {
         while !self.has_ended {
-            sleep(DRIVEN_MAX).await;
+            sleep(INLINE_MAX).await;
+
             let mut drivers = self.drivers.lock();
-            let begun = drivers
+            let started = drivers
                 .get_mut(&self.runtime)
                 .map(std::mem::take)
                 .unwrap_or_default();
-            if begun.is_empty() {
+            if started.is_empty() {
                 drivers.remove(&self.runtime);
                 self.has_ended = true;
             }
             drop(drivers);
-            begun.iter().for_each(|driven| driven.spawn());
+
+            started.iter().for_each(|inline| inline.spawn());
         }
     }
 }
 
-impl Drop for Takeover {
-    /// The runtime has ended, and its keepers end with it.
+impl Drop for Promoter {
+    /// On runtime shutdown, hands the remaining keepers to that runtime, which drops them.
     fn drop(&mut self) {
         if !self.has_ended {
             let left = self.drivers.lock().remove(&self.runtime);
-            left.into_iter().flatten().for_each(|driven| driven.spawn());
+            left.into_iter().flatten().for_each(|inline| inline.spawn());
         }
     }
 }
 
-// === impl Driver ===
-
 impl Driver {
-    /// Waits for what the keeper will answer. `None`: it has ended without an answer.
-    pub(crate) async fn wait<T>(&self, answer: &mut oneshot::Receiver<T>) -> Option<T> {
-        let Some(driven) = &self.0 else {
-            return answer.await.ok();
+    /// Polls the keeper until it sends a reply. Returns `None` if it drops the sender instead.
+    pub(crate) async fn wait<T>(&self, reply: &mut oneshot::Receiver<T>) -> Option<T> {
+        let Some(inline) = &self.0 else {
+            return reply.await.ok();
         };
-        // Its timers are those of its runtime.
-        if !Handle::try_current().is_ok_and(|runtime| runtime.id() == driven.runtime.id()) {
-            driven.spawn();
+
+        // The keeper's timers belong to its original runtime, so it must keep running there.
+        if !Handle::try_current().is_ok_and(|runtime| runtime.id() == inline.runtime.id()) {
+            inline.spawn();
         }
+
         poll_fn(|context| {
-            let is_driven = driven.poll();
-            match answer.try_recv() {
-                Ok(answer) => Poll::Ready(Some(answer)),
+            let is_inline = inline.poll();
+            match reply.try_recv() {
+                Ok(reply) => Poll::Ready(Some(reply)),
                 Err(TryRecvError::Closed) => Poll::Ready(None),
-                Err(TryRecvError::Empty) if is_driven => driven.wait(context),
-                Err(TryRecvError::Empty) => answer.poll_unpin(context).map(Result::ok),
+                Err(TryRecvError::Empty) if is_inline => inline.wait(context),
+                Err(TryRecvError::Empty) => reply.poll_unpin(context).map(Result::ok),
             }
         })
         .await
@@ -140,15 +145,13 @@ impl Driver {
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        if let Some(driven) = &self.0 {
-            driven.spawn();
+        if let Some(inline) = &self.0 {
+            inline.spawn();
         }
     }
 }
 
-// === impl Driven ===
-
-impl Driven {
+impl InlineKeeper {
     fn new(keeper: BoxFuture<'static, ()>, runtime: Handle) -> Self {
         let keeper = Mutex::new(Some(keeper));
         Self {
@@ -159,11 +162,13 @@ impl Driven {
         }
     }
 
-    /// Returns whether there is more to do for its caller.
+    /// Polls the keeper once. Returns whether the caller must continue to poll it.
     fn poll(self: &Arc<Self>) -> bool {
-        // What the caller itself causes must not wake it: that would be one more round through the runtime.
+        // Unregister the caller first. Waking it during its own poll would cost an extra pass
+        // through the scheduler.
         drop(self.caller.take());
         self.is_woken.swap(false, Ordering::AcqRel);
+
         let waker = waker_ref(self);
         let mut keeper = self.keeper();
         let polled = keeper
@@ -175,6 +180,7 @@ impl Driven {
         keeper.is_some()
     }
 
+    /// Registers the caller's waker, without losing a wake-up that occurred since the last poll.
     fn wait<T>(&self, context: &Context<'_>) -> Poll<T> {
         self.caller.register(context.waker());
         if self.is_woken.load(Ordering::Acquire) {
@@ -183,7 +189,7 @@ impl Driven {
         Poll::Pending
     }
 
-    /// The caller, if there is one, waits for the answer of a task from now on.
+    /// Promotes the keeper to a task, and wakes the caller so that it waits on its channel instead.
     fn spawn(&self) {
         let keeper = self.keeper().take();
         if let Some(keeper) = keeper {
@@ -202,14 +208,14 @@ impl Driven {
     }
 }
 
-impl ArcWake for Driven {
-    fn wake_by_ref(driven: &Arc<Self>) {
-        driven.wake_caller();
+impl ArcWake for InlineKeeper {
+    fn wake_by_ref(inline: &Arc<Self>) {
+        inline.wake_caller();
     }
 }
 
-impl fmt::Debug for Driven {
+impl fmt::Debug for InlineKeeper {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Driven")
+        f.write_str("InlineKeeper")
     }
 }

@@ -1,4 +1,4 @@
-//! What happens to a lock, for a journal.
+//! Lock lifecycle events, for logging and verification.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -7,47 +7,55 @@ use tokio::time::Instant;
 
 use super::LockName;
 
-/// Something that has happened to one claim on a lock.
+/// A state change of one claim, as passed to [`LockClient::observe`](super::LockClient::observe).
 #[derive(Debug, Clone, Copy)]
 pub struct LockEvent<'a> {
+    /// The lock that the event concerns.
     pub name: &'a LockName,
-    /// The claim: another one each time the lock is asked for.
+    /// The claim's unique ID, which differs for each acquisition.
     pub owner: &'a str,
+    /// The state change.
     pub kind: LockEventKind,
 }
 
+/// The steps in the lifecycle of a claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockEventKind {
-    /// The server is about to be asked.
+    /// The claim's first request is about to be sent.
     Asked,
+    /// The server granted the lock.
     Granted {
+        /// The fencing token, if the backend issues one.
         fencing_token: Option<i64>,
+        /// The lease deadline on this process's clock.
         valid_until: Instant,
     },
+    /// The server confirmed a renewal.
     Renewed {
+        /// The lease deadline on this process's clock.
         valid_until: Instant,
     },
-    /// The lease has ended before its holder released it.
+    /// The lease ended before the holder released the lock.
     Lost,
-    /// The holder has given it back; the server hears of it next.
+    /// The holder gave up the lock. The release request is sent after this event.
     Released,
 }
 
-/// Costs a look at an empty cell while there is none.
+/// An optional event callback. Events are not constructed unless one is registered.
 #[derive(Default)]
-pub(crate) struct Observer(OnceLock<Box<Observe>>);
+pub(crate) struct Observer(OnceLock<Box<Callback>>);
 
-type Observe = dyn Fn(&LockEvent<'_>) + Send + Sync;
+type Callback = dyn Fn(&LockEvent<'_>) + Send + Sync;
 
 impl Observer {
     pub(crate) fn set(&self, observer: impl Fn(&LockEvent<'_>) + Send + Sync + 'static) {
-        // The first one stays.
+        // Later registrations are ignored.
         drop(self.0.set(Box::new(observer)));
     }
 
-    pub(crate) fn see(&self, name: &LockName, owner: &str, kind: impl FnOnce() -> LockEventKind) {
-        if let Some(observe) = self.0.get() {
-            observe(&LockEvent {
+    pub(crate) fn emit(&self, name: &LockName, owner: &str, kind: impl FnOnce() -> LockEventKind) {
+        if let Some(callback) = self.0.get() {
+            callback(&LockEvent {
                 name,
                 owner,
                 kind: kind(),

@@ -1,5 +1,7 @@
-//! One keeper per lock lets the contenders of this process in, one after another: it asks the server, renews
-//! the lease while the lock is held, and asks for the next contender in the call of the release.
+//! Serves the local wait queue of one lock.
+//!
+//! The keeper handles one contender at a time. It acquires the lock, renews the lease while the
+//! lock is held, and combines the release with the next contender's first attempt.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,33 +10,59 @@ use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::backend::{Answer, CallError, Claim};
-use super::client::Shared;
-use super::event::LockEventKind;
-use super::guard::{Held, LockGuard, Released};
+use super::backend::{Answer, Backend, CallError, Claim};
+use super::driver::Drivers;
+use super::event::{LockEventKind, Observer};
+use super::guard::{LockGuard, ReleaseReply};
+use super::held::Held;
 use super::lease::{End, Lease};
-use super::queue::{Contender, QueueKey};
-use super::{AcquireError, ReleaseError, claim, clock};
+use super::queue::{Contender, QueueKey, Queues};
+use super::{AcquireError, LockName, ReleaseError, cleanup, clock};
 
-/// After a lease that ended before it arrived: a `ttl` below the round trip must not become a flood.
-const PAUSE: Duration = Duration::from_millis(20);
+/// The retry delay after a lease that expired in transit. Without it, a `ttl` shorter than the
+/// round trip would flood the server.
+const EXPIRED_GRANT_DELAY: Duration = Duration::from_millis(20);
 
+/// The state that a client shares with its clones and their keepers.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) queues: Queues,
+    pub(crate) drivers: Arc<Drivers>,
+    pub(crate) observer: Arc<Observer>,
+}
+
+impl Shared {
+    /// Returns the error for an acquisition that timed out without a grant or a known holder.
+    pub(crate) fn timeout_error(&self, name: &LockName, ttl: Duration) -> AcquireError {
+        match self.backend.wait_reason(name, ttl) {
+            Some(reason) => AcquireError::unknown(reason),
+            None => AcquireError::unknown("timed out waiting for the lock server"),
+        }
+    }
+}
+
+/// Acquires, renews and releases one lock on behalf of the callers in one runtime.
 #[derive(Debug)]
 pub(crate) struct Keeper {
     shared: Arc<Shared>,
     key: QueueKey,
-    /// Whether its queue is removed: another may have taken its place.
+    /// Set once the queue has been removed. Its key may then belong to a new keeper.
     has_ended: bool,
 }
 
-/// The next contender, and what the server has answered if it was asked already.
-type Next = Option<(Contender, Option<Attempt>)>;
+/// The contender to serve next.
+struct Next {
+    contender: Contender,
+    /// The contender's first attempt, if it was sent together with the previous release.
+    attempt: Option<Attempt>,
+}
 
-/// One question to the server, and its answer.
+/// One acquisition request and its outcome.
 struct Attempt {
     claim: Claim,
-    /// Read from the lease's clock before the question was sent.
-    asked_at: Instant,
+    /// The time on the lease clock just before the request was sent.
+    requested_at: Instant,
     answer: Result<Answer, CallError>,
 }
 
@@ -47,98 +75,108 @@ impl Keeper {
         }
     }
 
-    /// Until the lock is neither held nor waited for.
+    /// Serves contenders in order until the lock has no local holder or waiter.
     pub(crate) async fn serve(mut self, first: Contender) {
-        let mut next = Some((first, None));
-        while let Some((mut contender, attempt)) = next {
+        let mut next = Some(Next {
+            contender: first,
+            attempt: None,
+        });
+        while let Some(Next {
+            mut contender,
+            attempt,
+        }) = next
+        {
             next = match self.contend(&mut contender, attempt).await {
                 Ok((claim, lease)) => self.hold(contender, claim, lease).await,
                 Err(error) => {
                     self.set_taken(matches!(error, AcquireError::Busy));
-                    drop(contender.answer.send(Err(error)));
+                    drop(contender.reply.send(Err(error)));
                     None
                 }
             };
+
             if next.is_none() {
-                let contender = self.shared.queues.next_or_end(&self.key);
-                next = contender.map(|contender| (contender, None));
+                let contender = self.shared.queues.next_or_remove(&self.key);
+                next = contender.map(|contender| Next {
+                    contender,
+                    attempt: None,
+                });
             }
         }
         self.has_ended = true;
     }
 
-    /// Asks until the lock is granted, or the contender has waited for long enough.
+    /// Retries until the lock is granted, the contender gives up or the server fails.
     async fn contend(
         &self,
         contender: &mut Contender,
-        asked: Option<Attempt>,
+        first_attempt: Option<Attempt>,
     ) -> Result<(Claim, Lease), AcquireError> {
         let options = contender.options;
-        let mut attempt = match asked {
+        let mut attempt = match first_attempt {
             Some(attempt) => attempt,
-            None => self.ask_anew(contender).await,
+            None => self.attempt_new_claim(contender).await,
         };
-        let mut unanswered = None;
+
+        let mut lost_response = None;
         loop {
             let Attempt {
                 claim,
-                asked_at,
+                requested_at,
                 answer,
             } = attempt;
             attempt = match answer {
                 Ok(Answer::Granted) => {
-                    let lease = Lease::granted(asked_at, claim.ttl, options.hold_max);
+                    let lease = Lease::granted(requested_at, claim.ttl, options.hold_max);
                     if lease.end_at(clock::now()).is_none() {
                         return Ok((claim, lease));
                     }
                     self.abandon(claim);
-                    if contender.has_left() {
-                        return Err(AcquireError::unknown("each lease ended before it arrived"));
+                    if contender.has_given_up() {
+                        return Err(AcquireError::unknown("every lease expired in transit"));
                     }
-                    sleep(PAUSE).await;
-                    self.ask_anew(contender).await
+                    sleep(EXPIRED_GRANT_DELAY).await;
+                    self.attempt_new_claim(contender).await
                 }
                 Ok(Answer::Busy(changed)) => {
-                    unanswered = None;
+                    lost_response = None;
                     self.set_taken(true);
                     let until = contender.deadline;
-                    self.ask_again(contender, claim, changed, until)
+                    self.retry_after(contender, claim, changed, until)
                         .await
                         .ok_or(AcquireError::Busy)?
                 }
                 Ok(Answer::Wait(changed)) => {
-                    unanswered = None;
+                    lost_response = None;
                     self.set_taken(false);
-                    let until = contender.answer_by;
-                    let again = self.ask_again(contender, claim, changed, until).await;
-                    again.ok_or_else(|| {
-                        AcquireError::unknown("it has not said who holds the lock")
-                    })?
+                    let until = contender.response_deadline;
+                    let retried = self.retry_after(contender, claim, changed, until).await;
+                    retried.ok_or_else(|| self.shared.timeout_error(&self.key.name, options.ttl))?
                 }
                 Err(CallError::Unavailable(source)) => {
                     if claim.refusals > 0 {
                         self.abandon(claim);
                     }
-                    return Err(
-                        unanswered.map_or(AcquireError::Unavailable(source), AcquireError::Unknown)
-                    );
+                    return Err(lost_response
+                        .map_or(AcquireError::Unavailable(source), AcquireError::Unknown));
                 }
                 Err(CallError::Unanswered(source)) => {
                     self.abandon(claim);
                     self.set_taken(false);
-                    if unanswered.is_some() || contender.has_left() {
-                        return Err(AcquireError::Unknown(unanswered.unwrap_or(source)));
+                    if lost_response.is_some() || contender.has_given_up() {
+                        return Err(AcquireError::Unknown(lost_response.unwrap_or(source)));
                     }
-                    // A second try tells a lost answer from a lost server.
-                    unanswered = Some(source);
-                    self.ask_anew(contender).await
+                    // One retry distinguishes a lost response from an outage.
+                    lost_response = Some(source);
+                    self.attempt_new_claim(contender).await
                 }
             };
         }
     }
 
-    /// Once `changed` resolves. `None`: that is not before `until`, or the contender has left.
-    async fn ask_again(
+    /// Retries `claim` once `changed` resolves. Abandons the claim and returns `None` if `until`
+    /// passes or the caller cancels first.
+    async fn retry_after(
         &self,
         contender: &mut Contender,
         mut claim: Claim,
@@ -146,100 +184,121 @@ impl Keeper {
         until: Instant,
     ) -> Option<Attempt> {
         claim.refusals += 1;
-        let is_over = tokio::select! {
+        let gave_up = tokio::select! {
             biased;
-            () = contender.answer.closed() => true,
+            () = contender.reply.closed() => true,
             () = sleep_until(until) => true,
             () = changed => false,
         };
-        if is_over {
+
+        if gave_up {
             self.abandon(claim);
             return None;
         }
-        Some(self.ask(claim).await)
+        Some(self.attempt(claim).await)
     }
 
-    async fn ask_anew(&self, contender: &Contender) -> Attempt {
-        self.ask(self.new_claim(contender)).await
+    async fn attempt_new_claim(&self, contender: &Contender) -> Attempt {
+        self.attempt(self.new_claim(contender)).await
     }
 
     fn new_claim(&self, contender: &Contender) -> Claim {
-        let claim = Claim::new(&self.key.1, contender.options.ttl);
+        let claim = Claim::new(&self.key.name, contender.options.ttl);
         self.shared
             .observer
-            .see(&claim.name, &claim.owner, || LockEventKind::Asked);
+            .emit(&claim.name, &claim.owner, || LockEventKind::Asked);
         claim
     }
 
-    async fn ask(&self, mut claim: Claim) -> Attempt {
-        let asked_at = clock::now();
+    async fn attempt(&self, mut claim: Claim) -> Attempt {
+        let requested_at = clock::now();
         let answer = self.shared.backend.acquire(&mut claim).await;
         Attempt {
             claim,
-            asked_at,
+            requested_at,
             answer,
         }
     }
 
-    /// Until the lock is released or lost.
-    async fn hold(&self, contender: Contender, claim: Claim, lease: Lease) -> Next {
+    /// Sends the guard to the contender, then renews the lease until the lock is released or lost.
+    async fn hold(&self, contender: Contender, claim: Claim, lease: Lease) -> Option<Next> {
         let (release, mut released) = oneshot::channel();
-        let held = Arc::new(Held::new(&self.shared, claim, contender.options, lease));
+        let held = Arc::new(Held::new(
+            self.shared.backend.clone(),
+            self.shared.observer.clone(),
+            claim,
+            contender.options,
+            lease,
+        ));
         let guard = LockGuard::new(held.clone(), release);
-        // If the contender has left, the guard is dropped here: a release like any other.
-        drop(contender.answer.send(Ok(guard)));
-        // After the answer: who finds the lock taken when its wait is over looks whether it has one.
+        // If the caller has cancelled, the guard is dropped here, which triggers a normal release.
+        drop(contender.reply.send(Ok(guard)));
+        // This must follow the reply: a caller that times out and finds the lock taken checks its
+        // channel only once.
         self.set_taken(true);
+
         while held.end().is_none() {
-            let next_at = held.lease().next_at();
+            let next_check_at = held.lease().next_check_at();
             tokio::select! {
                 biased;
                 released = &mut released => match held.end_as(End::Released) {
                     End::Released => return self.release(&held, released.ok()).await,
                     End::Lost => break,
                 },
-                () = held.ended_by(next_at) => {}
+                () = held.wait_for_end(next_check_at) => {}
             }
-            if held.lease().take_due(clock::now()) {
+
+            if held.lease().start_renewal_if_due(clock::now()) {
                 let held = held.clone();
                 tokio::spawn(async move { held.renew().await });
             }
         }
+
         held.end_as(End::Lost);
-        held.see(|| LockEventKind::Lost);
+        held.emit(|| LockEventKind::Lost);
         self.set_taken(false);
         self.abandon(held.claim.clone());
         None
     }
 
-    /// Others of this process wait: the next of them is asked for in the same call.
-    async fn release(&self, held: &Held, answer: Option<Released>) -> Next {
-        held.see(|| LockEventKind::Released);
+    /// Releases the lock. If a local contender is waiting, the same request acquires it again.
+    async fn release(&self, held: &Held, reply: Option<ReleaseReply>) -> Option<Next> {
+        held.emit(|| LockEventKind::Released);
+
         let backend = &self.shared.backend;
         let (released, next) = match self.shared.queues.next(&self.key) {
             None => (backend.release(&held.claim).await, None),
             Some(next) => {
                 let mut claim = self.new_claim(&next);
-                let asked_at = clock::now();
+                let requested_at = clock::now();
                 let (released, answer) = backend.hand_over(&held.claim, &mut claim).await;
                 let attempt = Attempt {
                     claim,
-                    asked_at,
+                    requested_at,
                     answer,
                 };
-                (released, Some((next, Some(attempt))))
+                (
+                    released,
+                    Some(Next {
+                        contender: next,
+                        attempt: Some(attempt),
+                    }),
+                )
             }
         };
+
         if released.is_err() {
             self.abandon(held.claim.clone());
         }
         let released = released.map_err(ReleaseError::Pending);
         let released =
             released.and_then(|was_held| was_held.then_some(()).ok_or(ReleaseError::NotOwner));
-        // Before the answer: who hears of the release may ask at once, and must not find the lock taken.
+
+        // This must precede the reply: the caller may acquire again immediately, and must not find
+        // the lock still marked as taken.
         self.set_taken(next.is_some());
-        if let Some(answer) = answer {
-            drop(answer.send(released));
+        if let Some(reply) = reply {
+            drop(reply.send(released));
         }
         next
     }
@@ -248,14 +307,14 @@ impl Keeper {
         self.shared.queues.set_taken(&self.key, is_taken);
     }
 
-    /// What the server may still keep for a claim is released in the background.
+    /// Releases in the background any lock or queue position that `claim` may have on the server.
     fn abandon(&self, claim: Claim) {
-        tokio::spawn(claim::release(self.shared.backend.clone(), claim));
+        tokio::spawn(cleanup::release(self.shared.backend.clone(), claim));
     }
 }
 
 impl Drop for Keeper {
-    /// Its runtime has ended, or a backend has panicked: those who wait are answered.
+    /// Fails the waiting callers if the runtime shuts down or the backend panics.
     fn drop(&mut self) {
         if !self.has_ended {
             self.shared.queues.remove(&self.key);

@@ -1,4 +1,4 @@
-//! Those of this process who want a lock: first come, first served.
+//! In-process FIFO queues of the callers that wait for each lock.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,64 +10,65 @@ use tokio::time::Instant;
 
 use super::{AcquireError, LockGuard, LockName, LockOptions};
 
-/// What the first question may take although the wait is over: a server is asked once, and has to connect first.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// The time allowed for connecting and making one attempt, even if `LockOptions::wait` is shorter.
+const RESPONSE_WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// A queue for each lock that is held or waited for. A runtime has queues of its own, since what
-/// serves them ends with it.
+/// One queue for each lock that is held or awaited. Queues are separate per runtime, because a
+/// keeper stops when its runtime shuts down.
 #[derive(Debug, Default)]
 pub(crate) struct Queues(Mutex<HashMap<QueueKey, Queue>>);
 
-pub(crate) type QueueKey = (runtime::Id, LockName);
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct QueueKey {
+    pub(crate) runtime: runtime::Id,
+    pub(crate) name: LockName,
+}
 
 #[derive(Debug, Default)]
 struct Queue {
     waiting: VecDeque<Contender>,
-    /// The lock is held, here or elsewhere, as the last answer of the server says.
+    /// Whether any process holds the lock, according to the server's latest response.
     is_taken: bool,
 }
 
-/// One who waits for a lock.
+/// A caller that is waiting for a lock.
 #[derive(Debug)]
 pub(crate) struct Contender {
     pub(crate) options: LockOptions,
+    /// When to stop waiting for another holder.
     pub(crate) deadline: Instant,
-    /// Never before `deadline`: until then the server may take its time to answer.
-    pub(crate) answer_by: Instant,
-    pub(crate) answer: oneshot::Sender<Result<LockGuard, AcquireError>>,
+    /// When to stop waiting for the server. This is never earlier than `deadline`.
+    pub(crate) response_deadline: Instant,
+    pub(crate) reply: oneshot::Sender<Result<LockGuard, AcquireError>>,
 }
-
-// === impl Contender ===
 
 impl Contender {
     pub(crate) fn new(
         options: LockOptions,
-        answer: oneshot::Sender<Result<LockGuard, AcquireError>>,
+        reply: oneshot::Sender<Result<LockGuard, AcquireError>>,
     ) -> Self {
         let now = Instant::now();
         Self {
             options,
             deadline: now + options.wait,
-            answer_by: now + options.wait.max(ANSWER_MAX),
-            answer,
+            response_deadline: now + options.wait.max(RESPONSE_WAIT_MIN),
+            reply,
         }
     }
 
-    /// Whether its caller does not wait for the answer any more.
-    pub(crate) fn has_left(&self) -> bool {
-        self.answer.is_closed() || Instant::now() >= self.answer_by
+    /// Returns whether the caller has cancelled or timed out.
+    pub(crate) fn has_given_up(&self) -> bool {
+        self.reply.is_closed() || Instant::now() >= self.response_deadline
     }
 }
 
-// === impl Queue ===
-
 impl Queue {
-    /// The next one who still waits.
+    /// Removes and returns the first contender that is still waiting.
     fn next(&mut self) -> Option<Contender> {
         while let Some(next) = self.waiting.pop_front() {
             if self.is_taken && Instant::now() >= next.deadline {
-                drop(next.answer.send(Err(AcquireError::Busy)));
-            } else if !next.has_left() {
+                drop(next.reply.send(Err(AcquireError::Busy)));
+            } else if !next.has_given_up() {
                 return Some(next);
             }
         }
@@ -75,31 +76,32 @@ impl Queue {
     }
 }
 
-// === impl Queues ===
-
 impl Queues {
-    /// Returns the contender if the lock has no queue yet: its caller has to serve the new one.
+    /// Enqueues `contender`. If the lock has no queue yet, creates one and returns the contender,
+    /// for which the caller must start a keeper.
     pub(crate) fn join(&self, key: &QueueKey, contender: Contender) -> Option<Contender> {
         let mut queues = self.lock();
         if let Some(queue) = queues.get_mut(key) {
-            // Before it grows: who has left must not stay for as long as the lock is held.
+            // Purge cancelled contenders before growing, or they would pile up during a long hold.
             if queue.waiting.len() == queue.waiting.capacity() {
-                queue.waiting.retain(|waiting| !waiting.answer.is_closed());
+                queue.waiting.retain(|waiting| !waiting.reply.is_closed());
                 queue.waiting.reserve(queue.waiting.len() + 1);
             }
             queue.waiting.push_back(contender);
             return None;
         }
+
         queues.insert(key.clone(), Queue::default());
         Some(contender)
     }
 
+    /// Dequeues the next waiting contender.
     pub(crate) fn next(&self, key: &QueueKey) -> Option<Contender> {
         self.lock().get_mut(key)?.next()
     }
 
-    /// The same. If no contender is left, the queue is removed.
-    pub(crate) fn next_or_end(&self, key: &QueueKey) -> Option<Contender> {
+    /// Dequeues the next waiting contender, or atomically removes the queue if there is none.
+    pub(crate) fn next_or_remove(&self, key: &QueueKey) -> Option<Contender> {
         let mut queues = self.lock();
         let next = queues.get_mut(key)?.next();
         if next.is_none() {
@@ -121,14 +123,15 @@ impl Queues {
         let Some(queue) = queues.get_mut(key) else {
             return;
         };
+
         if is_taken && !queue.is_taken {
-            // Those whose wait is over have stayed for this answer alone.
+            // Contenders past their deadline were only waiting to learn whether the lock is held.
             let now = Instant::now();
             let waiting = queue.waiting.drain(..);
-            let (late, waiting): (Vec<_>, Vec<_>) = waiting.partition(|it| now >= it.deadline);
+            let (expired, waiting): (Vec<_>, Vec<_>) = waiting.partition(|it| now >= it.deadline);
             queue.waiting = waiting.into();
-            for contender in late {
-                drop(contender.answer.send(Err(AcquireError::Busy)));
+            for contender in expired {
+                drop(contender.reply.send(Err(AcquireError::Busy)));
             }
         }
         queue.is_taken = is_taken;

@@ -1,4 +1,4 @@
-//! The lock servers that the claims are tried on: one constant each.
+//! The backends under test.
 
 use std::time::Duration;
 
@@ -10,23 +10,23 @@ use flashlock::lock::zookeeper::ZooKeeper;
 use flashlock::server::{self, ServerKind};
 use futures::future::BoxFuture;
 
-/// A kind of lock, and what of the common contract it keeps in its own way.
+/// How to set up a backend, and which optional guarantees it provides.
 #[derive(Debug)]
 pub(crate) struct Backend {
     pub(crate) name: &'static str,
-    /// None for a file.
+    /// `None` for SQLite.
     pub(crate) server: Option<&'static ServerKind>,
-    /// On its command line: not to wait for the disk, as what is killed is the server and not the machine.
+    /// Server arguments that disable syncing. The tests kill processes, not the machine.
     pub(crate) options: &'static str,
-    /// A client as a process of its own would have it.
+    /// Creates an independent client, equivalent to another process.
     pub(crate) client: fn(&[String]) -> LockClient,
-    /// What an operator does by hand.
+    /// Deletes all locks on the server, as an operator might.
     pub(crate) remove_locks: fn(Vec<String>) -> BoxFuture<'static, ()>,
-    /// The shortest time for which it keeps the lock of a dead holder.
+    /// The minimum time for which the server keeps the lock of a crashed holder.
     pub(crate) lease_min: Duration,
     pub(crate) has_tokens: bool,
-    /// Whether processes are served in the order in which they came.
-    pub(crate) is_queue: bool,
+    /// Whether processes are served in FIFO order.
+    pub(crate) is_fifo: bool,
 }
 
 pub(crate) const REDIS: Backend = Backend {
@@ -40,7 +40,7 @@ pub(crate) const REDIS: Backend = Backend {
     remove_locks: |urls| Box::pin(flush(urls)),
     lease_min: Duration::ZERO,
     has_tokens: true,
-    is_queue: true,
+    is_fifo: true,
 };
 
 pub(crate) const CLUSTER: Backend = Backend {
@@ -58,7 +58,7 @@ pub(crate) const REDLOCK: Backend = Backend {
     server: Some(&server::redis::REDLOCK),
     client: |urls| LockClient::new(RedLock::new(urls, "t:").unwrap()),
     has_tokens: false,
-    is_queue: false,
+    is_fifo: false,
     ..REDIS
 };
 
@@ -71,7 +71,7 @@ pub(crate) const ZOOKEEPER: Backend = Backend {
     ..REDIS
 };
 
-/// Three that elect a leader.
+/// A three-server ensemble with leader election.
 pub(crate) const ENSEMBLE: Backend = Backend {
     name: "zookeeper-ensemble",
     server: Some(&ServerKind {
@@ -112,7 +112,7 @@ pub(crate) const POSTGRES: Backend = Backend {
     remove_locks: |urls| Box::pin(free_rows(urls)),
     lease_min: Duration::ZERO,
     has_tokens: true,
-    is_queue: false,
+    is_fifo: false,
 };
 
 pub(crate) const MARIADB: Backend = Backend {
@@ -128,7 +128,7 @@ pub(crate) const SQLITE: Backend = Backend {
     ..POSTGRES
 };
 
-/// Those that a worker process may be asked for.
+/// The backends that a worker process can look up by name.
 pub(crate) const ALL: &[&Backend] = &[
     &REDIS,
     &CLUSTER,
@@ -145,7 +145,7 @@ pub(crate) const ALL: &[&Backend] = &[
 ];
 
 impl Backend {
-    /// How long a lock outlives its holder at most, if it was asked for `ttl`.
+    /// Returns the maximum time that a lock requested with `ttl` can outlive its holder.
     pub(crate) fn lease_max(&self, ttl: Duration) -> Duration {
         self.lease_min.max(ttl) + Duration::from_secs(1)
     }
@@ -177,7 +177,7 @@ async fn delete_nodes(urls: Vec<String>) {
     let zk = zookeeper_client::Client::connect(&urls[0]).await.unwrap();
     for lock in zk.list_children("/locks").await.unwrap() {
         let directory = format!("/locks/{lock}");
-        // An empty one is removed by the server.
+        // The server may already have removed an empty directory.
         for node in zk.list_children(&directory).await.unwrap_or_default() {
             drop(zk.delete(&format!("{directory}/{node}"), None).await);
         }

@@ -1,4 +1,4 @@
-//! Where a claim is tried: real servers, and a line to them that can fail.
+//! The testbed: real servers, and a proxied network link that can fail.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -17,10 +17,10 @@ use tokio::time::{Instant, sleep};
 
 use super::backend::{Backend, pool};
 
-/// Far more than a round trip on a busy machine, and far less than the leases of `LONG`.
+/// Much longer than a round trip on a busy machine, and much shorter than a `LONG` lease.
 pub(crate) const SOON: Duration = Duration::from_secs(5);
 
-/// Leases that would be noticed if they were left behind.
+/// A lease long enough that a leaked lock fails the test instead of expiring.
 pub(crate) const LONG: LockOptions = LockOptions {
     wait: Duration::from_secs(30),
     ttl: Duration::from_secs(30),
@@ -31,15 +31,15 @@ pub(crate) const SHORT: LockOptions = LockOptions {
     ..LONG
 };
 
-/// What a line lets through. What it holds back is delivered late, as TCP does after a fault.
+/// The state of the link. Blocked data is delivered when it reopens, like a TCP retransmission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Line {
+pub(crate) enum Link {
     Open,
-    /// Requests arrive, answers do not.
-    Mute,
-    /// Nothing arrives, and nothing ends.
-    Dead,
-    /// Every connection ends.
+    /// Requests are delivered, but responses are blocked.
+    ResponsesBlocked,
+    /// Both directions are blocked, but connections stay open.
+    Partitioned,
+    /// Every connection is closed.
     Cut,
 }
 
@@ -53,17 +53,15 @@ pub(crate) struct Servers {
     dir: tempfile::TempDir,
 }
 
-/// A claim's own lock on them, and its own line to them.
+/// One claim's private lock name and network link to the shared servers.
 #[derive(Debug, Clone)]
-pub(crate) struct Bed {
+pub(crate) struct Testbed {
     pub(crate) servers: Arc<Servers>,
     pub(crate) backend: &'static Backend,
     pub(crate) name: LockName,
     remote_urls: Vec<String>,
-    line: watch::Sender<Line>,
+    link: watch::Sender<Link>,
 }
-
-// === impl Servers ===
 
 impl Servers {
     pub(crate) async fn start(backend: &'static Backend) -> Self {
@@ -88,7 +86,7 @@ impl Servers {
             let database = Database::new(pool(&urls[0]));
             database.create_table().await.unwrap();
             if nodes.is_empty() {
-                let log = "PRAGMA journal_mode = WAL"; // Else a reader blocks the writer.
+                let log = "PRAGMA journal_mode = WAL"; // Otherwise readers block the writer.
                 sqlx::query(log).execute(&pool(&urls[0])).await.unwrap();
             }
         }
@@ -101,21 +99,19 @@ impl Servers {
         }
     }
 
-    /// A file in the directory of these servers.
+    /// Returns a path in the temporary directory.
     pub(crate) fn file(&self, name: &str) -> String {
         self.dir.path().join(name).display().to_string()
     }
 }
 
-// === impl Bed ===
-
-impl Bed {
+impl Testbed {
     pub(crate) async fn new(servers: &Arc<Servers>, claim: &str) -> Self {
-        let line = watch::Sender::new(Line::Open);
+        let link = watch::Sender::new(Link::Open);
         let mut remote_urls = Vec::new();
         for node in &servers.nodes {
             let at = servers.lab.address().unwrap();
-            proxy(at, node.ip, node.kind.port, line.clone()).await;
+            proxy(at, node.ip, node.kind.port, link.clone()).await;
             remote_urls.push(node.url().replace(&node.ip.to_string(), &at.to_string()));
         }
         Self {
@@ -123,55 +119,55 @@ impl Bed {
             backend: servers.backend,
             name: format!("{claim}: Straße/1 {{a}}").parse().unwrap(),
             remote_urls,
-            line,
+            link,
         }
     }
 
-    /// Another process, as the servers see it.
+    /// Creates a directly connected client, which the servers see as a separate process.
     pub(crate) fn client(&self, options: LockOptions) -> LockClient {
         (self.backend.client)(&self.servers.urls).with(options)
     }
 
-    /// The same, behind the line that `line` changes.
+    /// Creates a client that connects through the link that `set_link` controls.
     pub(crate) fn remote_client(&self, options: LockOptions) -> LockClient {
         (self.backend.client)(&self.remote_urls).with(options)
     }
 
-    pub(crate) fn line(&self, line: Line) {
-        self.line.send_replace(line);
+    pub(crate) fn set_link(&self, link: Link) {
+        self.link.send_replace(link);
     }
 
     pub(crate) async fn acquired(&self, client: &LockClient) -> LockGuard {
         client.acquire(&self.name).await.expect("acquired")
     }
 
-    /// Once the servers are back: those of a cluster have to find each other first.
+    /// Retries until the lock is acquired, because a restarted cluster needs time to form.
     pub(crate) async fn acquired_again(&self, client: &LockClient) -> LockGuard {
         let deadline = Instant::now() + SOON * 2;
         loop {
             match client.acquire(&self.name).await {
                 Ok(guard) => return guard,
-                Err(error) => assert!(Instant::now() < deadline, "they do not come back: {error}"),
+                Err(error) => assert!(Instant::now() < deadline, "no recovery: {error}"),
             }
             sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// Connects, so that what follows is the lock's own call.
+    /// Opens the connection, so that a later fault hits a lock request instead of the handshake.
     pub(crate) async fn warm(&self, client: &LockClient) {
         let warm = format!("{} warm", self.name).parse().unwrap();
         let guard = client.acquire(&warm).await.expect("connected");
         guard.release().await.expect("released");
     }
 
-    /// Another process gets the lock soon: nothing was left behind.
+    /// Asserts that `rival` acquires the lock promptly, which shows that it was not leaked.
     pub(crate) async fn assert_free(&self, rival: &LockClient, why: &str) {
         let acquired = tokio::time::timeout(SOON, rival.acquire(&self.name)).await;
-        let guard = acquired.unwrap_or_else(|_elapsed| panic!("{why}: left behind"));
+        let guard = acquired.unwrap_or_else(|_elapsed| panic!("{why}: the lock was leaked"));
         guard.expect(why).release().await.expect(why);
     }
 
-    /// On a busy machine, a server may take longer than the second that it has for one question.
+    /// Asserts that `rival` gets `Busy`. Retries timeouts, which can occur on a busy machine.
     pub(crate) async fn assert_refused(&self, rival: &LockClient) {
         for _ in 0..10 {
             match rival.try_acquire(&self.name).await {
@@ -188,18 +184,18 @@ impl Bed {
     }
 }
 
-/// Passes what comes to the one address on to the other, as `line` says at that moment.
-async fn proxy(at: Ipv4Addr, server: Ipv4Addr, port: u16, line: watch::Sender<Line>) {
+/// Starts a proxy from `at` to `server` that follows the current state of `link`.
+async fn proxy(at: Ipv4Addr, server: Ipv4Addr, port: u16, link: watch::Sender<Link>) {
     let listener = TcpListener::bind((at, port)).await.unwrap();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(connect(client, (server, port), line.subscribe()));
+            tokio::spawn(connect(client, (server, port), link.subscribe()));
         }
     });
 }
 
-async fn connect(client: TcpStream, server: (Ipv4Addr, u16), line: watch::Receiver<Line>) {
-    if *line.borrow() == Line::Cut {
+async fn connect(client: TcpStream, server: (Ipv4Addr, u16), link: watch::Receiver<Link>) {
+    if *link.borrow() == Link::Cut {
         return;
     }
     let Ok(server) = TcpStream::connect(server).await else {
@@ -208,34 +204,34 @@ async fn connect(client: TcpStream, server: (Ipv4Addr, u16), line: watch::Receiv
     drop((client.set_nodelay(true), server.set_nodelay(true)));
     let (from_client, to_client) = client.into_split();
     let (from_server, to_server) = server.into_split();
-    let requests = pass(
+    let requests = forward(
         from_client,
         to_server,
-        line.clone(),
-        &[Line::Open, Line::Mute],
+        link.clone(),
+        &[Link::Open, Link::ResponsesBlocked],
     );
-    let answers = pass(from_server, to_client, line, &[Line::Open]);
-    // Both end together, but a request that is held back still arrives.
-    select(pin!(requests), pin!(answers)).await;
+    let responses = forward(from_server, to_client, link, &[Link::Open]);
+    // Both directions close together, but a blocked request is still delivered.
+    select(pin!(requests), pin!(responses)).await;
 }
 
-async fn pass(
+async fn forward(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
-    mut line: watch::Receiver<Line>,
-    when: &[Line],
+    mut link: watch::Receiver<Link>,
+    when: &[Link],
 ) {
     let mut buffer = vec![0; 65536];
     loop {
-        let mut cut = line.clone();
+        let mut cut = link.clone();
         let read = tokio::select! {
             read = from.read(&mut buffer) => read.unwrap_or(0),
-            _ = cut.wait_for(|line| *line == Line::Cut) => return,
+            _ = cut.wait_for(|link| *link == Link::Cut) => return,
         };
-        let now = line
-            .wait_for(|line| when.contains(line) || *line == Line::Cut)
+        let now = link
+            .wait_for(|link| when.contains(link) || *link == Link::Cut)
             .await;
-        let is_cut = now.is_ok_and(|now| *now == Line::Cut);
+        let is_cut = now.is_ok_and(|now| *now == Link::Cut);
         if read == 0 || is_cut || to.write_all(&buffer[..read]).await.is_err() {
             return;
         }

@@ -1,4 +1,4 @@
-//! What one process, or two, can try while the servers are well.
+//! Properties that hold while the servers are healthy.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -11,11 +11,12 @@ use flashlock::lock::{AcquireError, LockClient, LockEventKind, LockOptions, Rele
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::bed::{Bed, LONG, SHORT, SOON};
+use super::bed::{LONG, SHORT, SOON, Testbed};
 
-/// Polls it `count` times at most, then drops it.
+/// Polls `future` at most `count` times, then drops it.
 async fn polled<T>(count: usize, future: impl Future<Output = T>) -> Option<T> {
-    let (mut future, mut left) = (pin!(future), count);
+    let mut future = pin!(future);
+    let mut left = count;
     poll_fn(|cx| {
         if left == 0 {
             return Poll::Ready(None);
@@ -30,17 +31,19 @@ async fn polled<T>(count: usize, future: impl Future<Output = T>) -> Option<T> {
     .await
 }
 
-pub(crate) async fn excludes_and_tokens_rise(bed: Bed) {
+pub(crate) async fn holds_are_exclusive_and_tokens_increase(bed: Testbed) {
     let is_inside = Arc::new(AtomicBool::new(false));
     let last = Arc::new(Mutex::new(None));
     let clients = [0; 3].map(|_| bed.client(SHORT));
     let tasks = (0..12).map(|n| {
-        let (bed, client) = (bed.clone(), clients[n % 3].clone());
-        let (is_inside, last) = (is_inside.clone(), last.clone());
+        let bed = bed.clone();
+        let client = clients[n % 3].clone();
+        let is_inside = is_inside.clone();
+        let last = last.clone();
         tokio::spawn(async move {
             for _ in 0..15 {
                 let guard = bed.acquired(&client).await;
-                assert!(!is_inside.swap(true, Ordering::SeqCst), "two are inside");
+                assert!(!is_inside.swap(true, Ordering::SeqCst), "two holders");
                 let token = guard.fencing_token();
                 let earlier = std::mem::replace(&mut *last.lock().unwrap(), token);
                 let rises = token > earlier || !bed.backend.has_tokens && token.is_none();
@@ -56,11 +59,15 @@ pub(crate) async fn excludes_and_tokens_rise(bed: Bed) {
     }
     for _ in 0..30 {
         let again = clients[0].try_acquire(&bed.name).await;
-        again.expect("it was released").release().await.unwrap();
+        again
+            .expect("the lock should be free")
+            .release()
+            .await
+            .unwrap();
     }
 }
 
-pub(crate) async fn busy_after_the_wait_and_not_before(bed: Bed) {
+pub(crate) async fn busy_after_the_wait_and_not_before(bed: Testbed) {
     let holder = bed.client(LONG);
     let guard = bed.acquired(&holder).await;
     let wait = Duration::from_millis(400);
@@ -74,17 +81,17 @@ pub(crate) async fn busy_after_the_wait_and_not_before(bed: Bed) {
         assert!(took >= wait && took < SOON, "{took:?}");
         bed.assert_refused(&client).await;
     }
-    // Also by one who has to connect first.
+    // The same applies to a client that is not connected yet.
     bed.assert_refused(&bed.client(LONG)).await;
     guard.release().await.unwrap();
 }
 
-/// One question is enough, also for one who has to connect first, and beside busy threads.
-pub(crate) async fn busy_at_the_first_question(bed: Bed) {
+/// One attempt reports `Busy`, even on a new connection and under CPU load.
+pub(crate) async fn busy_at_the_first_attempt(bed: Testbed) {
     let guard = bed.acquired(&bed.client(LONG)).await;
     for threads in [0, 4] {
-        let begun_at = Instant::now();
-        let spin = move || while begun_at.elapsed() < Duration::from_millis(300) {};
+        let started_at = Instant::now();
+        let spin = move || while started_at.elapsed() < Duration::from_millis(300) {};
         let busy: Vec<_> = (0..threads).map(|_| std::thread::spawn(spin)).collect();
         let result = bed.client(LONG).try_acquire(&bed.name).await;
         assert!(
@@ -96,8 +103,9 @@ pub(crate) async fn busy_at_the_first_question(bed: Bed) {
     guard.release().await.unwrap();
 }
 
-pub(crate) async fn acquire_dropped_at_any_poll(bed: Bed) {
-    let (client, rival) = (bed.client(LONG), bed.client(LONG));
+pub(crate) async fn acquire_dropped_at_any_poll(bed: Testbed) {
+    let client = bed.client(LONG);
+    let rival = bed.client(LONG);
     for k in 0..=20 {
         // A new client connects first.
         drop(polled(k, bed.client(LONG).acquire(&bed.name)).await);
@@ -107,7 +115,7 @@ pub(crate) async fn acquire_dropped_at_any_poll(bed: Bed) {
         bed.assert_free(&rival, &format!("free lock, {k} polls"))
             .await;
         for holder in [&client, &rival] {
-            // It waits; then the lock comes, from this process or from another, when it has just gone.
+            // Cancel a waiter just as a local or remote holder passes the lock to it.
             let guard = bed.acquired(holder).await;
             let mut waiter = Box::pin(polled(k, client.acquire(&bed.name)));
             let early = timeout(Duration::from_millis(k as u64), &mut waiter).await;
@@ -127,8 +135,8 @@ pub(crate) async fn acquire_dropped_at_any_poll(bed: Bed) {
     }
 }
 
-/// A `select!` loop polls an acquire once, and is then busy with something else.
-pub(crate) async fn acquire_that_is_not_polled_keeps_nobody_waiting(bed: Bed) {
+/// Models a `select!` loop that polls an acquisition once and then does other work.
+pub(crate) async fn acquire_that_is_not_polled_keeps_nobody_waiting(bed: Testbed) {
     let client = bed.client(LONG);
     let impatient = client.with(LockOptions {
         wait: Duration::from_millis(300),
@@ -141,7 +149,7 @@ pub(crate) async fn acquire_that_is_not_polled_keeps_nobody_waiting(bed: Bed) {
     for acquiring in &mut paused {
         assert!(polled_once(acquiring.as_mut()).await.is_none());
     }
-    // One is granted the lock and does not see it; the others wait in vain, and do not see that.
+    // One unpolled future is granted the lock, and the others time out unobserved.
     guard.release().await.unwrap();
     for rival in [client.clone(), bed.client(LONG)] {
         let acquired = timeout(
@@ -149,22 +157,23 @@ pub(crate) async fn acquire_that_is_not_polled_keeps_nobody_waiting(bed: Bed) {
             bed.acquired(&rival),
         )
         .await;
-        acquired.expect("it has to wait").release().await.unwrap();
+        acquired
+            .expect("the waiter should not be blocked")
+            .release()
+            .await
+            .unwrap();
     }
     for acquiring in paused {
-        assert!(
-            acquiring.await.is_err(),
-            "it was granted a lock that it had lost"
-        );
+        assert!(acquiring.await.is_err(), "acquire returned an expired lock");
     }
-    // Locks beside it are renewed meanwhile.
+    // Other locks are still renewed in the meantime.
     let other = client
         .with(SHORT)
         .acquire(&"beside".parse().unwrap())
         .await
         .unwrap();
     let mut acquiring = Box::pin(client.acquire(&bed.name));
-    // On a busy machine, a server may answer within the poll.
+    // On a busy machine, the response can arrive during the first poll.
     drop(polled_once(acquiring.as_mut()).await);
     sleep(bed.backend.lease_max(SHORT.ttl)).await;
     assert!(other.is_held());
@@ -179,8 +188,9 @@ async fn polled_once<T>(mut future: std::pin::Pin<&mut impl Future<Output = T>>)
     .await
 }
 
-pub(crate) async fn guard_dropped(bed: Bed) {
-    let (client, rival) = (bed.client(LONG), bed.client(LONG));
+pub(crate) async fn guard_dropped(bed: Testbed) {
+    let client = bed.client(LONG);
+    let rival = bed.client(LONG);
     for k in 0..5 {
         drop(bed.acquired(&client).await);
         bed.assert_free(&rival, "guard dropped").await;
@@ -195,7 +205,7 @@ pub(crate) async fn guard_dropped(bed: Bed) {
     }
 }
 
-pub(crate) async fn late_release_is_refused(bed: Bed) {
+pub(crate) async fn late_release_is_refused(bed: Testbed) {
     let client = bed.client(LockOptions {
         hold_max: SHORT.ttl,
         ..SHORT
@@ -208,12 +218,15 @@ pub(crate) async fn late_release_is_refused(bed: Bed) {
     let guard = bed.acquired(&rival).await;
     assert!(matches!(late.release().await, Err(ReleaseError::NotOwner)));
     bed.assert_refused(&client).await;
-    assert!(guard.is_held(), "it freed another's lock");
+    assert!(
+        guard.is_held(),
+        "a late release freed another holder's lock"
+    );
     guard.release().await.unwrap();
 }
 
-/// It has been held for `hold_max`, and its neighbours wait; then it is released, which must not take it from the next holder.
-pub(crate) async fn lost_holder_frees_its_neighbours(bed: Bed) {
+/// When a holder exceeds `hold_max`, local waiters proceed, and its late release has no effect.
+pub(crate) async fn expired_holder_unblocks_local_waiters(bed: Testbed) {
     let client = bed.client(LockOptions {
         hold_max: SHORT.ttl,
         ..SHORT
@@ -221,7 +234,8 @@ pub(crate) async fn lost_holder_frees_its_neighbours(bed: Bed) {
     for _ in 0..2 {
         let hung = bed.acquired(&client).await;
         let waiting = tokio::spawn({
-            let (bed, client) = (bed.clone(), client.with(SHORT));
+            let bed = bed.clone();
+            let client = client.with(SHORT);
             async move { bed.acquired(&client).await }
         });
         hung.lost().await;
@@ -234,14 +248,15 @@ pub(crate) async fn lost_holder_frees_its_neighbours(bed: Bed) {
         let guard = guard.expect("freed").unwrap();
         bed.assert_refused(&bed.client(SHORT)).await;
         sleep(SHORT.ttl * 2).await;
-        assert!(guard.is_held(), "it was taken from its successor");
+        assert!(guard.is_held(), "the next holder lost the lock");
         bed.assert_refused(&bed.client(SHORT)).await;
         guard.release().await.unwrap();
     }
 }
 
-pub(crate) async fn renewed_beyond_ttl(bed: Bed) {
-    let (client, rival) = (bed.client(SHORT), bed.client(SHORT));
+pub(crate) async fn renewed_beyond_ttl(bed: Testbed) {
+    let client = bed.client(SHORT);
+    let rival = bed.client(SHORT);
     let guard = bed.acquired(&client).await;
     let end = Instant::now() + bed.backend.lease_max(SHORT.ttl) * 2;
     while Instant::now() < end {
@@ -253,14 +268,15 @@ pub(crate) async fn renewed_beyond_ttl(bed: Bed) {
     guard.release().await.unwrap();
 }
 
-/// A lock that is handed on within a process has the lease that its next holder asked for.
-pub(crate) async fn neighbours_with_other_leases(bed: Bed) {
+/// A lock that is handed over within a process gets the `ttl` that the new holder requested.
+pub(crate) async fn hand_over_uses_the_next_holders_ttl(bed: Testbed) {
     let clients = [LONG, SHORT, LONG, SHORT].map(|options| (options.ttl, options));
     let client = bed.client(LONG);
     let first = bed.acquired(&client).await;
     let mut waiting = Vec::new();
     for (ttl, options) in clients {
-        let (bed, client) = (bed.clone(), client.with(options));
+        let bed = bed.clone();
+        let client = client.with(options);
         waiting.push(tokio::spawn(async move {
             let guard = bed.acquired(&client).await;
             let left = guard.valid_until() - Instant::now();
@@ -279,29 +295,33 @@ pub(crate) async fn neighbours_with_other_leases(bed: Bed) {
     }
 }
 
-pub(crate) async fn release_wakes_waiters_elsewhere(bed: Bed) {
-    let (client, rival) = (bed.client(LONG), bed.client(LONG));
+pub(crate) async fn release_wakes_waiters_elsewhere(bed: Testbed) {
+    let client = bed.client(LONG);
+    let rival = bed.client(LONG);
     for _ in 0..5 {
         let guard = bed.acquired(&client).await;
         let waiting = tokio::spawn({
-            let (bed, rival) = (bed.clone(), rival.clone());
+            let bed = bed.clone();
+            let rival = rival.clone();
             async move { bed.acquired(&rival).await }
         });
         sleep(Duration::from_millis(150)).await;
         guard.release().await.unwrap();
         let woken = timeout(SOON, waiting)
             .await
-            .expect("it waits for the lease to end");
+            .expect("the release should wake the waiter");
         woken.unwrap().release().await.unwrap();
     }
 }
 
-/// It asks again as soon as it has released, and is busy in between, as a worker is.
-pub(crate) async fn one_process_does_not_starve_the_others(bed: Bed) {
-    let (greedy, rival) = (bed.client(LONG), bed.client(LONG));
+/// One process re-acquires immediately after each release, like a busy worker loop.
+pub(crate) async fn one_process_does_not_starve_the_others(bed: Testbed) {
+    let greedy = bed.client(LONG);
+    let rival = bed.client(LONG);
     let holds = Arc::new(AtomicU32::new(0));
     let worker = tokio::spawn({
-        let (bed, holds) = (bed.clone(), holds.clone());
+        let bed = bed.clone();
+        let holds = holds.clone();
         async move {
             loop {
                 let guard = bed.acquired(&greedy).await;
@@ -326,14 +346,15 @@ pub(crate) async fn one_process_does_not_starve_the_others(bed: Bed) {
     );
 }
 
-/// A client in a `static`, used by one runtime per thread, or per test.
-pub(crate) async fn runtimes_do_not_depend_on_each_other(bed: Bed) {
+/// Models a client in a `static` that is shared by one runtime per thread or per test.
+pub(crate) async fn runtimes_do_not_depend_on_each_other(bed: Testbed) {
     let client = bed.client(SHORT);
     let first = tokio::task::spawn_blocking({
-        let (bed, client) = (bed.clone(), client.clone());
+        let bed = bed.clone();
+        let client = client.clone();
         move || {
             let runtime = tokio::runtime::Runtime::new().unwrap();
-            runtime.block_on(bed.acquired(&client)) // And the runtime ends.
+            runtime.block_on(bed.acquired(&client)) // The runtime then shuts down.
         }
     });
     let late = first.await.unwrap();
@@ -343,7 +364,7 @@ pub(crate) async fn runtimes_do_not_depend_on_each_other(bed: Bed) {
         bed.acquired(&client),
     )
     .await;
-    let guard = guard.expect("its lease ends");
+    let guard = guard.expect("the lease should expire");
     assert!(!late.is_held());
     assert!(late.release().await.is_err());
     sleep(bed.backend.lease_max(SHORT.ttl)).await;
@@ -351,10 +372,11 @@ pub(crate) async fn runtimes_do_not_depend_on_each_other(bed: Bed) {
     guard.release().await.unwrap();
     other.release().await.unwrap();
 
-    // One stands still while it connects.
+    // One runtime is blocked while it connects.
     let client = bed.client(SHORT);
     let still = tokio::task::spawn_blocking({
-        let (bed, client) = (bed.clone(), client.clone());
+        let bed = bed.clone();
+        let client = client.clone();
         move || {
             let runtime = Builder::new_current_thread().enable_all().build().unwrap();
             let begun =
@@ -367,11 +389,11 @@ pub(crate) async fn runtimes_do_not_depend_on_each_other(bed: Bed) {
     let acquired = async { while client.acquire(&bed.name).await.is_err() {} };
     timeout(SOON * 2, acquired)
         .await
-        .expect("it waits for the other");
+        .expect("a blocked runtime should not stall another");
     still.shutdown_background();
 }
 
-pub(crate) async fn observer_sees_each_step(bed: Bed) {
+pub(crate) async fn observer_sees_each_step(bed: Testbed) {
     let client = bed.client(SHORT);
     let seen = Arc::new(Mutex::new(Vec::new()));
     client.observe({
@@ -382,7 +404,7 @@ pub(crate) async fn observer_sees_each_step(bed: Bed) {
                 .push((event.owner.to_string(), event.kind))
         }
     });
-    // It has to ask again and again.
+    // The waiter needs several attempts.
     let other = bed.acquired(&bed.client(LONG)).await;
     let release = async {
         sleep(Duration::from_millis(100)).await;
@@ -411,12 +433,13 @@ pub(crate) async fn observer_sees_each_step(bed: Bed) {
     assert_eq!(*last, LockEventKind::Released);
 }
 
-async fn order(bed: &Bed, first: &LockClient, others: Vec<LockClient>) {
+async fn order(bed: &Testbed, first: &LockClient, others: Vec<LockClient>) {
     let guard = bed.acquired(first).await;
     let served = Arc::new(Mutex::new(Vec::new()));
     let mut waiting = Vec::new();
     for (n, client) in others.into_iter().enumerate() {
-        let (bed, served) = (bed.clone(), served.clone());
+        let bed = bed.clone();
+        let served = served.clone();
         waiting.push(tokio::spawn(async move {
             let guard = bed.acquired(&client).await;
             served.lock().unwrap().push(n);
@@ -432,12 +455,12 @@ async fn order(bed: &Bed, first: &LockClient, others: Vec<LockClient>) {
     assert!(served.lock().unwrap().is_sorted(), "{served:?}");
 }
 
-pub(crate) async fn served_in_order_within_a_process(bed: Bed) {
+pub(crate) async fn served_in_order_within_a_process(bed: Testbed) {
     let client = bed.client(LONG);
     order(&bed, &client, vec![client.clone(); 8]).await;
 }
 
-pub(crate) async fn served_in_order_across_processes(bed: Bed) {
+pub(crate) async fn served_in_order_across_processes(bed: Testbed) {
     let clients: Vec<_> = (0..6).map(|_| bed.client(LONG)).collect();
     for client in &clients {
         bed.warm(client).await;

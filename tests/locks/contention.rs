@@ -1,4 +1,4 @@
-//! Several processes on one lock. Each notes when it held it, by the machine's one monotonic clock.
+//! Several processes contend for one lock and record their holds on the shared monotonic clock.
 
 use std::fs::File;
 use std::io::Write;
@@ -12,7 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::backend;
-use super::bed::{Bed, SOON};
+use super::bed::{SOON, Testbed};
 
 const OPTIONS: LockOptions = LockOptions {
     wait: Duration::from_secs(4),
@@ -21,7 +21,7 @@ const OPTIONS: LockOptions = LockOptions {
 };
 const FAULTS_FOR: Duration = Duration::from_secs(8);
 
-/// Who held it, with which token, from when to when (in nanoseconds).
+/// One interval during which a process held the lock. Times are in nanoseconds.
 #[derive(Debug, Clone, Copy)]
 struct Hold {
     process: u32,
@@ -35,9 +35,9 @@ fn now_ns() -> i64 {
     now.tv_sec * 1_000_000_000 + now.tv_nsec
 }
 
-/// Acquires and releases for so many seconds, and notes each hold.
+/// Acquires and releases the lock for the configured duration, and records each hold.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "the process that the claims below start"]
+#[ignore = "a subprocess of the contention tests"]
 async fn worker() {
     let variable = |name: &str| std::env::var(name).unwrap();
     let backend = backend::ALL
@@ -45,15 +45,17 @@ async fn worker() {
         .find(|it| it.name == variable("BACKEND"));
     let urls: Vec<String> = variable("URLS").split(' ').map(str::to_string).collect();
     let end = Instant::now() + Duration::from_secs_f64(variable("SECONDS").parse().unwrap());
-    let notes = File::options()
+    let hold_log = File::options()
         .create(true)
         .append(true)
         .open(variable("NOTES"));
-    let notes = Arc::new(Mutex::new(notes.unwrap()));
+    let hold_log = Arc::new(Mutex::new(hold_log.unwrap()));
     let locks = (backend.unwrap().client)(&urls).with(OPTIONS);
     let name: LockName = variable("LOCK").parse().unwrap();
     let work = (0..4).map(|n| {
-        let (locks, name, notes) = (locks.clone(), name.clone(), notes.clone());
+        let locks = locks.clone();
+        let name = name.clone();
+        let hold_log = hold_log.clone();
         tokio::spawn(async move {
             while Instant::now() < end {
                 let Ok(guard) = locks.acquire(&name).await else {
@@ -64,12 +66,12 @@ async fn worker() {
                 if n % 2 == 1 {
                     sleep(Duration::from_millis(rand::random_range(0..10))).await;
                 }
-                // What it would write after its lease is not begun.
+                // A correct holder starts no write after its lease has ended.
                 let over = Instant::now().saturating_duration_since(guard.valid_until());
                 let until = (now_ns() - over.as_nanos() as i64).max(from);
                 let token = guard.fencing_token().unwrap_or(0);
                 let note = format!("{} {token} {from} {until}\n", std::process::id());
-                notes.lock().unwrap().write_all(note.as_bytes()).unwrap();
+                hold_log.lock().unwrap().write_all(note.as_bytes()).unwrap();
                 drop(guard.release().await);
             }
         })
@@ -79,7 +81,7 @@ async fn worker() {
     }
 }
 
-fn start(bed: &Bed, notes: &str, lasts: Duration) -> Process {
+fn start(bed: &Testbed, hold_log: &str, lasts: Duration) -> Process {
     let mut command = Command::new("setpriv");
     command
         .args(["--pdeathsig", "KILL"])
@@ -90,7 +92,7 @@ fn start(bed: &Bed, notes: &str, lasts: Duration) -> Process {
         .env("URLS", bed.servers.urls.join(" "));
     command
         .env("SECONDS", lasts.as_secs_f64().to_string())
-        .env("NOTES", notes);
+        .env("NOTES", hold_log);
     command
         .env("LOCK", bed.name.to_string())
         .stdout(Stdio::null());
@@ -105,9 +107,9 @@ async fn ended(workers: &[Process]) {
     }
 }
 
-/// The holds in their order, once none overlaps another, and tokens rise.
-fn checked(bed: &Bed, notes: &str) -> Vec<Hold> {
-    let text = std::fs::read_to_string(notes).unwrap();
+/// Asserts that holds do not overlap and that tokens increase. Returns the holds in time order.
+fn checked(bed: &Testbed, hold_log: &str) -> Vec<Hold> {
+    let text = std::fs::read_to_string(hold_log).unwrap();
     let hold = |line: &str| {
         let n: Vec<i64> = line.split(' ').map(|n| n.parse().unwrap()).collect();
         Hold {
@@ -120,24 +122,24 @@ fn checked(bed: &Bed, notes: &str) -> Vec<Hold> {
     let mut holds: Vec<Hold> = text.lines().map(hold).collect();
     holds.sort_by_key(|hold| hold.from);
     for pair in holds.windows(2) {
-        assert!(pair[0].until <= pair[1].from, "two held it: {pair:?}");
+        assert!(pair[0].until <= pair[1].from, "overlapping holds: {pair:?}");
         let rises = pair[0].token < pair[1].token || !bed.backend.has_tokens;
         assert!(rises, "tokens fell: {pair:?}");
     }
     holds
 }
 
-/// No process takes it all. Where there is a queue, all have about the same.
-pub(crate) async fn fair(bed: Bed) {
-    let notes = bed.servers.file("fair");
-    let workers = [0; 4].map(|_| start(&bed, &notes, Duration::from_secs(3)));
+/// No process monopolizes the lock, and FIFO backends share it about equally.
+pub(crate) async fn fair(bed: Testbed) {
+    let hold_log = bed.servers.file("fair");
+    let workers = [0; 4].map(|_| start(&bed, &hold_log, Duration::from_secs(3)));
     ended(&workers).await;
-    let holds = checked(&bed, &notes);
+    let holds = checked(&bed, &hold_log);
     let mut counts = std::collections::BTreeMap::new();
     for hold in &holds {
         *counts.entry(hold.process).or_insert(0.0) += 1.0;
     }
-    // Jain's index: 1 if all have the same.
+    // Jain's fairness index is 1 if all shares are equal.
     let (sum, squares) = counts.values().fold((0.0, 0.0), |(sum, squares), n: &f64| {
         (sum + n, squares + n * n)
     });
@@ -148,22 +150,22 @@ pub(crate) async fn fair(bed: Bed) {
         holds.len()
     );
     assert!(
-        jain > if bed.backend.is_queue { 0.8 } else { 0.5 },
+        jain > if bed.backend.is_fifo { 0.8 } else { 0.5 },
         "{counts:?}"
     );
 }
 
-/// Servers and processes are killed and frozen in turn, chosen by chance.
-pub(crate) async fn excludes_whatever_fails(bed: Bed) {
-    let notes = bed.servers.file("faults");
-    // The last fault takes up to three seconds, and the last lock outlives it for a while.
+/// Mutual exclusion holds while randomly chosen servers and workers are killed or paused.
+pub(crate) async fn mutual_exclusion_holds_under_faults(bed: Testbed) {
+    let hold_log = bed.servers.file("faults");
+    // Allow three seconds for the last fault, plus time for the last lease to expire.
     let rest = bed.backend.lease_max(OPTIONS.ttl) + Duration::from_secs(4);
     let end = Instant::now() + FAULTS_FOR + rest;
     let left = || end.saturating_duration_since(Instant::now());
-    let mut workers = [0; 3].map(|_| start(&bed, &notes, left()));
+    let mut workers = [0; 3].map(|_| start(&bed, &hold_log, left()));
     let pause = |from, to| sleep(Duration::from_millis(rand::random_range(from..to)));
     let mut faults = [0; 4];
-    // Each server once: where they have a leader, it is among them.
+    // Include every server once, so that the leader is covered.
     for node in &bed.servers.nodes {
         pause(100, 300).await;
         node.process.kill();
@@ -196,19 +198,19 @@ pub(crate) async fn excludes_whatever_fails(bed: Bed) {
             }
             _ => {
                 workers[worker].kill();
-                workers[worker] = start(&bed, &notes, left());
+                workers[worker] = start(&bed, &hold_log, left());
             }
         }
     }
     ended(&workers).await;
-    let holds = checked(&bed, &notes);
+    let holds = checked(&bed, &hold_log);
     println!(
         "{}: {} holds; killed and frozen servers, frozen and killed workers: {faults:?}",
         bed.backend.name,
         holds.len()
     );
     assert!(holds.len() > 20);
-    // Nothing stays behind.
+    // No lock has leaked.
     let rival = bed.client(LockOptions {
         wait: SOON * 4,
         ..OPTIONS

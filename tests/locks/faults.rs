@@ -1,4 +1,4 @@
-//! What holds when a server, or the line to it, fails.
+//! Properties that hold when a server or the network fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,18 +6,19 @@ use std::time::Duration;
 use flashlock::lock::{AcquireError, LockOptions, ReleaseError};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::bed::{Bed, LONG, Line, SHORT, SOON};
+use super::bed::{LONG, Link, SHORT, SOON, Testbed};
 
-pub(crate) async fn removed_on_the_server_is_lost(bed: Bed) {
-    let (client, rival) = (bed.client(SHORT), bed.client(SHORT));
+pub(crate) async fn removed_on_the_server_is_lost(bed: Testbed) {
+    let client = bed.client(SHORT);
+    let rival = bed.client(SHORT);
     let remove = || (bed.backend.remove_locks)(bed.servers.urls.clone());
     let guard = bed.acquired(&client).await;
     remove().await;
     let lost = timeout(bed.backend.lease_max(SHORT.ttl), guard.lost()).await;
-    lost.expect("it holds what is gone");
+    lost.expect("the holder should detect the deletion");
     let other = timeout(SOON, bed.acquired(&rival))
         .await
-        .expect("it was made again");
+        .expect("renewal should not recreate the lock");
     assert!(other.fencing_token() > guard.fencing_token() || !bed.backend.has_tokens);
     assert!(matches!(guard.release().await, Err(ReleaseError::NotOwner)));
     other.release().await.unwrap();
@@ -31,8 +32,9 @@ pub(crate) async fn removed_on_the_server_is_lost(bed: Bed) {
     );
 }
 
-pub(crate) async fn flushed_scripts_are_loaded_again(bed: Bed) {
-    let (client, rival) = (bed.client(LONG), bed.client(LONG));
+pub(crate) async fn flushed_scripts_are_loaded_again(bed: Testbed) {
+    let client = bed.client(LONG);
+    let rival = bed.client(LONG);
     let guard = bed.acquired(&client).await;
     bed.warm(&rival).await;
     for node in &bed.servers.nodes {
@@ -43,7 +45,7 @@ pub(crate) async fn flushed_scripts_are_loaded_again(bed: Bed) {
     bed.assert_free(&client, "scripts flushed").await;
 }
 
-pub(crate) async fn killed_server_is_named_and_comes_back(bed: Bed) {
+pub(crate) async fn killed_server_is_reported_and_recovers(bed: Testbed) {
     let client = bed.client(LockOptions {
         wait: Duration::from_secs(3),
         ..SHORT
@@ -52,7 +54,9 @@ pub(crate) async fn killed_server_is_named_and_comes_back(bed: Bed) {
     bed.each_node(|node| node.process.kill());
     for _ in 0..2 {
         let asked = timeout(SOON, client.acquire(&bed.name)).await;
-        let error = asked.expect("its wait is over").unwrap_err();
+        let error = asked
+            .expect("acquire should return by its deadline")
+            .unwrap_err();
         println!("{}: killed: {error}", bed.backend.name);
         assert!(!matches!(error, AcquireError::Busy), "{error}");
     }
@@ -62,8 +66,9 @@ pub(crate) async fn killed_server_is_named_and_comes_back(bed: Bed) {
     bed.acquired_again(&client).await.release().await.unwrap();
 }
 
-pub(crate) async fn frozen_server_stops_the_holder(bed: Bed) {
-    let (client, rival) = (bed.client(SHORT), bed.client(SHORT));
+pub(crate) async fn frozen_server_stops_the_holder(bed: Testbed) {
+    let client = bed.client(SHORT);
+    let rival = bed.client(SHORT);
     let guard = bed.acquired(&client).await;
     bed.warm(&rival).await;
     sleep(Duration::from_millis(700)).await;
@@ -89,53 +94,53 @@ pub(crate) async fn frozen_server_stops_the_holder(bed: Bed) {
     other.release().await.unwrap();
 }
 
-pub(crate) async fn one_failed_renewal_loses_nothing(bed: Bed) {
+pub(crate) async fn one_failed_renewal_loses_nothing(bed: Testbed) {
     let ttl = Duration::from_secs(3);
     let client = bed.remote_client(LockOptions { ttl, ..SHORT });
     let rival = bed.client(SHORT);
     let guard = bed.acquired(&client).await;
-    for line in [Line::Cut, Line::Mute] {
+    for link in [Link::Cut, Link::ResponsesBlocked] {
         sleep(Duration::from_millis(700)).await;
-        bed.line(line);
+        bed.set_link(link);
         sleep(Duration::from_millis(600)).await; // A renewal is due meanwhile.
-        bed.line(Line::Cut);
-        bed.line(Line::Open);
+        bed.set_link(Link::Cut);
+        bed.set_link(Link::Open);
         sleep(ttl).await;
-        assert!(guard.is_held(), "{line:?}");
+        assert!(guard.is_held(), "{link:?}");
         bed.assert_refused(&rival).await;
     }
     guard.release().await.unwrap();
 }
 
-/// Requests are lost, or only their answers; both come late, or never.
-const FAULTS: [(Line, bool); 4] = [
-    (Line::Mute, false),
-    (Line::Mute, true),
-    (Line::Dead, false),
-    (Line::Dead, true),
+/// Requests or only responses are blocked, and are then either delivered late or dropped.
+const FAULTS: [(Link, bool); 4] = [
+    (Link::ResponsesBlocked, false),
+    (Link::ResponsesBlocked, true),
+    (Link::Partitioned, false),
+    (Link::Partitioned, true),
 ];
 
-/// The line fails from now on, for longer than a call may take.
-async fn during(bed: &Bed, (line, is_late): (Line, bool), call: impl Future<Output = ()>) {
-    bed.line(line);
+/// Runs `call` during a link fault that outlasts the request timeout.
+async fn during(bed: &Testbed, (link, is_late): (Link, bool), call: impl Future<Output = ()>) {
+    bed.set_link(link);
     let heal = async {
         sleep(Duration::from_millis(1500)).await;
         if !is_late {
-            bed.line(Line::Cut);
+            bed.set_link(Link::Cut);
         }
-        bed.line(Line::Open);
+        bed.set_link(Link::Open);
     };
     tokio::join!(heal, call);
-    bed.assert_free(&bed.client(LONG), &format!("{line:?}, late: {is_late}"))
+    bed.assert_free(&bed.client(LONG), &format!("{link:?}, late: {is_late}"))
         .await;
 }
 
-pub(crate) async fn lost_grant_leaves_nothing(bed: Bed) {
+pub(crate) async fn lost_grant_leaves_nothing(bed: Testbed) {
     for fault in FAULTS {
         let client = bed.remote_client(LONG);
         bed.warm(&client).await;
         let call = async {
-            // Most get it at last, with a claim of its own.
+            // Most backends eventually succeed with a new claim.
             if let Ok(guard) = client.acquire(&bed.name).await {
                 assert!(guard.is_held());
                 drop(guard.release().await);
@@ -145,7 +150,7 @@ pub(crate) async fn lost_grant_leaves_nothing(bed: Bed) {
     }
 }
 
-pub(crate) async fn lost_release_leaves_nothing(bed: Bed) {
+pub(crate) async fn lost_release_leaves_nothing(bed: Testbed) {
     for fault in FAULTS {
         let guard = bed.acquired(&bed.remote_client(LONG)).await;
         let call = async {
@@ -159,7 +164,7 @@ pub(crate) async fn lost_release_leaves_nothing(bed: Bed) {
     }
 }
 
-pub(crate) async fn lost_hand_over_leaves_nothing(bed: Bed) {
+pub(crate) async fn lost_hand_over_leaves_nothing(bed: Testbed) {
     for fault in FAULTS {
         let client = bed.remote_client(LONG);
         let guard = bed.acquired(&client).await;
@@ -183,32 +188,32 @@ pub(crate) async fn lost_hand_over_leaves_nothing(bed: Bed) {
     }
 }
 
-pub(crate) async fn cut_off_holder_stops_before_its_rival_starts(bed: Bed) {
+pub(crate) async fn cut_off_holder_stops_before_its_rival_starts(bed: Testbed) {
     for hold_max in [SHORT.hold_max, SHORT.ttl] {
         let guard = Arc::new(
             bed.acquired(&bed.remote_client(LockOptions { hold_max, ..SHORT }))
                 .await,
         );
         if hold_max > SHORT.ttl {
-            sleep(SHORT.ttl / 2).await; // It is renewed.
+            sleep(SHORT.ttl / 2).await; // Allow one renewal.
         }
-        bed.line(Line::Dead);
+        bed.set_link(Link::Partitioned);
         let rival = bed.client(SHORT);
         let waiting = timeout(
             bed.backend.lease_max(SHORT.ttl) + SOON,
             bed.acquired(&rival),
         );
-        let other = waiting.await.expect("the lease ends");
+        let other = waiting.await.expect("the lease should expire");
         let late = guard
             .valid_until()
             .saturating_duration_since(Instant::now());
-        assert!(!guard.is_held(), "both hold it for {late:?}");
+        assert!(!guard.is_held(), "the holds overlap by {late:?}");
         other.release().await.unwrap();
-        bed.line(Line::Open);
+        bed.set_link(Link::Open);
     }
 }
 
-pub(crate) async fn expired_on_its_way_is_not_returned(bed: Bed) {
+pub(crate) async fn lease_expired_in_transit_is_not_returned(bed: Testbed) {
     let options = LockOptions {
         ttl: Duration::from_millis(200),
         ..SHORT
@@ -216,16 +221,16 @@ pub(crate) async fn expired_on_its_way_is_not_returned(bed: Bed) {
     for delay_ms in [150, 195, 205, 400] {
         let client = bed.remote_client(options);
         bed.warm(&client).await;
-        bed.line(Line::Mute);
+        bed.set_link(Link::ResponsesBlocked);
         let heal = async {
             sleep(Duration::from_millis(delay_ms)).await;
-            bed.line(Line::Open);
+            bed.set_link(Link::Open);
         };
         let (guard, ()) = tokio::join!(bed.acquired(&client), heal);
         let late = Instant::now().saturating_duration_since(guard.valid_until());
         assert!(
             guard.is_held() || late < Duration::from_millis(100),
-            "after {delay_ms} ms: over since {late:?}"
+            "with a delay of {delay_ms} ms, the lease expired {late:?} ago"
         );
         let rival = bed.client(SHORT).try_acquire(&bed.name).await;
         assert!(rival.is_err() || !guard.is_held());
@@ -233,8 +238,8 @@ pub(crate) async fn expired_on_its_way_is_not_returned(bed: Bed) {
     }
 }
 
-/// Also for those who wait in this process, and have not asked themselves; and where another held the lock before.
-pub(crate) async fn outage_is_not_busy(bed: Bed) {
+/// An outage is never reported as `Busy`, even to queued callers or if the lock was held before.
+pub(crate) async fn outage_is_not_busy(bed: Testbed) {
     let client = bed.remote_client(LockOptions {
         wait: Duration::from_millis(2500),
         ..SHORT
@@ -244,7 +249,7 @@ pub(crate) async fn outage_is_not_busy(bed: Bed) {
     let ask = || client.acquire(&bed.name);
     let fail = async {
         sleep(Duration::from_millis(300)).await;
-        bed.line(Line::Dead);
+        bed.set_link(Link::Partitioned);
     };
     let (results, ()) = tokio::join!(async { tokio::join!(ask(), ask(), ask(), ask()) }, fail);
     let free = client.acquire(&"free".parse().unwrap()).await;
@@ -255,15 +260,13 @@ pub(crate) async fn outage_is_not_busy(bed: Bed) {
         );
         assert!(is_named, "{result:?}");
     }
-    bed.line(Line::Open);
+    bed.set_link(Link::Open);
 }
 
-pub(crate) async fn dead_waiter_does_not_block(bed: Bed) {
-    let (holder, dead, rival) = (
-        bed.client(LONG),
-        bed.remote_client(SHORT),
-        bed.client(SHORT),
-    );
+pub(crate) async fn dead_waiter_does_not_block(bed: Testbed) {
+    let holder = bed.client(LONG);
+    let dead = bed.remote_client(SHORT);
+    let rival = bed.client(SHORT);
     let guard = bed.acquired(&holder).await;
     let dying = tokio::spawn({
         let bed = bed.clone();
@@ -275,11 +278,11 @@ pub(crate) async fn dead_waiter_does_not_block(bed: Bed) {
         async move { bed.acquired(&rival).await }
     });
     sleep(Duration::from_millis(200)).await;
-    bed.line(Line::Dead);
+    bed.set_link(Link::Partitioned);
     sleep(Duration::from_millis(50)).await;
     guard.release().await.unwrap();
     let next = timeout(bed.backend.lease_max(SHORT.ttl) + SOON, waiting).await;
-    next.expect("it waits for the dead")
+    next.expect("a crashed waiter should not block the queue")
         .unwrap()
         .release()
         .await
@@ -287,11 +290,11 @@ pub(crate) async fn dead_waiter_does_not_block(bed: Bed) {
     dying.abort();
 }
 
-pub(crate) async fn minority_away_is_not_noticed(bed: Bed) {
+pub(crate) async fn minority_outage_is_tolerated(bed: Testbed) {
     let nodes = &bed.servers.nodes;
     let client = bed.client(SHORT);
     bed.warm(&client).await;
-    sleep(Duration::from_secs(1)).await; // Until all are connected: a lock may have the votes of a majority alone.
+    sleep(Duration::from_secs(1)).await; // Let all nodes connect, not just a majority.
     let guard = bed.acquired(&client).await;
     nodes[0].process.pause().await;
     nodes[1].process.kill();
@@ -306,7 +309,7 @@ pub(crate) async fn minority_away_is_not_noticed(bed: Bed) {
         wait: Duration::from_secs(1),
         ..SHORT
     });
-    // Two have said yes: it is not for certain that nothing was acquired.
+    // Two nodes granted the lock, so the client cannot report that nothing was acquired.
     let error = hasty.acquire(&bed.name).await.unwrap_err();
     assert!(matches!(error, AcquireError::Unknown(_)), "{error}");
     nodes[1].restart().await.unwrap();
@@ -315,46 +318,52 @@ pub(crate) async fn minority_away_is_not_noticed(bed: Bed) {
     nodes[2].restart().await.unwrap();
 }
 
-/// Its holder hangs, and the connection breaks when the lock is to be taken from it.
-pub(crate) async fn lost_lock_is_freed_once_the_line_is_back(bed: Bed) {
+/// The holder hangs, and the link is down when the client tries to release the expired lock.
+pub(crate) async fn lost_lock_is_freed_after_reconnecting(bed: Testbed) {
     let client = bed.remote_client(LockOptions {
         hold_max: SHORT.ttl,
         ..SHORT
     });
     std::mem::forget(bed.acquired(&client).await);
-    bed.line(Line::Cut);
+    bed.set_link(Link::Cut);
     sleep(Duration::from_secs(3)).await;
-    bed.line(Line::Open);
+    bed.set_link(Link::Open);
     let rival = bed.client(LONG);
     let freed = timeout(
         bed.backend.lease_max(SHORT.ttl) + SOON,
         bed.acquired(&rival),
     )
     .await;
-    freed.expect("it is held for ever").release().await.unwrap();
+    freed
+        .expect("the lock should be freed")
+        .release()
+        .await
+        .unwrap();
 }
 
-/// A waiter hears nothing of it, since its connection ends just then.
-pub(crate) async fn release_during_an_outage_is_noticed(bed: Bed) {
-    let (holder, waiter) = (bed.client(LONG), bed.remote_client(LONG));
+/// A waiter recovers after a disconnection makes it miss the release notification.
+pub(crate) async fn release_during_an_outage_is_noticed(bed: Testbed) {
+    let holder = bed.client(LONG);
+    let waiter = bed.remote_client(LONG);
     bed.warm(&waiter).await;
-    for line in [Line::Cut, Line::Dead] {
+    for link in [Link::Cut, Link::Partitioned] {
         let guard = bed.acquired(&holder).await;
         let waiting = tokio::spawn({
-            let (bed, waiter) = (bed.clone(), waiter.clone());
+            let bed = bed.clone();
+            let waiter = waiter.clone();
             async move { waiter.acquire(&bed.name).await }
         });
         sleep(Duration::from_millis(200)).await;
-        bed.line(line);
+        bed.set_link(link);
         guard.release().await.unwrap();
         sleep(Duration::from_millis(300)).await;
-        bed.line(Line::Cut);
-        bed.line(Line::Open);
+        bed.set_link(Link::Cut);
+        bed.set_link(Link::Open);
         let woken = timeout(SOON, waiting)
             .await
-            .expect("it sleeps on a free lock")
+            .expect("the waiter should notice that the lock is free")
             .unwrap();
-        // It may say that the server did not answer.
+        // The waiter may report the outage instead.
         if let Ok(guard) = woken {
             guard.release().await.unwrap();
         }

@@ -1,4 +1,4 @@
-//! Servers that restart without their data or their logins, and clusters that lose a member.
+//! Servers that lose data or auth tokens in a restart, and clusters that lose a member.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,15 +12,15 @@ use flashlock::server;
 use tokio::time::{sleep, timeout};
 
 use super::backend::{self, Backend};
-use super::bed::{Bed, LONG, SOON, Servers};
+use super::bed::{LONG, SOON, Servers, Testbed};
 use super::contention;
 
 fn name() -> LockName {
     "name".parse().unwrap()
 }
 
-/// A holder that hears of nothing, and servers that restart in turn with the default settings.
-async fn forgets(backend: &Backend) {
+/// Mutual exclusion holds when Redis restarts without an append-only file during a hold.
+async fn check_restart_without_data(backend: &Backend) {
     let lab = Lab::new().unwrap();
     let default: [Variable; 1] = [("OPTIONS", "--appendonly no".to_string())];
     let nodes = lab.start(backend.server.unwrap(), &default).await.unwrap();
@@ -32,7 +32,7 @@ async fn forgets(backend: &Backend) {
         wait: Duration::from_secs(30),
     };
     let client = || (backend.client)(&urls).with(options);
-    // What comes back is a counter that was saved some tokens ago.
+    // Take a snapshot early, so that the restart restores an outdated token counter.
     client()
         .acquire(&name())
         .await
@@ -58,22 +58,82 @@ async fn forgets(backend: &Backend) {
     let undecided = client().try_acquire(&name()).await;
     assert!(
         !matches!(undecided, Err(AcquireError::Busy)),
-        "it does not know"
+        "a restarted server cannot know that the lock is held"
     );
     let other = client().acquire(&name()).await.unwrap();
-    assert!(!guard.is_held(), "{}: two hold the lock", backend.name);
+    assert!(!guard.is_held(), "{}: two holders", backend.name);
     assert!(other.fencing_token() > guard.fencing_token() || !backend.has_tokens);
     other.release().await.unwrap();
 }
 
 #[tokio::test]
-async fn redis_that_forgot_its_locks() {
-    forgets(&backend::REDIS).await;
+async fn redis_restart_preserves_mutual_exclusion() {
+    check_restart_without_data(&backend::REDIS).await;
 }
 
 #[tokio::test]
-async fn redlock_nodes_that_forgot_their_locks() {
-    forgets(&backend::REDLOCK).await;
+async fn redlock_restart_preserves_mutual_exclusion() {
+    check_restart_without_data(&backend::REDLOCK).await;
+}
+
+#[tokio::test]
+async fn timeout_after_a_redis_restart_names_the_restart() {
+    check_restart_error(&backend::REDIS).await;
+}
+
+#[tokio::test]
+async fn timeout_after_a_redlock_restart_names_the_restart() {
+    check_restart_error(&backend::REDLOCK).await;
+}
+
+/// Both the caller that contacts the server and those queued behind it learn about the restart.
+async fn check_restart_error(backend: &Backend) {
+    let lab = Lab::new().unwrap();
+    let options = [("OPTIONS", "--appendonly no".to_string())];
+    let nodes = lab.start(backend.server.unwrap(), &options).await.unwrap();
+    for node in &nodes {
+        node.restart().await.unwrap();
+    }
+
+    let urls: Vec<String> = nodes.iter().map(|node| node.url()).collect();
+    let wait = Duration::from_secs(2);
+    let client = (backend.client)(&urls).with(LockOptions { wait, ..LONG });
+    let name = name();
+    let (first, queued, impatient) = tokio::join!(
+        client.acquire(&name),
+        client.acquire(&name),
+        client.try_acquire(&name)
+    );
+    for result in [first, queued, impatient] {
+        let error = result.unwrap_err();
+        assert!(matches!(error, AcquireError::Unknown(_)), "{error}");
+        let message = error.to_string();
+        assert!(message.contains("restarted without"), "{message}");
+        assert!(message.contains("leases to expire"), "{message}");
+    }
+
+    // An outage during the restart delay is still reported as an outage.
+    for node in &nodes {
+        node.process.kill();
+    }
+    let message = client.acquire(&name).await.unwrap_err().to_string();
+    assert!(!message.contains("restarted"), "{message}");
+}
+
+#[tokio::test]
+async fn released_redis_lock_leaves_one_key_for_a_day() {
+    let lab = Lab::new().unwrap();
+    let nodes = lab.start(&server::redis::REDIS, &[]).await.unwrap();
+    let redis = &nodes[0];
+    let client = (backend::REDIS.client)(&[redis.url()]);
+    let guard = client.acquire(&name()).await.unwrap();
+    guard.release().await.unwrap();
+
+    let keys = redis.sh("redis-cli -h $IP keys '*'").await.unwrap();
+    assert_eq!(keys.trim(), "t:{name}:fence");
+    let ttl = redis.sh("redis-cli -h $IP ttl 't:{name}:fence'").await;
+    let ttl_s: u32 = ttl.unwrap().trim().parse().unwrap();
+    assert!((86_300..=86_400).contains(&ttl_s), "{ttl_s}");
 }
 
 #[tokio::test]
@@ -90,17 +150,17 @@ async fn redlock_on_one_server() {
     assert!(refused.as_ref().is_err_and(is_named), "{refused:?}");
 }
 
-/// Whichever of three members hangs, the others go on; and whatever fails, one client at a time holds the lock.
+/// The lock stays available while any one of three members is paused, and exclusive under faults.
 async fn loses_a_member(backend: &'static Backend) {
     let servers = Arc::new(Servers::start(backend).await);
-    let bed = Bed::new(&servers, "loses a member").await;
+    let bed = Testbed::new(&servers, "loses a member").await;
     let client = bed.client(LONG);
     bed.warm(&client).await;
     for node in &servers.nodes {
         node.process.pause().await;
         let work = async {
             for _ in 0..50 {
-                // A leader that hangs is replaced after a while.
+                // Electing a new leader takes a while.
                 while let Err(error) = client.acquire(&bed.name).await.map(drop) {
                     assert!(!matches!(error, AcquireError::Busy), "{error}");
                 }
@@ -108,11 +168,11 @@ async fn loses_a_member(backend: &'static Backend) {
         };
         timeout(SOON * 3, work)
             .await
-            .expect("it waits for the one that hangs");
+            .expect("the client should avoid the paused member");
         node.process.resume();
         sleep(Duration::from_secs(1)).await;
     }
-    contention::excludes_whatever_fails(bed).await;
+    contention::mutual_exclusion_holds_under_faults(bed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -126,10 +186,10 @@ async fn etcd_cluster() {
     loses_a_member(&backend::ETCD_CLUSTER).await;
 }
 
-/// A restarted etcd knows its users, but not who has logged in.
+/// A restarted etcd keeps its users but invalidates their auth tokens.
 #[cfg(feature = "lock-etcd")]
 #[tokio::test]
-async fn etcd_that_forgot_a_login() {
+async fn etcd_client_authenticates_again_after_restart() {
     use etcd_client::{Client, ConnectOptions};
 
     let lab = Lab::new().unwrap();
@@ -155,10 +215,10 @@ async fn etcd_that_forgot_a_login() {
     };
     timeout(SOON, again)
         .await
-        .expect("it goes on with the old login");
+        .expect("the client should authenticate again");
 }
 
-/// As soon as there is a master: until then it hears of an outage, and of no holder.
+/// Retries until a master grants the lock, and asserts that the outage is never reported as `Busy`.
 async fn acquired(client: &LockClient, name: &LockName) -> LockGuard {
     loop {
         match client.acquire(name).await {
@@ -168,7 +228,7 @@ async fn acquired(client: &LockClient, name: &LockName) -> LockGuard {
     }
 }
 
-/// A master that stood still for a while and goes on as one, though the sentinels have promoted a replica.
+/// A paused master resumes after Sentinel has promoted a replica.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn redis_behind_sentinels() {
     let lab = Lab::new().unwrap();
@@ -194,18 +254,19 @@ async fn redis_behind_sentinels() {
         .expect("a replica takes over");
     assert!(guard.fencing_token() > token);
     nodes[0].process.resume();
-    // It takes itself for the master until the others tell it.
+    // The old master still accepts writes until Sentinel demotes it.
     for _ in 0..30 {
         let rival = client().try_acquire(&name()).await;
-        assert!(rival.is_err(), "two hold the lock");
+        assert!(rival.is_err(), "two holders");
     }
     assert!(guard.is_held());
     let token = guard.fencing_token();
     guard.release().await.unwrap();
-    // It is the master again, and has the counter that it had. Its own sentinel stood still too, and does nothing for
-    // half a minute.
+    // Fail back to the old master, which must not resume its old counter. Use another node's
+    // sentinel, because the paused one stays in TILT mode for 30 seconds.
     let follow = "redis-cli -h $IP config set replica-priority 1
-        until redis-cli -h $IP info replication | grep -q master_link_status:up; do sleep 0.1; done";
+        until redis-cli -h $IP info replication | grep -q master_link_status:up
+        do sleep 0.1; done";
     let lead = "until redis-cli -h $IP info replication | grep -q role:master; do
             redis-cli -h ${ALL##* } -p 26379 sentinel failover flashlock; sleep 0.3
         done";
@@ -213,11 +274,11 @@ async fn redis_behind_sentinels() {
     nodes[0].sh(lead).await.expect("it leads");
     let guard = timeout(SOON * 6, acquired(&follower, &name()))
         .await
-        .expect("its lock serves");
+        .expect("the original master should grant the lock");
     assert!(guard.fencing_token() > token);
 }
 
-/// Three masters and three replicas: slots are moved, then a master is killed, while locks are in use.
+/// Locks keep working while slots are resharded and a master is killed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn redis_cluster_that_changes() {
     let lab = Lab::new().unwrap();
@@ -238,7 +299,8 @@ async fn redis_cluster_that_changes() {
     let to = nodes[1].sh("redis-cli -h $IP cluster myid").await.unwrap();
     let from = nodes[0].sh("redis-cli -h $IP cluster myid").await.unwrap();
     let reshard = format!(
-        "redis-cli --cluster reshard $IP:6379 --cluster-from {} --cluster-to {} --cluster-slots 2000 --cluster-yes",
+        "redis-cli --cluster reshard $IP:6379 --cluster-from {} --cluster-to {} \
+         --cluster-slots 2000 --cluster-yes",
         from.trim(),
         to.trim()
     );
@@ -250,7 +312,7 @@ async fn redis_cluster_that_changes() {
     };
     tokio::join!(move_slots, work_on);
 
-    // A slot that moves for longer than a lease, and its lock ahead of it.
+    // Move the lock's key in a slot migration that outlasts the lease.
     let ttl = Duration::from_secs(1);
     let guard = client
         .with(LockOptions { ttl, ..LONG })
@@ -271,7 +333,7 @@ async fn redis_cluster_that_changes() {
     );
     nodes[0].sh(&go_ahead).await.unwrap();
     sleep(ttl * 2).await;
-    assert!(guard.is_held(), "its renewals stay behind");
+    assert!(guard.is_held(), "renewals did not follow the migrated key");
 
     nodes[1].process.kill();
     timeout(SOON * 6, work())
@@ -284,7 +346,7 @@ async fn redis_cluster_that_changes() {
         println!("{refusals} refusals");
         assert!(
             refusals < 1000,
-            "it is asked for the lost master without a pause: {refusals} refusals"
+            "the client retried without backoff: {refusals} error replies"
         );
     }
 }

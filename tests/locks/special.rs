@@ -1,4 +1,4 @@
-//! What can go wrong with one kind of server only.
+//! Failure modes that are specific to one backend.
 
 use std::time::Duration;
 
@@ -9,12 +9,13 @@ use sqlx::pool::PoolOptions;
 use tokio::time::{sleep, timeout};
 
 use super::backend::pool;
-use super::bed::{Bed, LONG, Line, SHORT, SOON};
+use super::bed::{LONG, Link, SHORT, SOON, Testbed};
 
-/// A server may keep the nodes of a session that its client has given up.
-pub(crate) async fn session_that_ended_holds_nothing(bed: Bed) {
+/// ZooKeeper may still have the nodes of a session that the client has abandoned.
+pub(crate) async fn session_that_ended_holds_nothing(bed: Testbed) {
     let new_session = || ZooKeeper::new(&bed.servers.urls[0], "/locks");
-    let (old, new) = (new_session(), new_session());
+    let old = new_session();
+    let new = new_session();
     let mut claim = Claim {
         name: bed.name.clone(),
         owner: "0123456789abcdef0123456789abcdef".to_string(),
@@ -27,15 +28,15 @@ pub(crate) async fn session_that_ended_holds_nothing(bed: Bed) {
     assert!(old.renew(&claim).await.unwrap());
     assert!(
         !new.renew(&claim).await.unwrap(),
-        "it renews what will expire"
+        "a node of an abandoned session was renewed"
     );
     let granted = new.acquire(&mut claim).await;
     assert!(granted.is_err(), "{granted:?}");
     assert!(new.release(&claim).await.unwrap());
 }
 
-/// No channels, no `INFO`, no `CLIENT`: it has to ask often.
-pub(crate) async fn user_with_few_rights(bed: Bed) {
+/// If an ACL denies Pub/Sub, `INFO` and `CLIENT`, the client falls back to polling.
+pub(crate) async fn works_with_a_restricted_acl(bed: Testbed) {
     let node = &bed.servers.nodes[0];
     let rights = "~t:* resetchannels +@read +@write +@scripting +time +hello +ping";
     node.sh(&format!(
@@ -48,7 +49,8 @@ pub(crate) async fn user_with_few_rights(bed: Bed) {
     let guard = bed.acquired(&clients[0]).await;
     bed.assert_refused(&clients[1]).await;
     let waiting = tokio::spawn({
-        let (bed, rival) = (bed.clone(), clients[1].clone());
+        let bed = bed.clone();
+        let rival = clients[1].clone();
         async move { bed.acquired(&rival).await }
     });
     sleep(Duration::from_millis(100)).await;
@@ -62,25 +64,27 @@ pub(crate) async fn user_with_few_rights(bed: Bed) {
         .unwrap();
 }
 
-/// Processes to which this Redis can offer a lock.
-async fn listeners(bed: &Bed) -> usize {
+/// Counts the processes that are subscribed to lock offers.
+async fn listeners(bed: &Testbed) -> usize {
     let channels = bed.servers.nodes[0]
         .sh("redis-cli -h $IP --raw pubsub channels 't:offers:*'")
         .await;
     channels.unwrap().split_whitespace().count()
 }
 
-/// The lock is offered to one after another until one answers.
-pub(crate) async fn dead_waiters_are_skipped(bed: Bed) {
+/// A release skips queued waiters whose processes have disconnected.
+pub(crate) async fn dead_waiters_are_skipped(bed: Testbed) {
     let guard = bed.acquired(&bed.client(LONG)).await;
     let alive = listeners(&bed).await;
     let dead = (0..20).map(|_| {
-        let (bed, client) = (bed.clone(), bed.remote_client(LONG));
+        let bed = bed.clone();
+        let client = bed.remote_client(LONG);
         tokio::spawn(async move { client.acquire(&bed.name).await.map(drop) })
     });
     let dead: Vec<_> = dead.collect();
     let queue = async || {
-        let count = "redis-cli -h $IP --raw keys 't:*:waiting' | xargs -rd '\\n' -n 1 redis-cli -h $IP llen";
+        let count = "redis-cli -h $IP --raw keys 't:*:waiting' |
+            xargs -rd '\\n' -n 1 redis-cli -h $IP llen";
         bed.servers.nodes[0]
             .sh(count)
             .await
@@ -94,9 +98,9 @@ pub(crate) async fn dead_waiters_are_skipped(bed: Bed) {
         }
     };
     timeout(SOON, all_wait).await.expect("they wait");
-    bed.line(Line::Cut);
+    bed.set_link(Link::Cut);
     dead.iter().for_each(|waiting| waiting.abort());
-    // The server notices that they are gone.
+    // Wait until the server has noticed the disconnections.
     let all_gone = async {
         while listeners(&bed).await > alive {
             sleep(Duration::from_millis(20)).await;
@@ -104,14 +108,14 @@ pub(crate) async fn dead_waiters_are_skipped(bed: Bed) {
     };
     timeout(SOON, all_gone)
         .await
-        .expect("their connections end");
+        .expect("the connections should close");
     guard.release().await.unwrap();
-    assert_eq!(queue().await, "0", "it waits for the dead one by one");
+    assert_eq!(queue().await, "0", "crashed waiters are still queued");
     bed.assert_free(&bed.client(LONG), "dead waiters").await;
 }
 
-/// After a failover, an old master is a replica, and its address may lead to the new master.
-pub(crate) async fn replica_is_left(bed: Bed) {
+/// The client disconnects from a demoted master, because its address may now lead to the new one.
+pub(crate) async fn disconnects_from_a_replica(bed: Testbed) {
     let node = &bed.servers.nodes[0];
     let others = listeners(&bed).await;
     let client = bed.client(LockOptions {
@@ -131,18 +135,18 @@ pub(crate) async fn replica_is_left(bed: Bed) {
     };
     timeout(SOON, left)
         .await
-        .expect("it stays with a server that refuses");
+        .expect("the client should disconnect from the replica");
     node.sh("redis-cli -h $IP replicaof no one").await.unwrap();
     sleep(Duration::from_millis(600)).await;
     bed.assert_free(&client, "a master again").await;
 }
 
-/// MySQL says so with a number that has no SQLSTATE of its own.
-pub(crate) async fn lock_wait_is_no_outage(bed: Bed) {
+/// A lock wait timeout is contention. MySQL identifies it only by error number, not by SQLSTATE.
+pub(crate) async fn lock_wait_is_no_outage(bed: Testbed) {
     let client = bed.client(LONG);
     bed.warm(&client).await;
     let guard = bed.acquired(&client).await;
-    // The counter's table knows no transactions: it keeps what the failed statement did.
+    // The counter table is non-transactional, so it keeps the failed statement's update.
     bed.servers.nodes[0]
         .sh(
             "mariadb --no-defaults -h $IP -u root --delimiter=/ flashlock -e \"
@@ -164,7 +168,7 @@ pub(crate) async fn lock_wait_is_no_outage(bed: Bed) {
     client
         .try_acquire(&bed.name)
         .await
-        .expect("it is free")
+        .expect("the lock should be free")
         .release()
         .await
         .unwrap();
@@ -174,8 +178,8 @@ pub(crate) async fn lock_wait_is_no_outage(bed: Bed) {
         .unwrap();
 }
 
-/// Its address may lead to the new master: then a new connection is all that it takes.
-pub(crate) async fn demoted_master_is_left(bed: Bed) {
+/// The client replaces a read-only connection, because a new one may reach the new primary.
+pub(crate) async fn reconnects_after_primary_is_demoted(bed: Testbed) {
     let one = PoolOptions::new()
         .max_connections(1)
         .connect(&bed.servers.urls[0])
@@ -191,16 +195,17 @@ pub(crate) async fn demoted_master_is_left(bed: Bed) {
     bed.assert_free(&client, "on a new connection").await;
 }
 
-/// Names with an order's number in them must not fill the table; their tokens rise all the same.
-pub(crate) async fn old_rows_are_deleted(bed: Bed) {
-    let (client, table) = (bed.client(LONG), pool(&bed.servers.urls[0]));
+/// Rows of single-use lock names are deleted, and their tokens still increase afterwards.
+pub(crate) async fn old_rows_are_deleted(bed: Testbed) {
+    let client = bed.client(LONG);
+    let table = pool(&bed.servers.urls[0]);
     let name = |n: u32| format!("order-{n}").parse().unwrap();
     let first = client.acquire(&name(0)).await.unwrap();
     let token = first.fencing_token();
     first.release().await.unwrap();
     let age = "UPDATE lock_lease SET expires_at = 1 WHERE name = 'order-0'";
     sqlx::query(age).execute(&table).await.unwrap();
-    // A row that another claim is about to change does not keep the others.
+    // A row that another transaction has locked does not block the cleanup of other rows.
     let mut other = table.begin().await.unwrap();
     if bed.backend.server.is_some() {
         client

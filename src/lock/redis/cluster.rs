@@ -1,4 +1,4 @@
-//! A Redis Cluster: each lock lies on the node that has its slot, as on a Redis of its own.
+//! Routes each lock to the Redis Cluster node that owns its hash slot.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,14 +9,16 @@ use redis::cluster_routing::Slot;
 use redis::{ConnectionInfo, ErrorKind, IntoConnectionInfo, RedisError};
 use tokio::time::{Instant, sleep};
 
-use super::{Redis, master::at, refusal};
+use super::{Redis, master::with_address, server_error};
+use crate::lock::LockName;
 use crate::lock::backend::{Answer, Backend, CallError, Claim, HandedOver};
-use crate::lock::connection::neither;
+use crate::lock::connection::failed_hand_over;
 
-/// A lock whose slot is on the move is asked for again after this.
-const PAUSE: Duration = Duration::from_millis(20);
+/// The retry delay during a slot migration or failover.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// A lock in a Redis Cluster. Its fencing tokens rise also when a replica takes over, or a slot moves.
+/// A lock backend on Redis Cluster. Fencing tokens keep increasing across failovers and slot
+/// migrations, provided that the nodes' clocks are roughly synchronized.
 #[derive(Debug)]
 pub struct RedisCluster {
     prefix: String,
@@ -26,37 +28,48 @@ pub struct RedisCluster {
 
 #[derive(Debug)]
 struct Nodes {
-    known: Vec<(ConnectionInfo, Arc<Redis>)>,
-    /// Which of them has a slot, as far as the nodes have said.
+    known: Vec<Node>,
+    /// The index in `known` of each slot's presumed owner, learned from redirects.
     slots: HashMap<Slot, usize>,
 }
 
-/// Makes a call on the node that has the lock's slot: on another, if the first says so or is out of reach.
+#[derive(Debug)]
+struct Node {
+    info: ConnectionInfo,
+    redis: Arc<Redis>,
+}
+
+/// Evaluates `$call` on the node that owns the lock's slot. Follows redirects and skips unreachable
+/// nodes until the timeout expires.
 macro_rules! on_node {
     ($self:ident, $claim:expr, $node:ident => $call:expr) => {{
-        let (slot, begun_at, mut tries) = (Slot::for_key($claim.name.escaped()), Instant::now(), 0);
+        let slot = Slot::for_key($claim.name.escaped());
+        let started_at = Instant::now();
+        let mut tries = 0;
         loop {
-            let (n, $node) = $self.node(slot);
+            let (index, $node) = $self.node(slot);
             match $call {
                 Err(error)
-                    if $self.is_elsewhere(slot, n, &error)
-                        && begun_at.elapsed() < $self.timeout =>
+                    if $self.reroute(slot, index, &error)
+                        && started_at.elapsed() < $self.timeout =>
                 {
                     tries += 1;
-                    // The others name a master that is away until a replica takes its place.
+                    // Nodes keep redirecting to a failed master until its replica is promoted.
                     if tries > 2 {
-                        sleep(PAUSE).await;
+                        sleep(RETRY_DELAY).await;
                     }
                 }
-                answer => break answer,
+                result => break result,
             }
         }
     }};
 }
 
 impl RedisCluster {
-    /// Connects on first use. One node's URL would do; with more, that one may be down. `timeout` bounds each
-    /// connection, and every answer.
+    /// Creates a backend whose keys start with `prefix`. It connects on first use.
+    ///
+    /// One seed URL is enough to discover the cluster; more allow a seed to be down. `timeout`
+    /// applies as in [`Redis::new`]. Fails if `urls` is empty or contains an invalid URL.
     pub fn new(
         urls: &[impl IntoConnectionInfo + Clone],
         prefix: &str,
@@ -64,16 +77,18 @@ impl RedisCluster {
     ) -> Result<Self, RedisError> {
         let known = urls.iter().map(|url| {
             let info = url.clone().into_connection_info()?;
-            Ok((info.clone(), Arc::new(Redis::new(info, prefix, timeout)?)))
+            let redis = Arc::new(Redis::new(info.clone(), prefix, timeout)?);
+            Ok(Node { info, redis })
         });
         let known = known.collect::<Result<Vec<_>, RedisError>>()?;
         if known.is_empty() {
             return Err((
                 ErrorKind::InvalidClientConfig,
-                "a cluster needs the URL of a node",
+                "Redis Cluster requires at least one node URL",
             )
                 .into());
         }
+
         let nodes = Mutex::new(Nodes {
             known,
             slots: HashMap::new(),
@@ -87,39 +102,51 @@ impl RedisCluster {
 
     fn node(&self, slot: Slot) -> (usize, Arc<Redis>) {
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        let n = nodes.slots.get(&slot).copied().unwrap_or_default();
-        (n, nodes.known[n].1.clone())
+        let index = nodes.slots.get(&slot).copied().unwrap_or_default();
+        (index, nodes.known[index].redis.clone())
     }
 
-    /// Notes who has the slot, or who is asked next. `false`: the call may have been carried out, or the slot is on the
-    /// move. Then its node is asked again, which tells whether it is still there.
-    fn is_elsewhere(&self, slot: Slot, asked: usize, error: &CallError) -> bool {
-        if error.is_unanswered() || is_moving(error) {
+    /// Points `slot` at the redirect target, or else at the next node, and returns `true` to retry.
+    ///
+    /// Returns `false` if the request may have taken effect or the slot is migrating. The route is
+    /// then kept, and the next request shows whether it is still valid.
+    fn reroute(&self, slot: Slot, failed_index: usize, error: &CallError) -> bool {
+        if error.is_unanswered() || is_migrating(error) {
             return false;
         }
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        let named = nodes.named(error, &self.prefix, self.timeout);
-        let next = named.unwrap_or((asked + 1) % nodes.known.len());
+        let redirect_target = nodes.redirect_target(error, &self.prefix, self.timeout);
+        let next = redirect_target.unwrap_or((failed_index + 1) % nodes.known.len());
         nodes.slots.insert(slot, next);
         true
     }
 }
 
 impl Nodes {
-    /// The node that another has named as the one to ask. It takes the login of the others.
-    fn named(&mut self, error: &CallError, prefix: &str, timeout: Duration) -> Option<usize> {
-        let (address, _slot) = refusal(error)?.redirect_node()?;
+    /// Returns the index of the node that `error` redirects to. A new node is added with the
+    /// credentials of the first seed.
+    fn redirect_target(
+        &mut self,
+        error: &CallError,
+        prefix: &str,
+        timeout: Duration,
+    ) -> Option<usize> {
+        let (address, _slot) = server_error(error)?.redirect_node()?;
         let (host, port) = address.rsplit_once(':')?;
-        let info = at(&self.known[0].0, host.to_string(), port.parse().ok()?);
-        if let Some(n) = self
+        let info = with_address(&self.known[0].info, host.to_string(), port.parse().ok()?);
+        if let Some(index) = self
             .known
             .iter()
-            .position(|(known, _)| known.addr() == info.addr())
+            .position(|known| known.info.addr() == info.addr())
         {
-            return Some(n);
+            return Some(index);
         }
+
         let node = Redis::new(info.clone(), prefix, timeout).ok()?;
-        self.known.push((info, Arc::new(node)));
+        self.known.push(Node {
+            info,
+            redis: Arc::new(node),
+        });
         Some(self.known.len() - 1)
     }
 }
@@ -128,8 +155,8 @@ impl Nodes {
 impl Backend for RedisCluster {
     async fn acquire(&self, claim: &mut Claim) -> Result<Answer, CallError> {
         match on_node!(self, claim, node => node.acquire(claim).await) {
-            Err(error) if is_moving(&error) => Ok(Answer::Wait(Box::pin(sleep(PAUSE)))),
-            answer => answer,
+            Err(error) if is_migrating(&error) => Ok(Answer::Wait(Box::pin(sleep(RETRY_DELAY)))),
+            result => result,
         }
     }
 
@@ -139,26 +166,31 @@ impl Backend for RedisCluster {
             both => Ok(both),
         });
         match both {
-            // The next one asks again, as in `acquire`.
-            Err(error) if is_moving(&error) => {
-                (Err(error), Ok(Answer::Wait(Box::pin(sleep(PAUSE)))))
+            // The next contender retries, as it would after `acquire`.
+            Err(error) if is_migrating(&error) => {
+                (Err(error), Ok(Answer::Wait(Box::pin(sleep(RETRY_DELAY)))))
             }
-            both => both.unwrap_or_else(neither),
+            both => both.unwrap_or_else(failed_hand_over),
         }
     }
 
-    /// While a slot moves, which may take long, its lock may have gone ahead.
+    /// Follows `ASK` redirects, because a slot migration can last longer than the lease.
     async fn renew(&self, claim: &Claim) -> Result<bool, CallError> {
         let renewed = on_node!(self, claim, node => node.renew(claim).await);
-        let ahead = renewed.as_ref().err().and_then(|error| {
+        let importing = renewed.as_ref().err().and_then(|error| {
             let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-            let n = nodes.named(error, &self.prefix, self.timeout)?;
-            Some(nodes.known[n].1.clone())
+            let index = nodes.redirect_target(error, &self.prefix, self.timeout)?;
+            Some(nodes.known[index].redis.clone())
         });
-        match ahead {
-            Some(node) => node.renew_ahead(claim).await,
+        match importing {
+            Some(node) => node.renew_imported(claim).await,
             None => renewed,
         }
+    }
+
+    fn wait_reason(&self, name: &LockName, ttl: Duration) -> Option<String> {
+        let (_, node) = self.node(Slot::for_key(name.escaped()));
+        node.wait_reason(name, ttl)
     }
 
     async fn release(&self, claim: &Claim) -> Result<bool, CallError> {
@@ -166,10 +198,10 @@ impl Backend for RedisCluster {
     }
 }
 
-/// Some of the slot's keys are on one node, and some on another.
-fn is_moving(error: &CallError) -> bool {
+/// Returns whether `error` shows that the slot's keys are currently split between two nodes.
+fn is_migrating(error: &CallError) -> bool {
     matches!(
-        refusal(error).and_then(RedisError::code),
+        server_error(error).and_then(RedisError::code),
         Some("ASK" | "TRYAGAIN")
     )
 }

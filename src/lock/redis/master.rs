@@ -1,4 +1,4 @@
-//! The master of a Redis: at an address of its own, or where its sentinels say.
+//! Locates a Redis master, either at a fixed address or through Sentinel.
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -8,7 +8,7 @@ use redis::{
 };
 use redis::{RedisError, Role, cmd};
 
-/// Where a Redis takes writes. With sentinels, that may be another server for each connection.
+/// The location of a Redis master. With Sentinel, it is resolved again for each new connection.
 #[derive(Debug, Clone)]
 pub struct Master {
     pub(crate) info: ConnectionInfo,
@@ -16,6 +16,7 @@ pub struct Master {
 }
 
 impl Master {
+    /// Uses the server at `url`, without connecting yet. Fails if the URL is invalid.
     pub fn new(url: impl IntoConnectionInfo) -> Result<Self, RedisError> {
         Ok(Self {
             info: url.into_connection_info()?,
@@ -23,7 +24,10 @@ impl Master {
         })
     }
 
-    /// The host of its URL is the name that these sentinels have for it: `redis://:password@mymaster`.
+    /// Discovers the master through `sentinels`. Fails if one of their URLs is invalid.
+    ///
+    /// The host in the master's URL is then its Sentinel name, as in `redis://:password@mymaster`.
+    /// No quorum is required: a response from a single sentinel is sufficient.
     pub fn known_to(
         mut self,
         sentinels: &[impl IntoConnectionInfo + Clone],
@@ -36,76 +40,86 @@ impl Master {
         Ok(self)
     }
 
+    /// Opens a connection to the current master. Fails if discovery or the connection fails, or if
+    /// Sentinel points to a replica.
     pub async fn connect(
         &self,
         config: &AsyncConnectionConfig,
     ) -> Result<MultiplexedConnection, RedisError> {
-        let is_named = !self.sentinels.is_empty();
-        let server = if is_named {
-            self.find().await?
+        let uses_sentinel = !self.sentinels.is_empty();
+        let server = if uses_sentinel {
+            self.discover().await?
         } else {
             self.info.clone()
         };
         let mut connection = Client::open(server)?
             .get_multiplexed_async_connection_with_config(config)
             .await?;
-        // Where a user may not ask, the sentinels are trusted.
-        if is_named && let Ok(Role::Replica { .. }) = cmd("ROLE").query_async(&mut connection).await
+
+        // If an ACL denies `ROLE`, trust the sentinels.
+        if uses_sentinel
+            && let Ok(Role::Replica { .. }) = cmd("ROLE").query_async(&mut connection).await
         {
-            return Err((ErrorKind::Io, "the sentinels still name the old master").into());
+            return Err((ErrorKind::Io, "Sentinel reported a replica as the master").into());
         }
         Ok(connection)
     }
 
-    /// Asks all sentinels at once: one of them is often on the host of the dead master, where nothing answers. Believes
-    /// what two in a row say: one that is cut off from the others still names the old master.
-    async fn find(&self) -> Result<ConnectionInfo, RedisError> {
-        let mut answers: FuturesUnordered<_> = self
+    /// Queries all sentinels concurrently, since one often shares a host with the failed master.
+    ///
+    /// A partitioned sentinel may report the old master, so this returns early only when two
+    /// consecutive successful responses match. Otherwise it uses the last successful response, even
+    /// if that is the only one.
+    async fn discover(&self) -> Result<ConnectionInfo, RedisError> {
+        let mut responses: FuturesUnordered<_> = self
             .sentinels
             .iter()
-            .map(|sentinel| self.ask(sentinel))
+            .map(|sentinel| self.query_sentinel(sentinel))
             .collect();
-        let mut found = Err((ErrorKind::EmptySentinelList, "there is no sentinel").into());
-        while let Some(answer) = answers.next().await {
-            match (&found, &answer) {
+
+        let mut found = Err((ErrorKind::EmptySentinelList, "no sentinel is configured").into());
+        while let Some(response) = responses.next().await {
+            match (&found, &response) {
                 (Ok(one), Ok(other)) if one == other => break,
                 (Ok(_), Err(_)) => {}
-                (Ok(_) | Err(_), _) => found = answer,
+                (Ok(_) | Err(_), _) => found = response,
             }
         }
-        found.map(|(host, port)| at(&self.info, host, port))
+        found.map(|(host, port)| with_address(&self.info, host, port))
     }
 
-    async fn ask(&self, sentinel: &ConnectionInfo) -> Result<(String, u16), RedisError> {
+    async fn query_sentinel(&self, sentinel: &ConnectionInfo) -> Result<(String, u16), RedisError> {
         let (ConnectionAddr::Tcp(name, _) | ConnectionAddr::TcpTls { host: name, .. }) =
             self.info.addr()
         else {
             return Err((
                 ErrorKind::InvalidClientConfig,
-                "sentinels know a master by its name",
+                "with Sentinel, the URL's host must be the master name",
             )
                 .into());
         };
+
         let mut sentinel = Client::open(sentinel.clone())?
             .get_multiplexed_async_connection()
             .await?;
-        let mut ask = cmd("SENTINEL");
-        let answer: Option<_> = ask
+        let mut command = cmd("SENTINEL");
+        let response: Option<_> = command
             .arg("GET-MASTER-ADDR-BY-NAME")
             .arg(name)
             .query_async(&mut sentinel)
             .await?;
+
         let unknown = (
             ErrorKind::MasterNameNotFoundBySentinel,
-            "a sentinel knows no master of this name",
+            "Sentinel has no master with this name",
             name.clone(),
         );
-        Ok(answer.ok_or(unknown)?)
+        Ok(response.ok_or(unknown)?)
     }
 }
 
-/// Another server with the same login, and the same TLS.
-pub(super) fn at(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
+/// Returns `info` with a different address but the same credentials and TLS settings.
+pub(super) fn with_address(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
     let address = match info.addr().clone() {
         ConnectionAddr::TcpTls {
             insecure,
