@@ -1,4 +1,4 @@
-//! Servers start, break and come back. Nothing is left of them, and nothing else is touched.
+//! The lab starts, restarts and cleans up its servers without affecting anything else.
 
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::net::{Ipv4Addr, TcpListener};
@@ -13,18 +13,18 @@ use tokio::time::sleep;
 
 use super::binary;
 
-/// A peaceful end of all servers takes less; a hang does not.
+/// Long enough for all servers to shut down gracefully.
 const GONE_POLLS: u32 = 1200;
 
 #[tokio::test]
-async fn every_kind_starts_and_comes_back() {
+async fn every_kind_starts_and_restarts() {
     let lab = Lab::of_process();
     let try_kind = async |kind: &'static ServerKind| -> Result<(), LabError> {
         let nodes = lab.start(kind, &[binary()]).await?;
         let facts = nodes[0].facts().await;
         for shown in kind.shows {
             let name = kind.name;
-            assert!(facts.contains_key(*shown), "{name} does not say {shown}");
+            assert!(facts.contains_key(*shown), "{name} does not report {shown}");
         }
         nodes[0].process.pause().await;
         assert!(nodes[0].process.is_paused());
@@ -41,7 +41,7 @@ async fn every_kind_starts_and_comes_back() {
     }
 }
 
-/// Also when a server stands still, and a PostgreSQL leaves no shared memory, of which a machine has little.
+/// Cleanup also covers paused servers and PostgreSQL's scarce System V shared memory.
 #[tokio::test]
 async fn nothing_is_left_of_a_killed_lab() {
     let mut harness = Command::new(std::env::current_exe().unwrap())
@@ -74,7 +74,7 @@ async fn nothing_is_left_of_a_killed_lab() {
     }
     assert!(!lab.exists());
     assert_eq!(working_in(lab), 0);
-    assert!(!has_memory(&memory), "segment {memory} is left");
+    assert!(!has_memory(&memory), "segment {memory} was leaked");
 }
 
 #[tokio::test]
@@ -90,7 +90,7 @@ async fn holds() {
 }
 
 #[tokio::test]
-async fn a_server_of_somebody_else_is_left_alone() {
+async fn an_unrelated_server_is_not_contacted() {
     let lab = Lab::new().unwrap();
     let next = Ipv4Addr::from_bits(lab.address().unwrap().to_bits() + 1);
     let stranger = TcpListener::bind((next, 6379)).unwrap();
@@ -101,12 +101,12 @@ async fn a_server_of_somebody_else_is_left_alone() {
     assert_eq!(
         stranger.accept().unwrap_err().kind(),
         ErrorKind::WouldBlock,
-        "it was asked"
+        "the lab connected to an unrelated server"
     );
 }
 
 #[tokio::test]
-async fn a_folder_of_somebody_else_is_left_alone() {
+async fn an_unrelated_directory_is_not_removed() {
     let theirs = std::env::temp_dir().join(format!("flashlock-lab-{}", std::process::id()));
     std::fs::create_dir(&theirs).unwrap();
     let lab = Lab::new().unwrap();
@@ -148,7 +148,7 @@ async fn databases_have_names_and_servers_have_settings() {
     );
 }
 
-/// How many processes do.
+/// Counts the processes whose working directory is inside `dir`.
 fn working_in(dir: &Path) -> usize {
     let processes = std::fs::read_dir("/proc").unwrap().flatten();
     let cwd = processes.filter_map(|process| std::fs::read_link(process.path().join("cwd")).ok());

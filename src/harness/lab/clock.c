@@ -1,4 +1,5 @@
-// A wall clock for one process, set on by the seconds that the file $HOME/ahead_s has. Compiled and preloaded by the lab.
+// Advances one process's wall clock by the number of seconds in the file $HOME/ahead_s. The lab
+// compiles this library and loads it with LD_PRELOAD.
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>

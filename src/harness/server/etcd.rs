@@ -1,7 +1,8 @@
-//! etcd: one node, or a cluster.
+//! The lab's definition of etcd.
 
 use super::{Durability, ServerKind};
 
+/// A single etcd member. Increase `nodes` to get a cluster.
 pub const ETCD: ServerKind = ServerKind {
     name: "etcd",
     option: "FLASHLOCK_ETCD_URLS",
@@ -13,9 +14,13 @@ pub const ETCD: ServerKind = ServerKind {
     run: "n=0; for ip in $ALL; do all=$all,n$((++n))=http://$ip:2380; done
           exec etcd --name n$N --data-dir data --initial-cluster ${all#,} \
               --listen-client-urls http://$IP:2379 --advertise-client-urls http://$IP:2379 \
-              --listen-peer-urls http://$IP:2380 --initial-advertise-peer-urls http://$IP:2380 $OPTIONS",
-    ask: "curl -fs http://$IP:2379/health && curl -fs http://$IP:2379/version | tr ',{}' '\\n\\n\\n' &&
-          curl -fs http://$IP:2379/metrics | awk '/^grpc_server_msg_received_total/ { n += $2 } END { printf \"grpc_received %d\", n }'",
+              --listen-peer-urls http://$IP:2380 \
+              --initial-advertise-peer-urls http://$IP:2380 $OPTIONS",
+    ask: "curl -fs http://$IP:2379/health &&
+          curl -fs http://$IP:2379/version | tr ',{}' '\\n\\n\\n' &&
+          curl -fs http://$IP:2379/metrics |
+              awk '/^grpc_server_msg_received_total/ { n += $2 }
+                   END { printf \"grpc_received %d\", n }'",
     join: "",
     create: "",
     url: "http://$IP:2379",

@@ -1,8 +1,9 @@
-//! The service under test: a server like the others.
+//! The lab's definition of the service under test.
 
 use super::{Durability, ServerKind};
 
-/// Its binary is $FLASHLOCK_BIN, or else the running program, if that is flashlock.
+/// One `flashlock serve` process. The binary is `$FLASHLOCK_BIN`, which defaults to the current
+/// executable if that is named `flashlock`.
 pub const FLASHLOCK: ServerKind = ServerKind {
     name: "flashlock",
     option: "FLASHLOCK_URL",
@@ -11,9 +12,11 @@ pub const FLASHLOCK: ServerKind = ServerKind {
     user: None,
     port: 8080,
     conf: "",
-    run: "FLASHLOCK_LISTEN=$IP:8080 exec \"${FLASHLOCK_BIN:-flashlock-is-not-running-this}\" serve $OPTIONS",
+    run: "FLASHLOCK_LISTEN=$IP:8080 \
+          exec \"${FLASHLOCK_BIN:-flashlock-is-not-running-this}\" serve $OPTIONS",
     ask: "curl -fs http://$IP:8080/healthz >/dev/null && echo healthy:yes &&
-          { curl -fs http://$IP:8080/metrics | grep ^flashlock_fence_refusals_total || echo flashlock_fence_refusals_total 0; }",
+          { curl -fs http://$IP:8080/metrics | grep ^flashlock_fence_refusals_total ||
+            echo flashlock_fence_refusals_total 0; }",
     join: "",
     create: "",
     url: "http://$IP:8080",

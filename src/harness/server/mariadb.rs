@@ -1,7 +1,8 @@
-//! MariaDB.
+//! The lab's definition of MariaDB.
 
 use super::{Durability, ServerKind, says};
 
+/// A MariaDB server whose `root` user has no password.
 pub const MARIADB: ServerKind = ServerKind {
     name: "mariadb",
     option: "FLASHLOCK_DATABASE_URL",
@@ -10,11 +11,13 @@ pub const MARIADB: ServerKind = ServerKind {
     user: Some("nobody"),
     port: 3306,
     conf: include_str!("conf/mariadb.conf"),
-    run: "[ -e data ] || mariadb-install-db --no-defaults --datadir=$PWD/data --skip-test-db --skip-name-resolve \
-              --auth-root-authentication-method=normal || exit
-          exec mariadbd --defaults-file=$PWD/conf --datadir=$PWD/data --bind-address=$IP --socket=sock $OPTIONS",
+    run: "[ -e data ] || mariadb-install-db --no-defaults --datadir=$PWD/data --skip-test-db \
+              --skip-name-resolve --auth-root-authentication-method=normal || exit
+          exec mariadbd --defaults-file=$PWD/conf --datadir=$PWD/data --bind-address=$IP \
+              --socket=sock $OPTIONS",
     ask: "mariadb --no-defaults -h $IP -u root -N -e \"SHOW GLOBAL VARIABLES;
-              SELECT 'log_bytes', VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'Innodb_os_log_written'\"",
+              SELECT 'log_bytes', VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS
+              WHERE VARIABLE_NAME = 'Innodb_os_log_written'\"",
     join: "",
     create: "mariadb --no-defaults -h $IP -u root -e \"CREATE DATABASE \\`$DATABASE\\`\"",
     url: "mysql://root@$IP/$DATABASE",

@@ -1,7 +1,8 @@
-//! PostgreSQL.
+//! The lab's definition of PostgreSQL.
 
 use super::{Durability, ServerKind, says};
 
+/// A PostgreSQL server with trust authentication for the user `flashlock`.
 pub const POSTGRES: ServerKind = ServerKind {
     name: "postgres",
     option: "FLASHLOCK_DATABASE_URL",
@@ -12,8 +13,10 @@ pub const POSTGRES: ServerKind = ServerKind {
     conf: include_str!("conf/postgres.conf"),
     run: "[ -e data ] || initdb -D data -U flashlock -A trust -E UTF8 --locale=C --no-sync || exit
           exec postgres -D data -c config_file=$PWD/conf -h $IP -k '' $OPTIONS",
-    // Versions 14 to 17 count syncs so. What was asked last decides whether it has answered.
-    ask: "psql -h $IP -U flashlock postgres -XAt -c \"SELECT 'log_bytes', pg_current_wal_insert_lsn() - '0/0'\" \
+    // `wal_sync` exists only in versions 14 to 17. That query may fail, because only the last one
+    // determines psql's exit status.
+    ask: "psql -h $IP -U flashlock postgres -XAt \
+              -c \"SELECT 'log_bytes', pg_current_wal_insert_lsn() - '0/0'\" \
               -c \"SELECT 'log_syncs', wal_sync FROM pg_stat_wal\" -c 'SHOW ALL'",
     join: "",
     create: "createdb -h $IP -U flashlock \"$DATABASE\"",

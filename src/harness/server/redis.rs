@@ -1,7 +1,8 @@
-//! Redis: alone, as the five nodes of RedLock, as a cluster, and behind Sentinel.
+//! The lab's definitions of standalone Redis, RedLock nodes, Redis Cluster and Sentinel.
 
 use super::{Durability, ServerKind, says};
 
+/// A standalone Redis server with an append-only file.
 pub const REDIS: ServerKind = ServerKind {
     name: "redis",
     option: "FLASHLOCK_REDIS_URL",
@@ -30,7 +31,7 @@ pub const REDIS: ServerKind = ServerKind {
     },
 };
 
-/// Nodes that know nothing of each other.
+/// Five independent Redis servers for RedLock.
 pub const REDLOCK: ServerKind = ServerKind {
     name: "redlock",
     option: "FLASHLOCK_REDLOCK_URLS",
@@ -38,28 +39,34 @@ pub const REDLOCK: ServerKind = ServerKind {
     ..REDIS
 };
 
-/// Its nodes are told their own address: they see each other come from 127.0.0.1, and would not form a cluster. A
-/// replica comes from its own address in 127.0.0.0/8, which protected mode takes for a stranger's.
+/// A Redis Cluster of three masters.
+///
+/// Each node must announce its own address, or its peers would see 127.0.0.1 and fail to form a
+/// cluster. Protected mode is off because it treats other loopback addresses as remote.
 pub const CLUSTER: ServerKind = ServerKind {
     name: "redis-cluster",
     nodes: 3,
     run: "exec redis-server conf --bind $IP --bind-source-addr $IP --protected-mode no \
               --cluster-enabled yes --cluster-announce-ip $IP --cluster-node-timeout 1000 $OPTIONS",
     join: "redis-cli --cluster create ${ALL// /:6379 }:6379 --cluster-yes &&
-           for ip in $ALL; do until redis-cli -h $ip cluster info | grep -q state:ok; do sleep 0.05; done; done",
+           for ip in $ALL; do
+               until redis-cli -h $ip cluster info | grep -q state:ok; do sleep 0.05; done
+           done",
     ..REDIS
 };
 
-/// Three masters, each with a replica that has its data: only then it can take over.
+/// A Redis Cluster of three masters and three replicas. Startup waits for the initial sync, without
+/// which a replica cannot be promoted.
 pub const REPLICATED: ServerKind = ServerKind {
     nodes: 6,
     join: "redis-cli --cluster create ${ALL// /:6379 }:6379 --cluster-replicas 1 --cluster-yes &&
            for ip in $ALL; do until redis-cli -h $ip cluster info | grep -q state:ok &&
-               redis-cli -h $ip info replication | grep -qE 'role:master|link_status:up'; do sleep 0.05; done; done",
+               redis-cli -h $ip info replication | grep -qE 'role:master|link_status:up'
+           do sleep 0.05; done; done",
     ..CLUSTER
 };
 
-/// A master and two replicas, each with a sentinel beside it, as on three small hosts.
+/// A master and two replicas, each sharing its address with a sentinel, as on three hosts.
 pub const SENTINEL: ServerKind = ServerKind {
     name: "redis-sentinel",
     nodes: 3,
@@ -69,13 +76,16 @@ pub const SENTINEL: ServerKind = ServerKind {
             exec redis-server conf $own $OPTIONS"#,
     join: "set -e; master=${ALL%% *}
            for ip in ${ALL#* }; do redis-cli -e -h $ip replicaof $master 6379; done
-           until [ $(redis-cli -h $master info replication | grep -c state=online) = 2 ]; do sleep 0.05; done
+           until [ $(redis-cli -h $master info replication | grep -c state=online) = 2 ]
+           do sleep 0.05; done
            for ip in $ALL; do
                redis-cli -e -h $ip -p 26379 sentinel monitor flashlock $master 6379 2
-               redis-cli -e -h $ip -p 26379 sentinel set flashlock down-after-milliseconds 1000 failover-timeout 3000
+               redis-cli -e -h $ip -p 26379 sentinel set flashlock \
+                   down-after-milliseconds 1000 failover-timeout 3000
            done
            for ip in $ALL; do
-               until redis-cli -h $ip -p 26379 sentinel ckquorum flashlock | grep -q 'OK 3'; do sleep 0.05; done
+               until redis-cli -h $ip -p 26379 sentinel ckquorum flashlock | grep -q 'OK 3'
+               do sleep 0.05; done
            done",
     url: "redis-sentinel://$ALL#flashlock",
     ..REDIS

@@ -1,7 +1,8 @@
-//! ZooKeeper: one node, or an ensemble.
+//! The lab's definitions of ZooKeeper.
 
 use super::{Durability, ServerKind};
 
+/// A standalone ZooKeeper server.
 pub const ZOOKEEPER: ServerKind = ServerKind {
     name: "zookeeper",
     option: "FLASHLOCK_ZOOKEEPER_URL",
@@ -11,10 +12,13 @@ pub const ZOOKEEPER: ServerKind = ServerKind {
     port: 2181,
     conf: include_str!("conf/zookeeper.conf"),
     run: "mkdir -p data; echo $N >data/myid
-          { cat conf; echo clientPortAddress=$IP; n=0; for ip in $ALL; do echo server.$((++n))=$ip:2888:3888; done; } >zoo.cfg
-          exec java -cp /usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar -Xmx256m -Dzookeeper.forceSync=yes \
+          { cat conf; echo clientPortAddress=$IP
+            n=0; for ip in $ALL; do echo server.$((++n))=$ip:2888:3888; done; } >zoo.cfg
+          exec java -cp /usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar -Xmx256m \
+              -Dzookeeper.forceSync=yes \
               org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg",
-    ask: "for word in mntr conf; do exec 3<>/dev/tcp/$IP/2181 || exit; echo $word >&3; cat <&3; done",
+    ask: "for word in mntr conf; do exec 3<>/dev/tcp/$IP/2181 || exit
+          echo $word >&3; cat <&3; done",
     join: "",
     create: "",
     url: "$IP:2181",
@@ -23,7 +27,7 @@ pub const ZOOKEEPER: ServerKind = ServerKind {
     durability: |_| Durability::Fsync,
 };
 
-/// Three nodes, of which one leads.
+/// A ZooKeeper ensemble of three servers.
 pub const ENSEMBLE: ServerKind = ServerKind {
     name: "zookeeper-ensemble",
     nodes: 3,

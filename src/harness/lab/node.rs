@@ -1,0 +1,187 @@
+//! One running server: its address, its readiness check and the shell commands that query it.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::process::Process;
+use super::{DATABASE, LabError, Variable, platform, shell};
+use crate::harness::server::{Durability, Facts, ServerKind, facts};
+
+/// The startup limit. Even a cold JVM on a busy machine needs only seconds.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
+/// Bounds a status query. During startup, ZooKeeper can accept a request and never respond.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// The shell's exit status for a missing program.
+const COMMAND_NOT_FOUND: i32 = 127;
+/// The key of the durability class. Saved runs contain it, so it must not change.
+const DURABILITY_KEY: &str = "an answer survives";
+
+/// A standalone server or one member of a cluster. Dropping it terminates the process.
+#[derive(Debug)]
+pub struct Node {
+    /// The definition from which the node was started.
+    pub kind: &'static ServerKind,
+    /// The server's process.
+    pub process: Process,
+    /// The node's own loopback address.
+    pub ip: Ipv4Addr,
+    /// The working directory, which holds the configuration, data and log.
+    pub dir: PathBuf,
+    pub(super) env: Vec<Variable>,
+}
+
+impl Node {
+    /// Returns the connection URL. For a database server, it selects the default database.
+    pub fn url(&self) -> String {
+        self.database_url(DATABASE)
+    }
+
+    fn database_url(&self, name: &str) -> String {
+        let all = self
+            .env
+            .iter()
+            .find(|(name, _)| *name == "ALL")
+            .map_or("", |(_, all)| all);
+        let url = self.kind.url.replace("$IP", &self.ip.to_string());
+        url.replace("$ALL", &all.replace(' ', ","))
+            .replace("$DATABASE", name)
+    }
+
+    /// Creates an empty database on this server and returns its URL.
+    pub async fn create_database(&self, name: &str) -> Result<String, LabError> {
+        let env = [("DATABASE", name.to_string())];
+        self.run(self.kind.create, COMMAND_TIMEOUT, &env).await?;
+        Ok(self.database_url(name))
+    }
+
+    /// Queries the server's version, settings and counters. The result is empty if the query fails.
+    pub async fn facts(&self) -> Facts {
+        let output = self.run(self.kind.ask, PROBE_TIMEOUT, &[]).await;
+        facts(&output.unwrap_or_default())
+    }
+
+    /// Returns everything that the server has written to stdout and stderr.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.dir.join("log")).unwrap_or_default()
+    }
+
+    /// Returns the cumulative counters listed in [`ServerKind::work`], such as commands processed.
+    pub async fn work(&self) -> BTreeMap<Cow<'static, str>, u64> {
+        let facts = match self.kind.work {
+            [] => Facts::new(),
+            _ => self.facts().await,
+        };
+        let count =
+            |name: &&'static str| Some((Cow::Borrowed(*name), facts.get(*name)?.parse().ok()?));
+        self.kind.work.iter().filter_map(count).collect()
+    }
+
+    /// Returns the settings listed in [`ServerKind::shows`] and the durability class, for reports.
+    pub async fn shown(&self) -> Facts {
+        let mut facts = facts(&self.sh(self.kind.ask).await.unwrap_or_default());
+        // On tmpfs, even synced writes are only in memory.
+        let durability = if platform::is_tmpfs(&self.dir) {
+            Durability::Memory
+        } else {
+            (self.kind.durability)(&facts)
+        };
+        let durability = format!("{durability:?}").to_lowercase();
+
+        facts.retain(|name, _| self.kind.shows.contains(&name.as_str()));
+        facts.insert(DURABILITY_KEY.to_string(), durability);
+        facts
+    }
+
+    /// Runs a Bash command in the node's directory and environment, and returns its stdout.
+    ///
+    /// Fails if the server is not listening, or if the command fails or exceeds 30 seconds. Pass
+    /// untrusted values through [`sh_with`](Self::sh_with) instead of interpolating them.
+    pub async fn sh(&self, line: &str) -> Result<String, LabError> {
+        self.sh_with(line, &[]).await
+    }
+
+    /// Runs a command like [`sh`](Self::sh), with additional environment variables.
+    pub async fn sh_with(&self, line: &str, env: &[Variable]) -> Result<String, LabError> {
+        self.run(line, COMMAND_TIMEOUT, env).await
+    }
+
+    /// Runs a Bash command in the directory of a stopped server. Fails if the server is running.
+    pub async fn sh_at_rest(&self, line: &str, env: &[Variable]) -> Result<String, LabError> {
+        match self.process.ended() {
+            Some(_) => self.bash(line, COMMAND_TIMEOUT, env).await,
+            None => Err(self.failed(line, "the server is still running".to_string())),
+        }
+    }
+
+    async fn run(
+        &self,
+        line: &str,
+        timeout: Duration,
+        env: &[Variable],
+    ) -> Result<String, LabError> {
+        // If this node is down, the command could reach an unrelated server bound to 0.0.0.0.
+        if !self
+            .process
+            .listens(SocketAddrV4::new(self.ip, self.kind.port))
+        {
+            return Err(self.failed(line, "the server is not listening".to_string()));
+        }
+        self.bash(line, timeout, env).await
+    }
+
+    async fn bash(
+        &self,
+        line: &str,
+        timeout: Duration,
+        env: &[Variable],
+    ) -> Result<String, LabError> {
+        let seconds = timeout.as_secs().to_string();
+        let mut bash = shell::bash(&["timeout", &seconds], line, &self.dir, &self.env);
+        bash.envs(env.iter().cloned());
+
+        let result = tokio::process::Command::from(bash).output().await?;
+        if !result.status.success() {
+            let output = String::from_utf8_lossy(&result.stderr).into();
+            return Err(self.failed(line, output));
+        }
+        Ok(String::from_utf8_lossy(&result.stdout).into())
+    }
+
+    /// Kills the server if it is running, restarts it on the same data, and waits until it is
+    /// ready.
+    pub async fn restart(&self) -> Result<(), LabError> {
+        self.process.restart()?;
+        self.wait_until_ready().await
+    }
+
+    pub(super) async fn wait_until_ready(&self) -> Result<(), LabError> {
+        let started_at = Instant::now();
+        while !self.facts().await.contains_key(self.kind.shows[0]) {
+            let ended = self.process.ended();
+            if ended == Some(COMMAND_NOT_FOUND) {
+                return Err(LabError::NotInstalled(self.kind));
+            }
+            if ended.is_some() || started_at.elapsed() > READY_TIMEOUT {
+                let output = self.log();
+                return Err(self.failed(self.kind.run, output));
+            }
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    fn failed(&self, line: &str, output: String) -> LabError {
+        LabError::Failed {
+            kind: self.kind.name,
+            line: line.to_string(),
+            said: output,
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Process, socket and file system inspection through `/proc` and `statfs`.
+
+use std::fs::{self, DirEntry, File};
+use std::io::{self, BufRead, BufReader};
+use std::net::SocketAddrV4;
+use std::path::{Path, PathBuf};
+
+const TMPFS_MAGIC: i128 = 0x0102_1994;
+
+// Process states in `/proc/<pid>/stat`.
+const STOPPED: char = 'T';
+const ZOMBIE: char = 'Z';
+
+/// The state of a listening socket in `/proc/net/tcp`.
+const TCP_LISTEN: &str = "0A";
+/// A small buffer, so that the kernel formats only a few rows of the socket table per read.
+const SOCKET_TABLE_BUFFER_BYTES: usize = 1024;
+
+/// Checks that the lab can run on this operating system.
+pub(crate) fn ensure_supported() -> io::Result<()> {
+    Ok(())
+}
+
+/// Returns whether `path` is on an in-memory file system.
+pub(crate) fn is_tmpfs(path: &Path) -> bool {
+    // The width and sign of `f_type` depend on the architecture and the C library.
+    rustix::fs::statfs(path).is_ok_and(|stat| i128::from(stat.f_type) == TMPFS_MAGIC)
+}
+
+/// Returns whether a signal has stopped the process.
+pub(crate) fn is_stopped(pid: u32) -> bool {
+    Stat::read(pid).is_some_and(|stat| stat.state == STOPPED)
+}
+
+/// Returns whether the process exists and has not exited.
+pub(crate) fn is_alive(pid: u32) -> bool {
+    Stat::read(pid).is_some_and(|stat| stat.state != ZOMBIE)
+}
+
+/// Returns `root` and all its descendants. A process group would miss PostgreSQL's backends, which
+/// start their own sessions.
+pub(crate) fn process_tree(root: u32) -> Vec<u32> {
+    let processes: Vec<Stat> = entries("/proc")
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .filter_map(Stat::read)
+        .collect();
+
+    let mut tree = vec![root];
+    let mut visited = 0;
+    while let Some(&parent) = tree.get(visited) {
+        let children = processes.iter().filter(|stat| stat.parent == parent);
+        tree.extend(children.map(|stat| stat.pid));
+        visited += 1;
+    }
+    tree
+}
+
+/// Returns the total CPU time of the live threads of a process.
+pub(crate) fn cpu_time_ns(pid: u32) -> u64 {
+    entries(format!("/proc/{pid}/task"))
+        .filter_map(|thread| fs::read_to_string(thread.path().join("schedstat")).ok())
+        .filter_map(|schedstat| schedstat.split(' ').next()?.parse::<u64>().ok())
+        .sum()
+}
+
+/// Returns whether the process owns a socket that listens on exactly `address`.
+pub(crate) fn is_listening(pid: u32, address: SocketAddrV4) -> bool {
+    // Matching the suffix also finds IPv4-mapped IPv6 addresses, which Java uses.
+    let ip = u32::from_ne_bytes(address.ip().octets());
+    let suffix = format!("{ip:08X}:{:04X}", address.port());
+    let sockets: Vec<PathBuf> = ["tcp", "tcp6"]
+        .into_iter()
+        .filter_map(|table| File::open(format!("/proc/{pid}/net/{table}")).ok())
+        .flat_map(listeners)
+        .filter(|listener| listener.address.ends_with(&suffix))
+        .map(|listener| format!("socket:[{}]", listener.inode).into())
+        .collect();
+
+    !sockets.is_empty()
+        && entries(format!("/proc/{pid}/fd"))
+            .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
+            .any(|target| sockets.contains(&target))
+}
+
+/// Reads the listening sockets, which come first in a socket table. Reading the thousands of
+/// connections after them would take milliseconds.
+fn listeners(table: File) -> impl Iterator<Item = Listener> {
+    BufReader::with_capacity(SOCKET_TABLE_BUFFER_BYTES, table)
+        .lines()
+        .skip(1)
+        .map_while(|row| Listener::parse(&row.ok()?))
+}
+
+/// Lists a directory. Errors are ignored, because a process can exit at any time.
+fn entries(dir: impl AsRef<Path>) -> impl Iterator<Item = DirEntry> {
+    fs::read_dir(dir).into_iter().flatten().flatten()
+}
+
+/// A listening socket in `/proc/net/tcp`.
+struct Listener {
+    address: String,
+    inode: String,
+}
+
+impl Listener {
+    fn parse(row: &str) -> Option<Self> {
+        let columns: Vec<&str> = row.split_whitespace().collect();
+        let [_, address, _, TCP_LISTEN, _, _, _, _, _, inode, ..] = columns[..] else {
+            return None;
+        };
+        Some(Self {
+            address: address.to_string(),
+            inode: inode.to_string(),
+        })
+    }
+}
+
+/// The leading fields of `/proc/<pid>/stat`.
+struct Stat {
+    pid: u32,
+    state: char,
+    parent: u32,
+}
+
+impl Stat {
+    fn read(pid: u32) -> Option<Self> {
+        let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        let (_command, rest) = text.rsplit_once(") ")?;
+        let mut fields = rest.split(' ');
+        Some(Self {
+            pid,
+            state: fields.next()?.parse().ok()?,
+            parent: fields.next()?.parse().ok()?,
+        })
+    }
+}

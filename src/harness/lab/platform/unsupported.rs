@@ -1,0 +1,38 @@
+//! Stubs for systems other than Linux. [`ensure_supported`] fails before any process is started,
+//! so the other functions are never reached.
+
+use std::io;
+use std::net::SocketAddrV4;
+use std::path::Path;
+
+pub(crate) fn ensure_supported() -> io::Result<()> {
+    Err(io::Error::new(
+        io::ErrorKind::Unsupported,
+        "`flashlock lab`, `compare` and `faults` require Linux, because they use /proc and all of \
+         127.0.0.0/8; run them in a Linux container or virtual machine",
+    ))
+}
+
+pub(crate) fn is_tmpfs(_path: &Path) -> bool {
+    false
+}
+
+pub(crate) fn is_stopped(_pid: u32) -> bool {
+    false
+}
+
+pub(crate) fn is_alive(_pid: u32) -> bool {
+    false
+}
+
+pub(crate) fn process_tree(root: u32) -> Vec<u32> {
+    vec![root]
+}
+
+pub(crate) fn cpu_time_ns(_pid: u32) -> u64 {
+    0
+}
+
+pub(crate) fn is_listening(_pid: u32, _address: SocketAddrV4) -> bool {
+    false
+}

@@ -1,0 +1,68 @@
+//! Builds the Bash commands that start and query servers, in a controlled environment.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use super::Variable;
+use crate::harness::server::ServerKind;
+
+/// The ID of the user `nobody` and of the group `nogroup`.
+const NOBODY: u32 = 65534;
+/// The only inherited environment variables. Others could point to servers outside the lab.
+const INHERITED: [&str; 4] = ["PATH", "FLASHLOCK_BIN", "RUST_LOG", "RUST_BACKTRACE"];
+
+/// Creates a node's directory and `conf` file, and returns the command that runs the server with
+/// its output redirected to the file `log`.
+pub(super) fn prepare_server(
+    kind: &ServerKind,
+    dir: &Path,
+    env: &[Variable],
+) -> io::Result<Command> {
+    std::fs::create_dir(dir)?;
+    std::fs::write(dir.join("conf"), kind.conf)?;
+    let log = File::create(dir.join("log"))?;
+
+    let mut launcher = vec!["env"];
+    if let Some(user) = kind.user.filter(|_| rustix::process::geteuid().is_root()) {
+        std::os::unix::fs::chown(dir, Some(NOBODY), Some(NOBODY))?;
+        launcher = vec![
+            "setpriv",
+            "--regid=nogroup",
+            "--clear-groups",
+            "--reuid",
+            user,
+        ];
+    }
+
+    let mut command = bash(&launcher, kind.run, dir, env);
+    command.stdout(log.try_clone()?).stderr(log);
+    Ok(command)
+}
+
+/// Returns a command that runs `script` in `dir` under a `launcher` such as `timeout 30`. `PATH` is
+/// extended with the directories in which Debian installs servers.
+pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]) -> Command {
+    let path = "PATH=$PATH:/usr/sbin:$(echo /usr/lib/postgresql/*/bin | tr ' ' :)";
+    let is_flashlock =
+        |program: &PathBuf| program.file_name().is_some_and(|name| name == "flashlock");
+    let current_exe = std::env::current_exe().ok().filter(is_flashlock);
+
+    let mut bash = Command::new(launcher[0]);
+    bash.args(&launcher[1..])
+        .args(["bash", "-c", &format!("{path}\n{script}")])
+        .env_clear()
+        .envs(current_exe.map(|program| ("FLASHLOCK_BIN", program)))
+        .envs(
+            INHERITED
+                .iter()
+                .filter_map(|name| Some((name, std::env::var_os(name)?))),
+        )
+        .envs(env.iter().cloned())
+        .envs([("HOME", dir), ("TMPDIR", dir)])
+        .env("LC_ALL", "C")
+        .current_dir(dir)
+        .stdin(Stdio::null());
+    bash
+}

@@ -1,0 +1,126 @@
+//! Splits a proxied byte stream into requests and responses.
+
+use std::collections::HashMap;
+use std::io;
+
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+const POSTGRES_PORT: u16 = 5432;
+const CHUNK_BYTES: usize = 64 * 1024;
+/// The result reported for a response that is not parsed. Journals contain this text.
+const OPAQUE_RESULT: &str = "an answer";
+
+// A PostgreSQL message consists of a type, a length that includes itself, and a body.
+const TYPE_BYTES: usize = 1;
+const LENGTH_BYTES: usize = 4;
+const HEADER_BYTES: usize = TYPE_BYTES + LENGTH_BYTES;
+
+// PostgreSQL message types.
+const PARSE: u8 = b'P';
+const BIND: u8 = b'B';
+const QUERY: u8 = b'Q';
+const COMMAND_COMPLETE: u8 = b'C';
+
+/// The SQL of a connection's prepared statements, by name.
+pub(super) type Statements = HashMap<String, String>;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Protocol {
+    Postgres,
+    /// Any other protocol. The bytes of one read are treated as one message.
+    Opaque,
+}
+
+impl Protocol {
+    pub(super) fn for_port(port: u16) -> Self {
+        match port {
+            POSTGRES_PORT => Self::Postgres,
+            _ => Self::Opaque,
+        }
+    }
+
+    /// Reads PostgreSQL's startup message, which has no type. Reads nothing for other protocols.
+    pub(super) async fn read_startup(
+        self,
+        from: &mut (impl AsyncRead + Unpin),
+    ) -> io::Result<Vec<u8>> {
+        match self {
+            Self::Postgres => read_frame(from, 0).await,
+            Self::Opaque => Ok(Vec::new()),
+        }
+    }
+
+    pub(super) async fn read_message(
+        self,
+        from: &mut (impl AsyncRead + Unpin),
+    ) -> io::Result<Vec<u8>> {
+        match self {
+            Self::Postgres => read_frame(from, TYPE_BYTES).await,
+            Self::Opaque => read_chunk(from).await,
+        }
+    }
+
+    /// Returns the text of a request, against which breakpoints are matched.
+    pub(super) fn request_text(self, message: &[u8], statements: &mut Statements) -> String {
+        match self {
+            Self::Postgres => executed_sql(message, statements).unwrap_or_default(),
+            Self::Opaque => String::from_utf8_lossy(message).into_owned(),
+        }
+    }
+
+    /// Returns the result, such as `UPDATE 1`, if `message` completes a response.
+    pub(super) fn result(self, message: &[u8]) -> Option<String> {
+        match self {
+            Self::Postgres if message[0] == COMMAND_COMPLETE => strings(message).next(),
+            Self::Postgres => None,
+            Self::Opaque => Some(OPAQUE_RESULT.to_string()),
+        }
+    }
+}
+
+async fn read_chunk(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let length = from.read(&mut chunk).await?;
+    if length == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+
+    chunk.truncate(length);
+    Ok(chunk)
+}
+
+/// Reads one PostgreSQL message, including its header.
+async fn read_frame(from: &mut (impl AsyncRead + Unpin), type_bytes: usize) -> io::Result<Vec<u8>> {
+    let header_bytes = type_bytes + LENGTH_BYTES;
+    let mut frame = vec![0; header_bytes];
+    from.read_exact(&mut frame).await?;
+
+    let length = frame[type_bytes..]
+        .iter()
+        .fold(0, |length, byte| length << 8 | usize::from(*byte));
+    frame.resize(type_bytes + length, 0);
+    from.read_exact(&mut frame[header_bytes..]).await?;
+    Ok(frame)
+}
+
+/// Returns the SQL that `frame` executes, if any. Records prepared statements, because clients send
+/// the SQL once and then refer to it by name.
+fn executed_sql(frame: &[u8], statements: &mut Statements) -> Option<String> {
+    let mut fields = strings(frame);
+    match frame[0] {
+        PARSE => {
+            statements.insert(fields.next()?, fields.next()?);
+            None
+        }
+        BIND => statements.get(&fields.nth(1)?).cloned(),
+        QUERY => fields.next(),
+        _ => None,
+    }
+}
+
+/// Splits the body of a PostgreSQL message into null-terminated strings.
+fn strings(frame: &[u8]) -> impl Iterator<Item = String> {
+    frame[HEADER_BYTES..]
+        .split(|byte| *byte == 0)
+        .map(|field| String::from_utf8_lossy(field).into_owned())
+}
