@@ -1,14 +1,12 @@
 #!/bin/sh
-# Installs the servers that the lab starts (Redis, ZooKeeper with a Java runtime, PostgreSQL,
-# MariaDB, etcd), what builds the client of etcd, and what checks the alert rules, where they are missing, and says
-# how to get cargo.
+# Installs the servers that the lab runs (Redis, ZooKeeper with Java, PostgreSQL, MariaDB and etcd)
+# and the tools that tests and benchmarks use. Explains how to install Cargo if it is missing.
 #
-#   compose/deps.sh           install what is missing (apt; through sudo when not root)
-#   compose/deps.sh --check   only say what is missing
+#   compose/deps.sh           install missing packages with apt, using sudo unless run as root
+#   compose/deps.sh --check   only list missing packages
 #
-# Exit status: 0 when everything is there or the rest is named (the lab skips what is missing),
-# 1 when apt failed, 2 for a wrong argument. Safe to run again; without anything to do it takes
-# milliseconds.
+# Exit status: 0 if everything is installed or the missing packages were listed, 1 if apt failed,
+# 2 for an invalid argument. The script is idempotent, and fast if nothing is missing.
 set -eu
 
 check_only=no
@@ -21,7 +19,7 @@ case "${1-}" in
     ;;
 esac
 
-# PATH of a plain user often lacks the sbin directories, where mariadbd lives.
+# mariadbd is in an sbin directory, which a regular user's PATH often omits.
 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 
 has() { command -v "$1" >/dev/null 2>&1; }
@@ -34,12 +32,12 @@ has_postgres() {
     return 1
 }
 
-# Where src/harness/server/zookeeper.rs starts it from.
+# These paths must match the class path in src/harness/server/zookeeper.rs.
 has_zookeeper() { [ -e /usr/share/java/zookeeper.jar ] && [ -e /usr/share/java/slf4j-simple.jar ]; }
 
 has_mariadb() { has mariadbd && has mariadb-install-db; }
 
-# The Debian packages of what is missing.
+# Prints the names of the missing Debian packages.
 missing() {
     has redis-server || echo redis-server
     has java || echo default-jre-headless
@@ -47,32 +45,35 @@ missing() {
     has_postgres || echo postgresql
     has_mariadb || echo mariadb-server
     has etcd || echo etcd-server
-    has protoc || echo protobuf-compiler
     has curl || echo curl
     has wrk || echo wrk
     has promtool || echo prometheus
 }
 
-say_cargo() {
+check_toolchain() {
     if ! has cargo && [ ! -x "${CARGO_HOME:-${HOME-}/.cargo}/bin/cargo" ]; then
         echo "cargo is missing: see https://rustup.rs, or run" >&2
         echo "    curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh" >&2
     elif ! has cc; then
-        echo "a C compiler is missing (SQLite is built from source): install gcc, or build-essential" >&2
+        echo "a C compiler is missing (SQLite is built from source):" \
+            "install gcc, or build-essential" >&2
     fi
 }
 
-say_by_hand() {
-    echo "The lab starts without what is missing. Install by hand:" >&2
+print_manual_steps() {
+    echo "The lab can only run servers that are installed. Install these manually:" >&2
     for package in $1; do
         case "$package" in
         redis-server) echo "    Redis 7 or newer: the program redis-server in PATH" >&2 ;;
         default-jre-headless) echo "    a Java runtime, 11 or newer: java in PATH" >&2 ;;
         zookeeper)
-            echo "    ZooKeeper 3.6 or newer: zookeeper.jar, its dependencies and slf4j-simple.jar in /usr/share/java" >&2
+            echo "    ZooKeeper 3.6 or newer: zookeeper.jar, its dependencies" \
+                "and slf4j-simple.jar in /usr/share/java" >&2
             ;;
-        postgresql) echo "    PostgreSQL 13 or newer: the programs postgres and initdb in PATH" >&2 ;;
-        mariadb-server) echo "    MariaDB 10.6 or newer: mariadbd and mariadb-install-db in PATH" >&2 ;;
+        postgresql) echo "    PostgreSQL 13 or newer: postgres and initdb in PATH" >&2 ;;
+        mariadb-server)
+            echo "    MariaDB 10.6 or newer: mariadbd and mariadb-install-db in PATH" >&2
+            ;;
         etcd-server) echo "    etcd 3.4 or newer: the program etcd in PATH" >&2 ;;
         *) echo "    $package" >&2 ;;
         esac
@@ -87,8 +88,8 @@ as_root() {
     fi
 }
 
-# While packages are installed their services must not start: the lab starts its own, and a second
-# server on the machine would disturb every measurement.
+# Prevent apt from starting the installed services. The lab starts its own servers, and additional
+# ones would distort measurements.
 policy=/usr/sbin/policy-rc.d
 policy_is_ours=no
 
@@ -100,14 +101,14 @@ allow_services() {
 }
 
 forbid_services() {
-    # A policy that is there already is the administrator's, and stays as it is.
+    # Never overwrite an administrator's existing policy.
     [ -e "$policy" ] && return 0
     policy_is_ours=yes
     printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null
     as_root chmod 755 "$policy"
 }
 
-say_cargo
+check_toolchain
 packages=$(missing | tr '\n' ' ')
 packages=${packages% }
 if [ -z "$packages" ]; then
@@ -118,11 +119,11 @@ if [ "$check_only" = yes ]; then
     exit 0
 fi
 if ! has apt-get; then
-    say_by_hand "$packages"
+    print_manual_steps "$packages"
     exit 0
 fi
 if [ "$(id -u)" -ne 0 ] && ! has sudo; then
-    echo "not root, and no sudo: as root, run" >&2
+    echo "sudo is not available; run this as root:" >&2
     echo "    apt-get update && apt-get install --no-install-recommends $packages" >&2
     exit 0
 fi
@@ -130,14 +131,15 @@ fi
 trap allow_services EXIT
 trap 'exit 1' HUP INT TERM
 forbid_services
-# $packages is a list of words. The variable goes through env because sudo clears it.
+# $packages is split into words on purpose. env is needed because sudo clears the environment.
 # shellcheck disable=SC2086
 if ! as_root apt-get update -q ||
-    ! as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends $packages; then
+    ! as_root env DEBIAN_FRONTEND=noninteractive \
+        apt-get install -y -q --no-install-recommends $packages; then
     echo "apt could not install: $packages" >&2
     exit 1
 fi
 left=$(missing | tr '\n' ' ')
 if [ -n "${left% }" ]; then
-    say_by_hand "$left"
+    print_manual_steps "$left"
 fi
