@@ -1,4 +1,15 @@
-//! The comparison: trials, the journal that each of them writes, and what follows from it.
+//! Load generation, fault injection and checking for `flashlock compare` and `flashlock faults`.
+//!
+//! A *trial* is one sale with one strategy under one workload. Each trial writes a journal, and all
+//! verdicts and metrics are computed from journals alone.
+//!
+//! | Step | Modules |
+//! |---|---|
+//! | Choose and run the trials | [`plan`], [`compare`], [`fault`], [`stage`] |
+//! | Generate load | [`buyers`], [`shop`] |
+//! | Record the history and the final state | [`journal`], [`rest`] |
+//! | Check invariants | [`seen`], [`check`], [`explain`] |
+//! | Compute metrics | [`figure`], [`holds`], [`impact`], [`stats`] |
 
 pub mod buyers;
 pub mod check;
@@ -15,3 +26,7 @@ pub mod seen;
 pub mod shop;
 pub mod stage;
 pub mod stats;
+
+mod metric;
+mod run_directory;
+mod testbed;

@@ -1,4 +1,4 @@
-//! How a cell of the matrix of faults is judged, and what it says of its strategy.
+//! Tests the verdict of a fault scenario, and its effect on the strategy's safety verdict.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use flashlock::bench::plan::Trial;
 use flashlock::report::{Options, Outcome, report};
 use serde_json::Value;
 
-/// What is seen of a sale of two units, in which each of these users has a confirmed order.
+/// Returns the history of a sale of two units in which each user in `sold` has a confirmed order.
 fn sale(sold: &[&str]) -> Vec<What> {
     let call = |user: &str, answer, order| {
         What::Call(Call {
@@ -19,12 +19,12 @@ fn sale(sold: &[&str]) -> Vec<What> {
             order,
         })
     };
-    let mut seen = vec![What::Phase(Phase::Selling)];
-    seen.extend(
+    let mut events = vec![What::Phase(Phase::Selling)];
+    events.extend(
         sold.iter()
             .map(|user| call(user, Answer::Booked, Some(format!("activity.{user}")))),
     );
-    seen.extend([
+    events.extend([
         call("late", Answer::SoldOut, None),
         What::Phase(Phase::Over),
         What::Stock {
@@ -32,12 +32,10 @@ fn sale(sold: &[&str]) -> Vec<What> {
             available: 0,
         },
     ]);
-    seen.extend(sold.iter().map(|user| {
-        let (id, user, state) = (
-            user.to_string(),
-            user.to_string(),
-            "PENDING_PAYMENT".to_string(),
-        );
+    events.extend(sold.iter().map(|user| {
+        let id = user.to_string();
+        let user = user.to_string();
+        let state = "PENDING_PAYMENT".to_string();
         What::Order {
             id,
             user,
@@ -47,11 +45,12 @@ fn sale(sold: &[&str]) -> Vec<What> {
             events: 1,
         }
     }));
-    seen
+    events
 }
 
-fn write(dir: &Path, file: &str, fault: Option<&str>, seen: Vec<What>) {
-    let (strategy, guard) = ("redis-set-nx".to_string(), "none".to_string());
+fn write(dir: &Path, file: &str, fault: Option<&str>, events: Vec<What>) {
+    let strategy = "redis-set-nx".to_string();
+    let guard = "none".to_string();
     let trial = Trial {
         strategy,
         guard,
@@ -59,11 +58,13 @@ fn write(dir: &Path, file: &str, fault: Option<&str>, seen: Vec<What>) {
         ..Trial::default()
     };
     let journal = Journal::default();
-    seen.into_iter().for_each(|what| journal.add("stage", what));
+    events
+        .into_iter()
+        .for_each(|what| journal.add("stage", what));
     journal.write(&dir.join(file), &trial).unwrap();
 }
 
-/// A cell in which so many have to be oversold, and three are sold of two.
+/// Returns a scenario that oversells one unit and is expected to oversell `oversold` units.
 fn cell(oversold: i64, is_answer_right: bool) -> Vec<What> {
     let name = "holder_pause.redis-set-nx.none.write".into();
     let breaks = if oversold > 0 {
@@ -77,19 +78,26 @@ fn cell(oversold: i64, is_answer_right: bool) -> Vec<What> {
         recovery_ms_max: 5000,
         why: "it has to".into(),
     };
-    let mut seen = vec![What::Cell(cell), What::Struck];
-    seen.extend(sale(&["u1", "u2", "u3"]));
-    seen.push(What::Healed);
-    seen.push(What::Landed {
+    let mut events = vec![What::Cell(cell), What::Struck];
+    events.extend(sale(&["u1", "u2", "u3"]));
+    events.push(What::Healed);
+    events.push(What::Landed {
         sold: 1,
         waiting: 0,
         oversold,
         is_answer_right,
     });
-    seen
+    events
 }
 
-fn judged(write: impl Fn(&Path)) -> (Outcome, Value, Value) {
+struct Reported {
+    outcome: Outcome,
+    report: Value,
+    faults: Value,
+}
+
+/// Builds a report from the journals that `write` puts in a directory.
+fn report_on(write: impl Fn(&Path)) -> Reported {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("plan.json"), "{}").unwrap();
     std::fs::write(dir.path().join("environment.json"), "{}").unwrap();
@@ -98,30 +106,35 @@ fn judged(write: impl Fn(&Path)) -> (Outcome, Value, Value) {
     let json = |name: &str| {
         serde_json::from_slice(&std::fs::read(dir.path().join(name)).unwrap()).unwrap()
     };
-    (outcome, json("report.json"), json("faults.json"))
+    Reported {
+        outcome,
+        report: json("report.json"),
+        faults: json("faults.json"),
+    }
 }
 
 #[test]
-fn only_what_was_predicted_is_as_expected() {
-    let outcome = |seen: &dyn Fn() -> Vec<What>| {
-        judged(|dir| write(dir, "cell.jsonl", Some("pause"), seen())).0
+fn a_scenario_passes_only_with_the_predicted_outcome() {
+    let outcome = |events: &dyn Fn() -> Vec<What>| {
+        report_on(|dir| write(dir, "cell.jsonl", Some("pause"), events())).outcome
     };
     assert_eq!(outcome(&|| cell(1, true)), Outcome::Held);
     assert_eq!(
         outcome(&|| cell(2, true)),
         Outcome::Violated,
-        "another number"
+        "the oversold count differs"
     );
     assert_eq!(
         outcome(&|| cell(0, true)),
         Outcome::Violated,
-        "none was to be oversold"
+        "no overselling was expected"
     );
     assert_eq!(
         outcome(&|| cell(1, false)),
         Outcome::Violated,
-        "the server said something else"
+        "the victim received an unexpected response"
     );
+
     let without_proof = || {
         cell(1, true)
             .into_iter()
@@ -129,19 +142,21 @@ fn only_what_was_predicted_is_as_expected() {
             .collect()
     };
     assert_eq!(outcome(&without_proof), Outcome::Unknown);
+
     let too_late = || {
-        let mut seen = cell(1, true);
-        let What::Cell(cell) = &mut seen[0] else {
-            panic!("it begins with its cell")
+        let mut events = cell(1, true);
+        let What::Cell(cell) = &mut events[0] else {
+            panic!("the first event must be the cell")
         };
         cell.recovery_ms_max = 0;
-        seen
+        events
     };
     assert_eq!(
         outcome(&too_late),
         Outcome::Violated,
-        "nobody could buy for too long"
+        "recovery took too long"
     );
+
     let with_a_lost_order = || {
         let is_lost = |what: &What| matches!(what, What::Order { user, .. } if user == "u1");
         cell(1, true)
@@ -159,7 +174,7 @@ fn only_what_was_predicted_is_as_expected() {
 #[test]
 fn a_strategy_is_as_safe_as_its_worst_fault() {
     let verdict = |has_fault: bool| {
-        let (_, report, faults) = judged(|dir| {
+        let Reported { report, faults, .. } = report_on(|dir| {
             write(dir, "sale.jsonl", None, sale(&["u1", "u2"]));
             if has_fault {
                 write(dir, "cell.jsonl", Some("pause"), cell(1, true));
@@ -180,21 +195,22 @@ fn a_strategy_is_as_safe_as_its_worst_fault() {
     assert_eq!(
         verdict(false).0,
         "unknown",
-        "no fault has tried a lock that nothing backs up"
+        "an unguarded lock is unproven until a fault tests it"
     );
 }
 
-/// What was measured while a server was gone says nothing.
+/// Measurements are discarded if a server exited during the trial.
 #[test]
 fn a_sale_that_lost_a_server_is_void() {
     let void = |more: Vec<What>| {
-        let seen = || {
+        let events = || {
             sale(&["u1", "u2"])
                 .into_iter()
                 .chain(more.clone())
                 .collect()
         };
-        judged(|dir| write(dir, "sale.jsonl", None, seen())).1["results"][0]["void"].clone()
+        report_on(|dir| write(dir, "sale.jsonl", None, events())).report["results"][0]["void"]
+            .clone()
     };
     assert_eq!([void(vec![]), void(vec![What::Died])], [0, 1]);
 }

@@ -1,4 +1,4 @@
-//! The buyers: what they do not wait for, they feel.
+//! Tests that the load generator avoids coordinated omission.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use tokio::time::sleep;
 
 use super::binary;
 
-/// Buyers at a rate feel a second in which nothing is answered, and the report says so. A crowd that waits for answers
-/// hides it.
+/// A one-second pause of the service appears in the reported open-loop latency. In a closed loop,
+/// it delays only the few requests that are in flight.
 #[tokio::test]
-async fn a_stall_shows() {
+async fn open_loop_latency_reveals_a_stall() {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.unwrap();
     let shop = Shop::start(lab, 1, &[lab::option(&postgres), binary()])
@@ -29,8 +29,9 @@ async fn a_stall_shows() {
         sleep(Duration::from_secs(1)).await;
         shop.services[0].process.resume();
     };
+
     let out = tempfile::tempdir().unwrap();
-    let slow = async |rate, stock| {
+    let count_slow = async |rate, stock| {
         let strategy = "db-conditional-update".to_string();
         let trial = Trial {
             strategy,
@@ -47,6 +48,7 @@ async fn a_stall_shows() {
         };
         let buyers = Buyers::new(&shop, &sale, &trial);
         join!(buyers.sell_out(&[]), stall());
+
         let events = journal.events();
         if rate.is_some() {
             journal
@@ -59,7 +61,10 @@ async fn a_stall_shows() {
             .filter(|wait_ms| **wait_ms > 500.0)
             .count()
     };
-    let (at_a_rate, in_a_crowd) = (slow(Some(400.0), 1100).await, slow(None, 400).await);
+
+    let open_loop = count_slow(Some(400.0), 1100).await;
+    let closed_loop = count_slow(None, 400).await;
+
     for file in ["plan.json", "environment.json"] {
         std::fs::write(out.path().join(file), "{}").unwrap();
     }
@@ -70,7 +75,7 @@ async fn a_stall_shows() {
         .find_map(|row| row.figure("booked_p90_ms"));
     assert!(p90_ms > Some(500.0), "{p90_ms:?}");
     assert!(
-        at_a_rate > 40 && at_a_rate > 4 * in_a_crowd,
-        "{at_a_rate} at a rate, {in_a_crowd} in a crowd"
+        open_loop > 40 && open_loop > 4 * closed_loop,
+        "{open_loop} slow purchases in the open loop, {closed_loop} in the closed loop"
     );
 }

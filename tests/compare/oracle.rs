@@ -1,4 +1,4 @@
-//! The checks beside what they promise, written down as loops over everything: for any journal, however odd.
+//! Compares each check with a brute-force implementation of its invariant, on random histories.
 
 use flashlock::bench::check::{CHECKS, Verdict};
 use flashlock::bench::journal::Answer::{
@@ -86,7 +86,8 @@ fn write() -> impl Strategy<Value = Event> {
     })
 }
 
-/// A call for a lock, its end, or another sign of life of the process. Times are whole seconds.
+/// Generates the start or end of an `acquire` call, or another event that shows that the process is
+/// alive. Times are whole seconds.
 fn acquire() -> impl Strategy<Value = Event> {
     let steps = vec![
         Step::Called {
@@ -105,13 +106,15 @@ fn acquire() -> impl Strategy<Value = Event> {
     })
 }
 
-/// As read from rest: no two orders have one id.
+/// Generates final order states with unique ids.
 fn orders() -> impl Strategy<Value = Vec<Event>> {
     prop::collection::vec((0..4_u8, select(STATES.to_vec()), 0..3_i64, 0..3_i64), 0..5).prop_map(
         |orders| {
             let order = |(id, (user, state, units, events)): (usize, (u8, &str, i64, i64))| {
                 let is_live = ["PENDING_PAYMENT", "PAID"].contains(&state);
-                let (id, user, state) = (id.to_string(), format!("u{user}"), state.to_string());
+                let id = id.to_string();
+                let user = format!("u{user}");
+                let state = state.to_string();
                 Event(
                     99,
                     "database".into(),
@@ -131,14 +134,14 @@ fn orders() -> impl Strategy<Value = Vec<Event>> {
 }
 
 fn journal() -> impl Strategy<Value = Vec<Event>> {
-    let clicks = prop::collection::vec(
+    let operations = prop::collection::vec(
         prop_oneof![5 => call(), 1 => change(), 1 => write(), 2 => acquire()],
         0..14,
     );
     let gate = prop::option::of((0..2_i64, 0..2_i64));
-    (clicks, orders(), 1..4_i64, -1..3_i64, gate).prop_map(
+    (operations, orders(), 1..4_i64, -1..3_i64, gate).prop_map(
         |(mut events, orders, total, available, gate)| {
-            // A journal has its events in the order in which they were seen.
+            // Events are recorded in chronological order.
             events.sort_by_key(|Event(at, ..)| *at);
             events.push(Event(
                 99,
@@ -155,7 +158,16 @@ fn journal() -> impl Strategy<Value = Vec<Event>> {
     )
 }
 
-/// How many things break each promise; `None` where nothing can be said.
+struct Order<'a> {
+    id: &'a str,
+    user: &'a str,
+    state: &'a str,
+    is_live: bool,
+    units: i64,
+    events: i64,
+}
+
+/// Counts the violations of invariant `id`, or returns `None` if the history cannot decide it.
 fn count(id: &str, events: &[Event]) -> Option<i64> {
     let calls: Vec<(u64, &Call)> = events
         .iter()
@@ -171,7 +183,6 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             _ => None,
         })
         .collect();
-    type Order<'a> = (&'a str, &'a str, &'a str, bool, i64, i64);
     let orders: Vec<Order<'_>> = events
         .iter()
         .filter_map(|Event(_, _, what)| match what {
@@ -182,7 +193,14 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
                 is_live,
                 units,
                 events,
-            } => Some((&**id, &**user, &**state, *is_live, *units, *events)),
+            } => Some(Order {
+                id,
+                user,
+                state,
+                is_live: *is_live,
+                units: *units,
+                events: *events,
+            }),
             _ => None,
         })
         .collect();
@@ -192,10 +210,11 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
     })?;
     let sold: i64 = orders
         .iter()
-        .filter(|order| order.3)
-        .map(|order| order.4)
+        .filter(|order| order.is_live)
+        .map(|order| order.units)
         .sum();
-    // The last answer to a purchase counts.
+
+    // The last attempt determines the outcome of a purchase.
     let is_final = |n: usize| {
         !calls[n + 1..]
             .iter()
@@ -206,6 +225,7 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             .filter(|n| is_final(*n))
             .map(|n| calls[n].1)
     };
+
     Some(match id {
         "S1" => {
             let held = |at: u64| {
@@ -232,7 +252,7 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             let live = |user: &str| {
                 orders
                     .iter()
-                    .filter(|order| order.3 && order.1 == user)
+                    .filter(|order| order.is_live && order.user == user)
                     .count()
             };
             let doubled = ["u0", "u1", "u2", "u3"]
@@ -245,43 +265,53 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             doubled
         }
         "S4" => {
-            let is_there = |call: &Call| {
+            let has_order = |call: &Call| {
                 let id = call.order.as_deref().unwrap_or_default();
-                let is_back = returns.iter().any(|(_, change)| change.order == id);
-                orders.iter().any(|(purchase, user, _, is_live, units, _)| {
-                    let is_theirs = format!("activity.{purchase}") == id && *user == call.user;
-                    is_theirs && if *is_live { *units == 1 } else { is_back }
-                })
+                let is_returned = returns.iter().any(|(_, change)| change.order == id);
+                orders.iter().any(
+                    |Order {
+                         id: purchase,
+                         user,
+                         is_live,
+                         units,
+                         ..
+                     }| {
+                        let is_theirs = format!("activity.{purchase}") == id && *user == call.user;
+                        is_theirs && if *is_live { *units == 1 } else { is_returned }
+                    },
+                )
             };
             let confirmed = calls
                 .iter()
-                .filter(|(_, call)| matches!(call.answer, Booked | Replayed) && !is_there(call));
-            let has_any = |user: &str| orders.iter().any(|order| order.1 == user);
+                .filter(|(_, call)| matches!(call.answer, Booked | Replayed) && !has_order(call));
+            let has_any = |user: &str| orders.iter().any(|order| order.user == user);
             let bought =
                 finals().filter(|call| call.answer == AlreadyBought && !has_any(&call.user));
             (confirmed.count() + bought.count()) as i64
         }
         "S5" => {
-            let is_told = |user: &str, id: &str| {
-                let is_it =
+            let is_confirmed = |user: &str, id: &str| {
+                let is_match =
                     |call: &Call| call.user == user && call.order == Some(format!("activity.{id}"));
                 calls
                     .iter()
-                    .any(|(_, call)| matches!(call.answer, Booked | Replayed) && is_it(call))
+                    .any(|(_, call)| matches!(call.answer, Booked | Replayed) && is_match(call))
             };
-            let was_lost = |of: &Call| {
+            let was_indeterminate = |purchase: &Call| {
                 calls.iter().any(|(_, call)| {
-                    (&call.user, call.key, call.answer) == (&of.user, of.key, Open)
+                    (&call.user, call.key, call.answer) == (&purchase.user, purchase.key, Open)
                 })
             };
             let may_have = |user: &str| {
                 finals().any(|call| {
-                    call.user == user && matches!(call.answer, Open | Busy) && was_lost(call)
+                    call.user == user
+                        && matches!(call.answer, Open | Busy)
+                        && was_indeterminate(call)
                 })
             };
-            let phantoms = orders
-                .iter()
-                .filter(|order| order.3 && !is_told(order.1, order.0) && !may_have(order.1));
+            let phantoms = orders.iter().filter(|order| {
+                order.is_live && !is_confirmed(order.user, order.id) && !may_have(order.user)
+            });
             phantoms.count() as i64
         }
         "S6" => {
@@ -294,7 +324,7 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             };
             orders
                 .iter()
-                .filter(|order| order.5 != changes(order.2))
+                .filter(|order| order.events != changes(order.state))
                 .count() as i64
         }
         "S7" => {
@@ -304,21 +334,25 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             let refused = || calls.iter().filter(|(_, call)| call.answer == SoldOut);
             let refused_at = refused().map(|(at, _)| *at).min()?;
             let last = refused().map(|(_, call)| call.sent).max()?;
-            let was_there = |of: &Call| {
-                let is_it =
-                    |call: &Call| (&call.user, call.key, call.answer) == (&of.user, of.key, Open);
+            let started_earlier = |purchase: &Call| {
+                let is_match = |call: &Call| {
+                    (&call.user, call.key, call.answer) == (&purchase.user, purchase.key, Open)
+                };
                 calls
                     .iter()
-                    .any(|(_, call)| is_it(call) && call.sent <= refused_at)
+                    .any(|(_, call)| is_match(call) && call.sent <= refused_at)
             };
             let is_late = |(at, call): &&(u64, &Call)| {
                 let is_in_time = returns.iter().all(|(_, change)| *at < change.sent);
-                call.answer == Booked && call.sent > refused_at && is_in_time && !was_there(call)
+                call.answer == Booked
+                    && call.sent > refused_at
+                    && is_in_time
+                    && !started_earlier(call)
             };
-            let back = returns.iter().filter(|(at, _)| *at > last).count() as i64;
-            calls.iter().filter(is_late).count() as i64 + (available - back).max(0)
+            let returned = returns.iter().filter(|(at, _)| *at > last).count() as i64;
+            calls.iter().filter(is_late).count() as i64 + (available - returned).max(0)
         }
-        // Beside its own loops in holds.rs.
+        // L3 has its own property test in `holds.rs`.
         "L3" => return None,
         "L4" => {
             let tokens: Vec<i64> = events
@@ -345,11 +379,11 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             let called = || steps().filter(|(_, _, lock)| matches!(lock.step, Step::Called { .. }));
             called().next()?;
             let is_late = |(_, by, called): &(u64, &_, &LockStep)| {
-                let is_answer = |(_, _, lock): &(u64, _, &LockStep)| {
+                let is_return = |(_, _, lock): &(u64, _, &LockStep)| {
                     lock.owner == called.owner && lock.step == Step::Returned
                 };
-                // Four seconds: the deadline, and what a busy machine may take.
-                match steps().rfind(is_answer) {
+                // The limit is the deadline of 3 s plus 1 s for scheduling delays.
+                match steps().rfind(is_return) {
                     Some((at, ..)) => at > 4 * SECOND,
                     None => steps().any(|(at, process, _)| process == *by && at > 4 * SECOND),
                 }
@@ -367,17 +401,18 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3_000))]
 
     #[test]
-    fn checks_say_what_they_promise(events in journal()) {
+    fn checks_agree_with_the_oracle(events in journal()) {
         let trial = Trial::default();
-        let seen = Seen::new(&trial, &events);
+        let history = Seen::new(&trial, &events);
         for check in CHECKS {
-            let finding = check.judge(&seen);
+            let finding = check.judge(&history);
             let found = match finding.verdict {
                 Verdict::Violated => Some(finding.count),
                 Verdict::Ok => Some(0),
                 Verdict::NotTried | Verdict::Unknown => None,
             };
-            prop_assert_eq!(found, count(check.id, &events).map(|count| count.max(0)), "{}: {}", check.id, finding.says);
+            let expected = count(check.id, &events).map(|count| count.max(0));
+            prop_assert_eq!(found, expected, "{}: {}", check.id, finding.says);
         }
     }
 }

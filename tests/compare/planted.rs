@@ -1,4 +1,4 @@
-//! Breaches that are planted in the journal of a good sale, and the checks that find them.
+//! Seeds anomalies into a valid history and tests that the right checks detect them.
 
 use flashlock::bench::check::{CHECKS, Verdict};
 use flashlock::bench::explain::explain;
@@ -23,7 +23,9 @@ fn call(at: u64, user: &str, key: u8, answer: Answer, order: Option<&str>) -> Ev
 }
 
 fn order(id: &str, user: &str, state: &str, units: i64, events: i64) -> Event {
-    let (id, user, is_live) = (id.to_string(), user.to_string(), state != "CLOSED");
+    let id = id.to_string();
+    let user = user.to_string();
+    let is_live = state != "CLOSED";
     Event(
         99,
         "postgres".into(),
@@ -49,7 +51,7 @@ fn stock(available: i64) -> Event {
     )
 }
 
-fn back(kind: &'static str, sent: u64, id: &str) -> Event {
+fn returned(kind: &'static str, sent: u64, id: &str) -> Event {
     let change = Change {
         sent,
         kind: kind.into(),
@@ -59,7 +61,7 @@ fn back(kind: &'static str, sent: u64, id: &str) -> Event {
     Event(sent + 5, "buyer".into(), What::Change(change))
 }
 
-/// A write of the stock by a buyer who took a unit.
+/// Returns the stock write of a purchase of one unit.
 fn write(was: i64, became: i64, token: i64, buyer: &str) -> Event {
     let buyers = buyer.to_string();
     Event(
@@ -79,7 +81,7 @@ fn gate(left: i64, holds: i64) -> Event {
     Event(99, "redis".into(), What::Gate { left, holds })
 }
 
-/// A lock that was granted with this token.
+/// Returns a lock grant with the given fencing token.
 fn granted(at: u64, token: i64) -> Event {
     let step = Step::Granted {
         token: Some(token),
@@ -96,7 +98,7 @@ fn granted(at: u64, token: i64) -> Event {
     )
 }
 
-/// A call for a lock that has to be answered by 50.
+/// Returns the start or the end of the history's one `acquire` call.
 fn called(step: Step, at: u64) -> Event {
     Event(
         at,
@@ -109,14 +111,15 @@ fn called(step: Step, at: u64) -> Event {
     )
 }
 
-/// Two units: to `u1`, who clicks twice, and to `u2`, who cancels it again; then to `u4`.
-fn good() -> Vec<Event> {
+/// Returns a valid sale of two units. `u1` sends two purchases and gets one unit. `u2` buys the
+/// other and cancels, and `u4` buys it again.
+fn valid_history() -> Vec<Event> {
     vec![
         call(20, "u1", 0, Booked, Some("1")),
         call(21, "u1", 1, AlreadyBought, None),
         call(22, "u2", 0, Booked, Some("2")),
         call(40, "u3", 0, SoldOut, None),
-        back("cancel", 50, "2"),
+        returned("cancel", 50, "2"),
         call(70, "u4", 0, Booked, Some("4")),
         call(90, "u5", 0, SoldOut, None),
         stock(0),
@@ -133,58 +136,59 @@ fn good() -> Vec<Event> {
     ]
 }
 
-/// The checks that do not hold, such as `S1 S2? S3-`: violated, unknown, not tried.
-fn broken(events: &[Event]) -> String {
+/// Lists the checks that did not pass: `S1` if violated, `S1?` if unknown, `S1-` if not tried.
+fn failed_checks(events: &[Event]) -> String {
     let trial = Trial::default();
-    let seen = Seen::new(&trial, events);
-    let broken = CHECKS
+    let history = Seen::new(&trial, events);
+    let failed_checks = CHECKS
         .iter()
-        .filter_map(|check| match check.judge(&seen).verdict {
+        .filter_map(|check| match check.judge(&history).verdict {
             Verdict::Ok => None,
             Verdict::Violated => Some(check.id.to_string()),
             Verdict::Unknown => Some(format!("{}?", check.id)),
             Verdict::NotTried => Some(format!("{}-", check.id)),
         });
-    broken.collect::<Vec<_>>().join(" ")
+    failed_checks.collect::<Vec<_>>().join(" ")
 }
 
-/// What is found after these events were put in the place of those of a good sale, or before its end.
-fn planted(breach: &[(usize, Event)]) -> String {
-    let mut events = good();
-    for (at, event) in breach {
+/// Checks the valid history after replacing the events at the given indices.
+fn check_with(anomaly: &[(usize, Event)]) -> String {
+    let mut events = valid_history();
+    for (at, event) in anomaly {
         match *at {
             at if at < events.len() - 1 => events[at] = event.clone(),
             _ => events.insert(events.len() - 1, event.clone()),
         }
     }
-    broken(&events)
+    failed_checks(&events)
 }
 
-const MORE: usize = usize::MAX;
-/// Longer after a deadline than a busy machine may take.
+/// An index that inserts the event before the end of the journal.
+const APPEND: usize = usize::MAX;
+/// A time that exceeds the deadline by more than the allowance for scheduling delays.
 const LATE: u64 = 2_000_000_000;
 
 #[test]
-fn every_planted_breach_is_found() {
+fn every_seeded_anomaly_is_detected() {
     let pending = "PENDING_PAYMENT";
-    type Breach<'a> = (&'a str, &'a [(usize, Event)], &'a str);
-    let table: &[Breach<'_>] = &[
+    type Anomaly<'a> = (&'a str, &'a [(usize, Event)], &'a str);
+    let table: &[Anomaly<'_>] = &[
         ("nothing", &[], ""),
         (
             "a third unit of two",
             &[
-                (MORE, call(41, "u6", 0, Booked, Some("6"))),
-                (MORE, order("6", "u6", pending, 1, 1)),
+                (APPEND, call(41, "u6", 0, Booked, Some("6"))),
+                (APPEND, order("6", "u6", pending, 1, 1)),
             ],
             "S1 S2",
         ),
         (
-            "three at once for a while, and two in the end",
-            &[(4, back("cancel", 80, "2"))],
+            "temporary overselling",
+            &[(4, returned("cancel", 80, "2"))],
             "S1 S7",
         ),
         ("a unit that nobody can buy", &[(7, stock(1))], "S2 S7"),
-        ("a restock that came twice", &[(7, stock(2))], "S2 S7"),
+        ("a duplicate restock", &[(7, stock(2))], "S2 S7"),
         (
             "two live orders of one user",
             &[(10, order("4", "u1", pending, 1, 1))],
@@ -196,37 +200,37 @@ fn every_planted_breach_is_found() {
             "S2 S4",
         ),
         (
-            "another's order as one's own",
+            "a response with another user's order",
             &[(5, call(70, "u4", 0, Replayed, Some("1")))],
             "S4 S5",
         ),
         (
-            "another quantity than asked for",
+            "a wrong quantity",
             &[(7, stock(-1)), (10, order("4", "u4", pending, 2, 1))],
             "S1 S4",
         ),
         (
-            "an order of a user who never asked",
+            "an order without a request",
             &[(10, order("4", "u9", pending, 1, 1))],
             "S4 S5",
         ),
         (
-            "an order behind a refusal",
+            "an order despite a sold-out response",
             &[(5, call(70, "u4", 0, SoldOut, None))],
             "S5",
         ),
         (
-            "an order behind \"busy\"",
+            "an order despite \"busy\"",
             &[(5, call(70, "u4", 0, Busy, None))],
             "S5",
         ),
         (
-            "\"already purchased\" to who has nothing",
-            &[(MORE, call(95, "u7", 0, AlreadyBought, None))],
+            "\"already purchased\" without an order",
+            &[(APPEND, call(95, "u7", 0, AlreadyBought, None))],
             "S4",
         ),
         (
-            "an order behind a defect",
+            "an order despite an unexpected response",
             &[(5, call(70, "u4", 0, Unexpected, None))],
             "S5 A1",
         ),
@@ -240,101 +244,113 @@ fn every_planted_breach_is_found() {
             &[(8, order("1", "u1", pending, 1, 2))],
             "S6",
         ),
-        ("a token that another had", &[(MORE, granted(12, 2))], "L3"),
+        ("a reused token", &[(APPEND, granted(12, 2))], "L3"),
         (
-            "an answer of the lock that is late",
+            "an acquire call that returns late",
             &[(16, called(Step::Returned, LATE))],
             "L7",
         ),
         (
-            "an answer of the lock that never comes",
+            "an acquire call that never returns",
             &[(16, granted(LATE, 3))],
             "L7",
         ),
         (
             "a write with an older token",
-            &[(MORE, write(1, 0, 1, "u4"))],
+            &[(APPEND, write(1, 0, 1, "u4"))],
             "L4",
         ),
-        ("a unit that the gate keeps", &[(MORE, gate(0, 1))], "S2"),
-        ("a unit that only the gate has", &[(MORE, gate(1, 0))], "S2"),
+        ("a leaked reservation", &[(APPEND, gate(0, 1))], "S2"),
         (
-            "refused before the others came",
+            "a unit that only the gate has",
+            &[(APPEND, gate(1, 0))],
+            "S2",
+        ),
+        (
+            "a premature sold-out response",
             &[(3, call(10, "u3", 0, SoldOut, None))],
             "S7",
         ),
     ];
-    for (breach, events, found) in table {
-        assert_eq!(planted(events), *found, "{breach}");
+    for (anomaly, events, found) in table {
+        assert_eq!(check_with(events), *found, "{anomaly}");
     }
 }
 
-/// What could not be seen is never called good, and a slow sale is not called wrong.
+/// Missing data never passes a check, and a slow sale never fails one.
 #[test]
-fn what_is_not_known_is_not_judged() {
+fn missing_evidence_gives_no_verdict() {
     let unknown = "S1? S2? S3? S4? S5? S6? S7? L3? L4? L7? A1?";
-    let whole = good();
+    let whole = valid_history();
     for length in 0..whole.len() {
         assert_eq!(
-            broken(&whole[..length]),
+            failed_checks(&whole[..length]),
             unknown,
-            "a journal that is torn after {length} events"
+            "a journal truncated after {length} events"
         );
     }
-    let mut unread = good();
+
+    let mut unread = valid_history();
     unread.remove(7);
-    assert_eq!(broken(&unread), unknown, "the stock was not read");
+    assert_eq!(failed_checks(&unread), unknown, "the stock was not read");
+
     let slow = [
         (3, call(40, "u3", 0, Busy, None)),
         (6, call(90, "u5", 0, Busy, None)),
         (7, stock(0)),
     ];
-    assert_eq!(planted(&slow), "S7?", "nobody was refused");
+    assert_eq!(check_with(&slow), "S7?", "no sold-out response");
+
     let nothing = [
         call(20, "u1", 0, Busy, None),
         stock(2),
         Event(99, "journal".into(), What::End),
     ];
-    assert_eq!(broken(&nothing), "S3- S7 L3- L4- L7-", "nothing was sold");
+    assert_eq!(
+        failed_checks(&nothing),
+        "S3- S7 L3- L4- L7-",
+        "nothing was sold"
+    );
+
     let expired = [
         (7, stock(1)),
         (8, order("1", "u1", "CLOSED", 0, 2)),
-        (MORE, back("expiry", 91, "1")),
+        (APPEND, returned("expiry", 91, "1")),
     ];
     assert_eq!(
-        planted(&expired),
+        check_with(&expired),
         "",
         "an order expired, and no buyer came after that"
     );
     assert_eq!(
-        planted(&[(1, call(21, "u7", 0, SoldOut, None))]),
+        check_with(&[(1, call(21, "u7", 0, SoldOut, None))]),
         "S3-",
-        "nobody clicked twice"
+        "no duplicate purchase"
     );
 }
 
-/// A click that was never answered is looked up in the rows: it has its order or it has none.
+/// A purchase with an indeterminate outcome is valid both with and without an order.
 #[test]
-fn an_open_end_is_looked_up() {
-    assert_eq!(planted(&[(5, call(70, "u4", 0, Open, None))]), "");
-    assert_eq!(planted(&[(MORE, call(95, "u8", 0, Open, None))]), "");
-    let again = (MORE, call(45, "u2", 0, Booked, Some("2")));
+fn an_indeterminate_purchase_may_have_an_order() {
+    assert_eq!(check_with(&[(5, call(70, "u4", 0, Open, None))]), "");
+    assert_eq!(check_with(&[(APPEND, call(95, "u8", 0, Open, None))]), "");
+    let again = (APPEND, call(45, "u2", 0, Booked, Some("2")));
     let lost = [
         (2, call(22, "u2", 0, Open, None)),
         (3, call(30, "u3", 0, SoldOut, None)),
         again,
     ];
     assert_eq!(
-        planted(&lost),
+        check_with(&lost),
         "",
-        "who asks again did not come after who was refused"
+        "a retry counts from its first attempt"
     );
 }
 
-/// Who wrote over what others had sold is named, with the writes that it had not seen.
+/// The explanation names the stale writer and the writes that it overwrote.
 #[test]
-fn a_lost_update_explains_itself() {
-    let mut events = good();
+fn a_lost_update_is_explained() {
+    let mut events = valid_history();
     let more = [
         call(41, "u6", 0, Booked, Some("6")),
         order("6", "u6", "PENDING_PAYMENT", 1, 1),
@@ -343,9 +359,10 @@ fn a_lost_update_explains_itself() {
     ];
     events.pop();
     events.extend(more);
+
     let trial = Trial::default();
-    let seen = Seen::new(&trial, &events);
-    let finding = CHECKS[0].judge(&seen);
+    let history = Seen::new(&trial, &events);
+    let finding = CHECKS[0].judge(&history);
     assert!(
         finding
             .says
@@ -353,7 +370,13 @@ fn a_lost_update_explains_itself() {
         "{}",
         finding.says
     );
-    let text = explain(&seen, &CHECKS[0], &finding, "run/fault-000.jsonl".as_ref());
+
+    let text = explain(
+        &history,
+        &CHECKS[0],
+        &finding,
+        "run/fault-000.jsonl".as_ref(),
+    );
     let proof: Vec<_> = text.lines().filter(|line| line.starts_with('>')).collect();
     assert_eq!(proof.len(), 3, "{text}");
     assert!(proof[2].contains("u6 wrote the stock: 0 → 1"), "{text}");

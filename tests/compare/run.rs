@@ -258,7 +258,7 @@ fn seeded_bugs_oversell_as_predicted() {
     // `check` shows the writes that caused a violation.
     let Finished { output, .. } = flashlock(&["check", out_path]);
     assert!(
-        output.contains("THE FAULT STRIKES")
+        output.contains("FAULT INJECTED")
             && output.contains("as if rival0, rival1, rival2 had not bought"),
         "{output}"
     );

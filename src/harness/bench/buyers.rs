@@ -1,4 +1,7 @@
-//! The buyers of a trial: they come until it is sold out, and go on coming; then some cancel, and others buy that.
+//! The load generator.
+//!
+//! In a closed loop, a fixed number of clients each start a new purchase when their last one
+//! completes. In an open loop, purchases start on a schedule that does not depend on responses.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -10,219 +13,259 @@ use futures::{Stream, StreamExt, stream};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::harness::bench::journal::{Answer, Phase, What, now};
+use crate::harness::bench::journal::{Answer, Change, Phase, What, now};
 use crate::harness::bench::plan::{Arrivals, CONTROL, Trial};
 use crate::harness::bench::shop::{SALE_MAX, Sale, Shop};
 use crate::harness::lab::Node;
 
-/// Buyers at a rate who may wait at any time. More would be the machine's limit, not the strategy's.
-const OPEN_MAX: usize = 10_000;
-/// One buyer in so many clicks twice at once, with two keys, at two services.
-const TWICE_EVERY: usize = 20;
-/// How long buyers go on coming once it is sold out.
-const REFUSING: Duration = Duration::from_millis(200);
-/// One order in so many is cancelled in the end, and the next one is paid.
+/// The most purchases in flight in an open loop. More would measure the machine's limits instead of
+/// the strategy's.
+const IN_FLIGHT_MAX: usize = 10_000;
+/// One in this many buyers sends two concurrent purchases, with different idempotency keys and to
+/// different services.
+const DUPLICATE_EVERY: usize = 20;
+/// How long the load continues after the stock has sold out.
+const SOLD_OUT_DURATION: Duration = Duration::from_millis(200);
+/// Of each group of this many orders, one is cancelled and one is paid.
 const CHANGED_EVERY: usize = 10;
-/// Accepted orders that are asked after at a time.
-const FOLLOWED_MAX: usize = 8;
-/// While it sells, the product page is read so often.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// Who sells without a lock has oversold by then, or overtakes itself for ever.
+/// The most accepted orders that are polled concurrently, so that polling adds little load.
+const POLLS_MAX: usize = 8;
+/// The pause between product page requests during the selling phase.
+const PAGE_VIEW_INTERVAL: Duration = Duration::from_millis(5);
+/// The time limit of the control. By then it has oversold or, with fencing, is in a livelock.
 const CONTROL_MAX: Duration = Duration::from_secs(3);
-/// Who waits longer shows that there are too many buyers, wherever the limit is.
-const TOO_LONG: Duration = Duration::from_secs(1);
-/// Of stairs, and how much higher each is than the one before.
+/// A ramp stops once a purchase takes longer than this, wherever the bottleneck is.
+const OVERLOAD_LATENCY: Duration = Duration::from_secs(1);
+/// The duration of one step of a ramp ([`Arrivals::Stairs`]).
 pub const STAIR: Duration = Duration::from_secs(1);
-const STAIR_RISE: f64 = 1.2;
+/// The factor by which each step of a ramp raises the rate.
+const RAMP_FACTOR: f64 = 1.2;
 
-/// Who comes to a sale, and which answers they have had.
+/// The load generator for one trial.
 #[derive(Debug)]
 pub struct Buyers<'a> {
+    /// The services that receive the load.
     pub shop: &'a Shop,
+    /// The activity to buy from, and the journal to record in.
     pub sale: &'a Sale<'a>,
+    /// The parameters of the workload.
     pub trial: &'a Trial,
-    came: AtomicUsize,
-    /// SKUs of which a buyer was refused, since the last time that anything came back.
-    refused: Vec<AtomicBool>,
-    /// Who came earlier may be refused for what has come back since.
-    refusals_from: AtomicU64,
-    is_slow: AtomicBool,
+    next_buyer: AtomicUsize,
+    /// Whether each SKU has been reported sold out since stock was last returned.
+    sold_out: Vec<AtomicBool>,
+    /// When stock was last returned. Sold-out responses to earlier purchases may be out of date.
+    restocked_at: AtomicU64,
+    is_overloaded: AtomicBool,
     sold: AtomicU32,
-    /// Users and their orders.
-    booked: Mutex<Vec<(String, String)>>,
+    booked: Mutex<Vec<BookedOrder>>,
 }
 
 impl<'a> Buyers<'a> {
+    /// Creates a load generator without sending any requests.
     pub fn new(shop: &'a Shop, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
         Self {
             shop,
             sale,
             trial,
-            came: AtomicUsize::new(0),
-            refused: (0..trial.skus.max(1))
+            next_buyer: AtomicUsize::new(0),
+            sold_out: (0..trial.skus.max(1))
                 .map(|_| AtomicBool::new(false))
                 .collect(),
-            refusals_from: AtomicU64::new(0),
-            is_slow: AtomicBool::new(false),
+            restocked_at: AtomicU64::new(0),
+            is_overloaded: AtomicBool::new(false),
             sold: AtomicU32::new(0),
             booked: Mutex::default(),
         }
     }
 
-    /// Sells the stock, measures what a refusal costs, and sells what comes back.
+    /// Runs the workload through each [`Phase`], and records the resource counters of `servers`
+    /// between phases.
+    ///
+    /// If the stock does not sell out, the phases that depend on that are skipped.
     pub async fn sell_out(&self, servers: &[&Node]) {
-        let begin = async |phase| {
-            self.shop.count_work(self.sale.journal, servers).await;
-            self.sale.journal.add("buyers", What::Phase(phase));
-            now()
-        };
-        let lasts = |begun, time: Duration| Duration::from_nanos(now() - begun) < time;
+        self.begin_phase(Phase::Selling, servers).await;
+        self.sell_initial_stock().await;
 
-        let begun = begin(Phase::Selling).await;
-        // What has sold twice its stock would sell for ever.
-        let is_over =
-            || self.is_sold_out() || self.sold.load(Ordering::Relaxed) >= 2 * self.trial.stock;
-        let is_too_much =
-            || self.trial.arrivals == Arrivals::Stairs && self.is_slow.load(Ordering::Relaxed);
-        let sale_max = if self.trial.strategy == CONTROL {
-            CONTROL_MAX
-        } else {
-            SALE_MAX
-        };
-        let time_max = self.trial.lasts_ms.map_or(sale_max, Duration::from_millis);
-        let is_answered = AtomicBool::new(false);
-        let sell = async {
-            self.come(|| !is_over() && !is_too_much() && lasts(begun, time_max))
-                .await;
-            is_answered.store(true, Ordering::Relaxed);
-        };
-        let look = async {
-            while !is_answered.load(Ordering::Relaxed) {
-                self.shop.look(self.sale).await;
-                tokio::time::sleep(LOOK_EVERY).await;
-            }
-        };
-        join(sell, look).await;
         if self.is_sold_out() {
-            let begun = begin(Phase::Refusing).await;
-            self.come(|| lasts(begun, REFUSING)).await;
-            let begun = begin(Phase::Returning).await;
-            let are_back = AtomicBool::new(false);
-            let change = async {
-                self.change_some().await;
-                // From here on, who is refused proves that all of it was sold.
-                self.forget_refusals();
-                are_back.store(true, Ordering::Relaxed);
-            };
-            let is_sold = || are_back.load(Ordering::Relaxed) && self.is_sold_out();
-            join(change, self.come(|| !is_sold() && lasts(begun, SALE_MAX))).await;
+            self.begin_phase(Phase::Refusing, servers).await;
+            let started = now();
+            self.generate_load(|| elapsed(started) < SOLD_OUT_DURATION)
+                .await;
+
+            self.begin_phase(Phase::Returning, servers).await;
+            self.sell_returned_stock().await;
         }
-        begin(Phase::Over).await;
+
+        self.begin_phase(Phase::Over, servers).await;
     }
 
-    /// Sells what has come back since.
+    async fn begin_phase(&self, phase: Phase, servers: &[&Node]) {
+        self.shop.count_work(self.sale.journal, servers).await;
+        self.sale.journal.add("buyers", What::Phase(phase));
+    }
+
+    /// Buys the initial stock while sampling the latency of the product page.
+    async fn sell_initial_stock(&self) {
+        let started = now();
+        let time_max = match self.trial.lasts_ms {
+            Some(duration_ms) => Duration::from_millis(duration_ms),
+            None if self.trial.strategy == CONTROL => CONTROL_MAX,
+            None => SALE_MAX,
+        };
+
+        let is_done = AtomicBool::new(false);
+        let purchases = async {
+            self.generate_load(|| !self.should_stop_selling() && elapsed(started) < time_max)
+                .await;
+            is_done.store(true, Ordering::Relaxed);
+        };
+        let page_views = async {
+            while !is_done.load(Ordering::Relaxed) {
+                self.shop.look(self.sale).await;
+                tokio::time::sleep(PAGE_VIEW_INTERVAL).await;
+            }
+        };
+        join(purchases, page_views).await;
+    }
+
+    fn should_stop_selling(&self) -> bool {
+        // A strategy that has sold twice its stock might never report that it is sold out.
+        let is_runaway = self.sold.load(Ordering::Relaxed) >= 2 * self.trial.stock;
+        let is_ramp_over =
+            self.trial.arrivals == Arrivals::Stairs && self.is_overloaded.load(Ordering::Relaxed);
+        self.is_sold_out() || is_runaway || is_ramp_over
+    }
+
+    /// Cancels and pays for some orders while new buyers compete for the returned units.
+    async fn sell_returned_stock(&self) {
+        let started = now();
+        let is_returned = AtomicBool::new(false);
+        let changes = async {
+            self.cancel_and_pay().await;
+            // Only a sold-out response after this point shows that the returned units were sold.
+            self.reset_sold_out();
+            is_returned.store(true, Ordering::Relaxed);
+        };
+        let is_resold = || is_returned.load(Ordering::Relaxed) && self.is_sold_out();
+        let purchases = self.generate_load(|| !is_resold() && elapsed(started) < SALE_MAX);
+        join(changes, purchases).await;
+    }
+
+    /// Buys any units that were returned after [`Self::sell_out`].
     pub async fn buy_rest(&self) {
-        self.forget_refusals();
-        let begun = now();
-        let lasts = || Duration::from_nanos(now() - begun) < SALE_MAX;
-        self.come(|| !self.is_sold_out() && lasts()).await;
+        self.reset_sold_out();
+        let started = now();
+        self.generate_load(|| !self.is_sold_out() && elapsed(started) < SALE_MAX)
+            .await;
     }
 
     fn is_sold_out(&self) -> bool {
-        self.refused
+        self.sold_out
             .iter()
-            .all(|refused| refused.load(Ordering::Relaxed))
+            .all(|sold_out| sold_out.load(Ordering::Relaxed))
     }
 
-    /// Those of purchases that are under way, too.
-    fn forget_refusals(&self) {
-        self.refusals_from.store(now(), Ordering::Relaxed);
-        self.refused
+    /// Discards all sold-out responses, including those to purchases that are still in flight.
+    fn reset_sold_out(&self) {
+        self.restocked_at.store(now(), Ordering::Relaxed);
+        self.sold_out
             .iter()
-            .for_each(|refused| refused.store(false, Ordering::Relaxed));
+            .for_each(|sold_out| sold_out.store(false, Ordering::Relaxed));
     }
 
-    /// New buyers come while that is so, at the trial's rate or as a crowd in which the next takes the place of who
-    /// was answered, and all get their answers.
-    async fn come(&self, goes_on: impl Fn() -> bool) {
-        let (arrive, at_once) = match self.trial.rate {
+    /// Starts purchases while `should_continue` returns true, then waits for all their outcomes.
+    async fn generate_load(&self, should_continue: impl Fn() -> bool) {
+        let (schedule, concurrency) = match self.trial.rate {
             Some(rate) => (
                 arrivals(self.trial.arrivals, rate, self.trial.seed).left_stream(),
-                OPEN_MAX,
+                IN_FLIGHT_MAX,
             ),
             None => (
                 stream::repeat_with(now).right_stream(),
                 self.trial.crowd.into(),
             ),
         };
+
         let (accepted, orders) = mpsc::unbounded();
-        let come = async move {
-            let arrive = arrive.take_while(|_| ready(goes_on()));
-            arrive
-                .for_each_concurrent(at_once, |due| self.buy(due, &accepted))
+        let purchases = async move {
+            let schedule = schedule.take_while(|_| ready(should_continue()));
+            schedule
+                .for_each_concurrent(concurrency, |due| self.buy(due, &accepted))
                 .await;
         };
-        // A few at a time: a crowd that asks after its orders would be a load of its own.
-        let follow = orders.for_each_concurrent(
-            FOLLOWED_MAX,
-            async |Accepted {
-                       user,
-                       key,
-                       due,
-                       order,
-                   }| {
-                if self
-                    .shop
-                    .is_booked(self.sale, &user, key, due, &order)
-                    .await
-                {
-                    self.add_booked(user, order);
-                }
-            },
-        );
-        join(come, follow).await;
+        let polling = orders.for_each_concurrent(POLLS_MAX, |order| self.poll_order(order));
+        join(purchases, polling).await;
+    }
+
+    async fn poll_order(&self, accepted: Accepted) {
+        let Accepted {
+            user,
+            key,
+            due,
+            order,
+        } = accepted;
+        if self
+            .shop
+            .is_booked(self.sale, &user, key, due, &order)
+            .await
+        {
+            self.add_booked(user, order);
+        }
     }
 
     async fn buy(&self, due: u64, accepted: &UnboundedSender<Accepted>) {
-        let n = self.came.fetch_add(1, Ordering::Relaxed);
-        let user = format!("u{n}");
-        // What is not sold out yet, by turns.
-        let skus = (n..n + self.refused.len()).map(|sku| sku % self.refused.len());
-        let sku = skus
-            .clone()
-            .find(|sku| !self.refused[*sku].load(Ordering::Relaxed));
-        let sku = sku.unwrap_or(n % self.refused.len());
-        let click = async |key: u8| {
-            let via = n + usize::from(key);
-            match self
-                .shop
-                .buy_sku(self.sale, via, &user, key, due, sku)
-                .await
-            {
-                (Answer::Booked | Answer::Replayed, Some(order)) => {
-                    self.add_booked(user.clone(), order)
-                }
-                (Answer::Accepted, Some(order)) => {
-                    let _open = accepted.unbounded_send(Accepted {
-                        user: user.clone(),
-                        key,
-                        due,
-                        order,
-                    });
-                }
-                (Answer::SoldOut, _) if due >= self.refusals_from.load(Ordering::Relaxed) => {
-                    self.refused[sku].store(true, Ordering::Relaxed);
-                }
-                _ => {}
-            }
+        let number = self.next_buyer.fetch_add(1, Ordering::Relaxed);
+        let buyer = Buyer {
+            number,
+            sku: self.choose_sku(number),
+            due,
         };
-        if n.is_multiple_of(TWICE_EVERY) {
-            join(click(0), click(1)).await;
+
+        let first = self.purchase(&buyer, 0, accepted);
+        if number.is_multiple_of(DUPLICATE_EVERY) {
+            join(first, self.purchase(&buyer, 1, accepted)).await;
         } else {
-            click(0).await;
+            first.await;
         }
-        if Duration::from_nanos(now() - due) > TOO_LONG {
-            self.is_slow.store(true, Ordering::Relaxed);
+
+        if elapsed(due) > OVERLOAD_LATENCY {
+            self.is_overloaded.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Assigns SKUs round-robin, skipping those that are sold out unless all are.
+    fn choose_sku(&self, buyer: usize) -> usize {
+        let count = self.sold_out.len();
+        (buyer..buyer + count)
+            .map(|sku| sku % count)
+            .find(|sku| !self.sold_out[*sku].load(Ordering::Relaxed))
+            .unwrap_or(buyer % count)
+    }
+
+    async fn purchase(&self, buyer: &Buyer, key: u8, accepted: &UnboundedSender<Accepted>) {
+        let &Buyer { number, sku, due } = buyer;
+        let user = format!("u{number}");
+        let via = number + usize::from(key);
+
+        match self
+            .shop
+            .buy_sku(self.sale, via, &user, key, due, sku)
+            .await
+        {
+            (Answer::Booked | Answer::Replayed, Some(order)) => self.add_booked(user, order),
+            (Answer::Accepted, Some(order)) => {
+                // Sending cannot fail, because the receiver outlives all purchases.
+                let _ = accepted.unbounded_send(Accepted {
+                    user,
+                    key,
+                    due,
+                    order,
+                });
+            }
+            (Answer::SoldOut, _) if due >= self.restocked_at.load(Ordering::Relaxed) => {
+                self.sold_out[sku].store(true, Ordering::Relaxed);
+            }
+            _ => {}
         }
     }
 
@@ -230,37 +273,50 @@ impl<'a> Buyers<'a> {
         self.sold.fetch_add(1, Ordering::Relaxed);
         self.booked
             .lock()
-            .expect("nothing panics while it is held")
-            .push((user, order));
+            .expect("the mutex is not poisoned")
+            .push(BookedOrder { user, order });
     }
 
-    async fn change_some(&self) {
+    async fn cancel_and_pay(&self) {
         let booked = self
             .booked
             .lock()
-            .expect("nothing panics while it is held")
+            .expect("the mutex is not poisoned")
             .clone();
-        let change = async |(n, (user, order)): (usize, (String, String))| match n % CHANGED_EVERY {
-            0 => {
-                self.shop
-                    .change(self.sale, n, "cancel", &user, &order)
-                    .await
-            }
-            1 => {
-                self.shop
-                    .change(self.sale, n, "payments", &user, &order)
-                    .await
-            }
-            _ => {}
-        };
         stream::iter(booked)
             .enumerate()
-            .for_each_concurrent(usize::from(self.trial.crowd), change)
+            .for_each_concurrent(usize::from(self.trial.crowd), |(n, order)| {
+                self.change_order(n, order)
+            })
+            .await;
+    }
+
+    async fn change_order(&self, n: usize, booked: BookedOrder) {
+        let kind = match n % CHANGED_EVERY {
+            0 => Change::CANCEL,
+            1 => Change::PAYMENT,
+            _ => return,
+        };
+        self.shop
+            .change(self.sale, n, kind, &booked.user, &booked.order)
             .await;
     }
 }
 
-/// An order that a gate has let in, and that is not booked yet.
+/// A simulated user who wants one unit of `sku` at the time `due`.
+struct Buyer {
+    number: usize,
+    sku: usize,
+    due: u64,
+}
+
+#[derive(Debug, Clone)]
+struct BookedOrder {
+    user: String,
+    order: String,
+}
+
+/// An order for which a gate has reserved stock, and which is not booked yet.
 struct Accepted {
     user: String,
     key: u8,
@@ -268,34 +324,41 @@ struct Accepted {
     order: String,
 }
 
-/// How many buyers come each second, so long after the first one.
+/// Returns the arrivals per second at the time `since` after the first, for a base rate of `rate`.
 pub fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
-    let stair = (since.as_nanos() / STAIR.as_nanos()) as i32;
+    let step = (since.as_nanos() / STAIR.as_nanos()) as i32;
     match arrivals {
         Arrivals::Constant | Arrivals::Poisson => rate,
-        Arrivals::Step if stair == 0 => rate / 10.0,
+        Arrivals::Step if step == 0 => rate / 10.0,
         Arrivals::Step => rate,
-        Arrivals::Stairs => rate * STAIR_RISE.powi(stair),
+        Arrivals::Stairs => rate * RAMP_FACTOR.powi(step),
     }
 }
 
-/// When buyers want to buy. From a thread of its own, since the runtime's timers are late by a millisecond.
+/// Yields the scheduled time of each purchase when that time arrives.
+///
+/// The schedule runs on a dedicated thread, because Tokio's timers can be a millisecond late.
 fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
-    let (arrive, arrived) = mpsc::unbounded();
+    let (sender, receiver) = mpsc::unbounded();
     std::thread::spawn(move || {
         let mut rng = StdRng::seed_from_u64(seed);
-        let begun = now();
-        let mut due = begun;
-        while arrive.unbounded_send(due).is_ok() {
-            let apart = if arrivals == Arrivals::Constant {
+        let started = now();
+        let mut due = started;
+        while sender.unbounded_send(due).is_ok() {
+            // Exponentially distributed gaps give a Poisson process.
+            let gap = if arrivals == Arrivals::Constant {
                 1.0
             } else {
                 -rng.random::<f64>().ln()
             };
             due +=
-                (apart / rate_at(arrivals, rate, Duration::from_nanos(due - begun)) * 1e9) as u64;
+                (gap / rate_at(arrivals, rate, Duration::from_nanos(due - started)) * 1e9) as u64;
             std::thread::sleep(Duration::from_nanos(due.saturating_sub(now())));
         }
     });
-    arrived
+    receiver
+}
+
+fn elapsed(since: u64) -> Duration {
+    Duration::from_nanos(now() - since)
 }

@@ -1,80 +1,90 @@
-//! A violation, so that it can be believed: a sentence, the fewest events that show it, and what happened around them.
+//! Explains a violation with a timeline of the events that prove it and the events around them.
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::path::Path;
 
 use crate::harness::bench::check::{Check, Finding};
-use crate::harness::bench::journal::{Change, Event, LockStep, Step, StockWrite, What};
+use crate::harness::bench::journal::{
+    Change, Event, FIRST_EVENT_LINE, LockStep, Step, StockWrite, What,
+};
 use crate::harness::bench::seen::Seen;
 
-/// Lines of the time line before the first event that shows it, and after the last.
-const AROUND: usize = 4;
-/// Longer time lines leave out their middle.
+/// The number of context events before the first piece of evidence and after the last.
+const CONTEXT_EVENTS: usize = 4;
+/// A longer timeline omits the events in its middle, unless they are evidence.
 const SHOWN_MAX: usize = 40;
 
-/// Several lines of text; `file` is where the trial's journal is.
-pub fn explain(seen: &Seen, check: &Check, finding: &Finding, file: &Path) -> String {
-    let (trial, events) = (seen.trial, seen.events);
-    let begun = events
+/// Formats `finding` as a summary, a timeline, and the command that checks the journal `file`
+/// again. Evidence is marked with `>`.
+pub fn explain(history: &Seen, check: &Check, finding: &Finding, file: &Path) -> String {
+    let events = history.events;
+    let start = events
         .iter()
         .map(|Event(at, ..)| *at)
         .min()
         .unwrap_or_default();
-    let proof: BTreeSet<usize> = finding.lines.iter().map(|line| line - 2).collect();
+    let evidence: BTreeSet<usize> = finding
+        .lines
+        .iter()
+        .map(|line| line - FIRST_EVENT_LINE)
+        .collect();
+
     let mut text = format!(
         "{}, block {}: {} was violated, {}\n  {}\n",
-        trial.name(),
-        trial.block,
+        history.trial.name(),
+        history.trial.block,
         check.id,
         check.promise,
         finding.says
     );
-    // The clicks and calls that matter, and all that the fault, the lock and the stock went through.
-    let is_minor = |what: &What| match what {
-        What::Lock(lock) => matches!(lock.step, Step::Called { .. } | Step::Returned),
-        what => matches!(what, What::Call(_) | What::Work(_) | What::Look { .. }),
-    };
-    let is_told = |n: &usize| proof.contains(n) || !is_minor(&events[*n].2);
-    let mut line: Vec<usize> = (0..events.len()).filter(is_told).collect();
-    line.sort_by_key(|n| events[*n].0);
-    let place = |n: &usize| line.iter().position(|at| at == n);
-    let (first, last) = (
-        proof.iter().filter_map(place).min(),
-        proof.iter().filter_map(place).max(),
-    );
-    let struck = line
-        .iter()
-        .position(|n| matches!(events[*n].2, What::Struck));
-    let from = first
-        .into_iter()
-        .chain(struck)
-        .min()
-        .unwrap_or_default()
-        .saturating_sub(AROUND);
-    let to = last.map_or(line.len(), |last| (last + 1 + AROUND).min(line.len()));
-    let shown = &line[from.min(to)..to];
-    let left_out = shown.len().saturating_sub(SHOWN_MAX);
-    for (n, at) in shown.iter().enumerate() {
-        let is_middle = left_out > 0 && (SHOWN_MAX / 2..SHOWN_MAX / 2 + left_out).contains(&n);
-        if is_middle && !proof.contains(at) {
-            continue;
-        }
-        let Event(time, by, what) = &events[*at];
-        let mark = if proof.contains(at) { '>' } else { ' ' };
-        let at_ms = (time - begun) as f64 / 1e6;
-        let _in_memory = writeln!(
-            text,
-            "{mark} {at_ms:>9.1} ms  line {:<5} {by:<9} {}",
-            at + 2,
-            say(what)
+    for index in timeline(events, &evidence) {
+        let Event(time, by, what) = &events[index];
+        let mark = if evidence.contains(&index) { '>' } else { ' ' };
+        let at_ms = (time - start) as f64 / 1e6;
+        let line = index + FIRST_EVENT_LINE;
+        text += &format!(
+            "{mark} {at_ms:>9.1} ms  line {line:<5} {by:<9} {}\n",
+            describe(what)
         );
     }
-    let _in_memory = writeln!(text, "  judge it again: flashlock check {}", file.display());
-    text
+    text + &format!("  to check again: flashlock check {}\n", file.display())
 }
 
-fn say(what: &What) -> String {
+/// Returns the indices of the events to show, in chronological order.
+fn timeline(events: &[Event], evidence: &BTreeSet<usize>) -> Vec<usize> {
+    let is_evidence = |index: &usize| evidence.contains(index);
+    let mut indices: Vec<usize> = (0..events.len())
+        .filter(|index| is_evidence(index) || !is_routine(&events[*index].2))
+        .collect();
+    indices.sort_by_key(|index| events[*index].0);
+
+    let first = indices
+        .iter()
+        .position(|index| is_evidence(index) || matches!(events[*index].2, What::Struck));
+    if let Some(last) = indices.iter().rposition(is_evidence) {
+        indices.truncate(last + 1 + CONTEXT_EVENTS);
+    }
+    let start = first.unwrap_or_default().saturating_sub(CONTEXT_EVENTS);
+    let window = &indices[start..];
+
+    let middle = SHOWN_MAX / 2..window.len().saturating_sub(SHOWN_MAX / 2);
+    window
+        .iter()
+        .enumerate()
+        .filter(|(position, index)| !middle.contains(position) || is_evidence(index))
+        .map(|(_, index)| *index)
+        .collect()
+}
+
+/// Returns whether an event is too frequent to be useful as context.
+fn is_routine(what: &What) -> bool {
+    match what {
+        What::Lock(lock) => matches!(lock.step, Step::Called { .. } | Step::Returned),
+        what => matches!(what, What::Call(_) | What::Work(_) | What::Look { .. }),
+    }
+}
+
+fn describe(what: &What) -> String {
     match what {
         What::Call(call) => {
             let order = call
@@ -83,7 +93,7 @@ fn say(what: &What) -> String {
                 .map(|order| format!(", order {order}"))
                 .unwrap_or_default();
             format!(
-                "{} asks with key {}, and the answer is {:?}{order}",
+                "purchase by {} with key {}: {:?}{order}",
                 call.user, call.key, call.answer
             )
         }
@@ -95,7 +105,7 @@ fn say(what: &What) -> String {
         }) => {
             format!(
                 "{kind} of {order}: {}",
-                if *is_done { "done" } else { "refused" }
+                if *is_done { "succeeded" } else { "failed" }
             )
         }
         What::Write(StockWrite {
@@ -110,40 +120,42 @@ fn say(what: &What) -> String {
         What::Lock(LockStep { owner, step, .. }) => {
             let owner = owner.get(..8).unwrap_or(owner);
             match step {
-                Step::Called { .. } => format!("{owner} calls for the lock"),
-                Step::Returned => format!("{owner} has its answer"),
+                Step::Called { .. } => format!("{owner} called acquire"),
+                Step::Returned => format!("{owner} returned from acquire"),
                 Step::Granted {
                     token: Some(token), ..
-                } => format!("{owner} has the lock, token {token}"),
-                Step::Granted { token: None, .. } => format!("{owner} has the lock"),
-                Step::Asked => format!("{owner} asks for the lock"),
-                Step::Renewed { .. } => format!("{owner} has renewed its lease"),
-                Step::Lost => format!("{owner} has lost the lock"),
-                Step::Released => format!("{owner} gives the lock back"),
+                } => format!("{owner} acquired the lock, token {token}"),
+                Step::Granted { token: None, .. } => format!("{owner} acquired the lock"),
+                Step::Asked => format!("{owner} requested the lock"),
+                Step::Renewed { .. } => format!("{owner} renewed its lease"),
+                Step::Lost => format!("{owner} lost the lock"),
+                Step::Released => format!("{owner} released the lock"),
             }
         }
         What::Cell(cell) => format!("{}: {}", cell.name, cell.why),
-        What::Struck => "THE FAULT STRIKES".to_string(),
-        What::Healed => "it is put right, and the buyer goes on".to_string(),
-        What::Fault(said) => said.to_string(),
+        What::Struck => "FAULT INJECTED".to_string(),
+        What::Healed => "fault ended; the victim continues".to_string(),
+        What::Fault(note) => note.to_string(),
         What::Landed {
             sold,
             waiting,
             oversold,
             ..
         } => {
-            format!("rivals bought {sold}, {waiting} wait, {oversold} must be oversold")
+            format!("rivals bought {sold}, {waiting} blocked; expecting {oversold} oversold")
         }
-        What::Stock { total, available } => format!("in the end {available} of {total} are left"),
+        What::Stock { total, available } => {
+            format!("final stock: {available} of {total} available")
+        }
         What::Gate { left, holds } => {
-            format!("in the end the gate has {left} left, and {holds} that are not booked")
+            format!("final gate state: {left} available, {holds} reservations without an order")
         }
         What::Order {
             user, state, units, ..
-        } => format!("in the end the order of {user} is {state}, {units} units"),
+        } => format!("final order of {user}: {state}, {units} units"),
         What::Phase(phase) => format!("{phase:?}"),
-        What::Died => "ended, though nothing had ended it".to_string(),
-        What::Work(_) | What::Look { .. } => "worked".to_string(),
-        What::End => "the end".to_string(),
+        What::Died => "exited unexpectedly".to_string(),
+        What::Work(_) | What::Look { .. } => "measurement".to_string(),
+        What::End => "end of journal".to_string(),
     }
 }

@@ -1,5 +1,16 @@
-//! The matrix of faults: strategy, fault, guard and point, with what must come of each, written before any run.
+//! The fault matrix: every fault scenario and its expected outcome.
+//!
+//! A scenario, or *cell*, combines a fault, a strategy, a guard and an injection point. A proxy
+//! holds one request or response of a service process (the *victim*) at that point. The harness
+//! injects the fault, lets other clients (the *rivals*) buy through a second process, and then lets
+//! the victim continue.
 
+mod plan;
+mod runner;
+pub(super) mod scenario;
+mod strategies;
+
+// Each of these modules defines faults that are listed in `ALL`.
 mod clock_step;
 mod db_restart;
 mod db_slow;
@@ -22,25 +33,33 @@ mod script_flush;
 mod zk_leader_kill;
 mod zk_node_deleted;
 
-use std::collections::HashSet;
-use std::path::Path;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 
 use self::Expect::{Holds, KeepsOut, Oversells, Survives};
 use self::Profile::{Full, Quick};
-use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::compare::{begin, describe};
-use crate::harness::bench::stage::{self, Stage};
-use crate::harness::lab::tap::Point;
-use crate::harness::lab::{Lab, LabError};
-use crate::harness::server::postgres::POSTGRES;
+use self::strategies::Strategies::{self, Except, Matching, Only};
+use self::strategies::{ALL_GATES, ALL_LOCKS, IN_DATABASE, RENEWED_LOCKS};
+use crate::domain::activity::Guard::{self, Fence, Lease, None as Unguarded};
+use crate::domain::strategy::StrategyKind::{
+    self, DbAdvisory, DbConditionalUpdate, DbForUpdate, DbUniqueInsert, DbVersion, RedisLua,
+    RedisSetNx, RedisWatch, Redlock, Zookeeper,
+};
+use crate::domain::strategy::{Family, Renewal, Spec};
+use crate::harness::bench::plan::guard_name;
+use crate::harness::bench::testbed::Stage;
+use crate::harness::lab::LabError;
+use crate::harness::lab::tap::{NOTHING, Point};
 use crate::service::store::tag;
 
-/// A new fault is a file and its line here.
+pub use self::plan::FaultPlan;
+pub use self::runner::{play, run};
+pub use self::strategies::{GATES, LOCKS};
+pub use crate::harness::bench::testbed::{Setup, Way};
+
+/// All faults, in the order in which they run.
 const ALL: &[&Fault] = &[
     &holder_pause::HOLDER_PAUSE,
     &holder_pause::LONG_PAUSE,
@@ -73,39 +92,45 @@ const ALL: &[&Fault] = &[
     &planted::CONSTANT_TOKEN,
 ];
 
-/// Stages that play at the same time. They wait for leases most of it.
-const STAGES_MAX: usize = 4;
-
+/// A fault, with the hooks that inject it and the outcomes that are expected.
 #[derive(Debug)]
 pub struct Fault {
+    /// The first component of the names of its cells.
     pub name: &'static str,
+    /// The scenarios in which the fault is injected.
     pub cells: &'static [Cells],
+    /// The testbed configuration that the fault needs.
     pub setup: Setup,
+    /// The lease that the activity requests for its lock.
     pub lease_ms: u64,
-    /// What checks find, whether it oversells or not.
+    /// The ids of invariants that must be violated, whether or not the cell oversells.
     pub breaks: &'static [&'static str],
-    /// Whether holders renew their lease while they work.
+    /// Whether holders renew their lease during the critical section.
     pub is_renewed: bool,
-    /// For how many leases it lasts at least.
+    /// The duration of the fault in leases. The harness caps it below the statement timeout.
     pub leases: u32,
-    /// Once it and a lease are over, the next unit is sold within this, on a busy machine too.
+    /// The time allowed for the next sale after the fault and one lease have ended. It includes a
+    /// margin for a busy machine.
     pub recovery: Duration,
-    /// How long a unit may be kept for a victim that is gone. Whatever comes back then has to be sold.
+    /// How long stock may stay reserved for a victim that has failed. Stock that is released by
+    /// then must still be sold.
     pub keeps_units: Duration,
-    /// Before the victim comes.
-    pub prepare: for<'a> fn(&'a Stage) -> Striking<'a, ()>,
-    /// What is seen from outside the victim. It has landed if that is another before it struck than before it heals.
-    pub witness: for<'a> fn(&'a Stage) -> Striking<'a, String>,
-    /// Strikes while the victim stands at its point.
-    pub strike: for<'a> fn(&'a Stage) -> Striking<'a, ()>,
-    /// Puts it right, before the victim goes on. A server that is still dead is started after the sale.
-    pub heal: for<'a> fn(&'a Stage) -> Striking<'a, ()>,
+    /// Runs before the victim sends its request.
+    pub prepare: for<'a> fn(&'a Stage) -> HookFuture<'a, ()>,
+    /// Observes the fault from outside the victim. The fault is confirmed only if the results
+    /// before injection and before recovery differ.
+    pub witness: for<'a> fn(&'a Stage) -> HookFuture<'a, String>,
+    /// Injects the fault while the victim is held at the injection point.
+    pub strike: for<'a> fn(&'a Stage) -> HookFuture<'a, ()>,
+    /// Ends the fault before the victim continues. Servers that are still down restart after the
+    /// sale.
+    pub heal: for<'a> fn(&'a Stage) -> HookFuture<'a, ()>,
 }
 
-type Striking<'a, T> = BoxFuture<'a, Result<T, LabError>>;
+type HookFuture<'a, T> = BoxFuture<'a, Result<T, LabError>>;
 
-/// What most faults have in common.
-const FAULT: Fault = Fault {
+/// The settings that most faults share.
+const DEFAULTS: Fault = Fault {
     name: "",
     cells: &[],
     setup: Setup::Plain,
@@ -116,86 +141,74 @@ const FAULT: Fault = Fault {
     recovery: Duration::from_secs(4),
     keeps_units: Duration::ZERO,
     prepare: |_| Box::pin(async { Ok(()) }),
-    witness: |stage| Box::pin(stage.holder()),
+    witness: |testbed| Box::pin(testbed.holder()),
     strike: |_| Box::pin(async { Ok(()) }),
     heal: |_| Box::pin(async { Ok(()) }),
 };
 
-/// What those have in common in which a lock's server forgets. They strike before the first renewal, which would find
-/// the lock gone.
-const FORGETTING: Fault = Fault {
+/// The defaults for faults in which a lock server loses state. The long lease lets the scenario
+/// finish before the first renewal, which would detect the loss.
+const STATE_LOSS: Fault = Fault {
     lease_ms: 10_000,
-    ..FAULT
+    ..DEFAULTS
 };
 
-/// How the servers are started.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Setup {
-    Plain,
-    /// With a wall clock that can be set.
-    OwnClock,
-    /// ZooKeeper on three nodes.
-    Ensemble,
-    /// With a Redis that follows the first one.
-    Replica,
-    /// With a mistake in the victim's service.
-    Planted(&'static str),
-}
-
-/// What a fault has to do to some strategies, under each of these guards.
+/// The expected outcome of a fault for every combination of some strategies and guards.
 #[derive(Debug)]
 pub struct Cells {
     profile: Profile,
-    strategies: &'static [&'static str],
-    guards: &'static [&'static str],
+    strategies: Strategies,
+    guards: &'static [Guard],
+    /// The injection point.
     pub at: Place,
+    /// The expected effect on the sale.
     pub expect: Expect,
-    /// What the server has to say to the victim's request, if that is certain.
+    /// The expected response to the held request, as a PostgreSQL command tag. If empty, any
+    /// response is accepted.
     pub answer: &'static str,
+    /// The reason for the outcome, as shown in the report.
     pub why: &'static str,
 }
 
+/// The part of the matrix to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// Each fault at the point that says most
+    /// Each fault at its most revealing injection point
     Quick,
-    /// All cells
+    /// Every scenario
     Full,
 }
 
+/// The expected effect of a fault on the sale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Expect {
-    /// As many units are oversold as rivals bought, or were about to.
+    /// One unit is oversold for each rival that bought during the fault or was blocked on the stock
+    /// row.
     Oversells,
-    /// Nothing is oversold, though rivals bought or were about to.
+    /// Nothing is oversold, although at least one rival bought or was blocked on the stock row.
     Holds,
-    /// Nothing is oversold, whoever buys meanwhile.
+    /// Nothing is oversold, whether or not rivals buy during the fault.
     Survives,
-    /// No other buyer gets a unit while it lasts.
+    /// No rival buys during the fault.
     KeepsOut,
 }
 
-/// Where the victim stands.
+/// An injection point: the message at which a proxy holds the victim.
 #[derive(Debug, Clone, Copy)]
 pub struct Place {
+    /// The last component of a cell's name.
     pub name: &'static str,
+    /// The connections to watch.
     pub on: Way,
+    /// The request or response to hold.
     pub point: Point,
-}
-
-/// A way on which the victim's requests go.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
-    Database,
-    /// To so many of the lock's servers.
-    Locks(usize),
 }
 
 const fn cells(
     profile: Profile,
-    strategies: &'static [&'static str],
-    guards: &'static [&'static str],
+    strategies: Strategies,
+    guards: &'static [Guard],
     at: Place,
     expect: Expect,
     answer: &'static str,
@@ -220,216 +233,74 @@ const fn in_database(name: &'static str, point: Point) -> Place {
     }
 }
 
-/// Before the victim has anything that others could wait for.
-const LOOK: Place = in_database("look", Point::Request(&[tag::FIND_ORDERS]));
+/// The value of [`Cells::answer`] that accepts every response.
+const ANY_RESPONSE: &str = "";
+
+/// The pre-check, during which the victim holds nothing that could block others.
+const PRE_CHECK: Place = in_database("look", Point::Request(&[tag::FIND_ORDERS]));
+/// The stock write of a purchase.
 const WRITE: Place = in_database("write", Point::Request(&[tag::WRITE_STOCK]));
-/// The victim cancels an order.
+/// The stock write of a cancellation. At this point the victim cancels an order instead of buying.
 pub const CLOSE: Place = in_database("close", WRITE.point);
+/// The victim has sent COMMIT, but the database has not received it.
 const COMMIT: Place = in_database("commit", Point::Request(&[tag::WRITE_STOCK, tag::COMMIT]));
-/// Carried out, and not answered.
+/// The database has committed, but the victim has not received the response.
 const COMMITTED: Place = in_database("committed", Point::Answer(&[tag::WRITE_STOCK, tag::COMMIT]));
 
-/// With a lock that another than the stock's row keeps.
-pub const LOCKS: &[&str] = &[
-    "redis-set-nx",
-    "redlock",
-    "rslock",
-    "zookeeper",
-    "etcd",
-    "db-unique-insert",
-];
-/// Those that renew their leases.
-const RENEWED: &[&str] = &[
-    "redis-set-nx",
-    "redlock",
-    "zookeeper",
-    "etcd",
-    "db-unique-insert",
-];
-pub const GATES: &[&str] = &["redis-lua", "redis-watch"];
-const IN_DATABASE: &[&str] = &[
-    "db-conditional-update",
-    "db-version",
-    "db-for-update",
-    "db-advisory",
-];
-/// Of strategies that have none.
-const UNGUARDED: &[&str] = &["none"];
-
-#[derive(Debug, clap::Args, Serialize, Deserialize)]
-pub struct FaultPlan {
-    /// Cells to play, as FAULT, FAULT.STRATEGY, FAULT.STRATEGY.GUARD or FAULT.STRATEGY.GUARD.POINT; all unless some are named
-    #[arg(value_parser = known_cell)]
-    pub only: Vec<String>,
-    /// Strategies to try them on; all unless some are named
-    #[arg(long, value_delimiter = ',')]
-    pub strategies: Vec<StrategyKind>,
-    /// How many of the cells; of a name that has none in it, all
-    #[arg(long, value_enum, default_value = "quick")]
-    pub profile: Profile,
-    /// Strikes nothing, once for each fault: then no cell may say that it landed
-    #[arg(long, hide = true)]
-    pub spare: bool,
-}
-
-/// One cell of the matrix.
+/// One scenario of the fault matrix.
 #[derive(Debug, Clone, Copy)]
 pub struct Cell {
+    /// The fault to inject.
     pub fault: &'static Fault,
+    /// The name of the strategy under test.
     pub strategy: &'static str,
+    /// The name of the activity's guard.
     pub guard: &'static str,
+    /// The injection point and the expected outcome.
     pub of: &'static Cells,
 }
 
 impl Cell {
-    /// Such as `holder_pause.redis-set-nx.fence.write`.
+    /// Returns the unique name, such as `holder_pause.redis-set-nx.fence.write`.
     pub fn name(&self) -> String {
         [self.fault.name, self.strategy, self.guard, self.of.at.name].join(".")
+    }
+
+    fn spec(&self) -> Option<Spec> {
+        self.strategy.parse().ok().map(StrategyKind::spec)
     }
 }
 
 fn all() -> impl Iterator<Item = Cell> {
-    let cells = ALL
-        .iter()
-        .flat_map(|fault| fault.cells.iter().map(move |of| (*fault, of)));
-    cells.flat_map(|(fault, of)| {
-        let guarded = of
-            .strategies
-            .iter()
-            .flat_map(|strategy| of.guards.iter().map(move |guard| (strategy, guard)));
-        guarded.map(move |(strategy, guard)| Cell {
-            fault,
-            strategy,
-            guard,
-            of,
-        })
-    })
+    let mut cells = Vec::new();
+    for &fault in ALL {
+        for of in fault.cells {
+            for strategy in of.strategies.resolve() {
+                cells.extend(of.guards.iter().map(|&guard| Cell {
+                    fault,
+                    strategy: strategy.into(),
+                    guard: guard_name(guard),
+                    of,
+                }));
+            }
+        }
+    }
+    cells.into_iter()
 }
 
-/// The names of the quick cells that show what a strategy guarantees as it is by default.
+/// Returns the names of the quick cells in which `strategy`, with its default guard, must not
+/// oversell.
 pub fn cells_that_hold(strategy: StrategyKind) -> Vec<String> {
-    let guard = if strategy.has_lock() { "fence" } else { "none" };
-    let is_its = |cell: &Cell| {
+    let guard = guard_name(if strategy.has_lock() {
+        Fence
+    } else {
+        Unguarded
+    });
+    let is_evidence = |cell: &Cell| {
         let is_default = cell.strategy == <&str>::from(strategy) && cell.guard == guard;
         is_default && cell.of.profile == Profile::Quick && cell.of.expect != Expect::Oversells
     };
-    all().filter(is_its).map(|cell| cell.name()).collect()
-}
-
-/// Whether a name means a cell: its own, or the beginning of it.
-fn means(name: &str, cell: &Cell) -> bool {
-    let own = cell.name();
-    own.strip_prefix(name)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
-}
-
-fn known_cell(name: &str) -> Result<String, String> {
-    if all().any(|cell| means(name, &cell)) {
-        return Ok(name.to_string());
-    }
-    let faults: Vec<_> = ALL.iter().map(|fault| fault.name).collect();
-    Err(format!(
-        "there is no such cell; the faults are {}",
-        faults.join(", ")
-    ))
-}
-
-impl FaultPlan {
-    /// What tells a lock with a guard from one without.
-    pub fn holder_pause(strategies: Vec<StrategyKind>) -> Self {
-        let only = vec![holder_pause::HOLDER_PAUSE.name.to_string()];
-        Self {
-            only,
-            strategies,
-            profile: Profile::Quick,
-            spare: false,
-        }
-    }
-
-    pub fn cells(&self) -> Vec<Cell> {
-        let its = || {
-            let is_its = |s: &StrategyKind, cell: &Cell| cell.strategy == <&str>::from(s);
-            all().filter(move |cell| {
-                self.strategies.is_empty() || self.strategies.iter().any(|s| is_its(s, cell))
-            })
-        };
-        let is_in_profile =
-            |cell: &Cell| self.profile == Profile::Full || cell.of.profile == Profile::Quick;
-        // Who names what the profile has nothing of wants it all the same.
-        let is_left_out =
-            |name: &str| !its().any(|cell| means(name, &cell) && is_in_profile(&cell));
-        let is_asked = |cell: &Cell| match self.only.as_slice() {
-            [] => is_in_profile(cell),
-            names => names
-                .iter()
-                .any(|name| means(name, cell) && (is_in_profile(cell) || is_left_out(name))),
-        };
-        let mut spared = HashSet::new();
-        its()
-            .filter(is_asked)
-            .filter(|cell| !self.spare || spared.insert(cell.fault.name))
-            .collect()
-    }
-}
-
-pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    if plan.cells().is_empty() {
-        return Err(std::io::Error::other("these strategies have no such cell").into());
-    }
-    begin(out, plan)?;
-    let lab = Lab::new()?;
-    describe(out, &[lab.start(&POSTGRES, &[]).await?]).await?;
-    play(&lab, plan, out).await
-}
-
-/// Nothing breaks on a stage that is spared: a strategy may have several.
-const SPARED_MAX: usize = 6;
-
-/// Plays the cells of a plan. Each strategy has a stage of its own, with servers that only it breaks; some of them
-/// play at the same time.
-pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    let mut stages: Vec<(Setup, Vec<(usize, Cell)>)> = Vec::new();
-    for (n, cell) in plan.cells().into_iter().enumerate() {
-        let its = if plan.spare {
-            Setup::Plain
-        } else {
-            cell.fault.setup
-        };
-        let is_its = |(setup, cells): &&mut (Setup, Vec<(usize, Cell)>)| {
-            let has_room = !plan.spare || cells.len() < SPARED_MAX;
-            *setup == its && cells[0].1.strategy == cell.strategy && has_room
-        };
-        match stages.iter_mut().find(is_its) {
-            Some((_, cells)) => cells.push((n, cell)),
-            None => stages.push((its, vec![(n, cell)])),
-        }
-    }
-    // The longest first, so that none is left alone in the end.
-    stages.sort_by_key(|(_, cells)| std::cmp::Reverse(cells.len()));
-    let file = |n: usize| out.join(format!("fault-{n:03}.jsonl"));
-    let played = stages.into_iter().map(|(setup, cells)| async move {
-        let mut stage = match Stage::open(lab, cells[0].1.strategy, setup).await {
-            Ok(stage) => stage,
-            // Without its servers, a strategy is unknown; the others are not.
-            Err(why) => {
-                return cells
-                    .iter()
-                    .try_for_each(|(n, cell)| Ok(stage::give_up(cell, &why, &file(*n))?));
-            }
-        };
-        for (n, cell) in cells {
-            // On a busy machine, a victim may give up before all is in place.
-            if !stage.play_to_file(&cell, plan.spare, &file(n)).await? && !plan.spare {
-                stage.play_to_file(&cell, plan.spare, &file(n)).await?;
-            }
-        }
-        stage.close().await;
-        Ok(())
-    });
-    stream::iter(played)
-        .buffer_unordered(STAGES_MAX)
-        .try_collect()
-        .await
+    all().filter(is_evidence).map(|cell| cell.name()).collect()
 }
 
 #[cfg(test)]
@@ -439,16 +310,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_cell_has_a_name_of_its_own() {
-        let names: Vec<_> = all().map(|cell| cell.name()).collect();
-        let unique: HashSet<_> = names.iter().collect();
-        assert_eq!(unique.len(), names.len(), "{names:#?}");
-        known_cell("holder_pause.redis-set-nx").unwrap();
-        known_cell("holder_pause.redis").unwrap_err();
-    }
-
-    #[test]
-    fn every_strategy_shows_what_it_guarantees() {
+    fn published_evidence_matches_the_matrix() {
         for strategy in StrategyKind::iter().filter(|strategy| *strategy != StrategyKind::NoLock) {
             assert!(cells_that_hold(strategy).len() > 2, "{strategy}");
             let published: Vec<_> = strategy.evidence().collect();
@@ -458,25 +320,5 @@ mod tests {
                 "update src/domain/strategy/evidence.txt"
             );
         }
-    }
-
-    #[test]
-    fn a_cell_is_found_by_its_name() {
-        let plan = |only: &[&str], profile| {
-            let only = only.iter().map(|name| name.to_string()).collect();
-            FaultPlan {
-                only,
-                strategies: Vec::new(),
-                profile,
-                spare: false,
-            }
-            .cells()
-            .len()
-        };
-        assert_eq!(
-            plan(&["holder_pause.redis-set-nx.lease.commit"], Profile::Quick),
-            1
-        );
-        assert!(plan(&[], Profile::Quick) < plan(&[], Profile::Full));
     }
 }

@@ -1,177 +1,144 @@
-//! Every figure of a report, one row each: its name, what it says, and how it follows from a trial.
+//! The metrics ("figures") of a report, and how each is computed from the history of a trial.
 
-use std::collections::BTreeMap;
+mod cost;
+
+use std::collections::{BTreeMap, HashSet};
 
 use crate::harness::bench::buyers::{STAIR, rate_at};
 use crate::harness::bench::holds::HOLDS;
 use crate::harness::bench::impact::IMPACT;
 use crate::harness::bench::journal::Answer::{Accepted, Booked, Busy, Open, SoldOut, Unexpected};
 use crate::harness::bench::journal::{Answer, Call, Event, Phase, What};
-use crate::harness::bench::plan::{Arrivals, Database, servers_of};
+use crate::harness::bench::metric::Part::{Count, Mean, Quantile};
+use crate::harness::bench::plan::Arrivals;
 use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
 
-#[derive(Debug, Clone, Copy)]
-pub struct Figure {
-    /// In report.json. Ends with the unit.
-    pub name: &'static str,
-    /// The column's head.
-    pub head: &'static str,
-    pub of: fn(&Seen) -> Part,
-}
+pub use self::cost::COST;
+pub use crate::harness::bench::metric::{Figure, Part, row};
 
-/// What one trial says, and by that how the trials of a row are put together.
-#[derive(Debug)]
-pub enum Part {
-    /// The mean over blocks, with its interval. A row in which one trial has none has no figure: what did not sell out
-    /// would only make the rest look better.
-    Mean(Option<f64>),
-    /// The mean of the blocks' quantiles, if there are enough samples in all.
-    Quantile(f64, Vec<f64>),
-    /// The sum.
-    Count(usize),
-}
+/// A rate is sustained only if the `SLO_QUANTILE` of latency is within this limit.
+const SLO_LATENCY_MS: f64 = 250.0;
+const SLO_QUANTILE: f64 = 0.99;
+/// The fraction of a step's arrivals that must complete during it. Below this, the queue grows.
+const COMPLETED_MIN: f64 = 0.95;
 
-use Part::{Count, Mean, Quantile};
-
-pub const fn row(name: &'static str, head: &'static str, of: fn(&Seen) -> Part) -> Figure {
-    Figure { name, head, of }
-}
-
-/// The servers that keep buyers apart beside the database.
-const LOCK_SERVERS: &[&str] = &["redis", "redlock", "zookeeper", "etcd"];
-
-/// A strategy keeps up with a rate if this many of 100 buyers wait no longer.
-const WAIT_MAX_MS: f64 = 250.0;
-const KEPT_UP: f64 = 0.99;
-/// With fewer answers than this share of a second's arrivals, the queue grows.
-const ANSWERED_MIN: f64 = 0.95;
-
-/// Of a crowd that waits for answers.
-#[rustfmt::skip]
+/// The throughput metrics of closed-loop trials.
 pub const SPEED: &[Figure] = &[
-    row("selling_rate_per_s",  "orders/s until sold out", |s| Mean(s.selling_s().map(|time_s| s.booked() / time_s))),
-    row("time_to_sell_out_s",  "s to sell out",           |s| Mean(s.selling_s())),
-    row("accepted_per_s",      "accepted/s",              |s| Mean(accepted_per_s(s))),
-    row("answers_per_s_after", "refusals/s after that",   |s| Mean(s.refused_per_s())),
-    row("fairness",            "fairness of waits",       |s| Mean(fairness(&s.waits()))),
-    row("look_p50_ms",         "product page: p50 ms",    |s| Quantile(0.50, looks(s))),
+    row("selling_rate_per_s", "orders/s until sold out", |history| {
+        Mean(throughput(history))
+    }),
+    row("time_to_sell_out_s", "s to sell out", |history| {
+        Mean(history.selling_s())
+    }),
+    row("accepted_per_s", "accepted/s", |history| {
+        Mean(accepted_per_s(history))
+    }),
+    row("answers_per_s_after", "refusals/s after that", |history| {
+        Mean(history.refused_per_s())
+    }),
+    row("fairness", "fairness of waits", |history| {
+        Mean(fairness(&history.waits()))
+    }),
+    row("look_p50_ms", "product page: p50 ms", |history| {
+        Quantile(0.50, page_latencies_ms(history))
+    }),
 ];
 
-/// Of buyers who come at a rate. A crowd that waits for answers hides how long they take.
-#[rustfmt::skip]
+/// The latency metrics of open-loop trials. In a closed loop, coordinated omission would hide
+/// stalls.
 pub const LATENCY: &[Figure] = &[
-    row("offered_per_s",       "buyers/s",                |s| Mean(offered(s))),
-    row("booked_p50_ms",       "booked: p50 ms",          |s| Quantile(0.50, s.waits())),
-    row("booked_p90_ms",       "p90 ms",                  |s| Quantile(0.90, s.waits())),
-    row("booked_p99_ms",       "p99 ms",                  |s| Quantile(0.99, s.waits())),
-    row("service_p50_ms",      "without its queue: p50 ms", |s| Quantile(0.50, answers(s, Booked, |call| call.sent))),
-    row("service_p99_ms",      "without its queue: p99 ms", |s| Quantile(0.99, answers(s, Booked, |call| call.sent))),
-    row("accepted_p50_ms",     "accepted: p50 ms",        |s| Quantile(0.50, answers(s, Accepted, |call| call.due))),
-    row("refused_p50_ms",      "refused: p50 ms",         |s| Quantile(0.50, answers(s, SoldOut, |call| call.due))),
-    row("late_p99_ms",         "sent late: p99 ms",       |s| Mean(Some(stats::quantile(s.late(), 0.99)))),
-];
-
-/// Of buyers who become more each second.
-pub const CAPACITY: Figure = row("capacity_per_s", "orders/s at most", |s| Mean(capacity(s)));
-
-/// Everything but the buyers.
-const ALL_SERVERS: &[&str] = &[
-    "flashlock",
-    "postgres",
-    "mariadb",
-    "redis",
-    "redlock",
-    "zookeeper",
-    "etcd",
-];
-const DATABASES: &[&str] = &["postgres", "mariadb"];
-
-#[rustfmt::skip]
-pub const COST: &[Figure] = &[
-    row("cpu_us",              "CPU µs: all",             |s| match all_say(s) {
-        true => per_order(s, ALL_SERVERS, "cpu_us"),
-        false => Mean(None),
+    row("offered_per_s", "buyers/s", |history| {
+        Mean(offered(history))
     }),
-    row("service_cpu_us",      "service",                 |s| per_order(s, &["flashlock"], "cpu_us")),
-    row("database_cpu_us",     "database",                |s| per_order(s, DATABASES, "cpu_us")),
-    row("lock_server_cpu_us",  "lock server",             |s| per_order(s, LOCK_SERVERS, "cpu_us")),
-    row("lock_server_commands","its commands",            |s| match s.trial.strategy.as_str() {
-        "zookeeper" => per_order(s, LOCK_SERVERS, "zk_packets_received"),
-        "etcd" => per_order(s, LOCK_SERVERS, "grpc_received"),
-        _ => per_order(s, LOCK_SERVERS, "total_commands_processed"),
+    row("booked_p50_ms", "booked: p50 ms", |history| {
+        Quantile(0.50, history.waits())
     }),
-    row("log_bytes",           "bytes of log",            |s| per_order(s, DATABASES, "log_bytes")),
-    row("log_syncs",           "fsyncs",                  |s| match s.lasts_s(Phase::Selling) {
-        // A process of PostgreSQL reports its own once a second at most: a short sale has those of others.
-        Some(..5.0) if s.trial.database == Database::Postgres => Mean(None),
-        _ => per_order(s, DATABASES, "log_syncs"),
+    row("booked_p90_ms", "p90 ms", |history| {
+        Quantile(0.90, history.waits())
     }),
-    row("refusal_cpu_us",      "CPU µs of a refusal",     |s| {
-        let refused = s.calls_in(Phase::Refusing).filter(|(_, call)| call.answer == SoldOut).count() as f64;
-        let work = s.work(Phase::Refusing, ALL_SERVERS, "cpu_us").filter(|_| all_say(s));
-        Mean(work.map(|work| work / refused).filter(|cpu| cpu.is_normal()))
+    row("booked_p99_ms", "p99 ms", |history| {
+        Quantile(0.99, history.waits())
+    }),
+    row("service_p50_ms", "without its queue: p50 ms", |history| {
+        Quantile(0.50, latencies_ms(history, Booked, |call| call.sent))
+    }),
+    row("service_p99_ms", "without its queue: p99 ms", |history| {
+        Quantile(0.99, latencies_ms(history, Booked, |call| call.sent))
+    }),
+    row("accepted_p50_ms", "accepted: p50 ms", |history| {
+        Quantile(0.50, latencies_ms(history, Accepted, |call| call.due))
+    }),
+    row("refused_p50_ms", "refused: p50 ms", |history| {
+        Quantile(0.50, latencies_ms(history, SoldOut, |call| call.due))
+    }),
+    row("late_p99_ms", "sent late: p99 ms", |history| {
+        Mean(Some(stats::quantile(history.late(), 0.99)))
     }),
 ];
 
-#[rustfmt::skip]
+/// The highest sustained rate in a trial with a rising arrival rate.
+pub const CAPACITY: Figure = row("capacity_per_s", "orders/s at most", |history| {
+    Mean(capacity(history))
+});
+
+/// Counts of failed requests, and the CPU usage of the load generator.
 pub const ANSWERS: &[Figure] = &[
-    row("busy",                "busy",                    |s| Count(s.answers(Busy))),
-    row("unknown",             "unknown",                 |s| Count(s.answers(Open))),
-    row("unexpected",          "outside the contract",    |s| Count(s.answers(Unexpected))),
-    row("buyers_cores",        "cores of the buyers",     |s| Mean(buyers_cores(s))),
+    row("busy", "busy", |history| Count(history.answers(Busy))),
+    row("unknown", "unknown", |history| Count(history.answers(Open))),
+    row("unexpected", "outside the contract", |history| {
+        Count(history.answers(Unexpected))
+    }),
+    row("buyers_cores", "cores of the buyers", |history| {
+        Mean(generator_cores(history))
+    }),
 ];
 
+/// Returns all metrics.
 pub fn all() -> impl Iterator<Item = &'static Figure> {
     [SPEED, LATENCY, &[CAPACITY], COST, ANSWERS, IMPACT, HOLDS]
         .into_iter()
         .flatten()
 }
 
-/// Servers that are not the lab's do not say how much they work.
-fn all_say(seen: &Seen) -> bool {
-    let say = |names| seen.work(Phase::Selling, names, "cpu_us").is_some();
-    let has_lock_server = !servers_of(seen.trial.kind()).is_empty();
-    (seen.trial.database == Database::Sqlite || say(DATABASES))
-        && (!has_lock_server || say(LOCK_SERVERS))
+/// Returns the orders per second until the stock sold out.
+pub(super) fn throughput(history: &Seen) -> Option<f64> {
+    Some(history.booked() / history.selling_s()?)
 }
 
-fn per_order(seen: &Seen, names: &[&str], unit: &str) -> Part {
-    let work = seen
-        .work(Phase::Selling, names, unit)
-        .filter(|_| seen.is_sold_out());
-    Mean(work.map(|work| work / seen.booked()))
-}
-
-/// How many processor cores the buyers kept busy. They have one at most.
-fn buyers_cores(seen: &Seen) -> Option<f64> {
-    let cores =
-        seen.work(Phase::Selling, &["buyers"], "cpu_us")? / 1e6 / seen.lasts_s(Phase::Selling)?;
+/// Returns the average number of cores that the load generator used. It can use at most one.
+fn generator_cores(history: &Seen) -> Option<f64> {
+    let cores = history.work(Phase::Selling, &["buyers"], "cpu_us")?
+        / 1e6
+        / history.lasts_s(Phase::Selling)?;
     Some(cores).filter(|cores| cores.is_finite())
 }
 
-/// How long each of these answers took, in milliseconds, from when the purchase was due, or was sent.
-fn answers(seen: &Seen, answer: Answer, from: fn(&Call) -> u64) -> Vec<f64> {
+/// Returns the latencies in milliseconds of requests with this outcome, measured from the time that
+/// `from` selects.
+fn latencies_ms(history: &Seen, answer: Answer, from: fn(&Call) -> u64) -> Vec<f64> {
     let calls = [Phase::Selling, Phase::Refusing]
         .into_iter()
-        .flat_map(|phase| seen.calls_in(phase));
-    let of = calls.filter(|(_, call)| call.answer == answer);
-    of.map(|(at, call)| (at - from(call)) as f64 / 1e6)
+        .flat_map(|phase| history.calls_in(phase));
+    calls
+        .filter(|(_, call)| call.answer == answer)
+        .map(|(at, call)| (at - from(call)) as f64 / 1e6)
         .collect()
 }
 
-fn looks(seen: &Seen) -> Vec<f64> {
-    let look = |Event(at, _, what): &Event| match what {
+fn page_latencies_ms(history: &Seen) -> Vec<f64> {
+    let latency_ms = |Event(at, _, what): &Event| match what {
         What::Look { sent } => Some((at - sent) as f64 / 1e6),
         _ => None,
     };
-    seen.events.iter().filter_map(look).collect()
+    history.events.iter().filter_map(latency_ms).collect()
 }
 
-/// How fast a gate lets buyers in, whose orders are booked later.
-fn accepted_per_s(seen: &Seen) -> Option<f64> {
+/// Returns the rate at which a gate accepted purchases for asynchronous booking.
+fn accepted_per_s(history: &Seen) -> Option<f64> {
     let accepted = || {
-        seen.calls_in(Phase::Selling)
+        history
+            .calls_in(Phase::Selling)
             .filter(|(_, call)| call.answer == Accepted)
     };
     let time_ns =
@@ -179,62 +146,65 @@ fn accepted_per_s(seen: &Seen) -> Option<f64> {
     Some(accepted().count() as f64 / time_ns as f64 * 1e9)
 }
 
-/// Jain's index: 1 if all waited as long as each other, 1/n if one of n waited for all.
+/// Returns Jain's fairness index: 1 if all latencies are equal, and 1/n if only one of n buyers
+/// waited.
 fn fairness(waits: &[f64]) -> Option<f64> {
-    let (sum, squares) = waits.iter().fold((0.0, 0.0), |(sum, squares), wait| {
-        (sum + wait, squares + wait * wait)
-    });
+    let sum: f64 = waits.iter().sum();
+    let squares: f64 = waits.iter().map(|wait| wait * wait).sum();
     Some(sum * sum / squares / waits.len() as f64).filter(|index| index.is_finite())
 }
 
-/// Buyers a second, as they came.
-fn offered(seen: &Seen) -> Option<f64> {
-    let due = || seen.calls_in(Phase::Selling).map(|(_, call)| call.due);
-    let purchases: std::collections::HashSet<_> = seen
+/// Returns the offered load of an open-loop trial in purchases per second.
+fn offered(history: &Seen) -> Option<f64> {
+    let due = || history.calls_in(Phase::Selling).map(|(_, call)| call.due);
+    let purchases: HashSet<_> = history
         .calls_in(Phase::Selling)
         .map(|(_, call)| (&call.user, call.key))
         .collect();
     let time_s = (due().max()? - due().min()?) as f64 / 1e9;
-    seen.trial
+    history
+        .trial
         .rate
         .map(|_| purchases.len() as f64 / time_s)
         .filter(|rate| rate.is_finite())
 }
 
-/// The highest rate with which it kept up: waits are short, and the queue does not grow.
-fn capacity(seen: &Seen) -> Option<f64> {
-    let rate = seen
+/// Returns the highest rate of a ramp at which latency met its limit and the queue did not grow.
+pub(super) fn capacity(history: &Seen) -> Option<f64> {
+    let rate = history
         .trial
         .rate
-        .filter(|_| seen.trial.arrivals == Arrivals::Stairs)?;
-    let begun = seen
+        .filter(|_| history.trial.arrivals == Arrivals::Stairs)?;
+    let start = history
         .calls_in(Phase::Selling)
         .map(|(_, call)| call.due)
         .min()?;
-    let stair = |at: u64| ((at - begun) / STAIR.as_nanos() as u64) as u32;
+    let step = |at: u64| ((at - start) / STAIR.as_nanos() as u64) as u32;
+
     let mut waits: BTreeMap<u32, Vec<f64>> = BTreeMap::new();
-    let mut answered: BTreeMap<u32, f64> = BTreeMap::new();
-    for (at, call) in seen
+    let mut completed: BTreeMap<u32, f64> = BTreeMap::new();
+    for (at, call) in history
         .calls_in(Phase::Selling)
         .filter(|(_, call)| call.answer == Booked)
     {
         waits
-            .entry(stair(call.due))
+            .entry(step(call.due))
             .or_default()
             .push((at - call.due) as f64 / 1e6);
-        *answered.entry(stair(at)).or_default() += 1.0;
+        *completed.entry(step(at)).or_default() += 1.0;
     }
-    // The last one was not whole.
+    // The last step is incomplete.
     waits.pop_last();
-    let keeps_up = |(stair, waits): &(&u32, &Vec<f64>)| {
-        let answered = answered.get(stair).copied().unwrap_or_default();
-        stats::quantile((*waits).clone(), KEPT_UP) <= WAIT_MAX_MS
-            && answered >= ANSWERED_MIN * waits.len() as f64
+
+    let is_sustained = |(step, waits): &(&u32, &Vec<f64>)| {
+        let completed = completed.get(step).copied().unwrap_or_default();
+        stats::quantile((*waits).clone(), SLO_QUANTILE) <= SLO_LATENCY_MS
+            && completed >= COMPLETED_MIN * waits.len() as f64
     };
-    // With none, it is zero: left out, the other blocks would only look better.
-    let highest = waits.iter().rfind(keeps_up);
-    Some(highest.map_or(0.0, |(stair, _)| {
-        rate_at(Arrivals::Stairs, rate, STAIR * *stair)
+    // Report zero if no step was sustained. Omitting the trial would bias the mean upwards.
+    let highest = waits.iter().rfind(is_sustained);
+    Some(highest.map_or(0.0, |(step, _)| {
+        rate_at(Arrivals::Stairs, rate, STAIR * *step)
     }))
 }
 
@@ -243,10 +213,12 @@ mod tests {
     use super::*;
     use crate::harness::bench::plan::Trial;
 
-    /// A sale that is over with its last answer, of purchases that were due and answered at these milliseconds.
+    /// Builds a history from rows of user, scheduled time, response time and outcome. Times are in
+    /// milliseconds.
     fn sale(answers: &[(u64, u64, u64, Answer)]) -> Vec<Event> {
         let call = |&(user, due, at, answer): &(u64, u64, u64, Answer)| {
-            let (due, user) = (due * 1_000_000, format!("u{user}"));
+            let due = due * 1_000_000;
+            let user = format!("u{user}");
             let order = Some(format!("activity.{user}"));
             Event(
                 at * 1_000_000,
@@ -262,16 +234,16 @@ mod tests {
             )
         };
         let phase = |phase| Event(0, "buyers".into(), What::Phase(phase));
-        let begun = [phase(Phase::Selling)].into_iter();
-        begun
+        let start = [phase(Phase::Selling)].into_iter();
+        start
             .chain(answers.iter().map(call))
             .chain([phase(Phase::Over)])
             .collect()
     }
 
-    /// Who has to ask again is among the slowest, and who never gets an answer is the slowest of all.
+    /// Latency includes retries, and is infinite for a purchase that never completes.
     #[test]
-    fn the_slowest_buyers_count() {
+    fn latency_includes_retried_and_unfinished_purchases() {
         let answers = [
             (0, 0, 10, Booked),
             (1, 0, 5000, Open),
@@ -279,25 +251,26 @@ mod tests {
             (1, 0, 5010, Answer::Replayed),
             (3, 0, 5011, SoldOut),
         ];
-        let (trial, events) = (Trial::default(), sale(&answers));
-        let seen = Seen::new(&trial, &events);
-        let mut waits = seen.waits();
+        let trial = Trial::default();
+        let events = sale(&answers);
+        let history = Seen::new(&trial, &events);
+        let mut waits = history.waits();
         waits.sort_by(f64::total_cmp);
         assert_eq!(waits, [10.0, 5010.0, f64::INFINITY]);
-        assert_eq!(seen.selling_s(), Some(5.01));
+        assert_eq!(history.selling_s(), Some(5.01));
     }
 
-    /// 100 buyers in the first second, 120 in the next, 144, 172, 207: from the fourth on they wait too long.
+    /// The ramp has five steps, and latency exceeds the limit from the fourth step on.
     #[test]
-    fn capacity_is_the_last_rate_that_it_keeps_up_with() {
+    fn capacity_is_the_highest_sustained_rate() {
         let buyers = [100, 120, 144, 172, 207]
             .into_iter()
             .zip(0..)
-            .flat_map(|(count, stair)| {
-                let wait = if stair < 3 { 5 } else { 400 };
+            .flat_map(|(count, step)| {
+                let wait = if step < 3 { 5 } else { 400 };
                 (0..count).map(move |n| {
-                    let due = stair * 1000 + n * 1000 / count;
-                    (stair * 1000 + n, due, due + wait, Booked)
+                    let due = step * 1000 + n * 1000 / count;
+                    (step * 1000 + n, due, due + wait, Booked)
                 })
             });
         let trial = Trial {
@@ -311,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn fairness_is_one_if_all_wait_alike() {
+    fn equal_latencies_have_a_fairness_of_one() {
         assert_eq!(fairness(&[7.0; 5]), Some(1.0));
         assert_eq!(fairness(&[0.0, 0.0, 0.0, 9.0]), Some(0.25));
     }

@@ -1,134 +1,173 @@
-//! Who held the lock, and for how long, as the holders believed. Overlaps are figures and no verdict: what a fence is
-//! for is that a belief has no effect.
+//! Reconstructs the intervals in which clients believed that they held a lock.
+//!
+//! Overlapping intervals are a metric and not a violation: fencing does not stop a stale holder
+//! from believing that it has the lock, only from writing.
 
 use std::collections::HashMap;
 
-use crate::harness::bench::figure::Part::Mean;
-use crate::harness::bench::figure::{Figure, row};
+use crate::domain::activity::Guard;
 use crate::harness::bench::journal::{Event, LockStep, Step};
+use crate::harness::bench::metric::Part::Mean;
+use crate::harness::bench::metric::{Figure, row};
+use crate::harness::bench::plan::Trial;
 use crate::harness::bench::seen::Seen;
 
-#[rustfmt::skip]
+/// The metrics that are computed from lock events.
 pub const HOLDS: &[Figure] = &[
-    row("overlap_belief_ms",   "ms with two holders",        |s| Mean(figure(s, overlap_ms))),
-    row("overtaking_tokens",   "tokens out of order",        |s| Mean(figure(s, |holds| overtaking(holds).len() as f64))),
-    row("late_holds",          "holds past their deadline",  |s| Mean(figure(s, |holds| holds.iter().filter(|hold| hold.is_late).count() as f64))),
-    row("lock_wait_max_ms",    "longest wait for the lock, ms", |s| Mean(figure(s, wait_max_ms))),
+    row("overlap_belief_ms", "ms with two holders", |history| {
+        Mean(measure(history, overlap_ms))
+    }),
+    row("overtaking_tokens", "tokens out of order", |history| {
+        Mean(measure(history, |holds| overtaking(holds).len() as f64))
+    }),
+    row("late_holds", "holds past their deadline", |history| {
+        Mean(measure(history, |holds| {
+            holds.iter().filter(|hold| hold.is_late).count() as f64
+        }))
+    }),
+    row(
+        "lock_wait_max_ms",
+        "longest wait for the lock, ms",
+        |history| Mean(measure(history, wait_max_ms)),
+    ),
 ];
 
-/// From the answer that granted the lock until its holder gave it back, or knew that it was lost.
+/// One acquisition of a lock, as its holder observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hold {
+    /// When the lock was requested.
     pub asked: u64,
+    /// When the grant was received.
     pub granted: u64,
+    /// When the holder released the lock or learned that it was lost.
     pub ended: u64,
+    /// The fencing token, if the lock issues one.
     pub token: Option<i64>,
-    /// It ended after its lease, by its holder's own clock.
+    /// Whether the hold outlasted its lease, by the holder's own clock.
     pub is_late: bool,
 }
 
-/// All holds of a trial, in the order in which they were granted.
-pub fn holds(seen: &Seen) -> Vec<Hold> {
-    // Others go on until their process notices that the lease has ended.
-    let looks_at_clock = seen.trial.guard == "lease";
-    let mut asked: HashMap<&str, u64> = HashMap::new();
-    let mut open: HashMap<&str, (Hold, u64)> = HashMap::new();
-    let mut holds = Vec::new();
-    let end = |(mut hold, valid_until): (Hold, u64), at: u64| {
-        hold.is_late = at > valid_until;
-        hold.ended = if looks_at_clock {
-            at.min(valid_until)
+/// A hold that has not ended yet.
+struct OpenHold {
+    hold: Hold,
+    valid_until: u64,
+}
+
+impl OpenHold {
+    fn end(self, at: u64, trial: &Trial) -> Hold {
+        // With the guard `lease`, a holder checks its clock and so never acts after its lease.
+        // Other holders continue until their process notices the loss.
+        let ended = if trial.has_guard(Guard::Lease) {
+            at.min(self.valid_until)
         } else {
             at
+        };
+        Hold {
+            ended: ended.max(self.hold.granted),
+            is_late: at > self.valid_until,
+            ..self.hold
         }
-        .max(hold.granted);
-        hold
-    };
-    let steps = seen
+    }
+}
+
+/// Returns all holds of a trial in the order of their grants.
+pub fn holds(history: &Seen) -> Vec<Hold> {
+    let mut steps: Vec<_> = history
         .events
         .iter()
-        .filter_map(|Event(at, _, what)| Some((*at, what.try_as_lock_ref()?)));
-    let mut steps: Vec<_> = steps.collect();
+        .filter_map(|Event(at, _, what)| Some((*at, what.try_as_lock_ref()?)))
+        .collect();
     steps.sort_by_key(|(at, _)| *at);
-    let mut last = 0;
+    let last_event_at = steps.last().map_or(0, |(at, _)| *at);
+
+    let mut requested: HashMap<&str, u64> = HashMap::new();
+    let mut open: HashMap<&str, OpenHold> = HashMap::new();
+    let mut holds = Vec::new();
     for (at, LockStep { owner, step, .. }) in steps {
-        last = last.max(at);
+        let owner = owner.as_str();
         match *step {
             Step::Called { .. } | Step::Returned => {}
-            Step::Asked => drop(asked.insert(owner, at)),
+            Step::Asked => {
+                requested.insert(owner, at);
+            }
             Step::Granted { token, valid_until } => {
-                let asked = asked.remove(owner.as_str()).unwrap_or(at);
-                open.insert(
-                    owner,
-                    (
-                        Hold {
-                            asked,
-                            granted: at,
-                            ended: at,
-                            token,
-                            is_late: false,
-                        },
-                        valid_until,
-                    ),
-                );
+                let hold = Hold {
+                    asked: requested.remove(owner).unwrap_or(at),
+                    granted: at,
+                    ended: at,
+                    token,
+                    is_late: false,
+                };
+                open.insert(owner, OpenHold { hold, valid_until });
             }
             Step::Renewed { valid_until } => {
-                open.entry(owner)
-                    .and_modify(|(_, until)| *until = valid_until.max(*until));
+                if let Some(hold) = open.get_mut(owner) {
+                    hold.valid_until = hold.valid_until.max(valid_until);
+                }
             }
             Step::Lost | Step::Released => {
-                holds.extend(open.remove(owner.as_str()).map(|hold| end(hold, at)))
+                holds.extend(open.remove(owner).map(|hold| hold.end(at, history.trial)));
             }
         }
     }
-    // Whose process died held it until then at most, and its lease at most.
-    holds.extend(open.into_values().map(|hold| end(hold, last.min(hold.1))));
+
+    // The hold of a killed process ends with its lease or the journal, whichever is first.
+    for hold in open.into_values() {
+        let at = last_event_at.min(hold.valid_until);
+        holds.push(hold.end(at, history.trial));
+    }
     holds.sort_unstable_by_key(|hold| (hold.granted, hold.ended));
     holds
 }
 
-/// Nothing if the trial has no journal of its lock.
-fn figure(seen: &Seen, of: impl Fn(&[Hold]) -> f64) -> Option<f64> {
-    let holds = holds(seen);
+/// Computes a metric over the trial's holds, or returns `None` if none were recorded.
+fn measure(history: &Seen, of: impl Fn(&[Hold]) -> f64) -> Option<f64> {
+    let holds = holds(history);
     (!holds.is_empty()).then(|| of(&holds))
 }
 
-/// L1, L2: for how long two or more believed at the same time that they held the lock.
+/// Returns the total time during which two or more clients believed that they held the lock.
 pub fn overlap_ms(holds: &[Hold]) -> f64 {
     let begins = holds.iter().map(|hold| (hold.granted, 1));
-    let mut moves: Vec<(u64, i32)> = begins
+    let mut changes: Vec<(u64, i32)> = begins
         .chain(holds.iter().map(|hold| (hold.ended, -1)))
         .collect();
-    moves.sort_unstable();
-    let (mut holders, mut overlap, mut last) = (0, 0, 0);
-    for (at, change) in moves {
+    changes.sort_unstable();
+
+    let mut holders = 0;
+    let mut overlap = 0;
+    let mut last = 0;
+    for (at, change) in changes {
         overlap += if holders > 1 { at - last } else { 0 };
-        (holders, last) = (holders + change, at);
+        holders += change;
+        last = at;
     }
     overlap as f64 / 1e6
 }
 
-/// L3: those whose token is no higher than that of one that was granted before they asked.
+/// Returns the holds that violate token monotonicity (L3): their token does not exceed one that was
+/// granted before they were requested.
 pub fn overtaking(holds: &[Hold]) -> Vec<Hold> {
     let mut by_grant: Vec<(u64, i64)> = holds
         .iter()
         .filter_map(|hold| Some((hold.granted, hold.token?)))
         .collect();
     by_grant.sort_unstable();
-    let mut by_question = holds.to_vec();
-    by_question.sort_unstable_by_key(|hold| hold.asked);
+    let mut by_request = holds.to_vec();
+    by_request.sort_unstable_by_key(|hold| hold.asked);
+
     let mut granted = by_grant.into_iter().peekable();
     let mut highest = i64::MIN;
-    by_question.retain(|hold| {
+    by_request.retain(|hold| {
         while let Some((_, earlier)) = granted.next_if(|(at, _)| *at < hold.asked) {
             highest = highest.max(earlier);
         }
         hold.token.is_some_and(|token| token <= highest)
     });
-    by_question
+    by_request
 }
 
-/// The longest way from a question to its grant.
+/// Returns the longest time from a request to its grant.
 pub fn wait_max_ms(holds: &[Hold]) -> f64 {
     let waits = holds.iter().map(|hold| hold.granted - hold.asked);
     waits.max().unwrap_or_default() as f64 / 1e6
@@ -154,23 +193,28 @@ mod tests {
     }
 
     proptest! {
-        /// Beside what the definitions say, moment by moment and pair by pair.
+        /// Compares the sweep algorithms with brute-force versions of their definitions.
         #[test]
-        fn figures_are_what_they_say(holds in prop::collection::vec(hold(), 0..12)) {
-            let held_at = |at: u64| holds.iter().filter(|hold| (hold.granted..hold.ended).contains(&at)).count();
+        fn metrics_match_their_definitions(holds in prop::collection::vec(hold(), 0..12)) {
+            let held_at = |at: u64| {
+                holds.iter().filter(|hold| (hold.granted..hold.ended).contains(&at)).count()
+            };
             let overlap = (0..60).filter(|at| held_at(*at) > 1).count();
             prop_assert!((overlap_ms(&holds) * 1e6 - overlap as f64).abs() < 1e-6);
             let is_overtaken = |later: &Hold| {
                 let before = holds.iter().filter(|earlier| earlier.granted < later.asked);
-                before.filter_map(|earlier| earlier.token).any(|token| later.token.is_some_and(|own| own <= token))
+                before
+                    .filter_map(|earlier| earlier.token)
+                    .any(|token| later.token.is_some_and(|own| own <= token))
             };
-            prop_assert_eq!(overtaking(&holds).len(), holds.iter().filter(|hold| is_overtaken(hold)).count());
+            let overtaken = holds.iter().filter(|hold| is_overtaken(hold)).count();
+            prop_assert_eq!(overtaking(&holds).len(), overtaken);
         }
     }
 
-    /// A holder that slept through its lease, and another that was let in meanwhile.
+    /// Holder `a` pauses past its lease, and `b` acquires the lock before `a` notices.
     #[test]
-    fn a_sleeping_holder_overlaps() {
+    fn a_paused_holder_overlaps_with_its_successor() {
         let step = |at: u64, owner: &str, step| {
             let lock = LockStep {
                 name: "sale".to_string(),
@@ -192,7 +236,7 @@ mod tests {
             step(1601, "b", Step::Released),
         ];
         let overlap = |guard: &str| {
-            let trial = crate::harness::bench::plan::Trial {
+            let trial = Trial {
                 guard: guard.to_string(),
                 ..Default::default()
             };

@@ -1,4 +1,7 @@
-//! What was seen in a trial, one line per event. Verdicts and figures follow from these lines alone.
+//! The journal format: a JSON Lines file with the trial's parameters, followed by one event per
+//! line.
+//!
+//! All verdicts and metrics are computed from these files alone.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,173 +12,223 @@ use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
 
+use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::Trial;
 pub use crate::service::strategy::locked::record::{LockStep, Step, now};
 
 type Text = Cow<'static, str>;
 
-/// When (nanoseconds of CLOCK_MONOTONIC, which all processes of a machine share), by whom, and what.
+/// The line number of the first event in a journal file.
+pub(super) const FIRST_EVENT_LINE: usize = 2;
+
+/// A timestamp, the name of the observer, and the observation.
+///
+/// Timestamps are nanoseconds of `CLOCK_MONOTONIC`, which all processes on a machine share.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Event(pub u64, pub Text, pub What);
 
+/// The content of an event.
 #[derive(Debug, Clone, Serialize, Deserialize, strum::EnumTryAs)]
 #[serde(rename_all = "snake_case")]
 pub enum What {
-    /// Everything up to the next phase belongs to this one.
+    /// A phase begins. It lasts until the next phase begins.
     Phase(Phase),
-    /// A buyer's request for a unit, written when its answer came.
+    /// A purchase request has completed.
     Call(Call),
-    /// A buyer's request to pay or to cancel, written when its answer came.
+    /// A payment or cancellation request has completed, or an order has expired.
     Change(Change),
-    /// The product page was read while it sold.
+    /// A product page request, sent at `sent`, has succeeded.
     Look { sent: u64 },
-    /// Work that a server, or all services, or the buyers had done by then: processor time, commands, bytes of log.
+    /// The cumulative resource counters of one process, such as CPU time, commands and log bytes.
     Work(BTreeMap<Text, u64>),
-    /// What happened to a lock, as a service saw it.
+    /// A service process has observed a lock event.
     Lock(LockStep),
-    /// A write of the stock that was committed, as a trigger saw it.
+    /// A database trigger has recorded a committed stock write.
     Write(StockWrite),
-    /// A server or a service ended, though the trial did not end it.
+    /// A server or service process has exited unexpectedly.
     Died,
-    /// The cell of the matrix of faults that is played.
+    /// The trial runs this fault scenario.
     Cell(Cell),
-    /// The victim stands at its point, and the fault strikes.
+    /// The victim has reached the injection point, and the fault is injected.
     Struck,
-    /// It is put right, and the victim goes on.
+    /// The fault has ended, and the victim continues.
     Healed,
-    /// What a witness that is not the victim saw of a fault.
+    /// A note on the fault's outcome or on an independent observation of it.
     Fault(Text),
-    /// The fault hit where it was meant to: rivals have `sold` or are `waiting`, and so many units must be
-    /// oversold in the end. The database may have said something else to the victim than it had to.
+    /// An independent observation has confirmed the fault.
     Landed {
+        /// The number of units that rivals bought during the fault.
         sold: i64,
+        /// The number of transactions that were blocked when the fault ended.
         waiting: i64,
+        /// The number of units that must be oversold at the end of the sale.
         oversold: i64,
+        /// Whether the victim received the expected response, and rivals were excluded if they had
+        /// to be.
         is_answer_right: bool,
     },
-    /// A SKU, read from rest.
+    /// The final stock of one SKU.
     Stock { total: i64, available: i64 },
-    /// What the gate would still admit, and how many orders it has admitted that are not booked, read from rest.
+    /// The final state of the gate: its available units and its reservations without an order.
     Gate { left: i64, holds: i64 },
-    /// An order, read from rest; `units` by the ledger, `events` that wait in the outbox.
+    /// The final state of an order.
     Order {
         id: String,
         user: String,
         state: String,
         is_live: bool,
+        /// The net quantity that the stock ledger has deducted for the order.
         units: i64,
+        /// The number of the order's events in the outbox.
         events: i64,
     },
-    /// Nothing is missing before this line.
+    /// The last line of a complete journal.
     End,
 }
 
+/// A phase of the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// From the first click until it is sold out, and everybody who came until then has an answer.
+    /// Lasts until the stock is sold out and all pending requests have completed.
     Selling,
-    /// More buyers come.
+    /// The load continues against the sold-out activity.
     Refusing,
-    /// Some pay, some cancel, and what comes back is sold.
+    /// Some orders are paid and some cancelled, and the returned units are sold again.
     Returning,
-    /// All have their answers.
+    /// All requests have completed.
     Over,
 }
 
+/// One attempt to buy one unit.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Call {
-    /// When the buyer wanted to buy; a repeat was `sent` later.
+    /// The scheduled start of the purchase, which all its retries share.
     pub due: u64,
+    /// When this attempt was sent.
     pub sent: u64,
+    /// The buyer's id.
     pub user: String,
-    /// Of the Idempotency-Key: the same key is the same purchase.
+    /// The idempotency key. Attempts with the same user and key belong to one purchase.
     pub key: u8,
+    /// The outcome of this attempt.
     pub answer: Answer,
+    /// The order id in the response, if any.
     pub order: Option<String>,
 }
 
+/// An attempted state transition of an order.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Change {
+    /// When the request was first sent, or when the order expired.
     pub sent: u64,
-    /// `cancel`, `payments` or, by itself, `expiry`.
+    /// `cancel`, `payments` or `expiry`.
     pub kind: Text,
+    /// The order's id.
     pub order: String,
+    /// Whether the transition succeeded.
     pub is_done: bool,
 }
 
+impl Change {
+    // The values of `kind`. The first two are also the last segment of their API path.
+    pub(super) const CANCEL: &str = "cancel";
+    pub(super) const PAYMENT: &str = "payments";
+    pub(super) const EXPIRY: &str = "expiry";
+
+    pub(super) fn is_payment(&self) -> bool {
+        self.kind == Self::PAYMENT
+    }
+}
+
+/// The name and expectations of a fault scenario.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Cell {
-    /// Such as `holder_pause.redis-set-nx.fence.write`.
+    /// The scenario's name, such as `holder_pause.redis-set-nx.fence.write`.
     pub name: Text,
-    /// The checks that have to find something, and why, or why not.
+    /// The ids of the invariants that must be violated.
     pub breaks: Vec<Text>,
-    /// The next unit is sold within this, from the strike on.
+    /// The longest acceptable time from the injection to the next sale.
     pub recovery_ms_max: u64,
+    /// The reason for the expected outcome.
     pub why: Text,
 }
 
+/// A committed update of the available stock.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct StockWrite {
-    /// Units that were left before it, and after it.
+    /// The available units before the write.
     pub was: i64,
+    /// The available units after the write.
     pub became: i64,
-    /// Units that its orders took (below zero), or gave back.
+    /// The change that the transaction's orders justify: negative for purchases, positive for
+    /// returns.
     pub moved: i64,
-    /// Generation and token of the last who had claimed the stock.
+    /// The generation and fencing token in the stock row.
     pub fence: [i64; 2],
+    /// The users whose orders the transaction wrote, separated by commas.
     pub buyers: String,
 }
 
-/// What is certain after an answer.
+/// The outcome of a purchase request, as far as the client can know it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
+    /// The order was created.
     Booked,
-    /// A gate has let it in; booked later.
+    /// A gate has reserved the stock, and the order will be written asynchronously.
     Accepted,
+    /// An earlier request with the same idempotency key created the order.
     Replayed,
+    /// No stock is available.
     SoldOut,
+    /// The user already has a live order.
     AlreadyBought,
-    /// Nothing was sold; the same key may be sent again.
+    /// This attempt had no effect and can be retried with the same key.
     Busy,
-    /// It may have been booked: a timeout, a reset, `outcome-unknown`.
+    /// The outcome is indeterminate, after a timeout, a connection reset or `outcome-unknown`.
     Open,
-    /// Outside the contract.
+    /// The response violates the API contract.
     Unexpected,
 }
 
-/// The same clock at a moment in Unix milliseconds, as databases have it.
+impl Answer {
+    /// Returns whether the client should repeat the request with the same idempotency key.
+    pub(super) fn is_retryable(self) -> bool {
+        matches!(self, Self::Busy | Self::Open)
+    }
+}
+
+/// Converts a past time in Unix milliseconds, as the database stores it, to the clock of [`now`].
 pub fn then(unix_ms: i64) -> u64 {
     let age_ms = jiff::Timestamp::now().as_millisecond() - unix_ms;
     now().saturating_sub(u64::try_from(age_ms).unwrap_or_default() * 1_000_000)
 }
 
-/// The events of a trial that is under way.
+/// An in-memory buffer for the events of a running trial.
 #[derive(Debug, Default)]
 pub struct Journal(Mutex<Vec<Event>>);
 
 impl Journal {
+    /// Appends an event with the current time and the observer `by`.
     pub fn add(&self, by: impl Into<Text>, what: What) {
         self.add_event(Event(now(), by.into(), what));
     }
 
-    /// One that was written down elsewhere.
+    /// Appends an event that already has a timestamp.
     pub fn add_event(&self, event: Event) {
         self.0
             .lock()
-            .expect("nothing panics while it is held")
+            .expect("the mutex is not poisoned")
             .push(event);
     }
 
+    /// Returns a copy of the events in insertion order.
     pub fn events(&self) -> Vec<Event> {
-        self.0
-            .lock()
-            .expect("nothing panics while it is held")
-            .clone()
+        self.0.lock().expect("the mutex is not poisoned").clone()
     }
 
-    /// A trial's file has the trial in its first line, and is there as a whole or not at all.
+    /// Appends [`What::End`] and writes the journal to `path` atomically.
     pub fn write(&self, path: &Path, trial: &Trial) -> io::Result<()> {
         self.add("journal", What::End);
         let part = path.with_extension("part");
@@ -189,7 +242,7 @@ impl Journal {
     }
 }
 
-/// The files of trials in `dir`, in their order; or that one, if it is a file.
+/// Returns the journal files in `dir`, sorted by name. If `dir` is a file, returns only that file.
 pub fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     if dir.is_file() {
         return Ok(vec![dir.to_path_buf()]);
@@ -201,13 +254,45 @@ pub fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Every trial in `dir` with its events, in the order of the files. Of a file that is torn, what can be read.
+/// Reads the journals that [`files`] lists. A truncated journal yields the events before its first
+/// unreadable line.
+///
+/// # Errors
+///
+/// Fails if a file cannot be opened, or if its first line is not a trial with a known strategy.
 pub fn read(dir: &Path) -> io::Result<Vec<(Trial, Vec<Event>)>> {
-    let read = |path| {
-        let mut lines = BufReader::new(File::open(path)?).lines();
-        let trial = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
-        let events = lines.map_while(|line| serde_json::from_str(&line.ok()?).ok());
-        Ok((serde_json::from_str(&trial)?, events.collect()))
-    };
-    files(dir)?.iter().map(read).collect()
+    files(dir)?.iter().map(|path| read_file(path)).collect()
+}
+
+fn read_file(path: &Path) -> io::Result<(Trial, Vec<Event>)> {
+    let mut lines = BufReader::new(File::open(path)?).lines();
+    let header = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+    let trial: Trial = serde_json::from_str(&header)?;
+    if trial.strategy.parse::<StrategyKind>().is_err() {
+        let message = format!("{}: unknown strategy {:?}", path.display(), trial.strategy);
+        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+    }
+
+    let events = lines.map_while(|line| serde_json::from_str(&line.ok()?).ok());
+    Ok((trial, events.collect()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_strategy_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("sale.jsonl");
+        std::fs::write(&path, r#"{"strategy":"redis-set-nx"}"#).unwrap();
+        assert_eq!(read(&path).unwrap()[0].0.kind(), StrategyKind::RedisSetNx);
+
+        std::fs::write(&path, r#"{"strategy":"redis-setnx"}"#).unwrap();
+        let error = read(&path).unwrap_err().to_string();
+        assert!(
+            error.ends_with(r#"sale.jsonl: unknown strategy "redis-setnx""#),
+            "{error}"
+        );
+    }
 }

@@ -1,6 +1,7 @@
-//! What is asked for, and the trials that come of it.
+//! The options of a comparison, and the trials that they expand to.
 
-use std::str::FromStr;
+mod trial;
+mod vary;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -8,56 +9,69 @@ use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 use strum::IntoEnumIterator;
 
-use crate::domain::activity::Booking;
-use crate::domain::strategy::StrategyKind;
+use crate::domain::activity::{Booking, Guard};
+use crate::domain::strategy::{Feature, Server, StrategyKind};
 use crate::harness::server::ServerKind;
 use crate::harness::server::etcd::ETCD;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
-/// Sells without a lock. A run in which it does not oversell proves nothing about the others.
+pub use self::trial::Trial;
+pub(super) use self::vary::Parameter;
+pub use self::vary::Vary;
+
+/// The name of the negative control, which sells without a lock. If it does not oversell, the
+/// workload exposes no races and the run is not valid.
 pub const CONTROL: &str = "no-lock";
+/// The control's largest stock. Lost updates would keep it from selling out a larger one.
 const CONTROL_STOCK_MAX: u32 = 200;
 
-/// What a strategy needs beside the database.
+/// Returns the servers that `strategy` needs in addition to the database.
 pub fn servers_of(strategy: StrategyKind) -> &'static [&'static ServerKind] {
-    match strategy {
-        StrategyKind::RedisLua | StrategyKind::RedisWatch | StrategyKind::RedisSetNx => &[&REDIS],
-        StrategyKind::Redlock | StrategyKind::Rslock => &[&REDLOCK],
-        StrategyKind::Zookeeper => &[&ZOOKEEPER],
-        StrategyKind::Etcd => &[&ETCD],
-        StrategyKind::DbConditionalUpdate
-        | StrategyKind::DbForUpdate
-        | StrategyKind::DbVersion
-        | StrategyKind::DbAdvisory
-        | StrategyKind::DbUniqueInsert
-        | StrategyKind::NoLock => &[],
+    match strategy.spec().server {
+        Some(Server::Redis) => &[&REDIS],
+        Some(Server::Redlock) => &[&REDLOCK],
+        Some(Server::Zookeeper) => &[&ZOOKEEPER],
+        Some(Server::Etcd) => &[&ETCD],
+        None => &[],
     }
 }
 
-/// How sure a run has to be. It sets the options that are not given.
+/// Returns the name of `guard` in options, journals and cell names.
+pub(super) fn guard_name(guard: Guard) -> &'static str {
+    match guard {
+        Guard::None => "none",
+        Guard::Lease => "lease",
+        Guard::Fence => "fence",
+    }
+}
+
+/// A set of defaults that trades run time for coverage and precision.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Under 3 minutes: safety, and how fast a crowd is served
+    /// Safety and closed-loop throughput, in under 3 minutes
     #[default]
     Quick,
-    /// 15 minutes: also purchases that share a transaction, async booking, capacity and latency
+    /// Adds batching, async booking, capacity and latency; takes 15 minutes
     Standard,
-    /// An hour: the same with narrower intervals
+    /// Like standard, with narrower confidence intervals; takes an hour
     Thorough,
 }
 
-/// Whose servers are compared.
+/// The servers that a comparison runs on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Servers {
+    /// Start temporary servers
     #[default]
     Lab,
+    /// Use the servers named by FLASHLOCK_DATABASE_URL and related variables. The database must be
+    /// empty and disposable
     Config,
 }
 
-/// Where orders are booked.
+/// The database that stores the orders.
 #[derive(
     Debug,
     Clone,
@@ -79,172 +93,109 @@ pub enum Database {
     Sqlite,
 }
 
-/// How buyers come who do not wait for each other.
+/// The arrival process of an open-loop workload.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Arrivals {
-    /// One after the other, at equal distances
+    /// Evenly spaced requests
     Constant,
-    /// Independent of each other
+    /// Independent requests at random intervals
     #[default]
     Poisson,
-    /// A tenth of them for a second, then all: the sale opens
+    /// 10% of the rate for one second, then the full rate, as when a sale opens
     Step,
-    /// A fifth more each second, until it is too much
+    /// A ramp: the rate rises by 20% each second until the service is overloaded
     Stairs,
 }
 
+/// The options of `flashlock compare`.
 #[derive(Debug, Clone, clap::Args, Serialize, Deserialize)]
 pub struct Plan {
-    /// How sure it has to be; sets what is not given
+    /// Set of defaults for the other options
     #[arg(long, value_enum, default_value_t)]
     pub profile: Profile,
-    /// Strategies to compare, with the first; all unless some are named. The control no-lock is always among them
+    /// Strategies to compare (default: all). The first is the baseline, and the control no-lock is
+    /// always included
     #[arg(long, value_delimiter = ',')]
     pub strategies: Vec<StrategyKind>,
-    /// What keeps a holder whose lease has ended from writing. Only locks have it
-    #[arg(long, value_delimiter = ',', default_value = "none,fence", value_parser = ["none", "lease", "fence"])]
+    /// Protections against a holder that writes after its lease has expired (lock strategies only)
+    #[arg(long, value_delimiter = ',', default_value = "none,fence")]
+    #[arg(value_parser = ["none", "lease", "fence"])]
     pub guards: Vec<String>,
-    /// When a purchase is answered: once it is booked (sync), or once a gate has let it in (async). Only gates have both
+    /// When to respond: after the database commit (sync), or after Redis has reserved the stock
+    /// (async, gate strategies only)
     #[arg(long, value_delimiter = ',')]
-    #[arg(default_value = "sync", default_value_ifs = [("profile", "standard", "sync,async"), ("profile", "thorough", "sync,async")])]
+    #[arg(default_value = "sync")]
+    #[arg(default_value_if("profile", "standard", "sync,async"))]
+    #[arg(default_value_if("profile", "thorough", "sync,async"))]
     pub booking: Vec<Booking>,
-    /// Purchases that may share one critical section; 1 is the textbook
+    /// Maximum number of purchases per critical section; 1 disables batching
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=256))]
-    #[arg(default_value = "1", default_value_ifs = [("profile", "standard", "1,64"), ("profile", "thorough", "1,64")])]
+    #[arg(default_value = "1")]
+    #[arg(default_value_if("profile", "standard", "1,64"))]
+    #[arg(default_value_if("profile", "thorough", "1,64"))]
     pub batch_max: Vec<u16>,
-    /// Where orders are booked
+    /// Database that stores the orders
     #[arg(long, value_enum, default_value_t)]
     pub database: Database,
-    /// Servers of the lab's own, or those that the service would use: FLASHLOCK_DATABASE_URL and the like, with an
-    /// empty database that is yours to fill
+    /// Servers to run on
     #[arg(long, value_enum, default_value_t)]
     pub servers: Servers,
-    /// What an answer of the database survives, if its server has such a setting
+    /// Durability of acknowledged database writes, if the server can configure it
     #[arg(long, value_parser = ["memory", "second", "fsync"])]
     pub database_durability: Option<String>,
-    /// What an answer of a lock server survives, if it has such a setting
+    /// Durability of acknowledged lock server writes, if the server can configure it
     #[arg(long, value_parser = ["memory", "second", "fsync"])]
     pub lock_durability: Option<String>,
-    /// Draws a curve: every strategy at each of these values. One of rtt_ms, hold_ms, crowd, stock, skus, processes
+    /// Run every strategy at each value of one parameter: rtt_ms, hold_ms, crowd, stock, skus or
+    /// processes
     #[arg(long, value_name = "NAME=VALUE,…")]
     pub vary: Option<Vary>,
-    /// Each has every strategy once, in an order of its own
+    /// Number of repetitions. Each block runs every strategy in a new random order
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=100))]
     #[arg(default_value = "8", default_value_if("profile", "thorough", "20"))]
     pub blocks: u16,
-    /// How often capacity and latency are measured, after the blocks
+    /// Number of additional blocks that measure capacity and latency
     #[arg(long, value_parser = clap::value_parser!(u16).range(0..=100))]
-    #[arg(default_value = "0", default_value_ifs = [("profile", "standard", "4"), ("profile", "thorough", "16")])]
+    #[arg(default_value = "0")]
+    #[arg(default_value_if("profile", "standard", "4"))]
+    #[arg(default_value_if("profile", "thorough", "16"))]
     pub capacity_blocks: u16,
-    /// No block begins that would end later than this. The first one always runs
-    #[arg(long, default_value = "125", default_value_ifs = [("profile", "standard", "840"), ("profile", "thorough", "3500")])]
+    /// Time budget in seconds. Blocks that would exceed it are skipped, but the first always runs
+    #[arg(long, default_value = "125")]
+    #[arg(default_value_if("profile", "standard", "840"))]
+    #[arg(default_value_if("profile", "thorough", "3500"))]
     pub time_max_s: u64,
-    /// Units in each sale; the control has 200 at most
+    /// Units of stock per sale (at most 200 for the control)
     #[arg(long, value_parser = clap::value_parser!(u32).range(20..=1_000_000))]
-    #[arg(default_value = "100", default_value_ifs = [("profile", "standard", "200"), ("profile", "thorough", "500")])]
+    #[arg(default_value = "100")]
+    #[arg(default_value_if("profile", "standard", "200"))]
+    #[arg(default_value_if("profile", "thorough", "500"))]
     pub stock: u32,
-    /// Buyers who wait for an answer at any time
+    /// Number of concurrent clients in the closed-loop workload
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub crowd: u16,
-    /// Buyers who come each second whatever the answers, in place of a crowd
-    #[arg(long, value_parser = rate)]
+    /// Use an open-loop workload with this many buyers per second
+    #[arg(long, value_parser = parse_rate)]
     pub rate: Option<f64>,
-    /// How they come
+    /// Arrival process of the open-loop workload
     #[arg(long, value_enum, default_value_t)]
     pub arrivals: Arrivals,
-    /// Draws the orders of the blocks and the times of arrival; random unless given
+    /// Seed for the order of trials and the arrival times (random by default)
     #[arg(long, default_value_t = rand::random_range(0..1_000_000))]
     pub seed: u64,
 }
 
-/// One way to sell, under one load, once.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Trial {
-    pub block: u16,
-    pub strategy: String,
-    pub guard: String,
-    pub database: Database,
-    pub booking: Booking,
-    /// The first strategy again: how far this differs from itself is what a difference has to clear.
-    pub is_twin: bool,
-    pub stock: u32,
-    pub skus: u16,
-    pub crowd: u16,
-    pub rate: Option<f64>,
-    pub arrivals: Arrivals,
-    /// Buyers come for so long, and there is more than they can buy.
-    pub lasts_ms: Option<u64>,
-    /// The rate as a percentage of what the strategy can do.
-    pub load_percent: Option<u8>,
-    pub batch_max: u16,
-    pub seed: u64,
-    /// Who has not paid by then loses the order; long after the trial unless given.
-    pub pay_window_s: Option<u32>,
-    /// How long a lock is held if its holder dies; the service's default unless given.
-    pub lease_ms: Option<u64>,
-    /// Holders do not renew their lease.
-    pub is_unrenewed: bool,
-    /// How long the way to each server and back takes, beside what it takes here.
-    pub rtt_ms: f64,
-    /// How long the row of the stock stays locked in each purchase, beside what it takes.
-    pub hold_ms: f64,
-    /// How many services buyers ask; all unless given.
-    pub processes: Option<u16>,
-    /// What a curve is drawn over, and where on it this is.
-    pub varied: Option<(String, f64)>,
-    pub fault: Option<String>,
-}
-
-/// What a curve is drawn over, and at which values.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Vary {
-    pub name: String,
-    pub values: Vec<f64>,
-}
-
-fn rate(text: &str) -> Result<f64, String> {
+fn parse_rate(text: &str) -> Result<f64, String> {
     let rate = text
         .parse()
         .ok()
         .filter(|rate| (0.1..=100_000.0).contains(rate));
-    rate.ok_or_else(|| "a rate is 0.1 to 100,000 buyers a second".to_string())
-}
-
-impl FromStr for Vary {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (name, values) = text.split_once('=').ok_or("write it as rtt_ms=0.1,1,10")?;
-        let (min, max) = match name {
-            "rtt_ms" | "hold_ms" => (0.0, 1000.0),
-            "crowd" => (1.0, 10_000.0),
-            "stock" => (20.0, 1_000_000.0),
-            "skus" => (1.0, 20.0),
-            "processes" => (1.0, 8.0),
-            _ => {
-                return Err(
-                    "what varies is rtt_ms, hold_ms, crowd, stock, skus or processes".to_string(),
-                );
-            }
-        };
-        let value = |value: &str| {
-            value
-                .parse()
-                .ok()
-                .filter(|value| (min..=max).contains(value))
-        };
-        let values = values.split(',').map(value).collect::<Option<Vec<f64>>>();
-        let values = values.ok_or_else(|| format!("{name} is {min} to {max}"))?;
-        Ok(Self {
-            name: name.to_string(),
-            values,
-        })
-    }
+    rate.ok_or_else(|| "expected 0.1 to 100,000 buyers per second".to_string())
 }
 
 impl Plan {
+    /// Returns the selected strategies that the database supports, followed by the control.
     pub fn subjects(&self) -> Vec<StrategyKind> {
         let mut subjects = self.strategies.clone();
         if subjects.is_empty() {
@@ -252,109 +203,125 @@ impl Plan {
         }
         subjects.retain(|strategy| *strategy != StrategyKind::NoLock);
         subjects.retain(|strategy| {
-            self.database != Database::Sqlite || *strategy != StrategyKind::DbAdvisory
+            self.database != Database::Sqlite || strategy.spec().supports(Feature::Sqlite)
         });
         subjects.push(StrategyKind::NoLock);
         subjects
     }
 
+    pub(super) fn varied_parameter(&self) -> Option<Parameter> {
+        self.vary.as_ref()?.parameter()
+    }
+
+    /// Returns the largest process count in a sweep over `processes`, or `default` without such a
+    /// sweep.
     pub fn services_max(&self, default: usize) -> usize {
         let varied = self
             .vary
             .iter()
-            .filter(|vary| vary.name == "processes")
+            .filter(|vary| vary.parameter() == Some(Parameter::Processes))
             .flat_map(|vary| &vary.values);
         varied.map(|count| *count as usize).max().unwrap_or(default)
     }
 
-    /// The trials of a block, those of a curve beside the others, in an order of its own: mirrored blocks beat with what
-    /// disturbs a machine now and then, and a strategy that always comes first is measured with its place.
+    /// Returns the trials of a block, including those of a sweep, in random order.
+    ///
+    /// A fixed order would confound a strategy with its position, and an alternating order could
+    /// align with periodic noise on the machine.
     pub fn trials(&self, block: u16) -> Vec<Trial> {
         let mut trials: Vec<Trial> = self
             .subjects()
             .into_iter()
-            .flat_map(|s| self.ways(s, block))
+            .flat_map(|strategy| self.configurations(strategy, block))
             .collect();
         trials.push(Trial {
             is_twin: true,
             ..trials[0].clone()
         });
-        if let Some(Vary { name, values }) = &self.vary {
-            let at = |trial: &Trial| {
-                values
-                    .iter()
-                    .map(|value| trial.at(name, *value))
-                    .collect::<Vec<_>>()
-            };
-            // Of the control no curve is drawn.
-            let is_drawn = |trial: &&Trial| trial.strategy != CONTROL;
-            trials.extend(
-                trials
-                    .iter()
-                    .filter(is_drawn)
-                    .flat_map(at)
-                    .collect::<Vec<_>>(),
-            );
+
+        if let Some(vary) = &self.vary {
+            let swept: Vec<_> = trials
+                .iter()
+                .filter(|trial| trial.kind() != StrategyKind::NoLock)
+                .flat_map(|trial| vary.sweep(trial))
+                .collect();
+            trials.extend(swept);
         }
+
         trials.shuffle(&mut StdRng::seed_from_u64(self.seed + u64::from(block)));
         trials
     }
 
-    /// With each guard, booking and size of a batch that was asked for and that this strategy has.
-    fn ways(&self, strategy: StrategyKind, block: u16) -> Vec<Trial> {
+    /// Returns a trial for each selected combination of settings that `strategy` supports.
+    fn configurations(&self, strategy: StrategyKind, block: u16) -> Vec<Trial> {
         let is_control = strategy == StrategyKind::NoLock;
-        let none = ["none".to_string()];
-        // Only without a guard, the control shows that this load finds what is unsafe.
-        let has_none = self.guards.contains(&none[0]);
-        // Fenced holders without a lock overtake each other until time is up: once is enough.
-        let is_enough = is_control && (block > 0 || self.vary.is_some() || !has_none);
-        let guards = if strategy.has_lock() && !is_enough {
-            self.guards.as_slice()
+        let stock = if is_control {
+            self.stock.min(CONTROL_STOCK_MAX)
         } else {
-            &none
+            self.stock
         };
-        // What oversells one purchase at a time is proof enough.
+        // One batch size is enough to show that the control oversells.
         let batches = if is_control {
             &self.batch_max[..1]
         } else {
             &self.batch_max
         };
-        let bookings = if strategy.has_gate() {
+        let bookings = if strategy.spec().supports(Feature::AsyncBooking) {
             self.booking.as_slice()
         } else {
             &[Booking::Sync]
         };
-        let ways = bookings
-            .iter()
-            .flat_map(|booking| batches.iter().map(move |batch_max| (*booking, *batch_max)));
-        let trial = |guard: &String, (booking, batch_max)| Trial {
-            block,
-            strategy: strategy.to_string(),
-            guard: guard.clone(),
-            database: self.database,
-            booking,
-            batch_max,
-            // Each buyer writes over the others: of a large stock, it would not come to the end.
-            stock: if is_control {
-                self.stock.min(CONTROL_STOCK_MAX)
-            } else {
-                self.stock
-            },
-            skus: 1,
-            crowd: self.crowd,
-            rate: self.rate,
-            arrivals: self.arrivals,
-            seed: self.seed + u64::from(block),
-            ..Trial::default()
-        };
-        // Of a lock without a guard, a quick run wants to know whether it is safe, and not how fast it is.
-        let has_time = self.profile != Profile::Quick || block == 0 || guards.len() < 2;
-        let guards = guards.iter().filter(|guard| has_time || *guard != "none");
-        ways.flat_map(|way| guards.clone().map(move |guard| trial(guard, way)))
-            .collect()
+
+        let mut trials = Vec::new();
+        for &booking in bookings {
+            for &batch_max in batches {
+                for guard in self.guards_of(strategy, block) {
+                    trials.push(Trial {
+                        block,
+                        strategy: strategy.to_string(),
+                        guard: guard.to_string(),
+                        database: self.database,
+                        booking,
+                        batch_max,
+                        stock,
+                        skus: 1,
+                        crowd: self.crowd,
+                        rate: self.rate,
+                        arrivals: self.arrivals,
+                        seed: self.seed + u64::from(block),
+                        ..Trial::default()
+                    });
+                }
+            }
+        }
+        trials
     }
 
-    /// Of each strategy the way that the service would take by itself: its capacity is looked for.
+    /// Returns the names of the guards with which `strategy` runs in `block`.
+    fn guards_of(&self, strategy: StrategyKind, block: u16) -> Vec<&str> {
+        let unguarded = guard_name(Guard::None);
+        let mut guards: Vec<&str> = self.guards.iter().map(String::as_str).collect();
+
+        // The control must always run without a guard, or it would not oversell. With fencing, its
+        // writers invalidate each other until the sale times out, so that runs at most once.
+        let is_plain_control = strategy == StrategyKind::NoLock
+            && (block > 0 || self.vary.is_some() || !guards.contains(&unguarded));
+        if is_plain_control || !strategy.spec().supports(Feature::LockSettings) {
+            return vec![unguarded];
+        }
+
+        // The quick profile only checks the safety of unguarded locks, which takes one block.
+        if self.profile == Profile::Quick && block > 0 && guards.len() > 1 {
+            guards.retain(|guard| *guard != unguarded);
+        }
+        guards
+    }
+
+    /// Returns one trial per strategy except the control, in random order, for the capacity and
+    /// expiry trials.
+    ///
+    /// Each uses the last selected guard and batch size, and synchronous booking if selected. With
+    /// the standard profile, these are the service's defaults.
     pub fn defaults(&self, block: u16) -> Vec<Trial> {
         let subjects = self
             .subjects()
@@ -364,79 +331,14 @@ impl Plan {
             trial.booking == Booking::Sync || !self.booking.contains(&Booking::Sync)
         };
         let mut trials: Vec<_> = subjects
-            .filter_map(|s| self.ways(s, block).into_iter().rfind(is_sync))
+            .filter_map(|strategy| {
+                self.configurations(strategy, block)
+                    .into_iter()
+                    .rfind(is_sync)
+            })
             .collect();
         trials.shuffle(&mut StdRng::seed_from_u64(self.seed + u64::from(block)));
         trials
-    }
-}
-
-impl Trial {
-    pub fn kind(&self) -> StrategyKind {
-        self.strategy.parse().unwrap_or(StrategyKind::NoLock)
-    }
-
-    /// How it sells, whatever the load.
-    pub fn way(&self) -> String {
-        let guard = if self.guard == "none" {
-            String::new()
-        } else {
-            format!(" + {}", self.guard)
-        };
-        let batch = if self.batch_max > 1 {
-            format!(", batch {}", self.batch_max)
-        } else {
-            String::new()
-        };
-        let booking = if self.booking == Booking::Async {
-            ", async"
-        } else {
-            ""
-        };
-        format!("{}{guard}{batch}{booking}", self.strategy)
-    }
-
-    /// What the trials of one row share.
-    pub fn name(&self) -> String {
-        let twin = if self.is_twin { " (again)" } else { "" };
-        let load = match self.load_percent {
-            Some(percent) => format!(", {percent} %"),
-            None if self.lasts_ms.is_some() => ", stairs".to_string(),
-            None => String::new(),
-        };
-        let varied = self
-            .varied
-            .as_ref()
-            .map(|(name, value)| format!(", {name} {value}"))
-            .unwrap_or_default();
-        let fault = self
-            .fault
-            .as_ref()
-            .map(|fault| format!(", {fault}"))
-            .unwrap_or_default();
-        let unpaid = if self.pay_window_s.is_some() {
-            ", unpaid"
-        } else {
-            ""
-        };
-        format!("{}{twin}{load}{varied}{fault}{unpaid}", self.way())
-    }
-
-    /// The same, elsewhere on a curve.
-    fn at(&self, name: &str, value: f64) -> Self {
-        let mut trial = Self {
-            varied: Some((name.to_string(), value)),
-            ..self.clone()
-        };
-        match name {
-            "rtt_ms" => trial.rtt_ms = value,
-            "hold_ms" => trial.hold_ms = value,
-            "crowd" => trial.crowd = value as u16,
-            "stock" => trial.stock = value as u32,
-            "skus" => trial.skus = value as u16,
-            _ => trial.processes = Some(value as u16),
-        }
-        trial
     }
 }
 
@@ -451,9 +353,9 @@ mod tests {
         Plan::from_arg_matches(&command.try_get_matches_from(options)?)
     }
 
-    /// The twin of the first trial is the first trial, its guard included.
+    /// The A/A run has the same configuration as the baseline, including its guard.
     #[test]
-    fn the_twin_is_the_first() {
+    fn the_aa_run_repeats_the_baseline() {
         let plan = plan(&[
             "--strategies",
             "redis-set-nx,db-version",
@@ -462,17 +364,17 @@ mod tests {
         ])
         .unwrap();
         let trials = plan.trials(0);
-        let twin = trials.iter().find(|trial| trial.is_twin).unwrap();
-        assert_eq!(twin.name(), "redis-set-nx + fence (again)");
-        assert_eq!(trials.len(), 4, "with the control");
+        let repeat = trials.iter().find(|trial| trial.is_twin).unwrap();
+        assert_eq!(repeat.name(), "redis-set-nx + fence (again)");
+        assert_eq!(trials.len(), 4, "the control is included");
         assert!(
             trials.iter().any(|trial| trial.name() == CONTROL),
-            "which has no guard"
+            "the control has no guard"
         );
     }
 
     #[test]
-    fn every_run_and_every_block_has_an_order_of_its_own() {
+    fn the_trial_order_depends_on_seed_and_block() {
         let order = |seed: &str, block| {
             let trials = plan(&["--seed", seed]).unwrap().trials(block);
             trials.iter().map(Trial::name).collect::<Vec<_>>()
@@ -483,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_refused() {
+    fn invalid_options_are_rejected() {
         plan(&["--strategies", "redis-setnx"]).unwrap_err();
         plan(&["--guards", "fences"]).unwrap_err();
         plan(&["--blocks", "0"]).unwrap_err();

@@ -1,33 +1,41 @@
-//! Reads what the database has of the sales, once everything has ended: nothing changes under it.
+//! Reads the final state of sales into their journals. The services must have stopped, so that the
+//! state is at rest.
 
 use std::collections::HashMap;
 use std::io;
 use std::time::Duration;
 
-use sqlx::{AnyPool, AssertSqlSafe, Row, ValueRef};
+use sqlx::any::AnyRow;
+use sqlx::{AnyConnection, AnyPool, AssertSqlSafe, Row, ValueRef};
 
-use crate::harness::bench::journal::{Change, Event, What, then};
+use crate::harness::bench::journal::{Change, Event, Journal, What, then};
 use crate::harness::bench::shop::Sale;
 use crate::harness::lab::LabError;
 use crate::service::gate::{Gate, Redis, Server};
 use crate::service::store::text;
 use crate::service::tls;
 
-/// The longest answer of a Redis that has nothing to do.
-const REDIS_MAX: Duration = Duration::from_secs(5);
+/// The timeout for requests to an idle Redis.
+const REDIS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Adds stock and orders of these sales to their journals.
+/// Journals by activity id.
+type Journals<'a> = HashMap<String, &'a Journal>;
+
+/// Reads the stock and orders of `sales` from one snapshot of the database at `url`.
 pub async fn read(url: &str, sales: &[Sale<'_>]) -> Result<(), LabError> {
-    // PostgreSQL and MariaDB take no `IN ()`.
+    // An empty `IN ()` is a syntax error in PostgreSQL and MariaDB.
     if sales.is_empty() {
         return Ok(());
     }
-    rows(url, sales)
+    read_database(url, sales)
         .await
         .map_err(|error| io::Error::other(error).into())
 }
 
-/// Adds what the gate has of a sale, whose orders are in its journal.
+/// Reads the state of a sale's gate from the Redis at `url`. Call [`read`] first, because this
+/// needs the orders.
+///
+/// Several comma-separated URLs denote a Redis Cluster.
 pub async fn read_gate(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
     let urls: Vec<String> = url.split(',').map(String::from).collect();
     let server = match tls::redis_servers(&urls)
@@ -39,26 +47,29 @@ pub async fn read_gate(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
             tls::redis_cluster(&urls).map_err(io::Error::other)?,
         )),
     };
-    let redis = Redis::new(server, REDIS_MAX);
-    let picture = Gate::new(sale.activity, redis)
+    let redis = Redis::new(server, REDIS_TIMEOUT);
+    let snapshot = Gate::new(sale.activity, redis)
         .picture()
         .await
         .map_err(io::Error::other)?;
-    // Beside the units of a SKU stands how often they were raised or set.
-    let left = picture
+
+    // Fields that end in `#` count the updates of a SKU and are not stock.
+    let left = snapshot
         .left
         .iter()
         .filter(|(sku, _)| !sku.ends_with('#'))
         .map(|(_, units)| units)
         .sum();
-    // A buyer has its answer before the gate is updated.
+
+    // The service responds before it updates the gate, so a booked order may still have a
+    // reservation. Those are not counted.
     let events = sale.journal.events();
     let is_booked = |purchase: &str| {
         events
             .iter()
             .any(|event| matches!(&event.2, What::Order { id, .. } if id == purchase))
     };
-    let holds = picture
+    let holds = snapshot
         .holds
         .iter()
         .filter(|hold| !is_booked(&hold.order.id.purchase.to_string()))
@@ -67,7 +78,7 @@ pub async fn read_gate(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
     Ok(())
 }
 
-async fn rows(url: &str, sales: &[Sale<'_>]) -> Result<(), sqlx::Error> {
+async fn read_database(url: &str, sales: &[Sale<'_>]) -> Result<(), sqlx::Error> {
     sqlx::any::install_default_drivers();
     let database = AnyPool::connect(url).await?;
     let journals: HashMap<_, _> = sales
@@ -78,25 +89,30 @@ async fn rows(url: &str, sales: &[Sale<'_>]) -> Result<(), sqlx::Error> {
         .keys()
         .map(|activity| format!("'{activity}'"))
         .collect();
-    let of = format!("WHERE activity_id IN ({})", ids.join(", "));
-    // One snapshot for all that is read. MariaDB and SQLite have it by default.
+    let filter = format!("WHERE activity_id IN ({})", ids.join(", "));
+
+    // MariaDB and SQLite read from one snapshot per transaction by default.
     let mut snapshot = database.begin().await?;
     if url.starts_with("postgres") {
         sqlx::query("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             .execute(&mut *snapshot)
             .await?;
     }
-    let mut all = async |sql: String| {
-        sqlx::query(AssertSqlSafe(sql))
-            .fetch_all(&mut *snapshot)
-            .await
-    };
+    read_stock(&mut snapshot, &filter, &journals).await?;
+    read_orders(&mut snapshot, &filter, &journals).await?;
+    snapshot.commit().await?;
 
-    for row in all(format!(
-        "SELECT activity_id, total, available FROM activity_sku {of}"
-    ))
-    .await?
-    {
+    database.close().await;
+    Ok(())
+}
+
+async fn read_stock(
+    connection: &mut AnyConnection,
+    filter: &str,
+    journals: &Journals<'_>,
+) -> sqlx::Result<()> {
+    let sql = format!("SELECT activity_id, total, available FROM activity_sku {filter}");
+    for row in fetch_all(connection, sql).await? {
         let stock = What::Stock {
             total: row.try_get(1)?,
             available: row.try_get(2)?,
@@ -104,39 +120,64 @@ async fn rows(url: &str, sales: &[Sale<'_>]) -> Result<(), sqlx::Error> {
         journals[&text(&row, "activity_id")?].add("database", stock);
     }
 
+    Ok(())
+}
+
+/// Returns the net quantity that the ledger has deducted for each order.
+async fn deducted_units(
+    connection: &mut AnyConnection,
+    filter: &str,
+) -> sqlx::Result<HashMap<String, i64>> {
     let mut units: HashMap<String, i64> = HashMap::new();
-    let orders = format!("(SELECT id FROM orders {of})");
-    for row in all(format!(
-        "SELECT order_id, kind, quantity FROM stock_ledger WHERE order_id IN {orders}"
-    ))
-    .await?
-    {
+    let orders = format!("(SELECT id FROM orders {filter})");
+    let sql =
+        format!("SELECT order_id, kind, quantity FROM stock_ledger WHERE order_id IN {orders}");
+    for row in fetch_all(connection, sql).await? {
         let quantity: i64 = row.try_get(2)?;
         let is_deducted = text(&row, "kind")? == "DEDUCT";
         *units.entry(text(&row, "order_id")?).or_default() +=
             if is_deducted { quantity } else { -quantity };
     }
+    Ok(units)
+}
+
+/// Returns the number of outbox events for each order.
+async fn event_counts(connection: &mut AnyConnection) -> sqlx::Result<HashMap<String, i64>> {
     let mut events: HashMap<String, i64> = HashMap::new();
-    for row in all("SELECT order_id, COUNT(*) FROM outbox GROUP BY order_id".to_string()).await? {
+    let sql = "SELECT order_id, COUNT(*) FROM outbox GROUP BY order_id".to_string();
+    for row in fetch_all(connection, sql).await? {
         events.insert(text(&row, "order_id")?, row.try_get(1)?);
     }
-    let expired_at = "CASE WHEN reason = 'timeout' AND closed_at >= pay_deadline THEN closed_at END AS expired_at";
-    for row in all(format!(
-        "SELECT activity_id, id, user_id, state, live_key, {expired_at} FROM orders {of}"
-    ))
-    .await?
-    {
-        let (activity, id) = (text(&row, "activity_id")?, text(&row, "id")?);
+    Ok(events)
+}
+
+async fn read_orders(
+    connection: &mut AnyConnection,
+    filter: &str,
+    journals: &Journals<'_>,
+) -> sqlx::Result<()> {
+    let units = deducted_units(connection, filter).await?;
+    let events = event_counts(connection).await?;
+
+    let expired_at = "CASE WHEN reason = 'timeout' AND closed_at >= pay_deadline \
+        THEN closed_at END AS expired_at";
+    let sql = format!(
+        "SELECT activity_id, id, user_id, state, live_key, {expired_at} FROM orders {filter}"
+    );
+    for row in fetch_all(connection, sql).await? {
+        let activity = text(&row, "activity_id")?;
+        let id = text(&row, "id")?;
         let journal = journals[&activity];
         if let Some(at) = row.try_get::<Option<i64>, _>("expired_at")? {
             let change = Change {
                 sent: then(at),
-                kind: "expiry".into(),
+                kind: Change::EXPIRY.into(),
                 order: format!("{activity}.{id}"),
                 is_done: true,
             };
             journal.add_event(Event(then(at), "database".into(), What::Change(change)));
         }
+
         let order = What::Order {
             user: text(&row, "user_id")?,
             state: text(&row, "state")?,
@@ -150,7 +191,9 @@ async fn rows(url: &str, sales: &[Sale<'_>]) -> Result<(), sqlx::Error> {
         };
         journal.add("database", order);
     }
-    snapshot.commit().await?;
-    database.close().await;
     Ok(())
+}
+
+async fn fetch_all(connection: &mut AnyConnection, sql: String) -> sqlx::Result<Vec<AnyRow>> {
+    sqlx::query(AssertSqlSafe(sql)).fetch_all(connection).await
 }

@@ -1,4 +1,4 @@
-//! A trial's events, with the views that figures and checks share.
+//! The history of a trial, with the queries that metrics and checks share.
 
 use std::collections::{HashMap, HashSet};
 
@@ -6,20 +6,23 @@ use crate::harness::bench::journal::Answer::{Booked, Replayed, SoldOut};
 use crate::harness::bench::journal::{Answer, Call, Cell, Change, Event, Phase, StockWrite, What};
 use crate::harness::bench::plan::Trial;
 
+/// The history of one trial: an indexed view of its journal.
 #[derive(Debug)]
 pub struct Seen<'a> {
+    /// The trial's parameters.
     pub trial: &'a Trial,
+    /// The events in journal order. All event indices refer to this slice.
     pub events: &'a [Event],
-    /// Where each phase begins; its events go on to the next.
+    /// Each phase and the index of its first event.
     phases: Vec<(Phase, usize)>,
-    /// The last answer to each purchase, by user and key, and which event it is.
+    /// The last attempt of each purchase and its event index, by user and idempotency key.
     finals: HashMap<(&'a str, u8), (usize, &'a Call)>,
 }
 
-/// An order as it was found at rest.
+/// The final state of an order. See [`What::Order`] for the fields.
 #[derive(Debug, Clone, Copy)]
 pub struct Order<'a> {
-    /// Which event it is.
+    /// The event index.
     pub at: usize,
     pub id: &'a str,
     pub user: &'a str,
@@ -30,40 +33,42 @@ pub struct Order<'a> {
 }
 
 impl<'a> Seen<'a> {
+    /// Indexes the events of a trial.
     pub fn new(trial: &'a Trial, events: &'a [Event]) -> Self {
-        let mut seen = Self {
+        let mut history = Self {
             trial,
             events,
             phases: Vec::new(),
             finals: HashMap::new(),
         };
         let phase = |(at, event): (usize, &Event)| Some((*event.2.try_as_phase_ref()?, at));
-        seen.phases = events.iter().enumerate().filter_map(phase).collect();
-        seen.finals = seen
+        history.phases = events.iter().enumerate().filter_map(phase).collect();
+        history.finals = history
             .calls()
             .map(|(at, _, call)| ((call.user.as_str(), call.key), (at, call)))
             .collect();
-        seen
+        history
     }
 
-    /// Whether the journal is complete, with the final state of the stock in it.
+    /// Returns whether the journal is complete and includes the final stock.
     pub fn is_whole(&self) -> bool {
         matches!(self.events.last(), Some(Event(_, _, What::End))) && self.stock().is_some()
     }
 
-    /// Whether a server or a service ended by itself: what was measured then says nothing.
+    /// Returns whether a process exited unexpectedly, which invalidates the measurements.
     pub fn is_void(&self) -> bool {
         self.events
             .iter()
             .any(|Event(_, _, what)| matches!(what, What::Died))
     }
 
-    /// Each with its place among the events and the time of its answer.
+    /// Returns every purchase attempt with its event index and response time.
     pub fn calls(&self) -> impl Iterator<Item = (usize, u64, &'a Call)> + use<'a> {
         let events = self.events.iter().enumerate();
         events.filter_map(|(n, Event(at, _, what))| Some((n, *at, what.try_as_call_ref()?)))
     }
 
+    /// Returns the purchase attempts that completed during `phase`, with their response times.
     pub fn calls_in(&self, phase: Phase) -> impl Iterator<Item = (u64, &'a Call)> + use<'a> {
         let begin = self.phases.iter().position(|(known, _)| *known == phase);
         let from = begin.map_or(self.events.len(), |n| self.phases[n].1);
@@ -75,27 +80,28 @@ impl<'a> Seen<'a> {
             .map(|(_, at, call)| (at, call))
     }
 
-    /// The last answer to each purchase.
+    /// Returns the last attempt of each purchase with its event index, in no particular order.
     pub fn finals(&self) -> impl Iterator<Item = (usize, &'a Call)> {
         self.finals.values().copied()
     }
 
+    /// Counts the purchase attempts with this outcome.
     pub fn answers(&self, answer: Answer) -> usize {
         self.calls()
             .filter(|(_, _, call)| call.answer == answer)
             .count()
     }
 
-    /// Changes that give a unit back.
+    /// Returns the cancellations and expiries with their completion times.
     pub fn returns(&self) -> impl Iterator<Item = (u64, &'a Change)> {
         let changes = self
             .events
             .iter()
             .filter_map(|Event(at, _, what)| Some((*at, what.try_as_change_ref()?)));
-        changes.filter(|(_, change)| change.kind != "payments")
+        changes.filter(|(_, change)| !change.is_payment())
     }
 
-    /// Committed writes of the stock in their order, each with its place among the events.
+    /// Returns the committed stock writes in order, with their event indices.
     pub fn writes(&self) -> impl Iterator<Item = (usize, &'a StockWrite)> + use<'a> {
         self.events
             .iter()
@@ -103,14 +109,14 @@ impl<'a> Seen<'a> {
             .filter_map(|(n, Event(_, _, what))| Some((n, what.try_as_write_ref()?)))
     }
 
-    /// The cell of the matrix of faults that this is.
+    /// Returns the fault scenario, if the trial ran one.
     pub fn cell(&self) -> Option<&'a Cell> {
         self.events
             .iter()
             .find_map(|Event(_, _, what)| what.try_as_cell_ref())
     }
 
-    /// What a witness saw of the fault.
+    /// Returns the note that describes the outcome of the fault.
     pub fn fault(&self) -> Option<&'a str> {
         self.events
             .iter()
@@ -118,7 +124,7 @@ impl<'a> Seen<'a> {
             .map(AsRef::as_ref)
     }
 
-    /// How much a fault that landed must oversell, and whether the database said to the victim what it had to.
+    /// If the fault was confirmed, returns `oversold` and `is_answer_right` of [`What::Landed`].
     pub fn landed(&self) -> Option<(i64, bool)> {
         self.events.iter().find_map(|Event(_, _, what)| match what {
             What::Landed {
@@ -130,7 +136,7 @@ impl<'a> Seen<'a> {
         })
     }
 
-    /// Total and available units of all SKUs, as they were found at rest.
+    /// Returns the final total and available units, summed over all SKUs.
     pub fn stock(&self) -> Option<(i64, i64)> {
         let skus = self
             .events
@@ -142,7 +148,7 @@ impl<'a> Seen<'a> {
         skus.reduce(|all, sku| (all.0 + sku.0, all.1 + sku.1))
     }
 
-    /// What the gate would still admit, and how many it has admitted that are not booked.
+    /// Returns the gate's final available units and its number of reservations without an order.
     pub fn gate(&self) -> Option<(i64, i64)> {
         self.events.iter().find_map(|Event(_, _, what)| match what {
             What::Gate { left, holds } => Some((*left, *holds)),
@@ -150,6 +156,7 @@ impl<'a> Seen<'a> {
         })
     }
 
+    /// Returns the final state of every order.
     pub fn orders(&self) -> impl Iterator<Item = Order<'a>> + use<'a> {
         self.events
             .iter()
@@ -162,49 +169,48 @@ impl<'a> Seen<'a> {
                     is_live,
                     units,
                     events,
-                } => {
-                    let (is_live, units, events) = (*is_live, *units, *events);
-                    Some(Order {
-                        at,
-                        id,
-                        user,
-                        state,
-                        is_live,
-                        units,
-                        events,
-                    })
-                }
+                } => Some(Order {
+                    at,
+                    id,
+                    user,
+                    state,
+                    is_live: *is_live,
+                    units: *units,
+                    events: *events,
+                }),
                 _ => None,
             })
     }
 
+    /// Returns whether any request in the selling phase received a sold-out response.
     pub fn is_sold_out(&self) -> bool {
         self.calls_in(Phase::Selling)
             .any(|(_, call)| call.answer == SoldOut)
     }
 
-    /// When the first buyer wanted to buy, and when the last unit of the first sale was answered.
-    fn selling(&self) -> Option<(u64, u64)> {
+    /// Returns the start of the first purchase and the time of the last confirmation in the selling
+    /// phase, if it sold out.
+    fn selling_period(&self) -> Option<(u64, u64)> {
         let is_booked = |(_, call): &(u64, &Call)| matches!(call.answer, Booked | Replayed);
-        let begun = self
+        let start = self
             .calls_in(Phase::Selling)
             .map(|(_, call)| call.due)
             .min()?;
-        let ended = self
+        let end = self
             .calls_in(Phase::Selling)
             .filter(is_booked)
             .map(|(at, _)| at)
             .max()?;
-        Some((begun, ended)).filter(|_| self.is_sold_out())
+        Some((start, end)).filter(|_| self.is_sold_out())
     }
 
-    /// From the first click until the last unit was sold.
+    /// Returns the time that it took to sell out, or `None` if the stock did not sell out.
     pub fn selling_s(&self) -> Option<f64> {
-        self.selling()
-            .map(|(begun, ended)| (ended - begun) as f64 / 1e9)
+        self.selling_period()
+            .map(|(start, end)| (end - start) as f64 / 1e9)
     }
 
-    /// Orders that were confirmed while it sold.
+    /// Counts the distinct orders that were confirmed in the selling phase.
     pub fn booked(&self) -> f64 {
         let confirmed = self
             .calls_in(Phase::Selling)
@@ -215,18 +221,22 @@ impl<'a> Seen<'a> {
             .len() as f64
     }
 
+    /// Returns the throughput of sold-out responses after the stock has sold out.
     pub fn refused_per_s(&self) -> Option<f64> {
         let refused: Vec<_> = self
             .calls_in(Phase::Refusing)
             .filter(|(_, call)| call.answer == SoldOut)
             .collect();
-        let begun = refused.iter().map(|(_, call)| call.due).min()?;
-        let ended = refused.iter().map(|(at, _)| *at).max()?;
-        Some(refused.len() as f64 / ((ended - begun) as f64 / 1e9)).filter(|rate| rate.is_normal())
+        let start = refused.iter().map(|(_, call)| call.due).min()?;
+        let end = refused.iter().map(|(at, _)| *at).max()?;
+        Some(refused.len() as f64 / ((end - start) as f64 / 1e9)).filter(|rate| rate.is_normal())
     }
 
-    /// How long each buyer waited, from when it was due until an answer had the order. Who never got one waited
-    /// without end, unless there was none to have.
+    /// Returns the latency of each purchase in the selling phase, in milliseconds from its
+    /// scheduled start to its confirmation.
+    ///
+    /// Purchases rejected as sold out or duplicate are omitted. Other unconfirmed purchases have
+    /// infinite latency.
     pub fn waits(&self) -> Vec<f64> {
         let mut waits: HashMap<(&str, u8), f64> = HashMap::new();
         for (at, call) in self.calls_in(Phase::Selling) {
@@ -242,57 +252,68 @@ impl<'a> Seen<'a> {
         waits.into_values().collect()
     }
 
-    /// How much later than it was due each purchase was first sent, in milliseconds.
+    /// Returns how many milliseconds behind schedule each purchase was first sent.
     pub fn late(&self) -> Vec<f64> {
-        let mut seen = HashSet::new();
+        let mut sent = HashSet::new();
         let first = self
             .calls()
-            .filter(|(_, _, call)| seen.insert((&call.user, call.key)));
+            .filter(|(_, _, call)| sent.insert((&call.user, call.key)));
         first
             .map(|(_, _, call)| (call.sent - call.due) as f64 / 1e6)
             .collect()
     }
 
+    /// Returns the duration of `phase`, if it has completed.
     pub fn lasts_s(&self, phase: Phase) -> Option<f64> {
         let at = self.phases.iter().position(|(known, _)| *known == phase)?;
         let time = |n: usize| Some(self.events[self.phases.get(n)?.1].0);
         Some(time(at + 1)?.saturating_sub(time(at)?) as f64 / 1e9)
     }
 
-    /// Work that all of these names did in a phase, such as `cpu_us` of `redis`. `None` if one of them does not say.
+    /// Returns how much the counter `unit` grew during `phase`, summed over the processes in
+    /// `names`. An example is `cpu_us` of `redis`.
+    ///
+    /// Returns `None` if a sample is missing or the sum decreased.
     pub fn work(&self, phase: Phase, names: &[&str], unit: &str) -> Option<f64> {
         let at = self.phases.iter().position(|(known, _)| *known == phase)?;
         let before = at.checked_sub(1).map_or(0, |before| self.phases[before].1);
-        let (begun, ended) = (self.phases[at].1, self.phases.get(at + 1)?.1);
-        let count = |events: &[Event]| {
-            let of = |Event(_, by, what): &Event| match what {
-                What::Work(work) if names.contains(&by.as_ref()) => work.get(unit).copied(),
-                _ => None,
-            };
-            events
-                .iter()
-                .filter_map(of)
-                .fold((0, 0), |(said, sum), count| (said + 1, sum + count))
-        };
-        let ((said, from), (say, to)) = (
-            count(&self.events[before..begun]),
-            count(&self.events[begun..ended]),
-        );
-        let done = (said > 0 && said == say).then_some(to)?.checked_sub(from)?;
-        Some(done as f64)
+        let start = self.phases[at].1;
+        let end = self.phases.get(at + 1)?.1;
+
+        // Counters are sampled just before each phase begins.
+        let initial = counter_samples(&self.events[before..start], names, unit);
+        let last = counter_samples(&self.events[start..end], names, unit);
+        if initial.is_empty() || initial.len() != last.len() {
+            return None;
+        }
+
+        let growth = last.iter().sum::<u64>().checked_sub(initial.iter().sum())?;
+        Some(growth as f64)
     }
 
-    /// How many units were sold by then: seconds since the first click, and units.
+    /// Returns the sales curve as pairs of seconds since the first purchase and units sold.
     pub fn sold_over_time(&self) -> Vec<(f64, f64)> {
-        let Some((begun, _)) = self.selling() else {
+        let Some((start, _)) = self.selling_period() else {
             return Vec::new();
         };
         let booked = self
             .calls_in(Phase::Selling)
             .filter(|(_, call)| call.answer == Booked);
-        let at = booked.map(|(at, _)| (at - begun) as f64 / 1e9);
+        let at = booked.map(|(at, _)| (at - start) as f64 / 1e9);
         at.zip(1..)
             .map(|(s, units)| (s, f64::from(units)))
             .collect()
     }
+}
+
+fn counter_samples(events: &[Event], processes: &[&str], counter: &str) -> Vec<u64> {
+    events
+        .iter()
+        .filter_map(|Event(_, by, what)| match what {
+            What::Work(counters) if processes.contains(&by.as_ref()) => {
+                counters.get(counter).copied()
+            }
+            _ => None,
+        })
+        .collect()
 }

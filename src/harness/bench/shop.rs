@@ -1,50 +1,44 @@
-//! Services on real servers, and what their buyers ask of them.
+//! Service processes under test, and an HTTP client that records its requests in a journal.
+
+mod response;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use jiff::Timestamp;
-use reqwest::{RequestBuilder, StatusCode};
 use rustix::time::{ClockId, clock_gettime};
-use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use self::response::{Body, Failure, is_settled, send, send_purchase};
 use crate::harness::bench::journal::{Answer, Call, Change, Event, Journal, What, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::flashlock::FLASHLOCK;
 
-/// Past this a sale counts as not sold out.
+/// The time limit for selling out the stock, and for retrying any one request.
 pub const SALE_MAX: Duration = Duration::from_secs(15);
-const ANSWER_MAX: Duration = Duration::from_secs(15);
-const AGAIN_AFTER: Duration = Duration::from_millis(20);
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
+/// A group of service processes and a client for them.
 #[derive(Debug)]
 pub struct Shop {
+    /// The processes that receive requests.
     pub services: Vec<Arc<Node>>,
     http: reqwest::Client,
 }
 
-#[derive(Deserialize)]
-struct Body {
-    id: Option<String>,
-    r#type: Option<String>,
-    status: Option<Value>,
-    /// Why it was rejected.
-    reason: Option<String>,
-    created_at: Option<Timestamp>,
-}
-
 impl Shop {
-    /// Starts services with these variables.
+    /// Starts `count` service processes, at least one, with the environment `env`.
     pub async fn start(lab: &Lab, count: usize, env: &[Variable]) -> Result<Self, LabError> {
         let control = ("FLASHLOCK_ALLOW_CONTROL", "true".to_string());
         let env: Vec<_> = env.iter().cloned().chain([control]).collect();
-        // The first creates the tables: of several that begin with an empty database at once, one may fail.
+
+        // Let one process create the schema first. Concurrent starts on an empty database can fail.
         let first = lab.start(&FLASHLOCK, &env).await?;
         let others = try_join_all((1..count).map(|_| lab.start(&FLASHLOCK, &env))).await?;
         Self::of(
@@ -56,86 +50,63 @@ impl Shop {
         )
     }
 
-    /// Its buyers go to the first of these, and from there to the next.
+    /// Creates a client for running services. Retries rotate through them in this order.
     pub fn of(services: Vec<Arc<Node>>) -> Result<Self, LabError> {
         let http = crate::service::tls::http_client()
-            .timeout(ANSWER_MAX)
+            .timeout(REQUEST_TIMEOUT)
             .build()?;
         Ok(Self { services, http })
     }
 
-    /// Opens a sale, and answers its id. Its gate is filled, as that of a sale that was announced.
+    /// Creates the activity for `trial` and returns its id.
+    ///
+    /// If the strategy has a gate, waits until it is loaded, as it would be for a scheduled sale.
     pub async fn open(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
-        let mut terms = json!({
-            "strategy": trial.strategy, "batch_max": trial.batch_max, "limits": false,
-            "booking": trial.booking,
-            "skus": skus(trial),
-        });
-        if trial.kind().has_lock() {
-            terms["guard"] = json!(trial.guard);
-            if let Some(ttl_ms) = trial.lease_ms {
-                terms["lock"] = json!({"ttl_ms": ttl_ms, "watchdog": !trial.is_unrenewed});
-            }
-        }
-        if let Some(pay_window_s) = trial.pay_window_s {
-            terms["pay_window_s"] = json!(pay_window_s);
-        }
-        // With an id of ours, a repeat finds what was created though its answer was lost.
-        let (id, begun) = (Uuid::now_v7(), now());
-        terms["id"] = json!(id);
+        // A client-chosen id makes it safe to retry after a lost response.
+        let id = Uuid::now_v7();
+        let terms = activity_terms(id, trial);
         let url = format!("{}/v1/activities", self.services[0].url());
-        loop {
-            let answer = self
-                .http
-                .post(&url)
-                .json(&terms)
-                .send()
-                .await
-                .and_then(reqwest::Response::error_for_status);
-            let Err(error) = answer else { break };
-            match error.status() {
-                Some(StatusCode::CONFLICT) => break,
-                Some(status) if status.is_client_error() => return Err(error),
-                _ if Duration::from_nanos(now() - begun) > SALE_MAX => return Err(error),
-                _ => tokio::time::sleep(AGAIN_AFTER).await,
+
+        let started = now();
+        while let Err(error) = send(self.http.post(&url).json(&terms)).await {
+            match Failure::of(&error) {
+                Failure::Conflict => break,
+                Failure::Rejected => return Err(error),
+                Failure::Transient if has_timed_out(started) => return Err(error),
+                Failure::Transient => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
+
         if trial.kind().has_gate() {
             self.settle(id, usize::MAX).await;
         }
         Ok(id)
     }
 
-    /// Waits until no more orders of a sale are live than these, and its gate has what its stock has. What is otherwise
-    /// after a while is judged as it is.
+    /// Waits until the activity's gate agrees with its stock and no SKU has more than
+    /// `live_orders_max` live orders.
+    ///
+    /// Gives up after [`SALE_MAX`] and leaves any remaining difference for the checks to report.
     pub async fn settle(&self, activity: Uuid, live_orders_max: usize) {
         let url = format!(
             "{}/v1/activities/{activity}/reconciliation",
             self.services[0].url()
         );
-        let begun = now();
-        while Duration::from_nanos(now() - begun) < SALE_MAX {
-            let books = async { self.http.get(&url).send().await?.json::<Value>().await }
-                .await
-                .unwrap_or_default();
-            let is_right = |book: &Value| {
-                let gate = &books["gate"];
-                let is_healed = gate.is_null()
-                    || gate[book["sku"].as_str().unwrap_or_default()] == book["available"];
-                is_healed && book["live_orders"].as_u64() <= Some(live_orders_max as u64)
-            };
-            if books["holds"] == json!([])
-                && books["stock"]
-                    .as_array()
-                    .is_some_and(|all| all.iter().all(is_right))
-            {
+        let started = now();
+        while !has_timed_out(started) {
+            let report: Value = self.get(&url).await.unwrap_or_default();
+            if is_settled(&report, live_orders_max) {
                 return;
             }
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
-    /// A buyer wants one unit from `due` on, and repeats until the answer is final.
+    async fn get<T: DeserializeOwned>(&self, url: &str) -> reqwest::Result<T> {
+        self.http.get(url).send().await?.json().await
+    }
+
+    /// Buys one unit of the first SKU. See [`Self::buy_sku`].
     pub async fn buy(
         &self,
         sale: &Sale<'_>,
@@ -147,6 +118,10 @@ impl Shop {
         self.buy_sku(sale, via, user, key, due, 0).await
     }
 
+    /// Buys one unit of SKU number `sku` and returns the last outcome with its order id.
+    ///
+    /// The first attempt goes to service number `via`. Retries reuse the idempotency `key` and stop
+    /// [`SALE_MAX`] after the scheduled time `due`. Every attempt is recorded.
     pub async fn buy_sku(
         &self,
         sale: &Sale<'_>,
@@ -156,18 +131,19 @@ impl Shop {
         due: u64,
         sku: usize,
     ) -> (Answer, Option<String>) {
-        let want = json!({"user_id": user, "lines": [{"sku": format!("tea{sku}"), "quantity": 1}]});
+        let body = json!({"user_id": user, "lines": [{"sku": format!("tea{sku}"), "quantity": 1}]});
         for attempt in 0.. {
             let service = &self.services[(via + attempt) % self.services.len()];
             let url = format!("{}/v1/activities/{}/orders", service.url(), sale.activity);
             let sent = now();
-            let (answer, order) = answer(
+            let (answer, order) = send_purchase(
                 self.http
                     .post(url)
                     .header("idempotency-key", u16::from(key))
-                    .json(&want),
+                    .json(&body),
             )
             .await;
+
             let call = Call {
                 due,
                 sent,
@@ -177,16 +153,17 @@ impl Shop {
                 order: order.clone(),
             };
             sale.journal.add("buyer", What::Call(call));
-            let is_final = !matches!(answer, Answer::Busy | Answer::Open);
-            if is_final || Duration::from_nanos(now() - due) > SALE_MAX {
+
+            if !answer.is_retryable() || has_timed_out(due) {
                 return (answer, order);
             }
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
-        unreachable!("a buyer has no last attempt")
+        unreachable!("the retry loop ends only by returning")
     }
 
-    /// Asks after an order that was accepted until it is decided, and answers whether it was booked.
+    /// Polls an asynchronously accepted order until it is decided, records the outcome, and returns
+    /// whether it was booked.
     pub async fn is_booked(
         &self,
         sale: &Sale<'_>,
@@ -199,30 +176,22 @@ impl Shop {
             "{}/v1/orders/{order}?user_id={user}",
             self.services[0].url()
         );
-        let (begun, mut answer, mut at) = (now(), Answer::Open, now());
-        while answer == Answer::Open && Duration::from_nanos(now() - begun) < SALE_MAX {
-            let said = async { self.http.get(&url).send().await?.json::<Body>().await };
-            let said = said.await.ok();
-            // By the database's clock: buyers ask one after the other, long after it was booked.
-            let booked_at = said.as_ref().and_then(|body| body.created_at);
-            at = booked_at.map_or_else(now, |at| then(at.as_millisecond()).max(due));
-            answer = match said
-                .as_ref()
-                .and_then(|body| body.status.as_ref()?.as_str())
-            {
-                None | Some("ACCEPTED") => Answer::Open,
-                Some("REJECTED") => match said.as_ref().and_then(|body| body.reason.as_deref()) {
-                    Some("sold-out") => Answer::SoldOut,
-                    Some("already-purchased") => Answer::AlreadyBought,
-                    _ => Answer::Unexpected,
-                },
-                Some(_) => Answer::Booked,
-            };
+        let started = now();
+        let mut answer = Answer::Open;
+        let mut at = started;
+        while answer == Answer::Open && !has_timed_out(started) {
+            let body: Body = self.get(&url).await.unwrap_or_default();
+            // Prefer the database's timestamp, because polling can lag far behind the booking.
+            at = body
+                .created_at
+                .map_or_else(now, |at| then(at.as_millisecond()).max(due));
+            answer = body.booking_outcome();
             if answer == Answer::Open {
-                tokio::time::sleep(LOOK_AGAIN_AFTER).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
-        // The purchase is as old as the wish for it.
+
+        // The booking belongs to the original request, so it keeps that request's start time.
         let call = Call {
             due,
             sent: due,
@@ -236,22 +205,17 @@ impl Shop {
         answer == Answer::Booked
     }
 
-    /// Reads the product page.
+    /// Requests the product page and records the latency if the request succeeds.
     pub async fn look(&self, sale: &Sale<'_>) {
         let sent = now();
         let url = format!("{}/v1/activities/{}", self.services[0].url(), sale.activity);
-        if self
-            .http
-            .get(url)
-            .send()
-            .await
-            .is_ok_and(|answer| answer.status().is_success())
-        {
+        if send(self.http.get(url)).await.is_ok() {
             sale.journal.add("buyer", What::Look { sent });
         }
     }
 
-    /// Pays or cancels an order, and repeats until that is done or refused.
+    /// Pays for an order (`kind` is `payments`) or cancels it (`cancel`), and records the outcome.
+    /// Transient failures are retried for up to [`SALE_MAX`].
     pub async fn change(
         &self,
         sale: &Sale<'_>,
@@ -261,7 +225,7 @@ impl Shop {
         order: &str,
     ) {
         let mut terms = json!({"user_id": user});
-        if kind == "payments" {
+        if kind == Change::PAYMENT {
             terms["provider"] = json!("bank");
             terms["provider_txn"] = json!(order);
         }
@@ -269,25 +233,25 @@ impl Shop {
         for attempt in 0.. {
             let service = &self.services[(via + attempt) % self.services.len()];
             let url = format!("{}/v1/orders/{order}/{kind}", service.url());
-            let answered = self.http.post(url).json(&terms).send().await;
-            let status = answered.map_or(StatusCode::SERVICE_UNAVAILABLE, |answer| answer.status());
-            if !status.is_server_error() || Duration::from_nanos(now() - sent) > SALE_MAX {
-                let (order, is_done) = (order.to_string(), status.is_success());
-                return sale.journal.add(
-                    "buyer",
-                    What::Change(Change {
-                        sent,
-                        kind: kind.into(),
-                        order,
-                        is_done,
-                    }),
-                );
+            let result = send(self.http.post(url).json(&terms)).await;
+            let failure = result.as_ref().err().map(Failure::of);
+
+            if failure != Some(Failure::Transient) || has_timed_out(sent) {
+                let change = Change {
+                    sent,
+                    kind: kind.into(),
+                    order: order.to_string(),
+                    is_done: failure.is_none(),
+                };
+                sale.journal.add("buyer", What::Change(change));
+                return;
             }
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Writes down how much work has been done so far, and who has died.
+    /// Records the resource counters of the load generator, the services and `servers`, and any
+    /// process that has exited.
     pub async fn count_work(&self, journal: &Journal, servers: &[&Node]) {
         let nodes: Vec<&Node> = self
             .services
@@ -295,7 +259,8 @@ impl Shop {
             .map(Arc::as_ref)
             .chain(servers.iter().copied())
             .collect();
-        // Processor time first: to ask for the rest costs some.
+
+        // Sample CPU time first, because querying the other counters consumes some.
         let own = clock_gettime(ClockId::ProcessCPUTime);
         let own_us = own.tv_sec as u64 * 1_000_000 + own.tv_nsec as u64 / 1000;
         let cpu: Vec<u64> = nodes.iter().map(|node| node.process.cpu_us()).collect();
@@ -303,8 +268,9 @@ impl Shop {
             "buyers",
             What::Work(BTreeMap::from([("cpu_us".into(), own_us)])),
         );
-        let counted = join_all(nodes.iter().map(|node| node.work())).await;
-        for ((node, cpu_us), mut work) in nodes.into_iter().zip(cpu).zip(counted) {
+
+        let counters = join_all(nodes.iter().map(|node| node.work())).await;
+        for ((node, cpu_us), mut work) in nodes.into_iter().zip(cpu).zip(counters) {
             if node.process.ended().is_some() {
                 journal.add(node.kind.name, What::Died);
             }
@@ -313,12 +279,12 @@ impl Shop {
         }
     }
 
-    /// Ends the services, so that nothing is under way any more.
+    /// Stops all service processes, so that the final state can be read.
     pub async fn rest(&self) {
         join_all(self.services.iter().map(|node| node.process.stop())).await;
     }
 
-    /// Starts those again that have ended: the next trial needs them all.
+    /// Restarts the service processes that have exited.
     pub async fn revive(&self) -> Result<(), LabError> {
         let ended = self
             .services
@@ -329,43 +295,44 @@ impl Shop {
     }
 }
 
-/// An activity, and the journal of what happens in it.
+/// An activity and the journal that records its events.
 #[derive(Debug)]
 pub struct Sale<'a> {
     pub activity: Uuid,
     pub journal: &'a Journal,
 }
 
-async fn answer(request: RequestBuilder) -> (Answer, Option<String>) {
-    let Ok(answer) = request.send().await else {
-        return (Answer::Open, None);
-    };
-    let status = answer.status();
-    let Ok(body) = answer.json::<Body>().await else {
-        return (Answer::Open, None);
-    };
-    let problem = body
-        .r#type
-        .as_deref()
-        .and_then(|r#type| r#type.strip_prefix("/problems/"));
-    let answer = match (status, problem) {
-        (StatusCode::CREATED, _) => Answer::Booked,
-        (StatusCode::ACCEPTED, _) => Answer::Accepted,
-        (StatusCode::OK, _) => Answer::Replayed,
-        (_, Some("sold-out")) => Answer::SoldOut,
-        (_, Some("already-purchased")) => Answer::AlreadyBought,
-        (_, Some("busy" | "conflict" | "unavailable")) => Answer::Busy,
-        (_, Some("outcome-unknown")) => Answer::Open,
-        _ => Answer::Unexpected,
-    };
-    (answer, body.id)
-}
-
-/// The SKUs of a trial, and how much there is of each.
+/// Divides the trial's stock evenly among its SKUs.
 fn skus(trial: &Trial) -> Vec<Value> {
     let count = u32::from(trial.skus.max(1));
     let stock = |n| trial.stock / count + u32::from(n < trial.stock % count);
     (0..count)
         .map(|n| json!({"sku": format!("tea{n}"), "stock": stock(n)}))
         .collect()
+}
+
+/// Returns the request body that creates the activity for `trial`.
+fn activity_terms(id: Uuid, trial: &Trial) -> Value {
+    let mut terms = json!({
+        "id": id,
+        "strategy": trial.strategy,
+        "batch_max": trial.batch_max,
+        "limits": false,
+        "booking": trial.booking,
+        "skus": skus(trial),
+    });
+    if trial.kind().has_lock() {
+        terms["guard"] = json!(trial.guard);
+        if let Some(ttl_ms) = trial.lease_ms {
+            terms["lock"] = json!({"ttl_ms": ttl_ms, "watchdog": !trial.is_unrenewed});
+        }
+    }
+    if let Some(pay_window_s) = trial.pay_window_s {
+        terms["pay_window_s"] = json!(pay_window_s);
+    }
+    terms
+}
+
+fn has_timed_out(since: u64) -> bool {
+    Duration::from_nanos(now() - since) > SALE_MAX
 }

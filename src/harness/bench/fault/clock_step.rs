@@ -1,48 +1,62 @@
-//! A wall clock steps on by a minute. What the lock's server keeps for a time may expire by it.
+//! A wall clock jumps forward by a minute, which expires any lease that is measured against it.
 
 use super::*;
 
-const BY_CLOCK: &[&str] = &["redis-set-nx", "db-unique-insert", "redlock"];
+/// The tested locks whose servers expire leases by wall-clock time.
+const WALL_CLOCK_LOCKS: Strategies = Only(&[RedisSetNx, DbUniqueInsert, Redlock]);
 
-/// Those of a majority of the lock's servers.
-#[rustfmt::skip]
+/// Steps the clocks of a majority of the lock servers.
 pub(super) const CLOCK_STEP: Fault = Fault {
     name: "clock_step",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redis-set-nx"],     &["none"],  WRITE, Oversells, "UPDATE 1", "it writes what it had read"),
-        cells(Quick, &["redis-set-nx"],     &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
-        cells(Full,  &["db-unique-insert", "redlock"], &["none"],  WRITE, Oversells, "UPDATE 1", "it writes what it had read"),
-        cells(Full,  &["db-unique-insert", "redlock"], &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
-        cells(Full,  BY_CLOCK,              &["lease"], WRITE, Oversells, "UPDATE 1", "its own clock is right, and the server's is not"),
-        cells(Full,  &["zookeeper"], &["none", "fence"], WRITE, KeepsOut, "UPDATE 1", "sessions end by the time that has passed, and not by the wall clock"),
+        cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it writes what it had read"),
+        cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
+        cells(Full, Only(&[DbUniqueInsert, Redlock]), &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it writes what it had read"),
+        cells(Full, Only(&[DbUniqueInsert, Redlock]), &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
+        cells(Full, WALL_CLOCK_LOCKS, &[Lease], WRITE, Oversells,
+            "UPDATE 1", "its own clock is right, and the server's is not"),
+        cells(Full, Only(&[Zookeeper]), &[Unguarded, Fence], WRITE, KeepsOut,
+            "UPDATE 1", "sessions end by the time that has passed, and not by the wall clock"),
     ],
     setup: Setup::OwnClock,
-    witness: |stage| Box::pin(stage.clocks()),
-    strike: |stage| Box::pin(async {
-        let clocked = stage.clocked();
-        stage.step_clocks(&clocked[..=clocked.len() / 2]).await
-    }),
-    ..FORGETTING
+    witness: |testbed| Box::pin(testbed.clocks()),
+    strike: |testbed| Box::pin(step_majority(testbed)),
+    ..STATE_LOSS
 };
 
-/// That of one of RedLock's nodes.
-#[rustfmt::skip]
+/// Steps the clock of one RedLock node.
 pub(super) const CLOCK_STEP_MINORITY: Fault = Fault {
     name: "clock_step_minority",
-    cells: &[cells(Full, &["redlock"], &["none", "fence"], WRITE, KeepsOut, "UPDATE 1", "four votes are left")],
-    strike: |stage| Box::pin(stage.step_clocks(&stage.lock_servers[..1])),
+    #[rustfmt::skip]
+    cells: &[
+        cells(Full, Only(&[Redlock]), &[Unguarded, Fence], WRITE, KeepsOut,
+            "UPDATE 1", "four votes are left"),
+    ],
+    strike: |testbed| Box::pin(testbed.step_clocks(&testbed.lock_servers[..1])),
     ..CLOCK_STEP
 };
 
-/// That of the victim.
-#[rustfmt::skip]
+/// Steps the clock of the victim's process.
 pub(super) const CLOCK_STEP_SERVICE: Fault = Fault {
     name: "clock_step_service",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redis-set-nx"], &["lease"],         WRITE, KeepsOut, "UPDATE 1", "leases are measured by the time that has passed"),
-        cells(Full,  LOCKS,             &["none", "fence"], WRITE, KeepsOut, "UPDATE 1", "leases are measured by the time that has passed"),
+        cells(Quick, Only(&[RedisSetNx]), &[Lease], WRITE, KeepsOut,
+            "UPDATE 1", "leases are measured by the time that has passed"),
+        cells(Full, ALL_LOCKS, &[Unguarded, Fence], WRITE, KeepsOut,
+            "UPDATE 1", "leases are measured by the time that has passed"),
     ],
-    witness: |stage| Box::pin(stage.victim_clock()),
-    strike: |stage| Box::pin(stage.step_clocks(std::slice::from_ref(&*stage.victim))),
+    witness: |testbed| Box::pin(testbed.victim_clock()),
+    strike: |testbed| Box::pin(testbed.step_clocks(std::slice::from_ref(&*testbed.victim))),
     ..CLOCK_STEP
 };
+
+async fn step_majority(testbed: &Stage) -> Result<(), LabError> {
+    let clocked = testbed.clocked();
+    testbed.step_clocks(&clocked[..=clocked.len() / 2]).await
+}

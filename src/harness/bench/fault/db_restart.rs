@@ -1,23 +1,30 @@
-//! PostgreSQL dies with the victim's transaction under way, and comes back.
+//! PostgreSQL crashes during the victim's transaction and restarts.
 
 use super::*;
 
-#[rustfmt::skip]
+const START_TIME: &str = "SELECT 'since ' || pg_postmaster_start_time() WHERE $1 <> ''";
+
 pub(super) const DB_RESTART: Fault = Fault {
     name: "db_restart",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, LOCKS,       &["fence"], WRITE, Holds, "nothing", "nothing was written"),
-        cells(Quick, IN_DATABASE, UNGUARDED,  WRITE, Holds, "nothing", "nothing was written"),
-        cells(Quick, GATES,       UNGUARDED,  WRITE, Holds, "nothing", "its unit is held for it until it is booked"),
+        cells(Quick, ALL_LOCKS, &[Fence], WRITE, Holds,
+            NOTHING, "nothing was written"),
+        cells(Quick, IN_DATABASE, &[Unguarded], WRITE, Holds,
+            NOTHING, "nothing was written"),
+        cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
+            NOTHING, "its unit is held for it until it is booked"),
     ],
-    // It reads its log first.
+    // Crash recovery has to replay the write-ahead log first.
     recovery: Duration::from_secs(10),
     keeps_units: Duration::from_secs(4),
-    witness: |stage| Box::pin(async { stage.ask("SELECT 'since ' || pg_postmaster_start_time() WHERE $1 <> ''").await }),
-    strike: |stage| Box::pin(async {
-        stage.database.process.kill();
-        stage.tap.cut();
-        stage.database.restart().await
-    }),
-    ..FAULT
+    witness: |testbed| Box::pin(testbed.ask(START_TIME)),
+    strike: |testbed| Box::pin(restart_database(testbed)),
+    ..DEFAULTS
 };
+
+async fn restart_database(testbed: &Stage) -> Result<(), LabError> {
+    testbed.database.process.kill();
+    testbed.tap.cut();
+    testbed.database.restart().await
+}

@@ -1,26 +1,40 @@
-//! Each COMMIT takes PostgreSQL a tenth of a second more.
+//! PostgreSQL delays every COMMIT by 100 ms.
 
 use super::*;
 
-#[rustfmt::skip]
 pub(super) const DB_SLOW: Fault = Fault {
     name: "db_slow",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, IN_DATABASE, UNGUARDED,  LOOK,  Holds, "SELECT 0", "it sells, and slowly"),
-        cells(Full,  LOCKS,       &["fence"], LOOK,  Holds, "SELECT 0", "it sells, and slowly"),
-        cells(Full,  GATES,       UNGUARDED,  WRITE, Holds, "UPDATE 1", "it sells, and slowly"),
+        cells(Quick, IN_DATABASE, &[Unguarded], PRE_CHECK, Holds,
+            "SELECT 0", "it sells, and slowly"),
+        cells(Full, ALL_LOCKS, &[Fence], PRE_CHECK, Holds,
+            "SELECT 0", "it sells, and slowly"),
+        cells(Full, ALL_GATES, &[Unguarded], WRITE, Holds,
+            "UPDATE 1", "it sells, and slowly"),
     ],
-    witness: |stage| Box::pin(async {
-        stage.database.sh("psql -h $IP -U flashlock postgres -XAtc 'SHOW commit_delay'").await
-    }),
-    strike: |stage| Box::pin(async {
-        let delay = "psql -h $IP -U flashlock postgres -XAt -c 'ALTER SYSTEM SET commit_siblings = 0' \
-                         -c \"ALTER SYSTEM SET commit_delay = 100000\" -c 'SELECT pg_reload_conf()'";
-        stage.database.sh(delay).await.map(drop)
-    }),
-    heal: |stage| Box::pin(async {
-        let reset = "psql -h $IP -U flashlock postgres -XAt -c 'ALTER SYSTEM RESET ALL' -c 'SELECT pg_reload_conf()'";
-        stage.database.sh(reset).await.map(drop)
-    }),
-    ..FAULT
+    witness: |testbed| Box::pin(commit_delay(testbed)),
+    strike: |testbed| Box::pin(delay_commits(testbed)),
+    heal: |testbed| Box::pin(reset_delay(testbed)),
+    ..DEFAULTS
 };
+
+async fn commit_delay(testbed: &Stage) -> Result<String, LabError> {
+    testbed
+        .database
+        .sh("psql -h $IP -U flashlock postgres -XAtc 'SHOW commit_delay'")
+        .await
+}
+
+async fn delay_commits(testbed: &Stage) -> Result<(), LabError> {
+    let delay = "psql -h $IP -U flashlock postgres -XAt \
+        -c 'ALTER SYSTEM SET commit_siblings = 0' \
+        -c \"ALTER SYSTEM SET commit_delay = 100000\" -c 'SELECT pg_reload_conf()'";
+    testbed.database.sh(delay).await.map(drop)
+}
+
+async fn reset_delay(testbed: &Stage) -> Result<(), LabError> {
+    let reset = "psql -h $IP -U flashlock postgres -XAt \
+        -c 'ALTER SYSTEM RESET ALL' -c 'SELECT pg_reload_conf()'";
+    testbed.database.sh(reset).await.map(drop)
+}

@@ -1,26 +1,35 @@
-//! The victim is cut off from its lock's servers until its lease is over; the database answers as ever.
+//! A network partition separates the victim from its lock servers until its lease has expired. The
+//! database stays reachable.
 
 use super::*;
 
-/// Where lock and stock are one server, it cannot happen.
-const REMOTE: &[&str] = &["redis-set-nx", "redlock", "rslock", "zookeeper", "etcd"];
+/// Locks outside the database. Only these can be unreachable while the stock is reachable.
+const REMOTE_LOCKS: Strategies =
+    Matching(|spec| spec.family == Family::Lock && spec.server.is_some());
 
-#[rustfmt::skip]
 pub(super) const LOCK_BLACKHOLE: Fault = Fault {
     name: "lock_blackhole",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, REMOTE, &["none"],  WRITE, Oversells, "UPDATE 1", "it writes what it had read"),
-        cells(Full,  REMOTE, &["lease"], WRITE, Holds,     "UPDATE 1", "it looks at its clock before COMMIT, and rolls back"),
-        cells(Quick, REMOTE, &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
+        cells(Quick, REMOTE_LOCKS, &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it writes what it had read"),
+        cells(Full, REMOTE_LOCKS, &[Lease], WRITE, Holds,
+            "UPDATE 1", "it looks at its clock before COMMIT, and rolls back"),
+        cells(Quick, REMOTE_LOCKS, &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
     ],
     leases: 1,
-    strike: |stage| Box::pin(async {
-        stage.lock_taps.iter().for_each(|tap| tap.silence());
-        Ok(())
-    }),
-    heal: |stage| Box::pin(async {
-        stage.lock_taps.iter().for_each(|tap| tap.open());
-        Ok(())
-    }),
-    ..FAULT
+    strike: |testbed| Box::pin(partition(testbed)),
+    heal: |testbed| Box::pin(reconnect(testbed)),
+    ..DEFAULTS
 };
+
+async fn partition(testbed: &Stage) -> Result<(), LabError> {
+    testbed.lock_taps.iter().for_each(|tap| tap.silence());
+    Ok(())
+}
+
+async fn reconnect(testbed: &Stage) -> Result<(), LabError> {
+    testbed.lock_taps.iter().for_each(|tap| tap.open());
+    Ok(())
+}

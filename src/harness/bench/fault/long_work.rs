@@ -1,32 +1,43 @@
-//! The victim's critical section takes three times as long as its lease; nothing else is wrong.
+//! The victim's critical section lasts three times as long as its lease. Nothing else fails.
 
 use super::*;
 
-/// Its process renews the lease meanwhile.
-#[rustfmt::skip]
+const UNRENEWED_LOCKS: Strategies =
+    Matching(|spec| spec.family == Family::Lock && spec.renewal == Renewal::None);
+
+/// Runs with the watchdog enabled, so locks that support renewal keep their lease.
 pub(super) const LONG_WORK: Fault = Fault {
     name: "long_work",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, RENEWED, &["none"],           WRITE, KeepsOut, "UPDATE 1", "its lease is renewed"),
-        cells(Full,  RENEWED, &["lease", "fence"], WRITE, KeepsOut, "UPDATE 1", "its lease is renewed"),
-        cells(Quick, &["rslock"], &["none"],       WRITE, Oversells, "UPDATE 1", "it renews no lease"),
-        cells(Full,  &["rslock"], &["fence"],      WRITE, Holds,     "UPDATE 0", "it renews no lease, and another has claimed the stock"),
+        cells(Quick, RENEWED_LOCKS, &[Unguarded], WRITE, KeepsOut,
+            "UPDATE 1", "its lease is renewed"),
+        cells(Full, RENEWED_LOCKS, &[Lease, Fence], WRITE, KeepsOut,
+            "UPDATE 1", "its lease is renewed"),
+        cells(Quick, UNRENEWED_LOCKS, &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it renews no lease"),
+        cells(Full, UNRENEWED_LOCKS, &[Fence], WRITE, Holds,
+            "UPDATE 0", "it renews no lease, and another has claimed the stock"),
     ],
     is_renewed: true,
     ..LONG_WORK_UNRENEWED
 };
 
-#[rustfmt::skip]
+/// Runs with the watchdog disabled, so every lease expires.
 pub(super) const LONG_WORK_UNRENEWED: Fault = Fault {
     name: "long_work_unrenewed",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, LOCKS, &["none"],  WRITE, Oversells, "UPDATE 1", "it writes what it had read"),
-        cells(Full,  LOCKS, &["lease"], WRITE, Holds,     "UPDATE 1", "it looks at its clock before COMMIT, and rolls back"),
-        cells(Full,  LOCKS, &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
+        cells(Quick, ALL_LOCKS, &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it writes what it had read"),
+        cells(Full, ALL_LOCKS, &[Lease], WRITE, Holds,
+            "UPDATE 1", "it looks at its clock before COMMIT, and rolls back"),
+        cells(Full, ALL_LOCKS, &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
     ],
     is_renewed: false,
     leases: 3,
-    // The tap's own clock.
-    witness: |stage| Box::pin(async { Ok(format!("at work for {} leases", stage.leases_kept())) }),
-    ..FAULT
+    // The harness measures how long the proxy has held the request.
+    witness: |testbed| Box::pin(async { Ok(format!("held for {} leases", testbed.leases_kept())) }),
+    ..DEFAULTS
 };

@@ -1,23 +1,36 @@
-//! A Redis stands still: its connections stay open, and it answers nothing.
+//! A Redis server pauses: its connections stay open, but it sends no responses.
 
 use super::*;
 
-#[rustfmt::skip]
 pub(super) const NODE_HANG: Fault = Fault {
     name: "node_hang",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redlock"],      &["fence"],         LOOK,  Holds,    "SELECT 0", "four others grant the lock"),
-        cells(Full,  &["redlock"],      &["none", "lease"], LOOK,  Holds,    "SELECT 0", "four others grant the lock"),
-        cells(Full,  &["redis-set-nx"], &["fence"],         LOOK,  KeepsOut, "SELECT 0", "no client gets a lock"),
-        cells(Quick, GATES,             UNGUARDED,          WRITE, Holds,    "UPDATE 1", "the database sells alone"),
+        cells(Quick, Only(&[Redlock]), &[Fence], PRE_CHECK, Holds,
+            "SELECT 0", "four others grant the lock"),
+        cells(Full, Only(&[Redlock]), &[Unguarded, Lease], PRE_CHECK, Holds,
+            "SELECT 0", "four others grant the lock"),
+        cells(Full, Only(&[RedisSetNx]), &[Fence], PRE_CHECK, KeepsOut,
+            "SELECT 0", "no client gets a lock"),
+        cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
+            "UPDATE 1", "the database sells alone"),
     ],
-    witness: |stage| Box::pin(async {
-        Ok(if stage.lock_servers[0].process.is_paused() { "stands still" } else { "runs" }.to_string())
-    }),
-    strike: |stage| Box::pin(async {
-        stage.lock_servers[0].process.pause().await;
-        Ok(())
-    }),
-    heal: |stage| Box::pin(stage.revive_servers()),
-    ..FAULT
+    witness: |testbed| Box::pin(server_state(testbed)),
+    strike: |testbed| Box::pin(pause_server(testbed)),
+    heal: |testbed| Box::pin(testbed.revive_servers()),
+    ..DEFAULTS
 };
+
+async fn server_state(testbed: &Stage) -> Result<String, LabError> {
+    Ok(if testbed.lock_servers[0].process.is_paused() {
+        "paused"
+    } else {
+        "running"
+    }
+    .to_string())
+}
+
+async fn pause_server(testbed: &Stage) -> Result<(), LabError> {
+    testbed.lock_servers[0].process.pause().await;
+    Ok(())
+}

@@ -1,47 +1,66 @@
-//! Mistakes in the critical section itself, planted into the victim's service.
+//! Bugs that are seeded into the victim's critical section, to show that the checks detect them.
 
 use super::holder_pause::{HOLDER_PAUSE, READ};
 use super::*;
+use crate::domain::strategy::Fencing;
 
-/// The lock is given back before the victim has written.
-#[rustfmt::skip]
+/// Locks outside the database that issue their own fencing tokens.
+const REMOTE_TOKEN_LOCKS: Strategies =
+    Matching(|spec| spec.fencing == Fencing::Lock && spec.server.is_some());
+
+/// The victim releases the lock before it has written the stock.
 pub(super) const RELEASE_BEFORE_COMMIT: Fault = Fault {
     name: "release_before_commit",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, LOCKS, &["none"],  WRITE, Oversells, "UPDATE 1", "it writes what it had read"),
-        cells(Full,  LOCKS, &["lease"], WRITE, Oversells, "UPDATE 1", "its lease has not ended"),
-        cells(Quick, LOCKS, &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
+        cells(Quick, ALL_LOCKS, &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it writes what it had read"),
+        cells(Full, ALL_LOCKS, &[Lease], WRITE, Oversells,
+            "UPDATE 1", "its lease has not ended"),
+        cells(Quick, ALL_LOCKS, &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
     ],
     setup: Setup::Planted("release-before-commit"),
-    witness: |stage| Box::pin(async {
-        // Others write what the victim's lock is for.
-        stage.ask("SELECT available || ' left' FROM activity_sku WHERE activity_id = $1").await
-    }),
-    ..FAULT
+    witness: |testbed| Box::pin(available_stock(testbed)),
+    ..DEFAULTS
 };
 
-/// The victim reads before it has the lock. No guard helps: the youngest holder writes an old number.
-#[rustfmt::skip]
+/// The victim reads the stock before it acquires the lock. No guard helps, because it is the
+/// legitimate holder that writes the stale value.
 pub(super) const READ_BEFORE_LOCK: Fault = Fault {
     name: "read_before_lock",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, LOCKS, &["none", "fence"], READ, Oversells, "SELECT 1", "it writes what it had read, and it is the youngest holder"),
-        cells(Full,  LOCKS, &["lease"],         READ, Oversells, "SELECT 1", "it writes what it had read, and its lease has not ended"),
+        cells(Quick, ALL_LOCKS, &[Unguarded, Fence], READ, Oversells,
+            "SELECT 1", "it writes what it had read, and it is the youngest holder"),
+        cells(Full, ALL_LOCKS, &[Lease], READ, Oversells,
+            "SELECT 1", "it writes what it had read, and its lease has not ended"),
     ],
     setup: Setup::Planted("read-before-lock"),
     ..RELEASE_BEFORE_COMMIT
 };
 
-/// All of the victim's holds have one token. Each is taken for that of a server that lost its counter: with it begins a
-/// new generation, in which the next holder's token is higher.
-#[rustfmt::skip]
+/// The victim uses the same fencing token for every acquisition.
+///
+/// The store treats this as a lock server that lost its counter and starts a new fence generation,
+/// in which the next holder's token is higher. The stock stays correct, but invariant L3 fails.
 pub(super) const CONSTANT_TOKEN: Fault = Fault {
     name: "constant_token",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["db-unique-insert"], &["fence"],                  WRITE, Holds, "UPDATE 0", "another has claimed the stock"),
-        cells(Full,  &["redis-set-nx", "zookeeper", "etcd"], &["fence"], WRITE, Holds, "UPDATE 0", "another has claimed the stock"),
+        cells(Quick, Only(&[DbUniqueInsert]), &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
+        cells(Full, REMOTE_TOKEN_LOCKS, &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
     ],
     setup: Setup::Planted("constant-token"),
     breaks: &["L3"],
     ..HOLDER_PAUSE
 };
+
+async fn available_stock(testbed: &Stage) -> Result<String, LabError> {
+    // A change shows that rivals wrote the stock during the victim's critical section.
+    testbed
+        .ask("SELECT available || ' left' FROM activity_sku WHERE activity_id = $1")
+        .await
+}

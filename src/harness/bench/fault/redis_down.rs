@@ -1,20 +1,23 @@
-//! The gate's Redis is dead for longer than others leave alone what a buyer holds there.
+//! The gate's Redis is down for longer than the grace period of a reservation.
 
 use super::*;
 
-#[rustfmt::skip]
 pub(super) const REDIS_DOWN: Fault = Fault {
     name: "redis_down",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, GATES, UNGUARDED, WRITE, Holds, "UPDATE 1", "the database sells alone, and the gate is healed after that"),
+        cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
+            "UPDATE 1", "the database sells alone, and the gate is healed after that"),
     ],
-    // 4.5 s, and what is held is left alone for 3 s.
+    // The outage lasts 4.5 s, and the grace period is 3 s.
     leases: 4,
-    witness: |stage| Box::pin(async { Ok(stage.dead()) }),
-    strike: |stage| Box::pin(async {
-        stage.lock_servers[0].process.kill();
-        Ok(())
-    }),
-    heal: |stage| Box::pin(stage.revive_servers()),
-    ..FAULT
+    witness: |testbed| Box::pin(async { Ok(testbed.dead()) }),
+    strike: |testbed| Box::pin(kill_redis(testbed)),
+    heal: |testbed| Box::pin(testbed.revive_servers()),
+    ..DEFAULTS
 };
+
+async fn kill_redis(testbed: &Stage) -> Result<(), LabError> {
+    testbed.lock_servers[0].process.kill();
+    Ok(())
+}

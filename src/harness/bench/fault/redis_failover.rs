@@ -1,56 +1,80 @@
-//! Redis dies, and its replica takes over.
+//! The Redis master crashes, and its replica is promoted.
 
 use super::*;
 
-/// The address too, so that clients change nothing.
-fn take_over(stage: &Stage) -> Striking<'_, ()> {
-    Box::pin(async {
-        stage.lock_servers[0].process.kill();
-        stage
-            .on_replica(r#"redis-cli -h $IP replicaof no one; redis-cli -h $IP config set bind "$IP $MASTER""#)
-            .await
-            .map(drop)
-    })
-}
-
-#[rustfmt::skip]
+/// Fails over after the victim's lock has been replicated.
 pub(super) const REDIS_FAILOVER: Fault = Fault {
     name: "redis_failover",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redis-set-nx"], &["none"],  WRITE, KeepsOut, "UPDATE 1", "the replica has its lock"),
-        cells(Full,  &["redis-set-nx"], &["fence"], WRITE, KeepsOut, "UPDATE 1", "the replica has its lock"),
+        cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, KeepsOut,
+            "UPDATE 1", "the replica has its lock"),
+        cells(Full, Only(&[RedisSetNx]), &[Fence], WRITE, KeepsOut,
+            "UPDATE 1", "the replica has its lock"),
     ],
     setup: Setup::Replica,
-    prepare: |stage| Box::pin(async {
-        stage.on_replica("until redis-cli -h $IP info replication | grep -q link_status:up; do sleep 0.02; done").await.map(drop)
-    }),
-    witness: |stage| Box::pin(async { stage.on_replica("redis-cli -h $IP info replication | grep role").await }),
-    strike: |stage| Box::pin(async {
-        // After its first copy, a master may wait a second before it sends more.
-        stage.on_replica(r#"until [ "$(redis-cli -h $IP exists "flashlock:lock:{$ACTIVITY}:lock")" = 1 ]; do sleep 0.02; done"#).await?;
-        take_over(stage).await
-    }),
-    ..FORGETTING
+    prepare: |testbed| Box::pin(wait_for_replication(testbed)),
+    witness: |testbed| {
+        Box::pin(testbed.on_replica("redis-cli -h $IP info replication | grep role"))
+    },
+    strike: |testbed| Box::pin(fail_over_with_lock(testbed)),
+    ..STATE_LOSS
 };
 
-/// The replica does not have the victim's lock yet.
-#[rustfmt::skip]
+/// Fails over to a replica that has not received the victim's lock.
 pub(super) const REDIS_FAILOVER_STALE: Fault = Fault {
     name: "redis_failover_stale",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redis-set-nx"], &["none"],  WRITE, Oversells, "UPDATE 1", "it writes what it had read"),
-        cells(Full,  &["redis-set-nx"], &["lease"], WRITE, Oversells, "UPDATE 1", "its own clock is right, and the replica does not know of it"),
-        cells(Quick, &["redis-set-nx"], &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
-        cells(Full,  &["redis-lua"],    UNGUARDED,  WRITE, Holds,     "UPDATE 1", "the database decides, and the gate is healed"),
+        cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it writes what it had read"),
+        cells(Full, Only(&[RedisSetNx]), &[Lease], WRITE, Oversells,
+            "UPDATE 1", "its own clock is right, and the replica does not know of it"),
+        cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
+        cells(Full, Only(&[RedisLua]), &[Unguarded], WRITE, Holds,
+            "UPDATE 1", "the database decides, and the gate is healed"),
     ],
-    prepare: |stage| Box::pin(async {
-        (REDIS_FAILOVER.prepare)(stage).await?;
-        // It keeps what it has, and follows no master.
-        stage.on_replica("redis-cli -h $IP replicaof 127.0.0.1 1").await.map(drop)
-    }),
-    strike: |stage| Box::pin(async {
-        stage.on_replica(r#"[ "$(redis-cli -h $IP exists "flashlock:lock:{$ACTIVITY}:lock")" = 0 ]"#).await?;
-        take_over(stage).await
-    }),
+    prepare: |testbed| Box::pin(detach_replica(testbed)),
+    strike: |testbed| Box::pin(fail_over_without_lock(testbed)),
     ..REDIS_FAILOVER
 };
+
+/// Kills the master and promotes the replica. The replica also binds the master's address, so
+/// clients need no reconfiguration.
+async fn promote_replica(testbed: &Stage) -> Result<(), LabError> {
+    let promote = r#"redis-cli -h $IP replicaof no one
+        redis-cli -h $IP config set bind "$IP $MASTER""#;
+    testbed.lock_servers[0].process.kill();
+    testbed.on_replica(promote).await.map(drop)
+}
+
+async fn wait_for_replication(testbed: &Stage) -> Result<(), LabError> {
+    let wait = "until redis-cli -h $IP info replication | grep -q link_status:up
+        do sleep 0.02; done";
+    testbed.on_replica(wait).await.map(drop)
+}
+
+async fn fail_over_with_lock(testbed: &Stage) -> Result<(), LabError> {
+    // After the initial sync, a master may wait a second before it streams further writes.
+    let wait = r#"until [ "$(redis-cli -h $IP exists "flashlock:lock:{$ACTIVITY}:lock")" = 1 ]
+        do sleep 0.02; done"#;
+    testbed.on_replica(wait).await?;
+    promote_replica(testbed).await
+}
+
+async fn detach_replica(testbed: &Stage) -> Result<(), LabError> {
+    wait_for_replication(testbed).await?;
+    // Pointing the replica at a closed port stops replication but keeps its data.
+    testbed
+        .on_replica("redis-cli -h $IP replicaof 127.0.0.1 1")
+        .await
+        .map(drop)
+}
+
+async fn fail_over_without_lock(testbed: &Stage) -> Result<(), LabError> {
+    testbed
+        .on_replica(r#"[ "$(redis-cli -h $IP exists "flashlock:lock:{$ACTIVITY}:lock")" = 0 ]"#)
+        .await?;
+    promote_replica(testbed).await
+}

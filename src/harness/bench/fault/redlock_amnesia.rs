@@ -1,22 +1,28 @@
-//! Three of RedLock's five nodes come back without their data, and trust their log that nothing is missing.
+//! Three of five RedLock nodes restart with no data. Because they have persistence enabled, they
+//! are trusted to grant locks again immediately.
 
 use super::*;
 
-#[rustfmt::skip]
 pub(super) const REDLOCK_AMNESIA: Fault = Fault {
     name: "redlock_amnesia",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redlock"], &["none"],  WRITE, Oversells, "UPDATE 1", "another has a majority, too"),
-        cells(Full,  &["redlock"], &["lease"], WRITE, Oversells, "UPDATE 1", "its own clock is right, and a majority forgot"),
-        cells(Quick, &["redlock"], &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
+        cells(Quick, Only(&[Redlock]), &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "another has a majority, too"),
+        cells(Full, Only(&[Redlock]), &[Lease], WRITE, Oversells,
+            "UPDATE 1", "its own clock is right, and a majority forgot"),
+        cells(Quick, Only(&[Redlock]), &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
     ],
-    strike: |stage| Box::pin(async {
-        for (n, node) in stage.lock_servers.iter().enumerate().take(3) {
-            node.process.kill();
-            stage.beside_lock(n, "rm -r appendonlydir").await?;
-            node.restart().await?;
-        }
-        Ok(())
-    }),
-    ..FORGETTING
+    strike: |testbed| Box::pin(restart_majority_empty(testbed)),
+    ..STATE_LOSS
 };
+
+async fn restart_majority_empty(testbed: &Stage) -> Result<(), LabError> {
+    for (n, node) in testbed.lock_servers.iter().enumerate().take(3) {
+        node.process.kill();
+        testbed.beside_lock(n, "rm -r appendonlydir").await?;
+        node.restart().await?;
+    }
+    Ok(())
+}

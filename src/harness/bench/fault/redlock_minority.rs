@@ -1,35 +1,43 @@
-//! Some of RedLock's five nodes die.
+//! Some of the five RedLock nodes crash.
 
 use super::*;
+use crate::harness::lab::Node;
 
-/// Two, which stay away until the sale is over.
-#[rustfmt::skip]
+/// Two nodes crash and stay down until the sale is over.
 pub(super) const REDLOCK_MINORITY: Fault = Fault {
     name: "redlock_minority",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redlock"], &["none"],           WRITE, KeepsOut, "UPDATE 1", "three of five are a majority"),
-        cells(Full,  &["redlock"], &["lease", "fence"], WRITE, KeepsOut, "UPDATE 1", "three of five are a majority"),
-        cells(Quick, &["redlock"], &["fence"],          LOOK,  Holds,    "SELECT 0", "three of five grant the lock"),
+        cells(Quick, Only(&[Redlock]), &[Unguarded], WRITE, KeepsOut,
+            "UPDATE 1", "three of five are a majority"),
+        cells(Full, Only(&[Redlock]), &[Lease, Fence], WRITE, KeepsOut,
+            "UPDATE 1", "three of five are a majority"),
+        cells(Quick, Only(&[Redlock]), &[Fence], PRE_CHECK, Holds,
+            "SELECT 0", "three of five grant the lock"),
     ],
-    witness: |stage| Box::pin(async { Ok(stage.dead()) }),
-    strike: |stage| Box::pin(async {
-        stage.lock_servers.iter().take(2).for_each(|node| node.process.kill());
-        Ok(())
-    }),
-    ..FAULT
+    witness: |testbed| Box::pin(async { Ok(testbed.dead()) }),
+    strike: |testbed| Box::pin(kill_nodes(&testbed.lock_servers[..2])),
+    ..DEFAULTS
 };
 
-#[rustfmt::skip]
+/// Three nodes crash and restart before the victim continues.
 pub(super) const REDLOCK_MAJORITY: Fault = Fault {
     name: "redlock_majority",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redlock"], &["fence"],         LOOK, KeepsOut, "SELECT 0", "no client gets a majority until they are back"),
-        cells(Full,  &["redlock"], &["none", "lease"], LOOK, KeepsOut, "SELECT 0", "no client gets a majority until they are back"),
+        cells(Quick, Only(&[Redlock]), &[Fence], PRE_CHECK, KeepsOut,
+            "SELECT 0", "no client gets a majority until they are back"),
+        cells(Full, Only(&[Redlock]), &[Unguarded, Lease], PRE_CHECK, KeepsOut,
+            "SELECT 0", "no client gets a majority until they are back"),
     ],
-    strike: |stage| Box::pin(async {
-        stage.lock_servers.iter().take(3).for_each(|node| node.process.kill());
-        Ok(())
-    }),
-    heal: |stage| Box::pin(stage.revive_servers()),
+    strike: |testbed| Box::pin(kill_nodes(&testbed.lock_servers[..3])),
+    heal: |testbed| Box::pin(testbed.revive_servers()),
     ..REDLOCK_MINORITY
 };
+
+async fn kill_nodes(nodes: &[Node]) -> Result<(), LabError> {
+    for node in nodes {
+        node.process.kill();
+    }
+    Ok(())
+}

@@ -1,12 +1,14 @@
-//! The first renewal of the victim's lease is lost with its connection, while the victim works for three leases.
+//! The connection fails during the victim's first lease renewal, in a critical section that lasts
+//! three leases.
 
 use futures::future::join_all;
 
 use super::*;
 
-const QUICK: &[&str] = &["redis-set-nx", "redlock", "zookeeper", "db-unique-insert"];
+/// The quick profile covers these locks without a guard. The full profile adds the others.
+const QUICK_LOCKS: &[StrategyKind] = &[RedisSetNx, Redlock, Zookeeper, DbUniqueInsert];
 
-/// Keeps the lock's row until a renewal waits for it, and ends that session.
+/// Locks the lease's row until a renewal blocks on it, then terminates that renewal's session.
 const END_RENEWAL: &str = "psql -h $IP -U flashlock flashlock -c 'DO $$ BEGIN
         PERFORM FROM lock_lease FOR UPDATE;
         WHILE (SELECT COUNT(pg_terminate_backend(pid)) FROM pg_locks WHERE NOT granted) = 0 LOOP
@@ -14,31 +16,44 @@ const END_RENEWAL: &str = "psql -h $IP -U flashlock flashlock -c 'DO $$ BEGIN
         END LOOP;
     END $$'";
 
-#[rustfmt::skip]
 pub(super) const RENEWAL_FAIL_ONCE: Fault = Fault {
     name: "renewal_fail_once",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, QUICK,     &["none"],           WRITE, KeepsOut, "UPDATE 1", "the next renewal is in time"),
-        cells(Full,  &["etcd"], &["none"],           WRITE, KeepsOut, "UPDATE 1", "the next renewal is in time"),
-        cells(Full,  RENEWED,   &["lease", "fence"], WRITE, KeepsOut, "UPDATE 1", "the next renewal is in time"),
+        cells(Quick, Only(QUICK_LOCKS), &[Unguarded], WRITE, KeepsOut,
+            "UPDATE 1", "the next renewal is in time"),
+        cells(Full, Except(&RENEWED_LOCKS, QUICK_LOCKS), &[Unguarded], WRITE, KeepsOut,
+            "UPDATE 1", "the next renewal is in time"),
+        cells(Full, RENEWED_LOCKS, &[Lease, Fence], WRITE, KeepsOut,
+            "UPDATE 1", "the next renewal is in time"),
     ],
     leases: 3,
-    witness: |stage| Box::pin(async {
-        let lost = stage.lock_taps.iter().filter(|tap| tap.is_cut()).count();
-        let ended = stage.database.sh("grep -c 'terminating connection' log || true").await?;
-        Ok(format!("{lost} connections lost, {} ended", ended.trim()))
-    }),
-    // While the victim stands at its write, what names its lock renews it. On a majority, if there are several.
-    strike: |stage| Box::pin(async {
-        if stage.lock_taps.is_empty() {
-            return stage.database.sh(END_RENEWAL).await.map(drop);
-        }
-        let most = stage.lock_taps.len() / 2 + 1;
-        join_all(stage.lock_taps.iter().take(most).map(async |tap| {
-            tap.keep(Point::Request(&["flashlock"])).await;
-            tap.cut();
-        })).await;
-        Ok(())
-    }),
-    ..FAULT
+    witness: |testbed| Box::pin(failed_connections(testbed)),
+    strike: |testbed| Box::pin(drop_renewal(testbed)),
+    ..DEFAULTS
 };
+
+async fn failed_connections(testbed: &Stage) -> Result<String, LabError> {
+    let lost = testbed.lock_taps.iter().filter(|tap| tap.is_cut()).count();
+    let ended = testbed
+        .database
+        .sh("grep -c 'terminating connection' log || true")
+        .await?;
+    Ok(format!("{lost} connections lost, {} ended", ended.trim()))
+}
+
+async fn drop_renewal(testbed: &Stage) -> Result<(), LabError> {
+    if testbed.lock_taps.is_empty() {
+        return testbed.database.sh(END_RENEWAL).await.map(drop);
+    }
+
+    // While the victim is held at its write, any request that names its lock is a renewal. With
+    // several servers, the renewal has to fail on a majority.
+    let majority = testbed.lock_taps.len() / 2 + 1;
+    join_all(testbed.lock_taps.iter().take(majority).map(async |tap| {
+        tap.keep(Point::Request(&["flashlock"])).await;
+        tap.cut();
+    }))
+    .await;
+    Ok(())
+}

@@ -1,29 +1,33 @@
-//! A server carries the victim's request out, and the answer is lost with the connection.
+//! A server executes the victim's request, but the connection fails before the response arrives.
 
 use super::*;
 
-/// The first command that names the lock takes it, and the next one gives it back.
+/// The first Redis command that names the lock acquires it, and the second releases it.
 const TAKE: &[&str] = &["}:lock"];
 const GRANT: Place = Place {
     name: "grant",
     on: Way::Locks(1),
     point: Point::Answer(TAKE),
 };
+/// A majority of the RedLock nodes has granted the lock.
 const GRANT_OF_THREE: Place = Place {
     name: "grant_of_three",
     on: Way::Locks(3),
     point: Point::Answer(TAKE),
 };
+/// ZooKeeper has created the victim's node.
 const GRANT_NODE: Place = Place {
     name: "grant",
     on: Way::Locks(1),
     point: Point::Answer(&["/lk-"]),
 };
+/// The victim's key has been created in etcd.
 const GRANT_KEY: Place = Place {
     name: "grant",
     on: Way::Locks(1),
     point: Point::Answer(&["flashlock:lock:"]),
 };
+/// The database has written the victim's lease row.
 const GRANT_ROW: Place = in_database(
     "grant",
     Point::Answer(&[crate::lock::database::TAKE_LEASE_TAG]),
@@ -33,34 +37,53 @@ const RELEASE: Place = Place {
     on: Way::Locks(1),
     point: Point::Answer(&["}:lock", "}:lock"]),
 };
+/// The gate's script has reserved stock for the victim.
 const ADMIT: Place = Place {
     name: "admit",
     on: Way::Locks(1),
     point: Point::Answer(&["EVALSHA"]),
 };
 
-#[rustfmt::skip]
 pub(super) const REPLY_DROP: Fault = Fault {
     name: "reply_drop",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["redis-set-nx", "redlock"], &["fence"], GRANT,          Survives, "nothing", "what may have been granted is given back, and asked for again"),
-        cells(Full,  &["redis-set-nx", "redlock"], &["none"],  GRANT,          Survives, "nothing", "what may have been granted is given back, and asked for again"),
-        cells(Full,  &["redlock"],         &["none", "fence"], GRANT_OF_THREE, Survives, "nothing", "what may have been granted is given back, and asked for again"),
-        cells(Quick, &["zookeeper"],               &["fence"], GRANT_NODE,     Survives, "nothing", "its node is found by its name"),
-        cells(Quick, &["etcd"],                    &["fence"], GRANT_KEY,      Survives, "nothing", "what may have been granted is given back, and asked for again"),
-        cells(Quick, &["db-unique-insert"],        &["fence"], GRANT_ROW,      Survives, "nothing", "what may have been granted is given back, and asked for again"),
-        cells(Full,  &["redis-set-nx"],    &["none", "fence"], RELEASE,        Survives, "nothing", "it is released again, or ends with its lease"),
-        cells(Quick, &["redis-lua"],               UNGUARDED,  ADMIT,          Survives, "nothing", "it is bought through the database, or by who finds it held"),
-        cells(Full,  LOCKS,                &["none", "fence"], COMMITTED,      Survives, "nothing", "its order is there, and answered to the same key"),
-        cells(Quick, IN_DATABASE,                  UNGUARDED,  COMMITTED,      Survives, "nothing", "its order is there, and answered to the same key"),
-        cells(Full,  GATES,                        UNGUARDED,  COMMITTED,      Survives, "nothing", "its order is there, and answered to the same key"),
+        cells(Quick, Only(&[RedisSetNx, Redlock]), &[Fence], GRANT, Survives,
+            NOTHING, "what may have been granted is given back, and asked for again"),
+        cells(Full, Only(&[RedisSetNx, Redlock]), &[Unguarded], GRANT, Survives,
+            NOTHING, "what may have been granted is given back, and asked for again"),
+        cells(Full, Only(&[Redlock]), &[Unguarded, Fence], GRANT_OF_THREE, Survives,
+            NOTHING, "what may have been granted is given back, and asked for again"),
+        cells(Quick, Only(&[Zookeeper]), &[Fence], GRANT_NODE, Survives,
+            NOTHING, "its node is found by its name"),
+        cells(Quick, Only(&[StrategyKind::Etcd]), &[Fence], GRANT_KEY, Survives,
+            NOTHING, "what may have been granted is given back, and asked for again"),
+        cells(Quick, Only(&[DbUniqueInsert]), &[Fence], GRANT_ROW, Survives,
+            NOTHING, "what may have been granted is given back, and asked for again"),
+        cells(Full, Only(&[RedisSetNx]), &[Unguarded, Fence], RELEASE, Survives,
+            NOTHING, "it is released again, or ends with its lease"),
+        cells(Quick, Only(&[RedisLua]), &[Unguarded], ADMIT, Survives,
+            NOTHING, "it is bought through the database, or by who finds it held"),
+        cells(Full, ALL_LOCKS, &[Unguarded, Fence], COMMITTED, Survives,
+            NOTHING, "its order is there, and answered to the same key"),
+        cells(Quick, IN_DATABASE, &[Unguarded], COMMITTED, Survives,
+            NOTHING, "its order is there, and answered to the same key"),
+        cells(Full, ALL_GATES, &[Unguarded], COMMITTED, Survives,
+            NOTHING, "its order is there, and answered to the same key"),
     ],
     keeps_units: Duration::from_secs(4),
-    witness: |stage| Box::pin(async { Ok(if stage.is_cut() { "the answer is lost" } else { "the answer is kept" }.to_string()) }),
-    strike: |stage| Box::pin(async {
-        stage.check_done().await?;
-        stage.cut();
-        Ok(())
-    }),
-    ..FAULT
+    witness: |testbed| Box::pin(response_state(testbed)),
+    strike: |testbed| Box::pin(drop_response(testbed)),
+    ..DEFAULTS
 };
+
+async fn response_state(testbed: &Stage) -> Result<String, LabError> {
+    let state = if testbed.is_cut() { "dropped" } else { "held" };
+    Ok(format!("response {state}"))
+}
+
+async fn drop_response(testbed: &Stage) -> Result<(), LabError> {
+    testbed.check_done().await?;
+    testbed.cut();
+    Ok(())
+}

@@ -1,19 +1,23 @@
-//! The leader of three ZooKeeper nodes dies, and stays away until the sale is over.
+//! The leader of a three-node ZooKeeper ensemble crashes and stays down until the sale is over.
 
 use super::*;
 
-#[rustfmt::skip]
 pub(super) const ZK_LEADER_KILL: Fault = Fault {
     name: "zk_leader_kill",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["zookeeper"], &["fence"], WRITE, Survives, "", "sessions outlive their leader; the fence answers for one that does not"),
-        cells(Full,  &["zookeeper"], &["lease"], WRITE, Survives, "", "sessions outlive their leader"),
+        cells(Quick, Only(&[Zookeeper]), &[Fence], WRITE, Survives,
+            ANY_RESPONSE, "sessions outlive their leader; the fence answers for one that does not"),
+        cells(Full, Only(&[Zookeeper]), &[Lease], WRITE, Survives,
+            ANY_RESPONSE, "sessions outlive their leader"),
     ],
     setup: Setup::Ensemble,
-    witness: |stage| Box::pin(async { Ok(format!("node {} leads", stage.leader().await)) }),
-    strike: |stage| Box::pin(async {
-        stage.lock_servers[stage.leader().await].process.kill();
-        Ok(())
-    }),
-    ..FAULT
+    witness: |testbed| Box::pin(async { Ok(format!("node {} leads", testbed.leader().await)) }),
+    strike: |testbed| Box::pin(kill_leader(testbed)),
+    ..DEFAULTS
 };
+
+async fn kill_leader(testbed: &Stage) -> Result<(), LabError> {
+    testbed.lock_servers[testbed.leader().await].process.kill();
+    Ok(())
+}

@@ -1,15 +1,18 @@
-//! An operator deletes the node by which the victim holds its lock.
+//! An operator deletes the ZooKeeper node that represents the victim's lock.
 
 use super::*;
 
-#[rustfmt::skip]
 pub(super) const ZK_NODE_DELETED: Fault = Fault {
     name: "zk_node_deleted",
+    #[rustfmt::skip]
     cells: &[
-        cells(Quick, &["zookeeper"], &["none"],  WRITE, Oversells, "UPDATE 1", "it writes what it had read"),
-        cells(Full,  &["zookeeper"], &["lease"], WRITE, Oversells, "UPDATE 1", "it notices with its next renewal, a second later"),
-        cells(Quick, &["zookeeper"], &["fence"], WRITE, Holds,     "UPDATE 0", "another has claimed the stock"),
+        cells(Quick, Only(&[Zookeeper]), &[Unguarded], WRITE, Oversells,
+            "UPDATE 1", "it writes what it had read"),
+        cells(Full, Only(&[Zookeeper]), &[Lease], WRITE, Oversells,
+            "UPDATE 1", "it notices with its next renewal, a second later"),
+        cells(Quick, Only(&[Zookeeper]), &[Fence], WRITE, Holds,
+            "UPDATE 0", "another has claimed the stock"),
     ],
-    strike: |stage| Box::pin(async { stage.delete_holder().await }),
-    ..FAULT
+    strike: |testbed| Box::pin(testbed.delete_holder()),
+    ..DEFAULTS
 };

@@ -1,0 +1,115 @@
+//! The invariants on fencing tokens and lock deadlines.
+
+use std::collections::HashMap;
+
+use super::{Verdict, Violations};
+use crate::harness::bench::holds::{holds, overtaking};
+use crate::harness::bench::journal::{Event, LockStep, Step, What};
+use crate::harness::bench::seen::Seen;
+
+/// The allowance for scheduling delays on a busy machine.
+const SCHEDULING_SLACK_NS: u64 = 1_000_000_000;
+
+struct AcquireCall<'a> {
+    event: usize,
+    process: &'a str,
+    owner: &'a str,
+    deadline: u64,
+}
+
+/// L3: fencing tokens increase from one holder to the next.
+pub(super) fn non_monotonic_tokens(history: &Seen) -> Result<Violations, Verdict> {
+    let holds = holds(history);
+    if holds.iter().all(|hold| hold.token.is_none()) {
+        return Err(Verdict::NotTried);
+    }
+
+    let out_of_order = overtaking(&holds);
+    let is_evidence = |Event(at, _, what): &Event| {
+        matches!(what, What::Lock(_)) && out_of_order.iter().any(|hold| hold.granted == *at)
+    };
+    let summary = format!(
+        "{} holders had no higher token than one before them",
+        out_of_order.len()
+    );
+    Ok(Violations {
+        count: out_of_order.len() as i64,
+        summary,
+        events: (0..history.events.len())
+            .filter(|n| is_evidence(&history.events[*n]))
+            .collect(),
+    })
+}
+
+/// L4: in commit order, no write has an older fencing token than an earlier write.
+pub(super) fn stale_writes(history: &Seen) -> Result<Violations, Verdict> {
+    let mut highest: Option<([i64; 2], usize)> = None;
+    let mut count = 0;
+    let mut events = Vec::new();
+    for (at, write) in history.writes() {
+        match highest {
+            Some((fence, earlier)) if write.fence < fence => {
+                count += 1;
+                events.extend([earlier, at]);
+            }
+            _ => highest = Some((write.fence, at)),
+        }
+    }
+
+    if highest.is_none_or(|(fence, _)| fence == [0, 0]) {
+        return Err(Verdict::NotTried);
+    }
+    Ok(Violations {
+        count,
+        summary: format!("{count} writes had an older token than one before them"),
+        events,
+    })
+}
+
+/// L7: `acquire` returns by its deadline.
+///
+/// A call that never returned counts only if its process recorded an event after the deadline,
+/// because the process may have been killed.
+pub(super) fn missed_deadlines(history: &Seen) -> Result<Violations, Verdict> {
+    let mut calls = Vec::new();
+    let mut returned = HashMap::new();
+    let mut last_event = HashMap::new();
+    for (n, Event(at, by, what)) in history.events.iter().enumerate() {
+        let What::Lock(LockStep { owner, step, .. }) = what else {
+            continue;
+        };
+        last_event.insert(by.as_ref(), *at);
+        match step {
+            Step::Called { answer_by } => calls.push(AcquireCall {
+                event: n,
+                process: by,
+                owner,
+                deadline: answer_by + SCHEDULING_SLACK_NS,
+            }),
+            Step::Returned => {
+                returned.insert(owner.as_str(), *at);
+            }
+            Step::Asked
+            | Step::Granted { .. }
+            | Step::Renewed { .. }
+            | Step::Lost
+            | Step::Released => {}
+        }
+    }
+    if calls.is_empty() {
+        return Err(Verdict::NotTried);
+    }
+
+    calls.retain(|call| {
+        let pending_until = returned
+            .get(call.owner)
+            .unwrap_or(&last_event[call.process]);
+        *pending_until > call.deadline
+    });
+    let summary = format!("{} had no answer by their deadline", calls.len());
+    Ok(Violations {
+        count: calls.len() as i64,
+        summary,
+        events: calls.into_iter().map(|call| call.event).collect(),
+    })
+}

@@ -1,0 +1,165 @@
+//! The invariants on orders and on the responses that clients received.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use super::{Verdict, Violations, abbreviate};
+use crate::domain::order::OrderState;
+use crate::harness::bench::journal::Answer::{
+    Accepted, AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
+};
+use crate::harness::bench::journal::Call;
+use crate::harness::bench::seen::{Order, Seen};
+
+/// S3: each user has at most one live order.
+pub(super) fn duplicate_orders(history: &Seen) -> Result<Violations, Verdict> {
+    let mut orders: HashMap<&str, Vec<usize>> = HashMap::new();
+    for order in history.orders().filter(|order| order.is_live) {
+        orders.entry(order.user).or_default().push(order.at);
+    }
+    orders.retain(|_, orders| orders.len() > 1);
+    if orders.is_empty() && !history.finals().any(|(_, call)| call.key > 0) {
+        return Err(Verdict::NotTried);
+    }
+
+    let summary = format!("{} have several live orders", abbreviate(orders.keys()));
+    Ok(Violations {
+        count: orders.len() as i64,
+        summary,
+        events: orders.into_values().flatten().collect(),
+    })
+}
+
+/// S4: every confirmed order exists, with the right user and quantity.
+pub(super) fn lost_orders(history: &Seen) -> Result<Violations, Verdict> {
+    let orders: HashMap<_, _> = history.orders().map(|order| (order.id, order)).collect();
+    let returned: BTreeSet<_> = history
+        .returns()
+        .map(|(_, change)| change.order.as_str())
+        .collect();
+
+    let confirmed = history
+        .calls()
+        .filter(|(_, _, call)| matches!(call.answer, Booked | Replayed));
+    let mut lost: Vec<_> = confirmed
+        .filter(|(_, _, call)| !has_matching_order(call, &orders, &returned))
+        .map(|(event, _, call)| (event, call))
+        .collect();
+
+    // An "already purchased" response implies an order, although it may have closed since.
+    let users: BTreeSet<_> = history.orders().map(|order| order.user).collect();
+    lost.extend(
+        history.finals().filter(|(_, call)| {
+            call.answer == AlreadyBought && !users.contains(call.user.as_str())
+        }),
+    );
+
+    let summary = format!(
+        "{} were answered with an order that is not there, not theirs, or not what they asked for",
+        abbreviate(lost.iter().map(|(_, call)| &call.user))
+    );
+    Ok(Violations {
+        count: lost.len() as i64,
+        summary,
+        events: lost.iter().map(|(event, _)| *event).collect(),
+    })
+}
+
+/// S5: every live order belongs to a purchase that was confirmed or has an indeterminate outcome.
+pub(super) fn phantoms(history: &Seen) -> Result<Violations, Verdict> {
+    // A final "busy" response rules out an order only if no earlier attempt of the purchase was
+    // indeterminate.
+    let mut confirmed = HashSet::new();
+    let mut indeterminate = HashSet::new();
+    for (_, _, call) in history.calls() {
+        let id = call.order.as_deref().and_then(|id| id.split_once('.'));
+        match call.answer {
+            Booked | Replayed => {
+                confirmed.insert((call.user.as_str(), id.map_or("", |(_, purchase)| purchase)));
+            }
+            Open => {
+                indeterminate.insert((call.user.as_str(), call.key));
+            }
+            Accepted | SoldOut | AlreadyBought | Busy | Unexpected => {}
+        }
+    }
+
+    let is_open = |call: &Call| {
+        matches!(call.answer, Open | Busy)
+            && indeterminate.contains(&(call.user.as_str(), call.key))
+    };
+    let open: HashSet<_> = history
+        .finals()
+        .filter(|(_, call)| is_open(call))
+        .map(|(_, call)| call.user.as_str())
+        .collect();
+    let is_phantom = |order: &Order| {
+        order.is_live && !confirmed.contains(&(order.user, order.id)) && !open.contains(order.user)
+    };
+    let phantoms: Vec<_> = history.orders().filter(is_phantom).collect();
+
+    let summary = format!(
+        "{} have an order all the same",
+        abbreviate(phantoms.iter().map(|order| order.user))
+    );
+    Ok(Violations {
+        count: phantoms.len() as i64,
+        summary,
+        events: phantoms.iter().map(|order| order.at).collect(),
+    })
+}
+
+/// S6: the outbox has exactly one event per state transition of each order.
+pub(super) fn event_mismatch(history: &Seen) -> Result<Violations, Verdict> {
+    let has_wrong_count = |order: &Order| order.events != transition_count(order);
+    let mismatched: Vec<_> = history.orders().filter(has_wrong_count).collect();
+    let summary = format!(
+        "orders of {} have more or fewer",
+        abbreviate(mismatched.iter().map(|order| order.user))
+    );
+    Ok(Violations {
+        count: mismatched.len() as i64,
+        summary,
+        events: mismatched.iter().map(|order| order.at).collect(),
+    })
+}
+
+/// A1: every response conforms to the API contract.
+pub(super) fn unexpected_responses(history: &Seen) -> Result<Violations, Verdict> {
+    let answers = history
+        .calls()
+        .filter(|(_, _, call)| call.answer == Unexpected);
+    let events: Vec<_> = answers.map(|(event, _, _)| event).collect();
+    Ok(Violations {
+        count: events.len() as i64,
+        summary: format!("{} answers are not", events.len()),
+        events,
+    })
+}
+
+/// Returns whether the order that `call` confirmed belongs to its user, and either holds one unit
+/// or was returned.
+fn has_matching_order(
+    call: &Call,
+    orders: &HashMap<&str, Order>,
+    returned: &BTreeSet<&str>,
+) -> bool {
+    // The API's order id is `activity.purchase`, and the database stores the second part.
+    let id = call.order.as_deref().unwrap_or_default();
+    let order = id
+        .split_once('.')
+        .and_then(|(_, purchase)| orders.get(purchase))
+        .filter(|order| order.user == call.user);
+    match order {
+        Some(order) if order.is_live => order.units == 1,
+        Some(_) => returned.contains(id),
+        None => false,
+    }
+}
+
+/// Returns the number of transitions, including its creation, that led to the order's state.
+fn transition_count(order: &Order) -> i64 {
+    match serde_json::from_value(order.state.into()) {
+        Ok(OrderState::PendingPayment | OrderState::Rejected) => 1,
+        _ => 2,
+    }
+}

@@ -1,0 +1,110 @@
+//! Distributes the cells of a plan over testbeds and runs them.
+
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::scenario::give_up;
+use super::{Cell, FaultPlan};
+use crate::harness::bench::run_directory::{begin, describe};
+use crate::harness::bench::testbed::{Setup, Stage};
+use crate::harness::lab::{Lab, LabError};
+use crate::harness::server::postgres::POSTGRES;
+
+/// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
+const TESTBEDS_MAX: usize = 4;
+
+/// The most cells per testbed in a dry run. Spreading them over more testbeds saves time.
+const DRY_RUN_CELLS_MAX: usize = 6;
+
+/// Cells that run one after another on the same testbed.
+struct Group {
+    strategy: &'static str,
+    setup: Setup,
+    jobs: Vec<Job>,
+}
+
+struct Job {
+    cell: Cell,
+    journal: PathBuf,
+}
+
+/// Runs the plan in a new lab and writes the results to `out`, which must be empty or absent.
+pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
+    if plan.cells().is_empty() {
+        return Err(
+            std::io::Error::other("no scenario matches the selected names and strategies").into(),
+        );
+    }
+    begin(out, plan)?;
+    let lab = Lab::new()?;
+    describe(out, &[lab.start(&POSTGRES, &[]).await?]).await?;
+    play(&lab, plan, out).await
+}
+
+/// Runs the plan's cells and writes one journal per cell to `out`.
+///
+/// Every testbed has its own servers, so concurrent faults do not affect each other.
+pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
+    let mut groups = group_cells(plan, out);
+    // Start the largest groups first, so that none of them runs alone at the end.
+    groups.sort_by_key(|group| Reverse(group.jobs.len()));
+
+    stream::iter(groups)
+        .map(|group| run_group(lab, plan, group))
+        .buffer_unordered(TESTBEDS_MAX)
+        .try_collect()
+        .await
+}
+
+fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
+    let mut groups: Vec<Group> = Vec::new();
+    for (index, cell) in plan.cells().into_iter().enumerate() {
+        let setup = if plan.spare {
+            Setup::Plain
+        } else {
+            cell.fault.setup
+        };
+        let journal = out.join(format!("fault-{index:03}.jsonl"));
+        let job = Job { cell, journal };
+
+        let existing = groups.iter_mut().find(|group| {
+            let has_room = !plan.spare || group.jobs.len() < DRY_RUN_CELLS_MAX;
+            group.setup == setup && group.strategy == cell.strategy && has_room
+        });
+        match existing {
+            Some(group) => group.jobs.push(job),
+            None => groups.push(Group {
+                strategy: cell.strategy,
+                setup,
+                jobs: vec![job],
+            }),
+        }
+    }
+    groups
+}
+
+async fn run_group(lab: &Lab, plan: &FaultPlan, group: Group) -> Result<(), LabError> {
+    let mut testbed = match Stage::open(lab, group.strategy, group.setup).await {
+        Ok(testbed) => testbed,
+        Err(error) => {
+            // These cells get the verdict "unknown", and the other groups still run.
+            for job in &group.jobs {
+                give_up(&job.cell, &error, &job.journal)?;
+            }
+            return Ok(());
+        }
+    };
+
+    for Job { cell, journal } in &group.jobs {
+        let is_confirmed = testbed.play_to_file(cell, plan.spare, journal).await?;
+        // Retry once: on a busy machine, the victim can time out before the fault is in place.
+        if !is_confirmed && !plan.spare {
+            testbed.play_to_file(cell, plan.spare, journal).await?;
+        }
+    }
+
+    testbed.close().await;
+    Ok(())
+}

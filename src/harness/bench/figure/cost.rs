@@ -1,0 +1,96 @@
+//! Metrics that are computed from the resource counters of services and servers.
+
+use strum::IntoEnumIterator;
+
+use crate::domain::strategy::Server;
+use crate::harness::bench::journal::{Answer, Phase};
+use crate::harness::bench::metric::Part::{self, Mean};
+use crate::harness::bench::metric::{Figure, row};
+use crate::harness::bench::plan::Database;
+use crate::harness::bench::seen::Seen;
+use crate::harness::server::{flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES};
+
+const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name];
+
+/// Resource consumption per order or per rejected request.
+pub const COST: &[Figure] = &[
+    row("cpu_us", "CPU µs: all", total_cpu),
+    row("service_cpu_us", "service", |history| {
+        per_order(history, &[FLASHLOCK.name], "cpu_us")
+    }),
+    row("database_cpu_us", "database", |history| {
+        per_order(history, DATABASES, "cpu_us")
+    }),
+    row("lock_server_cpu_us", "lock server", |history| {
+        per_order(history, &lock_servers(), "cpu_us")
+    }),
+    row("lock_server_commands", "its commands", lock_server_commands),
+    row("log_bytes", "bytes of log", |history| {
+        per_order(history, DATABASES, "log_bytes")
+    }),
+    row("log_syncs", "fsyncs", log_syncs),
+    row("refusal_cpu_us", "CPU µs of a refusal", refusal_cpu),
+];
+
+/// Returns whether every server of the trial reported its CPU time. External servers do not.
+fn has_all_cpu_counters(history: &Seen) -> bool {
+    let has_cpu = |names: &[&str]| history.work(Phase::Selling, names, "cpu_us").is_some();
+    let has_lock_server = history.trial.kind().spec().server.is_some();
+    (history.trial.database == Database::Sqlite || has_cpu(DATABASES))
+        && (!has_lock_server || has_cpu(&lock_servers()))
+}
+
+/// Divides a resource counter by the number of orders, if the trial sold out.
+fn per_order(history: &Seen, names: &[&str], unit: &str) -> Part {
+    let work = history
+        .work(Phase::Selling, names, unit)
+        .filter(|_| history.is_sold_out());
+    Mean(work.map(|work| work / history.booked()))
+}
+
+/// Returns the names under which the servers of locks and gates appear in journals.
+fn lock_servers() -> Vec<&'static str> {
+    Server::iter().map(Into::into).collect()
+}
+
+/// Returns the names of all measured processes except the load generator.
+fn all_processes() -> Vec<&'static str> {
+    [&[FLASHLOCK.name], DATABASES, &lock_servers()].concat()
+}
+
+fn total_cpu(history: &Seen) -> Part {
+    if !has_all_cpu_counters(history) {
+        return Mean(None);
+    }
+    per_order(history, &all_processes(), "cpu_us")
+}
+
+fn lock_server_commands(history: &Seen) -> Part {
+    let counter = match history.trial.kind().spec().server {
+        Some(Server::Zookeeper) => "zk_packets_received",
+        Some(Server::Etcd) => "grpc_received",
+        Some(Server::Redis | Server::Redlock) | None => "total_commands_processed",
+    };
+    per_order(history, &lock_servers(), counter)
+}
+
+fn log_syncs(history: &Seen) -> Part {
+    match history.lasts_s(Phase::Selling) {
+        // PostgreSQL backends publish statistics at most once per second, so a short trial would
+        // include the syncs of earlier trials.
+        Some(..5.0) if history.trial.database == Database::Postgres => Mean(None),
+        _ => per_order(history, DATABASES, "log_syncs"),
+    }
+}
+
+fn refusal_cpu(history: &Seen) -> Part {
+    let rejected = history
+        .calls_in(Phase::Refusing)
+        .filter(|(_, call)| call.answer == Answer::SoldOut)
+        .count();
+    let cpu_us = history
+        .work(Phase::Refusing, &all_processes(), "cpu_us")
+        .filter(|_| has_all_cpu_counters(history))
+        .map(|total| total / rejected as f64);
+    Mean(cpu_us.filter(|cpu_us| cpu_us.is_normal()))
+}

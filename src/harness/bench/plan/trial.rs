@@ -1,0 +1,120 @@
+//! The parameters and labels of a single trial.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Arrivals, Database, guard_name};
+use crate::domain::activity::{Booking, Guard};
+use crate::domain::strategy::StrategyKind;
+
+/// The parameters of one sale. They form the first line of its journal.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Trial {
+    /// The repetition that the trial belongs to, counted from 0.
+    pub block: u16,
+    /// The name of a [`StrategyKind`].
+    pub strategy: String,
+    /// The name of a [`Guard`].
+    pub guard: String,
+    /// The database that stores the orders.
+    pub database: Database,
+    /// Whether the service responds before or after the order is committed.
+    pub booking: Booking,
+    /// Whether this is the A/A run: a repeat of the baseline that measures noise.
+    pub is_twin: bool,
+    /// The total number of units over all SKUs.
+    pub stock: u32,
+    /// The number of SKUs. Zero is treated as one.
+    pub skus: u16,
+    /// The number of concurrent clients in a closed loop.
+    pub crowd: u16,
+    /// Buyers per second in an open loop, or `None` for a closed loop.
+    pub rate: Option<f64>,
+    /// The arrival process of an open loop.
+    pub arrivals: Arrivals,
+    /// The duration of a timed trial, whose stock is too large to sell out.
+    pub lasts_ms: Option<u64>,
+    /// The rate as a percentage of the strategy's measured capacity.
+    pub load_percent: Option<u8>,
+    /// The maximum number of purchases per critical section.
+    pub batch_max: u16,
+    /// The seed for the arrival times.
+    pub seed: u64,
+    /// The time after which unpaid orders expire. The default outlasts the trial.
+    pub pay_window_s: Option<u32>,
+    /// The lock's lease, or `None` for the service's default.
+    pub lease_ms: Option<u64>,
+    /// Whether lease renewal is disabled.
+    pub is_unrenewed: bool,
+    /// The latency that is added to each round trip to a server.
+    pub rtt_ms: f64,
+    /// The delay that is added to each stock write while its row is locked.
+    pub hold_ms: f64,
+    /// The number of service processes that receive requests, or `None` for all.
+    pub processes: Option<u16>,
+    /// The name and value of the parameter that a sweep has set.
+    pub varied: Option<(String, f64)>,
+    /// A description of the injected fault and its injection point.
+    pub fault: Option<String>,
+}
+
+impl Trial {
+    /// Returns the strategy.
+    ///
+    /// Plans and [`journal::read`](crate::bench::journal::read) produce only valid names. A trial
+    /// constructed without one, such as `Trial::default()`, counts as the control.
+    pub fn kind(&self) -> StrategyKind {
+        self.strategy.parse().unwrap_or(StrategyKind::NoLock)
+    }
+
+    /// Returns a label for the configuration: strategy, guard, batch size and booking mode.
+    pub fn way(&self) -> String {
+        let guard = if self.has_guard(Guard::None) {
+            String::new()
+        } else {
+            format!(" + {}", self.guard)
+        };
+        let batch = if self.batch_max > 1 {
+            format!(", batch {}", self.batch_max)
+        } else {
+            String::new()
+        };
+        let booking = if self.booking == Booking::Async {
+            ", async"
+        } else {
+            ""
+        };
+        format!("{}{guard}{batch}{booking}", self.strategy)
+    }
+
+    /// Returns a label for the configuration and workload. Trials with the same name form one row
+    /// of the report.
+    pub fn name(&self) -> String {
+        let repeat = if self.is_twin { " (again)" } else { "" };
+        let load = match self.load_percent {
+            Some(percent) => format!(", {percent} %"),
+            None if self.lasts_ms.is_some() => ", stairs".to_string(),
+            None => String::new(),
+        };
+        let varied = self
+            .varied
+            .as_ref()
+            .map(|(name, value)| format!(", {name} {value}"))
+            .unwrap_or_default();
+        let fault = self
+            .fault
+            .as_ref()
+            .map(|fault| format!(", {fault}"))
+            .unwrap_or_default();
+        let unpaid = if self.pay_window_s.is_some() {
+            ", unpaid"
+        } else {
+            ""
+        };
+        format!("{}{repeat}{load}{varied}{fault}{unpaid}", self.way())
+    }
+
+    pub(crate) fn has_guard(&self, guard: Guard) -> bool {
+        self.guard == guard_name(guard)
+    }
+}

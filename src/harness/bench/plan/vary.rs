@@ -1,0 +1,94 @@
+//! Parameter sweeps, as requested with `--vary`.
+
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use strum::VariantNames;
+
+use super::Trial;
+
+/// A parameter sweep, written as `NAME=VALUE,…`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Vary {
+    /// One of `rtt_ms`, `hold_ms`, `crowd`, `stock`, `skus` and `processes`.
+    pub name: String,
+    /// The values at which every strategy runs.
+    pub values: Vec<f64>,
+}
+
+/// A field of [`Trial`] that a sweep can vary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, VariantNames)]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum Parameter {
+    RttMs,
+    HoldMs,
+    Crowd,
+    Stock,
+    Skus,
+    Processes,
+}
+
+impl Parameter {
+    fn range(self) -> RangeInclusive<f64> {
+        match self {
+            Self::RttMs | Self::HoldMs => 0.0..=1000.0,
+            Self::Crowd => 1.0..=10_000.0,
+            Self::Stock => 20.0..=1_000_000.0,
+            Self::Skus => 1.0..=20.0,
+            Self::Processes => 1.0..=8.0,
+        }
+    }
+
+    fn set(self, trial: &mut Trial, value: f64) {
+        match self {
+            Self::RttMs => trial.rtt_ms = value,
+            Self::HoldMs => trial.hold_ms = value,
+            Self::Crowd => trial.crowd = value as u16,
+            Self::Stock => trial.stock = value as u32,
+            Self::Skus => trial.skus = value as u16,
+            Self::Processes => trial.processes = Some(value as u16),
+        }
+    }
+}
+
+impl Vary {
+    pub(super) fn parameter(&self) -> Option<Parameter> {
+        self.name.parse().ok()
+    }
+
+    /// Returns a copy of `base` for each value of the parameter.
+    pub(super) fn sweep(&self, base: &Trial) -> impl Iterator<Item = Trial> {
+        self.values.iter().filter_map(|&value| {
+            let mut trial = base.clone();
+            trial.varied = Some((self.name.clone(), value));
+            self.parameter()?.set(&mut trial, value);
+            Some(trial)
+        })
+    }
+}
+
+impl FromStr for Vary {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, values) = text
+            .split_once('=')
+            .ok_or("expected a name and values, such as rtt_ms=0.1,1,10")?;
+        let Ok(parameter) = name.parse::<Parameter>() else {
+            let names = Parameter::VARIANTS.join(", ");
+            return Err(format!("the parameter must be one of {names}"));
+        };
+
+        let range = parameter.range();
+        let values = values
+            .split(',')
+            .map(|value| value.parse().ok().filter(|value| range.contains(value)))
+            .collect::<Option<Vec<f64>>>()
+            .ok_or_else(|| format!("{name} must be from {} to {}", range.start(), range.end()))?;
+        Ok(Self {
+            name: name.to_string(),
+            values,
+        })
+    }
+}

@@ -1,0 +1,179 @@
+//! Parses the service's responses into the types that drive retries and checks.
+//!
+//! These types are separate from the service's own, so that an accidental API change shows up as a
+//! contract violation.
+
+use jiff::Timestamp;
+use reqwest::{RequestBuilder, StatusCode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::harness::bench::journal::Answer;
+
+/// Why a request other than a purchase failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Failure {
+    /// The resource already exists, or its state does not allow the request.
+    Conflict,
+    /// Any other client error. A retry would fail in the same way.
+    Rejected,
+    /// A server or transport error. A retry may succeed.
+    Transient,
+}
+
+impl Failure {
+    pub(super) fn of(error: &reqwest::Error) -> Self {
+        match error.status() {
+            Some(StatusCode::CONFLICT) => Self::Conflict,
+            Some(status) if status.is_client_error() => Self::Rejected,
+            _ => Self::Transient,
+        }
+    }
+}
+
+/// The problem types that a valid purchase may receive.
+#[derive(strum::EnumString)]
+#[strum(serialize_all = "kebab-case")]
+enum Problem {
+    SoldOut,
+    AlreadyPurchased,
+    Busy,
+    Conflict,
+    Unavailable,
+    OutcomeUnknown,
+}
+
+/// The progress of an asynchronous booking, according to the order's status.
+#[derive(Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+enum BookingStatus {
+    Accepted,
+    Rejected,
+    #[serde(other)]
+    Booked,
+}
+
+/// The relevant fields of an order or of a problem document.
+#[derive(Default, Deserialize)]
+pub(super) struct Body {
+    id: Option<String>,
+    r#type: Option<String>,
+    /// A string in an order, and the HTTP status code in a problem document.
+    #[serde(default)]
+    status: Value,
+    /// The problem for which an accepted order was rejected.
+    reason: Option<String>,
+    pub(super) created_at: Option<Timestamp>,
+}
+
+impl Body {
+    fn problem(&self) -> Option<Problem> {
+        self.r#type
+            .as_ref()?
+            .strip_prefix("/problems/")?
+            .parse()
+            .ok()
+    }
+
+    fn purchase_outcome(&self, status: StatusCode) -> Answer {
+        match status {
+            StatusCode::CREATED => Answer::Booked,
+            StatusCode::ACCEPTED => Answer::Accepted,
+            StatusCode::OK => Answer::Replayed,
+            _ => match self.problem() {
+                Some(Problem::SoldOut) => Answer::SoldOut,
+                Some(Problem::AlreadyPurchased) => Answer::AlreadyBought,
+                Some(Problem::Busy | Problem::Conflict | Problem::Unavailable) => Answer::Busy,
+                Some(Problem::OutcomeUnknown) => Answer::Open,
+                None => Answer::Unexpected,
+            },
+        }
+    }
+
+    /// Interprets the response to polling an order. [`Answer::Open`] means that it is undecided.
+    pub(super) fn booking_outcome(&self) -> Answer {
+        match BookingStatus::deserialize(&self.status) {
+            Err(_) | Ok(BookingStatus::Accepted) => Answer::Open,
+            Ok(BookingStatus::Booked) => Answer::Booked,
+            Ok(BookingStatus::Rejected) => match self.reason.as_deref().map(str::parse) {
+                Some(Ok(Problem::SoldOut)) => Answer::SoldOut,
+                Some(Ok(Problem::AlreadyPurchased)) => Answer::AlreadyBought,
+                _ => Answer::Unexpected,
+            },
+        }
+    }
+}
+
+/// Sends a request and treats an error status as a failure.
+pub(super) async fn send(request: RequestBuilder) -> reqwest::Result<()> {
+    request.send().await?.error_for_status().map(drop)
+}
+
+/// Sends a purchase and returns its outcome and order id.
+pub(super) async fn send_purchase(request: RequestBuilder) -> (Answer, Option<String>) {
+    let Ok(response) = request.send().await else {
+        return (Answer::Open, None);
+    };
+    let status = response.status();
+    match response.json::<Body>().await {
+        Ok(body) => (body.purchase_outcome(status), body.id),
+        Err(_) => (Answer::Open, None),
+    }
+}
+
+/// Returns whether a reconciliation report shows no reservations, a gate that agrees with the
+/// stock, and at most `live_orders_max` live orders per SKU.
+pub(super) fn is_settled(report: &Value, live_orders_max: usize) -> bool {
+    let Some(skus) = report["stock"].as_array() else {
+        return false;
+    };
+    let gate = &report["gate"];
+
+    report["holds"] == json!([])
+        && skus.iter().all(|sku| {
+            let name = sku["sku"].as_str().unwrap_or_default();
+            let is_reconciled = gate.is_null() || gate[name] == sku["available"];
+            is_reconciled && sku["live_orders"].as_u64() <= Some(live_orders_max as u64)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_problem_type_decides_whether_a_purchase_is_retried() {
+        for (problem, is_retryable) in [
+            ("sold-out", false),
+            ("already-purchased", false),
+            ("internal", false),
+            ("busy", true),
+            ("conflict", true),
+            ("unavailable", true),
+            ("outcome-unknown", true),
+        ] {
+            let body = Body::deserialize(json!({"type": format!("/problems/{problem}")})).unwrap();
+            let outcome = body.purchase_outcome(StatusCode::CONFLICT);
+            assert_eq!(outcome.is_retryable(), is_retryable, "{problem}");
+        }
+    }
+
+    #[test]
+    fn an_order_is_undecided_until_it_is_booked_or_rejected() {
+        for (body, outcome) in [
+            (json!({"status": 404}), Answer::Open),
+            (json!({"status": "ACCEPTED"}), Answer::Open),
+            (json!({"status": "PENDING_PAYMENT"}), Answer::Booked),
+            (
+                json!({"status": "REJECTED", "reason": "sold-out"}),
+                Answer::SoldOut,
+            ),
+            (
+                json!({"status": "REJECTED", "reason": "busy"}),
+                Answer::Unexpected,
+            ),
+        ] {
+            assert_eq!(Body::deserialize(body).unwrap().booking_outcome(), outcome);
+        }
+    }
+}
