@@ -1,5 +1,6 @@
-//! What one step takes that is pure, or one round trip to a server: `cargo bench --bench micro`. For ratios beside what
-//! a server can do, whose sides have to take turns, there is `speed`.
+//! Microbenchmarks of pure functions and single server operations: `cargo bench --bench micro`.
+//!
+//! Comparisons with a baseline need interleaved rounds, and are in the `speed` benchmark.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use flashlock::store::Store;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 
-/// A sale of 10,000 units to 990,000 buyers.
+/// The size of the synthetic journal: 990,000 purchase attempts and 10,000 orders.
 const EVENTS: u64 = 1_000_000;
 const UNITS: u64 = EVENTS / 100;
 
@@ -36,12 +37,11 @@ fn journal() -> Vec<Event> {
         };
         Event(n + 1, "buyer".into(), What::Call(call))
     };
+
     let order = |n: u64| {
-        let (id, user, state) = (
-            n.to_string(),
-            format!("u{n}"),
-            "PENDING_PAYMENT".to_string(),
-        );
+        let id = n.to_string();
+        let user = format!("u{n}");
+        let state = "PENDING_PAYMENT".to_string();
         Event(
             EVENTS,
             "postgres".into(),
@@ -55,6 +55,7 @@ fn journal() -> Vec<Event> {
             },
         )
     };
+
     let stock = What::Stock {
         total: UNITS as i64,
         available: 0,
@@ -68,24 +69,25 @@ fn journal() -> Vec<Event> {
 }
 
 fn pure(criterion: &mut Criterion) {
-    let (trial, events) = (Trial::default(), journal());
+    let trial = Trial::default();
+    let events = journal();
+
     let mut group = criterion.benchmark_group("pure");
     group
         .sample_size(10)
         .measurement_time(Duration::from_secs(10));
-    group.bench_function("judge a million events", |bench| {
+    group.bench_function("check a million events", |bench| {
         bench.iter(|| {
-            let seen = Seen::new(&trial, &events);
+            let history = Seen::new(&trial, &events);
             CHECKS
                 .iter()
-                .map(|check| check.judge(&seen).count)
+                .map(|check| check.judge(&history).count)
                 .sum::<i64>()
         });
     });
-    let (activity, user) = (
-        Uuid::new_v4(),
-        UserId::try_from("ann".to_string()).expect("a name"),
-    );
+
+    let activity = Uuid::new_v4();
+    let user = UserId::try_from("ann".to_string()).expect("a name");
     group.bench_function("id of an order", |bench| {
         bench.iter(|| OrderId::new(activity, &user, "key"))
     });
@@ -100,7 +102,8 @@ fn round_trips(criterion: &mut Criterion) {
             .expect("a server");
         started
     };
-    let (postgres, redis) = (start(&POSTGRES), start(&REDIS));
+    let postgres = start(&POSTGRES);
+    let redis = start(&REDIS);
     let store = runtime
         .block_on(Store::open(&postgres[0].url(), 1))
         .expect("a database");
@@ -108,11 +111,12 @@ fn round_trips(criterion: &mut Criterion) {
         Redis::new(redis[0].url().as_str(), "micro:", Duration::from_secs(1)).expect("a URL");
     let locks = runtime.block_on(async { LockClient::new(locks) });
     let name = "name".parse().expect("a name");
+
     let mut group = criterion.benchmark_group("round trips");
     group.bench_function("the database's clock", |bench| {
         bench
             .to_async(&runtime)
-            .iter(async || store.now().await.expect("an answer"));
+            .iter(async || store.now().await.expect("the database responds"));
     });
     group.bench_function("a lock in Redis, acquired and released", |bench| {
         bench.to_async(&runtime).iter(async || {

@@ -1,4 +1,4 @@
-//! Orders: what one costs beside a refusal, a raw insert, and the same statements without a service.
+//! Compares the cost of an order with a rejected purchase, a raw insert, and pgbench.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,52 +7,59 @@ use flashlock::activity::Activity;
 use flashlock::order::{Change, Line, NewOrder, OrderId};
 use flashlock::store::Store;
 use flashlock::strategy::{Strategy, db_conditional_update::ConditionalUpdate};
-use serde_json::{Value, json};
-use sqlx::{AssertSqlSafe, Connection, Row as _};
+use serde_json::json;
+use sqlx::{AssertSqlSafe, Connection};
 use uuid::Uuid;
 
-use super::{Bed, Outcome, Row};
+use super::{Outcome, Row, Testbed};
 
+const CART: &str = r#"[{"sku":"tea","quantity":1}]"#;
 const BATCH: u64 = 64;
 const ROUND: Duration = Duration::from_secs(1);
 
-/// The service's statements for one order, for pgbench.
-const LONE_PURCHASE: &str = r"
+/// A pgbench script with the statements of one purchase. Keep it in step with `src/service/store`.
+///
+/// The inserts list their values directly, whereas the store passes its rows as one JSON parameter.
+const PURCHASE_SQL: &str = r"
 \set n random(1, 9000000000000000000)
-SELECT state, opens_at, closes_at, CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT) AS now_ms, sku, total,
-  available, version, fence_generation, fence FROM activity_sku s JOIN activity a ON a.id = s.activity_id
+SELECT state, opens_at, closes_at, min_reader_version,
+  CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT) AS now_ms, sku, total,
+  available, version, fence_generation, fence
+  FROM activity_sku s JOIN activity a ON a.id = s.activity_id
   WHERE s.activity_id = ':activity' ORDER BY sku;
 BEGIN;
-INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at) VALUES
-  (md5(CAST(:n AS text)), ':activity', CAST(:n AS text), CAST(:n AS text), 'PENDING_PAYMENT', '[]', 1, 9000000000000, 9000000000000);
-INSERT INTO outbox (id, order_id, payload, next_at) VALUES (md5(CAST(:n AS text)), 'x', repeat('x', 500), 9000000000000);
+INSERT INTO orders
+  (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)
+  VALUES (md5(CAST(:n AS text)), ':activity', CAST(:n AS text), CAST(:n AS text),
+    'PENDING_PAYMENT', '[]', 1, 9000000000000, 9000000000000);
+INSERT INTO outbox (id, order_id, payload, next_at)
+  VALUES (md5(CAST(:n AS text)), 'x', repeat('x', 500), 9000000000000);
 UPDATE activity_sku SET available = available - 1, version = version + 1
-  WHERE activity_id = ':activity' AND sku = 'tea' AND available - 1 >= 0 AND sells_until > 0;
+  WHERE activity_id = ':activity' AND sku = 'tea' AND available - 1 >= 0
+  AND sells_until > CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT);
 COMMIT;";
 
-pub async fn book(bed: &Bed) -> Outcome<Vec<Row>> {
+pub async fn book(testbed: &Testbed) -> Outcome<Vec<Row>> {
     Ok(vec![
-        cpu_of_an_order(bed).await?,
-        batch_beside_insert(bed).await?,
-        lone_purchase(bed).await?,
+        cpu_of_an_order(testbed).await?,
+        batched_orders(testbed).await?,
+        sequential_purchases(testbed).await?,
     ])
 }
 
-/// CPU of the service for an order and for a refusal, with 64 requests in flight.
-async fn cpu_of_an_order(bed: &Bed) -> Outcome<Row> {
+/// Compares the service's CPU time per order and per rejection, with 64 requests in flight.
+async fn cpu_of_an_order(testbed: &Testbed) -> Outcome<Row> {
     let mut ratios = Vec::new();
-    for _ in 0..bed.rounds {
+    for _ in 0..testbed.rounds {
         let mut cost = Vec::new();
         for stock in [100_000_000, 1] {
-            let activity = bed
+            let activity = testbed
                 .create(json!({"skus": [{"sku": "tea", "stock": stock}]}))
                 .await?;
-            let (before, path) = (
-                bed.service.process.cpu_us(),
-                format!("/v1/activities/{activity}/orders"),
-            );
-            let answers = bed.answers(&path, 64, 0).await?;
-            cost.push((bed.service.process.cpu_us() - before) as f64 / answers);
+            let before = testbed.service.process.cpu_us();
+            let path = format!("/v1/activities/{activity}/orders");
+            let requests_per_s = testbed.requests_per_s(&path, 64, 0).await?;
+            cost.push((testbed.service.process.cpu_us() - before) as f64 / requests_per_s);
         }
         ratios.push(cost[0] / cost[1]);
     }
@@ -63,15 +70,15 @@ async fn cpu_of_an_order(bed: &Bed) -> Outcome<Row> {
     ))
 }
 
-/// Orders a second that the engine books, 64 in a transaction, beside an insert of the same rows.
-async fn batch_beside_insert(bed: &Bed) -> Outcome<Row> {
-    let (store, activity) = bed
+/// Compares the store's throughput at 64 orders per transaction with raw inserts of the same rows.
+async fn batched_orders(testbed: &Testbed) -> Outcome<Row> {
+    let (store, activity) = testbed
         .open_store(json!({"skus": [{"sku": "tea", "stock": 100_000_000}]}))
         .await?;
-    let mut raw = sqlx::PgConnection::connect(&bed.postgres[0].url()).await?;
+    let mut raw = sqlx::PgConnection::connect(&testbed.postgres[0].url()).await?;
     let mut ratios = Vec::new();
-    for _ in 0..bed.rounds {
-        let ours = engine_rate(&store, &activity).await?;
+    for _ in 0..testbed.rounds {
+        let ours = store_rate(&store, &activity).await?;
         ratios.push(ours / raw_rate(&mut raw, &activity).await?);
     }
     Ok(Row::at_least(
@@ -81,10 +88,11 @@ async fn batch_beside_insert(bed: &Bed) -> Outcome<Row> {
     ))
 }
 
-/// Orders a second, one transaction after the other.
-pub async fn engine_rate(store: &Store, activity: &Activity) -> Outcome<f64> {
-    let (begun, mut booked) = (Instant::now(), 0);
-    while begun.elapsed() < ROUND {
+/// Returns the orders per second that the store writes in sequential transactions.
+pub async fn store_rate(store: &Store, activity: &Activity) -> Outcome<f64> {
+    let started = Instant::now();
+    let mut booked = 0;
+    while started.elapsed() < ROUND {
         let orders: Vec<_> = (0..BATCH)
             .map(|_| new_order(activity))
             .collect::<Outcome<_>>()?;
@@ -93,7 +101,7 @@ pub async fn engine_rate(store: &Store, activity: &Activity) -> Outcome<f64> {
             .await?;
         booked += written.iter().flatten().count();
     }
-    Ok(booked as f64 / begun.elapsed().as_secs_f64())
+    Ok(booked as f64 / started.elapsed().as_secs_f64())
 }
 
 fn new_order(activity: &Activity) -> Outcome<Arc<NewOrder>> {
@@ -109,33 +117,38 @@ fn new_order(activity: &Activity) -> Outcome<Arc<NewOrder>> {
     )?))
 }
 
-/// The rows of orders, events and stock, as literals of multi-row inserts.
+/// Returns the orders per second of plain SQL that writes the same orders, events and stock.
 pub async fn raw_rate(connection: &mut sqlx::PgConnection, activity: &Activity) -> Outcome<f64> {
-    let (begun, mut booked) = (Instant::now(), 0);
-    while begun.elapsed() < ROUND {
+    let started = Instant::now();
+    let mut booked = 0;
+    while started.elapsed() < ROUND {
         let ids: Vec<Uuid> = (0..BATCH).map(|_| Uuid::new_v4()).collect();
         let id = activity.id;
-        let order = |of: &Uuid| {
+        let order = |purchase: &Uuid| {
             format!(
-                r#"('{of}', '{id}', '{of}', '{of}', 'PENDING_PAYMENT', '[{{"sku":"tea","quantity":1}}]', 1, 9000000000000, 9000000000000)"#
+                "('{purchase}', '{id}', '{purchase}', '{purchase}', 'PENDING_PAYMENT', '{CART}', \
+                 1, 9000000000000, 9000000000000)"
             )
         };
-        let event = |of: &Uuid| {
+        let event = |purchase: &Uuid| {
             format!(
-                "('{of}', '{id}.{of}', '{}', 9000000000000)",
+                "('{purchase}', '{id}.{purchase}', '{}', 9000000000000)",
                 "x".repeat(420)
             )
         };
         let orders = ids.iter().map(order).collect::<Vec<_>>().join(", ");
         let events = ids.iter().map(event).collect::<Vec<_>>().join(", ");
+
         let mut tx = connection.begin().await?;
         for statement in [
             format!(
-                "INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at) VALUES {orders}"
+                "INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at, \
+                 pay_deadline, due_at) VALUES {orders}"
             ),
             format!("INSERT INTO outbox (id, order_id, payload, next_at) VALUES {events}"),
             format!(
-                "UPDATE activity_sku SET available = available - {BATCH} WHERE activity_id = '{id}'"
+                "UPDATE activity_sku SET available = available - {BATCH} \
+                 WHERE activity_id = '{id}'"
             ),
         ] {
             sqlx::raw_sql(AssertSqlSafe(statement))
@@ -145,57 +158,36 @@ pub async fn raw_rate(connection: &mut sqlx::PgConnection, activity: &Activity) 
         tx.commit().await?;
         booked += BATCH;
     }
-    Ok(booked as f64 / begun.elapsed().as_secs_f64())
+    Ok(booked as f64 / started.elapsed().as_secs_f64())
 }
 
-/// One buyer after the other over HTTP, beside pgbench with the same statements on one connection.
-async fn lone_purchase(bed: &Bed) -> Outcome<Row> {
+/// Compares sequential purchases over HTTP with pgbench on one connection.
+async fn sequential_purchases(testbed: &Testbed) -> Outcome<Row> {
     let mut ratios = Vec::new();
-    let activity = bed
+    let activity = testbed
         .create(json!({"skus": [{"sku": "tea", "stock": 100_000_000}]}))
         .await?;
-    let script = bed.postgres[0].dir.join("lone.sql");
-    std::fs::write(&script, LONE_PURCHASE.replace(":activity", &activity))?;
+    let script = testbed.postgres[0].dir.join("lone.sql");
+    std::fs::write(&script, PURCHASE_SQL.replace(":activity", &activity))?;
     let pgbench = "pgbench -h $IP -U flashlock flashlock -n -M prepared -c 1 -T 1 -f lone.sql";
-    for _ in 0..bed.rounds {
-        let ours = bed
-            .answers(&format!("/v1/activities/{activity}/orders"), 1, 0)
+
+    for _ in 0..testbed.rounds {
+        let ours = testbed
+            .requests_per_s(&format!("/v1/activities/{activity}/orders"), 1, 0)
             .await?;
-        let said = bed.postgres[0].sh(pgbench).await?;
-        let tps = said.lines().find_map(|line| {
+        let output = testbed.postgres[0].sh(pgbench).await?;
+        let tps = output.lines().find_map(|line| {
             line.strip_prefix("tps = ")?
                 .split(' ')
                 .next()?
                 .parse::<f64>()
                 .ok()
         });
-        ratios.push(ours / tps.ok_or(said)?);
+        ratios.push(ours / tps.ok_or(output)?);
     }
     Ok(Row::at_least(
         "a lone purchase over HTTP / pgbench with its statements",
         ratios,
         0.7,
     ))
-}
-
-impl Bed {
-    /// The engine without a service, on the same database.
-    pub async fn open_store(&self, terms: Value) -> Outcome<(Store, Activity)> {
-        let store = Store::open(&self.postgres[0].url(), 4).await?;
-        let id = self.create(terms).await?.parse()?;
-        let (activity, _) = store.activity(id).await?;
-        Ok((store, activity))
-    }
-
-    pub async fn number(&self, sql: &str) -> Outcome<i64> {
-        let mut connection = sqlx::PgConnection::connect(&self.postgres[0].url()).await?;
-        let rows = sqlx::raw_sql(AssertSqlSafe(sql.to_string()))
-            .fetch_all(&mut connection)
-            .await?;
-        Ok(rows
-            .last()
-            .map(|row| row.try_get(0))
-            .transpose()?
-            .unwrap_or_default())
-    }
 }
