@@ -1,24 +1,24 @@
-# flashlock: `make help` lists what there is.
-# ARGS goes to the command, such as: make compare ARGS="--profile standard"
+# flashlock: `make help` lists the targets.
+# ARGS is passed to the command, as in: make compare ARGS="--profile standard"
 
 CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
 RELEASED ?= 222d87d
 
-.PHONY: help compare faults bench test check semver peers soak lab deps
+.PHONY: help compare faults bench test check lint-python semver peers soak lab deps
 
 help:
-	@echo 'make compare   install what is missing, build, compare the strategies on real servers'
-	@echo 'make faults    install what is missing, build, break something during a purchase, for each strategy'
-	@echo 'make bench     ratios beside the raw servers, into target/bench.json (ARGS="refuse", "book", "grow", "locks")'
-	@echo 'make peers     fetch lock libraries for Python, Node and Java, for "make bench ARGS=locks"'
-	@echo 'make test      install what is missing, check format and lints and docs, run all tests'
-	@echo 'make semver    check the public Rust API against the last release'
-	@echo 'make soak      sell for two minutes while servers and services are killed, then check every law'
-	@echo '               (SOAK_S=600 is longer, SOAK_SEED=7 repeats what was injected)'
-	@echo 'make lab       start real servers and print their variables; Ctrl-C ends them (ARGS="--only redis,postgres")'
-	@echo 'make deps      install the servers that are missing'
+	@echo 'make compare   Install missing servers, build, and compare the strategies'
+	@echo 'make faults    Inject faults during a purchase and check for overselling'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=refuse, book, grow or locks)'
+	@echo 'make peers     Fetch the Python, Node and Java lock libraries for "make bench ARGS=locks"'
+	@echo 'make test      Check formatting, lints and documentation, and run all tests'
+	@echo 'make semver    Check the public Rust API against the last release'
+	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
+	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
+	@echo 'make lab       Start servers and print their URLs until Ctrl-C (ARGS="--only redis,postgres")'
+	@echo 'make deps      Install missing servers'
 
 deps:
 	@bash compose/deps.sh
@@ -41,7 +41,7 @@ lab: deps
 	$(CARGO) build --release --locked
 	./target/release/flashlock lab $(ARGS)
 
-# Clippy is the compiler here: what it has read once is linted and built, and the tests run it.
+# Compiling with Clippy lints and builds in one pass.
 check test soak: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
 check test soak: export CLIPPY_ARGS := -Dwarnings
 
@@ -55,15 +55,19 @@ check:
 test soak: export RUST_TEST_THREADS ?= 4
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
-test: deps
-	@# npm waits for its registry, while the compiler works.
+test: deps lint-python
+	@# npm downloads while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) check && wait
 	$(CARGO) test --lib --test all --locked $(ARGS)
 
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture --exact \
-		service::soak::every_law_holds_through_kills_cuts_and_pauses
+		service::soak::every_invariant_holds_through_kills_cuts_and_pauses
+
+lint-python:
+	@[ -x target/ruff/bin/ruff ] || timeout 60 python3 -m pip install --quiet --target target/ruff 'ruff==0.17.*' || true
+	@if [ -x target/ruff/bin/ruff ]; then target/ruff/bin/ruff check --no-cache tests; else echo 'SKIPPED: ruff is unavailable'; fi
 
 semver:
 	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

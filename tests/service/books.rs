@@ -1,4 +1,4 @@
-//! The orders are the truth: a stock that does not fit them is put right, and a lock server that forgets is survived.
+//! Stock is reconciled from the orders, and sales survive data loss in a lock server.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,9 +11,10 @@ use flashlock::server::{redis::REDIS, zookeeper::ZOOKEEPER};
 
 /// Two processes find the same difference, and it is corrected and recorded once.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stock_that_was_changed_by_hand_is_put_right_from_the_orders() {
+async fn stock_edited_by_hand_is_reconciled_from_the_orders() {
     everywhere(async |shop, strategy, context| {
-        // In the order of their bytes everywhere: transactions that lock rows in two orders wait for each other.
+        // In the order of their bytes everywhere: transactions that lock rows in two orders wait
+        // for each other.
         let activity = &shop.create(strategy, &[("tea", 10), ("Zen", 10)], json!({})).await;
         for user in ["a", "b"] {
             assert_eq!(shop.buy(0, activity, user, "1", "tea=3").await.status, 201, "{context}");

@@ -1,6 +1,8 @@
-//! Released routes, JSON fields, problem types, flags, environment variables and metrics still exist.
+//! Released routes, JSON fields, problem types, flags, environment variables and metrics still
+//! exist.
 //!
-//! Each test compares the running binary with a snapshot of the released one. Additions are allowed.
+//! Each test compares the running binary with a snapshot of the released one. Additions are
+//! allowed.
 
 mod contract;
 
@@ -94,7 +96,8 @@ async fn released_flags_are_accepted() {
     }
 }
 
-/// Probes the argument parser with a line of `flags.txt`. Unlike reading the help, this also finds hidden aliases.
+/// Probes the argument parser with a line of `flags.txt`. Unlike reading the help, this also finds
+/// hidden aliases.
 async fn is_accepted(usage: &str) -> bool {
     // The parser validates the arguments before `--help`, and the subcommand never runs.
     let arguments = usage.trim_end_matches(" VALUE").split(' ');
@@ -124,7 +127,8 @@ async fn released_environment_variables_are_read() {
     }
 }
 
-/// Returns whether `serve` refuses to start when `variable` is neither valid UTF-8 nor a usable path.
+/// Returns whether `serve` refuses to start when `variable` is neither valid UTF-8 nor a usable
+/// path.
 async fn is_read(variable: &str) -> bool {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let address = format!(

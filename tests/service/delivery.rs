@@ -23,7 +23,8 @@ struct Post {
     body: String,
 }
 
-/// A sale whose events stay in the outbox until `start_relay`, and a receiver that records every post.
+/// A sale whose events stay in the outbox until `start_relay`, and a receiver that records every
+/// post.
 struct Setup {
     shop: Shop,
     activity: String,

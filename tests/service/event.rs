@@ -1,4 +1,4 @@
-//! Events reach their receiver, whatever it answers at first.
+//! Events reach their receiver despite failures.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -120,7 +120,7 @@ async fn receive(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_web_hook_gets_each_event_once_it_takes_it() {
+async fn a_webhook_event_is_retried_until_it_is_accepted() {
     for database in DATABASES {
         let (receiver, options) = Receiver::start().await;
         let shop = &Shop::open(database, 2, &options).await;
@@ -151,7 +151,8 @@ async fn a_web_hook_gets_each_event_once_it_takes_it() {
             "{database}"
         );
 
-        // A redirect to a login page is no delivery, and what is never taken stands in nobody's way.
+        // A redirect to a login page is no delivery, and what is never taken stands in nobody's
+        // way.
         receiver.status.store(302, Ordering::Relaxed);
         let (_, poison) = (buy("c").await, buy("poison").await);
         let refused = "SELECT COUNT(*) FROM outbox WHERE refusals > 0";
@@ -192,9 +193,9 @@ async fn a_web_hook_gets_each_event_once_it_takes_it() {
     }
 }
 
-/// A receiver that is out of reach has refused nothing: its events wait for it, and none is dead.
+/// An unreachable receiver causes no dead letters.
 #[tokio::test(flavor = "multi_thread")]
-async fn events_wait_for_a_receiver_that_is_away() {
+async fn events_wait_for_an_unavailable_receiver() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
     let mut shop = Shop::open_on("sqlite", 1, "--event-stream", &[lab::option(&redis)]).await;
     redis[0].process.kill();
@@ -252,7 +253,7 @@ async fn events_wait_for_a_receiver_that_is_away() {
     );
 }
 
-/// The receiver has the event, and its sender dies or stands still: another sends it again once the claim is over.
+/// If the sender dies or pauses during delivery, another process resends the event after its lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_whose_sender_is_gone_is_sent_again() {
     let (receiver, options) = Receiver::start().await;

@@ -1,5 +1,5 @@
-//! A Redis failover behind one address, as with a load balancer or a DNS name. Existing connections stay open, but lead
-//! to a replica.
+//! A Redis failover behind one address, as with a load balancer or a DNS name. Existing connections
+//! stay open, but lead to a replica.
 
 use flashlock::lab::{self, Lab};
 use flashlock::server::redis::REDIS;
@@ -60,7 +60,8 @@ async fn gate_lock_and_event_stream_reconnect_to_the_new_master() {
     };
     sell_through_redis("before").await;
 
-    // A command that timed out during the failover would cause a reconnect, and so hide a stale connection.
+    // A command that timed out during the failover would cause a reconnect, and so hide a stale
+    // connection.
     shop.services[0].process.pause().await;
     eventually("the failover starts", async || {
         old[0].sh("redis-cli -e -h $IP FAILOVER").await.is_ok()

@@ -1,4 +1,5 @@
-//! Processes are killed and frozen in the middle of a purchase, and servers fail in the middle of a sale.
+//! Processes are killed and frozen in the middle of a purchase, and servers fail in the middle of a
+//! sale.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -22,7 +23,8 @@ use flashlock::server::zookeeper::ZOOKEEPER;
 const INSERT: &[&str] = &["/* insert_orders */"];
 const COMMIT: &[&str] = &["/* insert_orders */", "COMMIT"];
 
-/// One more service of a shop on PostgreSQL, whose only way to it leads through a tap. It leaves the jobs to others.
+/// One more service of a shop on PostgreSQL, whose only way to it leads through a tap. It leaves
+/// the jobs to others.
 async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.expect("PostgreSQL");
@@ -41,7 +43,8 @@ async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
     (shop.services.len() - 1, tap)
 }
 
-/// The database's clock decides, and that of Redis: a process that is three minutes ahead sells as the others do.
+/// The database's clock decides, and that of Redis: a process that is three minutes ahead sells as
+/// the others do.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_may_have_a_wrong_clock() {
     let mut shop = Shop::open("postgres", 1, "").await;
@@ -229,7 +232,8 @@ async fn a_purchase_survives_kill_9_at_every_point() {
     .await;
 }
 
-/// A purchase that has begun is not booked after `close` was answered; what a pause meets half-way waits for its end.
+/// A purchase that has begun is not booked after `close` was answered; what a pause meets half-way
+/// waits for its end.
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_sold_once_a_sale_is_closed() {
     let mut shop = Shop::open("postgres", 1, "").await;
@@ -418,7 +422,8 @@ async fn orders_that_cannot_be_closed_hold_up_no_others() {
     );
 }
 
-/// The connections that a service has fall silent, one server after the other. New ones work, so it sells on.
+/// The connections that a service has fall silent, one server after the other. New ones work, so it
+/// sells on.
 #[tokio::test(flavor = "multi_thread")]
 async fn silent_connections_are_given_up() {
     let lab = Lab::of_process();
@@ -465,9 +470,10 @@ async fn silent_connections_are_given_up() {
     .await;
 }
 
-/// A primary that became a replica: its connections are closed, and the next ones find the new primary.
+/// A primary that became a replica: its connections are closed, and the next ones find the new
+/// primary.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_only_database_is_away_and_not_an_error() {
+async fn a_read_only_database_counts_as_unavailable() {
     let shop = &Shop::open("postgres", 1, "").await;
     let activity = &shop
         .create("db-conditional-update", &[("tea", 100)], json!({}))
@@ -542,8 +548,9 @@ async fn sell_out(
     bought.await.concat()
 }
 
-/// Each server is killed in the middle of a sale, and comes back: Redis and ZooKeeper without what they knew. MariaDB
-/// begins with snapshots that last (REPEATABLE READ), and allows few prepared statements.
+/// Each server is killed in the middle of a sale, and comes back: Redis and ZooKeeper without what
+/// they knew. MariaDB begins with snapshots that last (REPEATABLE READ), and allows few prepared
+/// statements.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_goes_on_when_servers_come_back() {
     let lab = Lab::of_process();
@@ -588,7 +595,8 @@ async fn a_sale_goes_on_when_servers_come_back() {
             assert_eq!(shop.rest(activity).await, [0], "{context}");
             for order in &bought {
                 let state = shop.state(order).await;
-                // What was accepted when Redis lost its memory may be gone: the answer says to send it again.
+                // What was accepted when Redis lost its memory may be gone: the answer says to send
+                // it again.
                 let is_kept = state == "200 PENDING_PAYMENT"
                     || context.contains("async")
                         && ["200 REJECTED", "404 order-not-found"].contains(&state.as_str());
@@ -600,7 +608,8 @@ async fn a_sale_goes_on_when_servers_come_back() {
     .await;
 }
 
-/// Sells out with each strategy on Redis, which changes meanwhile. `change` gets the id of the first sale.
+/// Sells out with each strategy on Redis, which changes meanwhile. `change` gets the id of the
+/// first sale.
 async fn sell_out_while(shop: &Shop, change: impl AsyncFnOnce(&str)) {
     let strategies = ["redis-lua", "redis-watch", "redis-set-nx"];
     let create = async |strategy| {
@@ -639,7 +648,8 @@ async fn a_sale_goes_on_when_sentinel_names_another_master() {
     sell_out_while(shop, async |_| nodes[0].process.kill()).await;
 }
 
-/// Three masters and three replicas: the slot of a gate moves to another master, which is killed then.
+/// Three masters and three replicas: the slot of a gate moves to another master, which is killed
+/// then.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_goes_on_while_a_redis_cluster_changes() {
     let nodes = &Lab::of_process()

@@ -34,10 +34,11 @@ impl Fixture {
         serde_json::from_str(&self.read(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
     }
 
-    /// Restores `<database>.sql` into a new database and returns a shop on it. `options` and `servers` are those of
-    /// [`Shop::open_on`].
+    /// Restores `<database>.sql` into a new database and returns a shop on it. `options` and
+    /// `servers` are those of [`Shop::open_on`].
     ///
-    /// No service is running yet, so the schema is still the released one. Start one with [`Shop::start_service`].
+    /// No service is running yet, so the schema is still the released one. Start one with
+    /// [`Shop::start_service`].
     pub async fn restore(self, database: &str, options: &str, servers: &[Variable]) -> Shop {
         let shop = Shop::open_on(database, 0, options, servers).await;
         load_dump(&shop.database_url(), &self.read(&format!("{database}.sql"))).await;

@@ -1,4 +1,5 @@
-//! The gate in Redis: filled before the opening, healed when it is wrong, gone after the end.
+//! Stock reservation in Redis: loaded before the opening, reconciled after faults, and deleted
+//! after the end.
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ async fn with_own_redis(services: usize) -> (Shop, Node) {
     (shop, redis.into_iter().next().expect("a node"))
 }
 
-/// An order that was accepted: while the gate is out of reach, the database sells alone, and at once.
+/// Buys, and requires a 202. A purchase that bypassed Redis would receive 201 instead.
 async fn promise(shop: &Shop, activity: &str, user: &str) -> String {
     let held = shop.buy_at(0, activity, user, "1", "tea").await;
     assert_eq!(held, "202 ACCEPTED", "{user}");
@@ -41,7 +42,7 @@ async fn wait_for(shop: &Shop, order: &str, brief: &str) {
 
 /// The gate is filled before the opening; it lets nobody in before, and nobody after the end.
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_is_promised_anything_outside_the_hours_of_a_sale() {
+async fn nothing_is_accepted_outside_the_sale_window() {
     let shop = &Shop::open("postgres", 2, "").await;
     join_all(GATES.map(async |strategy| {
         let (opens_at, closes_at) = (after_ms(6000), after_ms(11_000));
@@ -174,7 +175,7 @@ async fn what_is_held_is_booked_in_the_end() {
 
 /// Whatever happened at the end of the sale: a 202 becomes an order, or REJECTED.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_promise_ends_though_everything_was_down_at_the_end() {
+async fn an_accepted_order_is_settled_after_an_outage_at_closing_time() {
     let shop = Shop::open("postgres", 1, "").await;
     let create = async || {
         shop.create("redis-lua", &[("tea", 5)], json!({"booking": "async"}))
@@ -218,11 +219,11 @@ async fn a_promise_ends_though_everything_was_down_at_the_end() {
     assert_eq!(shop.check_books(&ended).await, [5]);
 }
 
-/// What one sale suffers does not keep another from being healed.
+/// A fault in one activity does not keep another from being reconciled.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_figure_is_put_right_while_another_sale_is_stuck() {
+async fn a_wrong_count_is_reconciled_while_another_sale_is_blocked() {
     let (shop, redis) = &with_own_redis(2).await;
-    // The same last byte: they share a script, and are healed together.
+    // Ids with the same last byte are in the same shard.
     let id = |n: u32| json!({"id": format!("00000000-0000-4000-8000-0000000{n}0042")});
     let stuck = &shop.create("redis-lua", &[("tea", 5)], id(1)).await;
     let wrong = &shop.create("redis-lua", &[("tea", 5)], id(2)).await;
@@ -327,10 +328,10 @@ async fn an_old_key_is_in_nobodys_way() {
     .await;
 }
 
-/// Of two clicks with two keys one is promised an order, and gets it. While the gate does not answer, the database
-/// sells alone: if the other click got the user's one order from there, the promise ends for that reason.
+/// Of a user's two concurrent purchases, one is accepted and booked. If the other bypassed a slow
+/// Redis and was booked first, the accepted one is rejected.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_promise_is_not_broken_by_the_same_users_other_click() {
+async fn an_accepted_order_survives_the_same_users_second_purchase() {
     let shop = &Shop::open("postgres", 2, "").await;
     join_all(GATES.map(async |strategy| {
         let activity = &shop
@@ -369,9 +370,10 @@ async fn a_promise_is_not_broken_by_the_same_users_other_click() {
     .await;
 }
 
-/// Without Redis the database sells alone; a gate that cannot be filled is named from a minute before the opening on.
+/// Without Redis the database sells alone; a gate that cannot be filled is named from a minute
+/// before the opening on.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_sale_does_without_redis_and_operators_hear_of_it() {
+async fn a_sale_continues_without_redis_and_raises_an_alarm() {
     let (mut shop, redis) = with_own_redis(1).await;
     let running = shop.create("redis-lua", &[("tea", 100)], json!({})).await;
     assert_eq!(shop.buy(0, &running, "a", "1", "tea").await.status, 201);
@@ -445,7 +447,7 @@ async fn a_sale_does_without_redis_and_operators_hear_of_it() {
     eventually("no alarm", async || alarms().await == json!({})).await;
     assert_eq!(shop.books(&soon).await["gate"]["tea"], 5);
 
-    // It hangs: who waits for it is not each purchase.
+    // Redis hangs. The circuit breaker keeps most purchases from waiting for it.
     redis.process.pause().await;
     let asked = "flashlock_batch_orders_count.*admission.*";
     let before = metric(asked).await;
@@ -457,7 +459,7 @@ async fn a_sale_does_without_redis_and_operators_hear_of_it() {
     }
     let waited = metric(asked).await - before;
     assert!(waited < 30, "{waited} of 30 purchases waited for Redis");
-    // It may have let in who waited: "nothing was done" is not known.
+    // Redis may have admitted a call that timed out, so the outcome is unknown.
     let locked = shop.lock_stock(&running).await;
     assert_eq!(
         shop.click(0, &running, "late", "1", "tea").await,
@@ -501,8 +503,8 @@ async fn a_script_does_all_or_nothing() {
     }
 }
 
-/// Buyers may take units between the look at the database and the healing. What is too high is lowered all the same; a
-/// figure that was read before units came back is not.
+/// Reconciliation lowers a count even if units were reserved since it was read, but not if units
+/// were returned.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gate_is_lowered_while_it_sells() {
     let redis = &Lab::of_process().shared(&REDIS).await.expect("Redis")[0];
@@ -596,7 +598,8 @@ async fn ended_sales_leave_nothing_in_redis() {
     assert_eq!(text(&shop.books(beside).await["stock"][0]["sku"]), "tea");
 }
 
-/// Each buyer of a crowd hears something, and what was promised to others ends, though all of it ends at once.
+/// Every buyer in a spike receives a response, and rejecting many accepted orders does not deadlock
+/// the pool.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_buyers_share_five_connections() {
     let shop = &Shop::open("postgres", 1, "--database-connections-max 5").await;
@@ -613,16 +616,10 @@ async fn a_thousand_buyers_share_five_connections() {
     let mut stock = shop.lock_stock(activity).await;
     let promised =
         join_all((0..100).map(async |n| promise(shop, activity, &format!("u{n}")).await)).await;
-    let click = async |n| {
-        shop.click(0, other, &format!("u{n}"), "1", "tea")
-            .await
-            .status
-    };
-    let crowd = join_all((0..1000).map(click)).await;
-    assert!(
-        crowd.iter().all(|status| [201, 409, 503].contains(status)),
-        "{crowd:?}"
-    );
+    let click = async |n| shop.click(0, other, &format!("u{n}"), "1", "tea").await;
+    for response in join_all((0..1000).map(click)).await {
+        assert!([201, 409, 503].contains(&response.status), "{response:?}");
+    }
     assert_eq!(shop.check_books(other).await, [0]);
     // The sale is closed before anything is booked.
     for close in [

@@ -1,4 +1,5 @@
-//! The life of an order and of a sale: paid, cancelled, closed by time, paused, ended, changed while it runs.
+//! The life of an order and of a sale: paid, cancelled, closed by time, paused, ended, changed
+//! while it runs.
 
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};

@@ -1,4 +1,4 @@
-//! Limits keep a crowd away from the stock, and nobody from buying.
+//! Limits shed excess load without keeping buyers from available stock.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -20,7 +20,7 @@ async fn wait(refused: &Answer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_limited_hears_for_how_long() {
+async fn a_limited_request_receives_a_retry_time() {
     let shop = &Shop::open("postgres", 1, "").await;
     let activity = &shop
         .create(
@@ -29,7 +29,8 @@ async fn who_is_limited_hears_for_how_long() {
             json!({"limits": true}),
         )
         .await;
-    // Twice the stock may be in flight. While the row is locked, only the ninth purchase receives a response.
+    // Twice the stock may be in flight. While the row is locked, only the ninth purchase receives a
+    // response.
     let locked = shop.lock_stock(activity).await;
     let purchases = (0..9).map(async |n| {
         shop.click(0, activity, &format!("u{n}"), "1", "tea=3")
@@ -141,7 +142,8 @@ async fn a_client_that_buys_nothing_keeps_nobody_out() {
     .await;
 }
 
-/// An order that is accepted and not booked yet costs its buyer's activity one purchase, however often they ask.
+/// An order that is accepted and not booked yet costs its buyer's activity one purchase, however
+/// often they ask.
 #[tokio::test(flavor = "multi_thread")]
 async fn repeats_of_an_accepted_purchase_use_up_no_limit() {
     let shop = &Shop::open("postgres", 1, "").await;

@@ -1,4 +1,4 @@
-//! A way to a server that can fall silent, as behind a firewall that has forgotten it, or be cut.
+//! A TCP proxy whose connections can be blackholed, cut or redirected.
 
 use std::future::pending;
 use std::net::Ipv4Addr;

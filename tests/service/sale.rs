@@ -1,4 +1,4 @@
-//! What a crowd buys is what there is, whatever the strategy.
+//! Under every strategy, concurrent buyers get exactly the stock.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -10,7 +10,7 @@ use serde_json::json;
 use super::shop::{DATABASES, Shop, WAIT_MAX, everywhere};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crowd_at_two_services_buys_exactly_what_there_is() {
+async fn concurrent_buyers_at_two_processes_buy_exactly_the_stock() {
     everywhere(async |shop, strategy, context| {
         for batch_max in [1, 64] {
             let activity = &shop
@@ -70,7 +70,8 @@ async fn a_user_has_one_live_order() {
     .await;
 }
 
-/// The names of the SKUs sort differently by bytes and by letters: two transactions must not lock them crosswise.
+/// The names of the SKUs sort differently by bytes and by letters: two transactions must not lock
+/// them crosswise.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cart_is_sold_whole_or_not_at_all() {
     everywhere(async |shop, strategy, context| {
@@ -144,8 +145,8 @@ async fn without_a_lock_it_oversells_and_a_fence_stops_that() {
     }
 }
 
-/// A crowd hammers a sold-out sale whose units keep coming back. Who hears of an order finds it at once at the other
-/// service, under the same key.
+/// A crowd hammers a sold-out sale whose units keep coming back. Who hears of an order finds it at
+/// once at the other service, under the same key.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_is_true_when_it_is_given() {
     everywhere(async |shop, strategy, context| {
@@ -188,7 +189,8 @@ async fn a_refusal_is_true_when_it_is_given() {
     .await;
 }
 
-/// A process that comes late to a large sale reads its orders page by page, and refuses nobody who has one meanwhile.
+/// A process that comes late to a large sale reads its orders page by page, and refuses nobody who
+/// has one meanwhile.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_that_comes_late_knows_every_buyer() {
     const ORDERS: i64 = 30_000;

@@ -1,4 +1,4 @@
-//! A shop for tests: a database of its own, services on it, and buyers who come to them.
+//! The test fixture: a new database, service processes on it, and an HTTP client.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -34,7 +34,8 @@ pub fn strategies(database: &str) -> impl Iterator<Item = &'static str> {
         .map(Into::into)
 }
 
-/// Tries a claim with these strategies on every database, at two services; the strategies side by side.
+/// Tries a claim with these strategies on every database, at two services; the strategies side by
+/// side.
 pub async fn everywhere(claim: impl AsyncFn(&Shop, &'static str, &str)) {
     for database in DATABASES {
         let shop = Shop::open(database, 2, "").await;
@@ -52,7 +53,8 @@ pub struct Shop {
     _file: Option<tempfile::TempDir>,
 }
 
-/// An answer is compared by its brief form: `201 PENDING_PAYMENT`, `409 sold-out`, `502` where the service is gone.
+/// An answer is compared by its brief form: `201 PENDING_PAYMENT`, `409 sold-out`, `502` where the
+/// service is gone.
 #[derive(Debug, Clone, Default)]
 pub struct Answer {
     pub status: u16,
@@ -92,7 +94,8 @@ impl PartialEq<&str> for Answer {
 }
 
 impl Shop {
-    /// Services that share a new database, and the servers of all tests. `options` go to `flashlock serve`.
+    /// Services that share a new database, and the servers of all tests. `options` go to `flashlock
+    /// serve`.
     pub async fn open(database: &str, services: usize, options: &str) -> Self {
         Self::open_on(database, services, options, &[]).await
     }
@@ -139,7 +142,11 @@ impl Shop {
             services: Vec::new(),
             pool: AnyPool::connect_lazy(&url).expect("a URL"),
             env,
-            http: flashlock::tls::http_client().build().expect("a client"),
+            // The service closes idle connections after 10 s, which would race with their reuse.
+            http: flashlock::tls::http_client()
+                .pool_idle_timeout(Duration::from_secs(5))
+                .build()
+                .expect("a client"),
             _file: Some(file),
         };
         for _ in 0..services {
@@ -208,7 +215,8 @@ impl Shop {
                 headers: answer.headers().clone(),
                 body: answer.json().await.unwrap_or_default(),
             },
-            Err(_is_gone) => Answer {
+            Err(error) => Answer {
+                body: json!({"error": format!("{error:?}")}),
                 status: 502,
                 ..Answer::default()
             },
@@ -248,7 +256,8 @@ impl Shop {
         .await
     }
 
-    /// Buys as a real buyer does: the same key again, at another service, until the answer is final.
+    /// Buys as a real buyer does: the same key again, at another service, until the answer is
+    /// final.
     pub async fn buy(
         &self,
         service: usize,
@@ -375,7 +384,8 @@ impl Shop {
         url.map(|(_, url)| url.clone()).expect("every shop has one")
     }
 
-    /// What is available once nothing is on its way any more: then the gate has what the database has.
+    /// What is available once nothing is on its way any more: then the gate has what the database
+    /// has.
     pub async fn rest(&self, activity: &str) -> Vec<i64> {
         let begun = Instant::now();
         loop {

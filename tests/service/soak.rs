@@ -1,5 +1,5 @@
-//! A sale with every strategy, while servers and services are killed, frozen and cut off. Then every law of the books.
-//! SOAK_S makes it longer, SOAK_SEED repeats what was injected.
+//! Sells with every strategy while processes are killed, paused and partitioned, then checks the
+//! invariants.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -20,7 +20,7 @@ const BUYERS: usize = 24;
 const STOCK: i64 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_law_holds_through_kills_cuts_and_pauses() {
+async fn every_invariant_holds_through_kills_cuts_and_pauses() {
     let number =
         |name, or: u64| std::env::var(name).map_or(or, |text| text.parse().expect("a number"));
     let (length, seed) = (
@@ -172,7 +172,8 @@ async fn every_law_holds_through_kills_cuts_and_pauses() {
     }
     for (order, state) in confirmed {
         let is = shop.state(&order).await;
-        // What was accepted, and no more, when Redis was emptied may be refused, or has to be sent again.
+        // What was accepted, and no more, when Redis was emptied may be refused, or has to be sent
+        // again.
         let may_be: &[&str] = match state {
             "PAID" => &["200 PAID"],
             "CLOSED" => &["200 CLOSED"],

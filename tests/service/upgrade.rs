@@ -67,7 +67,8 @@ impl Sale {
         }
     }
 
-    /// Moves pending deadlines so that the service appears to have been killed a minute ago, whatever today's date is.
+    /// Moves pending deadlines so that the service appears to have been killed a minute ago,
+    /// whatever today's date is.
     async fn move_deadlines_to_today(&self) {
         let killed_at_ms = self.shop.number("SELECT MAX(created_at) FROM orders").await;
         let shift_ms = jiff::Timestamp::now().as_millisecond() - 60_000 - killed_at_ms;
@@ -260,7 +261,8 @@ async fn settle_open_orders(shop: &Shop) {
     assert_eq!(shop.get(0, "/v1/refunds").await.body["items"], json!([]));
 }
 
-/// Sends more buyers than there are units, and checks that exactly `units_left` of them get an order.
+/// Sends more buyers than there are units, and checks that exactly `units_left` of them get an
+/// order.
 async fn sell_out(shop: &Shop, activity: &str, units_left: i64) {
     assert_eq!(shop.rest(activity).await, [units_left], "{activity}");
     let orders_before = shop.live_orders(activity).await;
@@ -373,7 +375,8 @@ fn flashlock(directory: &Path, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Asserts that `current` equals `recorded`, except for added object fields and floating-point rounding.
+/// Asserts that `current` equals `recorded`, except for added object fields and floating-point
+/// rounding.
 fn assert_includes(current: &Value, recorded: &Value, path: &str) {
     match (current, recorded) {
         (Value::Object(current), Value::Object(recorded)) => {
