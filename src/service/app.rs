@@ -58,6 +58,8 @@ pub struct App {
     database_seen_at: Mutex<Instant>,
     /// The reason why each failing gate could not be reconciled.
     gate_alarms: Mutex<BTreeMap<Uuid, String>>,
+    /// The activities that the expiry job skips after a failure, and until when.
+    expiry_backoff: Mutex<BTreeMap<Uuid, Instant>>,
     audits: Mutex<HashMap<Uuid, reconcile::LastAudit>>,
     /// Counts the runs of the gate reconciliation job.
     gate_runs: AtomicUsize,
@@ -80,6 +82,7 @@ impl App {
             open_sales: RwLock::default(),
             database_seen_at: Mutex::new(Instant::now()),
             gate_alarms: Mutex::default(),
+            expiry_backoff: Mutex::default(),
             audits: Mutex::default(),
             gate_runs: AtomicUsize::default(),
             relay: None,

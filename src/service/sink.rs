@@ -37,6 +37,8 @@ pub(crate) enum Failure {
     Unreachable,
     /// The destination cannot take events at the moment.
     Overloaded,
+    /// The destination limits the rate of all requests.
+    RateLimited,
     /// The destination rejected this event. Only rejections lead to a dead letter.
     Rejected,
 }

@@ -191,3 +191,27 @@ async fn every_accepted_time_is_read_back_as_it_was_confirmed() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_retry_cannot_move_the_end_into_the_past() {
+    let shop = &Shop::open("postgres", 1, "").await;
+    let activity = &shop.create("db-version", &[("tea", 5)], json!({})).await;
+    let path = format!("/v1/activities/{activity}");
+    let locked = shop.lock_stock(activity).await;
+    let closes_at = Timestamp::now() + SignedDuration::from_secs(5);
+    let change = json!({"closes_at": closes_at});
+    assert_eq!(
+        shop.send(Method::PATCH, 0, &path, "k", &change)
+            .await
+            .status,
+        503
+    );
+    drop(locked);
+
+    eventually("the time passes", async || Timestamp::now() > closes_at).await;
+    assert_eq!(
+        patch(shop, activity, "k", &change).await,
+        "400 invalid-request"
+    );
+    assert_eq!(newest(shop).await["phase"], "OPEN");
+}

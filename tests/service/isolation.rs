@@ -164,3 +164,23 @@ async fn lists_and_jobs_continue_past_unreadable_rows_of_any_table() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_units_of_an_unreadable_cart_are_not_sold_again() {
+    for database in DATABASES {
+        let shop = &Shop::open(database, 1, "").await;
+        let activity = &shop.create("db-version", &[("tea", 1)], json!({})).await;
+        shop.buy(0, activity, "ann", "1", "tea").await;
+        shop.execute(r#"UPDATE orders SET cart = '[{"sku": "tea"}]'"#)
+            .await;
+
+        let path = format!("/v1/activities/{activity}/reconciliation");
+        assert_eq!(shop.post(0, &path, "", &Value::Null).await, "500 internal");
+        assert_eq!(
+            shop.buy(0, activity, "bob", "1", "tea").await,
+            "409 sold-out"
+        );
+        let alarm = shop.get(0, "/readyz").await.body["alarms"][activity].to_string();
+        assert!(alarm.contains("cart"), "{database}: {alarm}");
+    }
+}

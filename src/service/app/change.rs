@@ -57,6 +57,8 @@ impl App {
 
         let steps = async {
             self.add_stock(id, &request.add, key).await?;
+            // By the time of a retry, the requested closing time may have passed.
+            check_closes_at(request, &stock)?;
             self.store.finish_change(change, request.closes_at).await
         };
         match steps.await {
@@ -109,12 +111,25 @@ impl App {
                 live_orders: None,
                 at: stock.now,
             };
-            match sale.apply(&Change::Correct(&addition)).await {
+            match self.apply_correction(id, addition).await {
                 Err(Refusal::Conflict) => conflicts += 1,
-                applied => drop(applied?),
+                applied => applied?,
             }
         }
         Err(Refusal::Busy)
+    }
+
+    /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
+    pub(super) async fn apply_correction(
+        &self,
+        id: Uuid,
+        correction: Correction,
+    ) -> Result<(), Refusal> {
+        let sale = self.sale(id).await?;
+        let task = self
+            .tasks
+            .spawn(async move { sale.apply(&Change::Correct(&correction)).await });
+        task.await.unwrap_or(Err(Refusal::OutcomeUnknown)).map(drop)
     }
 
     /// Returns the units that have been added to each SKU under this idempotency key.
@@ -148,6 +163,10 @@ fn check_request(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> 
     if request.closes_at.is_some() || !request.add.is_empty() {
         check_not_ended(stock)?;
     }
+    check_closes_at(request, stock)
+}
+
+fn check_closes_at(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> {
     match request.closes_at {
         Some(closes_at) if closes_at <= stock.now => Err(Refusal::invalid(
             "closes_at must be in the future; to end the sale now, use POST \

@@ -1,13 +1,13 @@
 //! Closes unpaid orders, on cancellation or when their payment deadline passes.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::App;
+use super::{App, lock};
 use crate::domain::activity::UserId;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
@@ -47,7 +47,11 @@ impl App {
 
     /// Closes one batch of overdue orders, and returns whether more may be due.
     pub async fn close_due(&self) -> Result<bool, Refusal> {
-        let claimed = self.store.claim_due_orders(BATCH_SIZE).await?;
+        let skipped = self.activities_in_backoff();
+        let claimed = self
+            .store
+            .claim_due_orders_except(&skipped, BATCH_SIZE)
+            .await?;
         // A full batch can come back short, because unreadable rows are left out.
         let has_more = claimed.len() as i64 > BATCH_SIZE / 2;
         let mut due: BTreeMap<Uuid, Vec<Order>> = BTreeMap::new();
@@ -68,18 +72,20 @@ impl App {
     /// Closes one activity's overdue orders. After a failure its further batches are skipped for a
     /// while, so that a blocked activity with a large backlog does not delay the others.
     async fn expire(&self, activity: Uuid, orders: Vec<Order>) -> Result<(), Refusal> {
-        let sale = self.sale(activity).await?;
-        if sale.expiry_backoff.is_pending() {
-            return Err(Refusal::Busy);
+        let closing = self.close_orders(activity, orders, CloseReason::Timeout);
+        let result = timeout(BATCH_WAIT, closing)
+            .await
+            .unwrap_or(Err(Refusal::OutcomeUnknown));
+        if !matches!(result, Ok(()) | Err(Refusal::Conflict)) {
+            lock(&self.expiry_backoff).insert(activity, Instant::now() + BATCH_WAIT);
         }
-        let closed = timeout(
-            BATCH_WAIT,
-            self.close_orders(activity, orders, CloseReason::Timeout),
-        )
-        .await;
-        closed
-            .unwrap_or(Err(Refusal::OutcomeUnknown))
-            .inspect_err(|_| sale.expiry_backoff.set(BATCH_WAIT))
+        result
+    }
+
+    fn activities_in_backoff(&self) -> Vec<Uuid> {
+        let mut backoff = lock(&self.expiry_backoff);
+        backoff.retain(|_, until| Instant::now() < *until);
+        backoff.keys().copied().collect()
     }
 
     /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.

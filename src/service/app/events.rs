@@ -72,6 +72,8 @@ impl App {
             return Ok(false);
         };
         let mut relay = relay.lock().await;
+        // After a database outage, delivered events may be due again until they are deleted.
+        relay.delete_delivered(&self.store).await?;
         let found_events = relay.dispatch(&self.store).await?;
         let was_sending = relay.collect(&self.store).await?;
         Ok(found_events || was_sending)
@@ -149,9 +151,14 @@ impl Relay {
             finished = self.in_flight.try_join_next();
         }
 
+        self.delete_delivered(store).await?;
+        Ok(was_sending)
+    }
+
+    async fn delete_delivered(&mut self, store: &Store) -> Result<(), Refusal> {
         store.events_delivered(&self.delivered).await?;
         self.delivered.clear();
-        Ok(was_sending)
+        Ok(())
     }
 
     async fn record(&mut self, store: &Store, attempt: Attempt) -> Result<(), Refusal> {
@@ -164,7 +171,7 @@ impl Relay {
         self.pacer.finish(&ticket, &result, finished_at);
         let label = match result.as_ref().map_err(|error| error.kind) {
             Ok(()) => "delivered",
-            Err(Failure::Rejected | Failure::Overloaded) => "refused",
+            Err(Failure::Rejected | Failure::Overloaded | Failure::RateLimited) => "refused",
             Err(Failure::Unreachable) => "unreachable",
         };
         metrics::counter!("flashlock_event_deliveries_total", "result" => label).increment(1);

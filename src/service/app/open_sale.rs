@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::admission::GateClient;
 use super::batch::Batcher;
-use super::deadline::Deadline;
 use super::limit::Limits;
 use super::precheck::Precheck;
 use crate::domain::activity::Activity;
@@ -28,8 +27,6 @@ pub(super) struct OpenSale {
     /// Writes orders. A result of `None` means that the order was not written; a pre-check tells
     /// why.
     pub bookings: Batcher<Arc<NewOrder>, Option<Order>>,
-    /// After a failure, the expiry job skips the activity until this deadline.
-    pub expiry_backoff: Deadline,
     /// Held while this process books reservations that other processes have abandoned.
     pub orphan_recovery: tokio::sync::Mutex<()>,
     writer: Arc<StockWriter>,
@@ -72,7 +69,6 @@ impl OpenSale {
             precheck,
             gate_client,
             bookings,
-            expiry_backoff: Deadline::expired(),
             orphan_recovery: tokio::sync::Mutex::default(),
             writer,
         })

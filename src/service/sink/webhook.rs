@@ -112,10 +112,10 @@ fn check_response(response: &Response) -> Result<(), SendError> {
     let status = response.status();
     let kind = match status {
         _ if status.is_success() => return Ok(()),
-        StatusCode::TOO_MANY_REQUESTS
-        | StatusCode::BAD_GATEWAY
-        | StatusCode::SERVICE_UNAVAILABLE
-        | StatusCode::GATEWAY_TIMEOUT => Failure::Overloaded,
+        StatusCode::TOO_MANY_REQUESTS => Failure::RateLimited,
+        StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
+            Failure::Overloaded
+        }
         _ => Failure::Rejected,
     };
     let retry_after = response

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::domain::activity::UserId;
 use crate::domain::error::Refusal;
-use crate::domain::order::{NewOrder, Order, OrderId};
+use crate::domain::order::{Line, NewOrder, Order, OrderId};
 
 const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder {
     table: "orders",
@@ -105,9 +105,19 @@ impl Store {
 
     /// Leases overdue orders. Any that are not closed become due again behind the others.
     pub async fn claim_due_orders(&self, limit: i64) -> Result<Vec<Order>, Refusal> {
+        self.claim_due_orders_except(&[], limit).await
+    }
+
+    /// Leases overdue orders that belong to none of the `skipped` activities.
+    pub(crate) async fn claim_due_orders_except(
+        &self,
+        skipped: &[Uuid],
+        limit: i64,
+    ) -> Result<Vec<Order>, Refusal> {
+        let skipped: String = skipped.iter().map(|id| format!(", '{id}'")).collect();
         let filter = &format!(
-            "(SELECT min_reader_version FROM activity a WHERE a.id = activity_id) <= \
-             {READER_VERSION}"
+            "activity_id NOT IN (''{skipped}) AND {READER_VERSION} >= \
+             (SELECT min_reader_version FROM activity a WHERE a.id = activity_id)"
         );
         let queue = Queue {
             table: "orders",
@@ -122,6 +132,22 @@ impl Store {
                 .claim_due(queue, limit, ClaimOrder::OldestFirst)
                 .await?,
         ))
+    }
+
+    /// Fails, and reports the row, if a live order of the activity has an unreadable cart.
+    pub(crate) async fn check_live_carts(&self, activity: Uuid) -> Result<(), Refusal> {
+        let select = self.dialect.sql(
+            "SELECT MIN(id) AS id, activity_id, cart FROM orders \
+             WHERE activity_id = ? AND live_key IS NOT NULL GROUP BY activity_id, cart",
+        );
+        let cart = Decoder {
+            table: "orders",
+            decode: |row| json::<Vec<Line>>(row, "cart"),
+        };
+        for row in self.rows(select.bind(activity.to_string())).await? {
+            self.decode(&cart, &row)?;
+        }
+        Ok(())
     }
 
     /// Returns the creation time, purchase id and user of the orders after `since`, oldest first.

@@ -16,6 +16,9 @@ use crate::domain::strategy::StrategyKind;
 
 /// The newest stored format that this binary understands. The schema and each activity record the
 /// lowest reader version that may use them.
+///
+/// A release that raises it must also change the admit script's text and the key of the shard
+/// lease. Older processes load that script and take that lease without reconciling newer gates.
 pub(super) const READER_VERSION: i64 = 1;
 
 #[derive(Debug, Serialize, Deserialize)]

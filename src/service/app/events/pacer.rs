@@ -111,8 +111,10 @@ impl Pacer {
                 self.decrease(ticket, now);
                 self.consecutive_failures = self.consecutive_failures.saturating_add(1);
                 if self.consecutive_failures >= OUTAGE_THRESHOLD {
+                    // Any other Retry-After may concern only its own event.
                     let pause = error
                         .retry_after
+                        .filter(|_| error.kind == Failure::RateLimited)
                         .unwrap_or_default()
                         .clamp(OUTAGE_PAUSE_MIN, OUTAGE_PAUSE_MAX);
                     self.paused_until = self.paused_until.max(now + pause);
@@ -209,6 +211,32 @@ mod tests {
             }
         }
         (posts, now - start)
+    }
+
+    #[test]
+    fn only_a_persistent_rate_limit_delays_other_events_until_retry_after() {
+        for (kind, failures, expected) in [
+            (Failure::RateLimited, 8, Allowance::Nothing),
+            (Failure::RateLimited, 7, Allowance::Events(1)),
+            (Failure::Overloaded, 100, Allowance::Events(1)),
+        ] {
+            let now = Instant::now();
+            let mut pacer = Pacer::new(64, now);
+            let failure = Err(SendError {
+                kind,
+                message: String::new(),
+                retry_after: Some(Duration::from_secs(20)),
+            });
+            for _ in 0..failures {
+                let ticket = pacer.start(now);
+                pacer.finish(&ticket, &failure, now);
+            }
+            assert_eq!(pacer.allowance(now + Duration::from_secs(1)), expected);
+            assert_eq!(
+                pacer.allowance(now + Duration::from_secs(20)),
+                Allowance::Events(1)
+            );
+        }
     }
 
     #[test]

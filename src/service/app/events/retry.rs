@@ -30,7 +30,7 @@ pub(super) fn delay(claimed: &ClaimedEvent, error: &SendError) -> Duration {
             .get(claimed.rejections)
             .copied()
             .unwrap_or_default(),
-        Failure::Unreachable | Failure::Overloaded => {
+        Failure::Unreachable | Failure::Overloaded | Failure::RateLimited => {
             Duration::from_secs(1 << claimed.event.attempts.clamp(0, 16)).min(OUTAGE_DELAY_MAX)
         }
     };

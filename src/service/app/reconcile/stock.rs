@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::CONCURRENCY;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, Correction, CorrectionKind};
+use crate::domain::order::{Correction, CorrectionKind};
 use crate::service::app::{App, lock};
 use crate::service::store::Watched;
 
@@ -79,7 +79,19 @@ impl App {
 
     /// Sets each SKU's available stock to its total minus the units of live orders.
     pub(super) async fn correct_stock(&self, id: Uuid) -> Result<(), Refusal> {
-        for book in self.store.books(id).await? {
+        let books = self.store.books(id).await;
+        // An unreadable cart fails the sum or is missing from it. Its units must not be sold again.
+        let suspects_carts = match &books {
+            Ok(books) => books
+                .iter()
+                .any(|book| book.available + book.held < book.total),
+            Err(refusal) => matches!(refusal, Refusal::Internal),
+        };
+        if suspects_carts {
+            self.store.check_live_carts(id).await?;
+        }
+
+        for book in books? {
             let expected = (book.total - book.held).max(0);
             // Processes that find the same mismatch derive the same id, so only one corrects it.
             let mismatch = if book.available != expected {
@@ -100,8 +112,7 @@ impl App {
                 live_orders: Some(book.live_orders),
                 at: self.store.now().await?,
             };
-            let sale = self.sale(id).await?;
-            match sale.apply(&Change::Correct(&correction)).await {
+            match self.apply_correction(id, correction).await {
                 Err(Refusal::Conflict) => continue,
                 applied => applied?,
             };
