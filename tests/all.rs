@@ -2,5 +2,6 @@
 
 mod compare;
 mod docs;
+mod layers;
 mod locks;
 mod service;
