@@ -42,3 +42,9 @@ pub use {
     harness::{advise, bench, lab, report, server},
     service::{app, config, gate, http, serve, store, strategy, tls},
 };
+
+/// Compiles the examples in the READMEs.
+#[cfg(all(doctest, feature = "lock-redis"))]
+#[doc = include_str!("../README.md")]
+#[doc = include_str!("../README.zh.md")]
+struct Readme;

@@ -57,7 +57,7 @@ fn the_readme_is_short() {
 fn links_lead_somewhere() {
     for page in files("docs".as_ref(), ".md")
         .into_iter()
-        .chain(["README.md".into()])
+        .chain(["README.md", "README.zh.md", "CHANGELOG.md"].map(PathBuf::from))
     {
         let text = read(&page);
         for link in text
@@ -117,7 +117,7 @@ fn every_option_strategy_and_problem_is_explained() {
     let strategies: Vec<String> = StrategyKind::iter()
         .map(|strategy| strategy.to_string())
         .collect();
-    for page in ["README.md", "docs/strategies.md"] {
+    for page in ["README.md", "README.zh.md", "docs/strategies.md"] {
         assert_names_all(page, strategies.iter().map(String::as_str));
     }
 }
