@@ -60,7 +60,9 @@ enum Variation {
     SingleZone,
 }
 
-/// Ranks the configurations that meet `requirements` by fewest extra servers, then by throughput.
+/// Ranks the configurations that meet `requirements` by fewest extra servers, then by significant
+/// differences in throughput. Ties go to the fewest servers in total, then to the simplest
+/// strategy.
 ///
 /// Leaves [`Advice::would_change_it`] empty; [`advise_and_vary`] fills it.
 pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
@@ -98,7 +100,7 @@ pub fn advise_and_vary(run: &Run, requirements: &Requirements) -> Advice {
 }
 
 /// Ranks like [`advise`], but keeps the rows and leaves the reasons translatable.
-pub(crate) fn rank<'a>(run: &'a Run, requirements: &'a Requirements) -> Ranking<'a> {
+pub(crate) fn rank<'a>(run: &'a Run, requirements: &Requirements) -> Ranking<'a> {
     let mut qualified = Vec::new();
     let mut ruled_out = Vec::new();
     for row in run.choices() {
@@ -115,7 +117,7 @@ pub(crate) fn rank<'a>(run: &'a Run, requirements: &'a Requirements) -> Ranking<
         }
     }
 
-    qualified.sort_by(Candidate::compare);
+    let qualified = best_first(qualified);
     let mut ranked: Vec<_> = qualified
         .iter()
         .map(|candidate| Assessment {
@@ -139,6 +141,28 @@ pub(crate) fn rank<'a>(run: &'a Run, requirements: &'a Requirements) -> Ranking<
     Ranking { ranked, ruled_out }
 }
 
+/// Returns the best configuration for the default requirements, if the run supports one.
+pub(crate) fn recommend(run: &Run) -> Option<&Row> {
+    let best = rank(run, &Requirements::default()).ranked.first()?.row;
+    (run.outcome == Outcome::Held).then_some(best)
+}
+
+/// Orders the candidates by repeatedly taking the simplest one that no remaining one outperforms.
+///
+/// A comparison sort would not work, because "no significant difference" is not transitive.
+fn best_first<'a, 'r>(mut remaining: Vec<Candidate<'a, 'r>>) -> Vec<Candidate<'a, 'r>> {
+    remaining.sort_by_key(Candidate::complexity);
+
+    let mut ranked = Vec::new();
+    while !remaining.is_empty() {
+        let best = remaining
+            .iter()
+            .position(|candidate| !remaining.iter().any(|other| other.outperforms(candidate)));
+        ranked.push(remaining.remove(best.unwrap_or(0)));
+    }
+    ranked
+}
+
 impl Advice {
     /// Prints the advice to standard output, in English.
     pub fn print(&self) {
@@ -146,7 +170,9 @@ impl Advice {
         print_choices(text!("advice-ranked"), &self.ranked);
         print_choices(text!("advice-ruled-out"), &self.ruled_out);
 
-        println!("{}", text!("advice-variations"));
+        if !self.would_change_it.is_empty() {
+            println!("\n{}", text!("advice-variations"));
+        }
         for variation in &self.would_change_it {
             println!("  {variation}");
         }
@@ -154,9 +180,15 @@ impl Advice {
 }
 
 fn print_choices(title: Text, choices: &[Choice]) {
-    println!("{title}");
+    println!("\n{title}");
+    if choices.is_empty() {
+        println!("  {}", text!("advice-nothing"));
+    }
     for (choice, rank) in choices.iter().zip(1..) {
-        println!("  {rank}. {}: {}", choice.name, choice.reasons.join("; "));
+        println!("{rank:>3}. {}", choice.name);
+        for reason in &choice.reasons {
+            println!("       {reason}");
+        }
     }
 }
 

@@ -4,21 +4,20 @@
 //! document of typed tables, which one exporter per format then renders.
 
 mod baseline;
+mod check;
 mod document;
 mod export;
 mod limit;
 mod section;
+#[cfg(test)]
+mod tests;
 
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 use std::{fs, io};
 
+pub use self::check::check;
 use self::export::{html, json, markdown, terminal};
 pub use self::limit::Limit;
-use crate::harness::bench::check::{CHECKS, Verdict};
-use crate::harness::bench::explain::explain;
-use crate::harness::bench::journal;
-use crate::harness::bench::seen::Seen;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
 pub use crate::harness::text::Language;
 
@@ -93,31 +92,6 @@ pub fn compare(
             }
         }
     }
-    Ok(outcome)
-}
-
-/// Checks the invariants and prints each violation with the events that show it. `dir` is a run
-/// directory or a single journal.
-pub fn check(dir: &Path) -> io::Result<Outcome> {
-    let trials = journal::read(dir)?;
-    let started = Instant::now();
-
-    for ((trial, events), file) in trials.iter().zip(journal::files(dir)?) {
-        let history = Seen::new(trial, events);
-        for check in CHECKS {
-            let finding = check.judge(&history);
-            if finding.verdict == Verdict::Violated {
-                println!("{}", explain(&history, check, &finding, &file));
-            }
-        }
-    }
-
-    let event_count: usize = trials.iter().map(|(_, events)| events.len()).sum();
-    let elapsed_s = started.elapsed().as_secs_f64();
-    println!("{event_count} events judged in {elapsed_s:.1} s");
-
-    let outcome = Outcome::of(&Row::aggregate(&trials));
-    println!("{outcome:?}");
     Ok(outcome)
 }
 

@@ -4,10 +4,14 @@
 //! sale with one configuration and one load. A *block* runs every trial once, in random order, and
 //! a [`Row`] aggregates a trial's repetitions across blocks.
 
+mod coverage;
 mod fault;
+mod files;
 mod label;
 mod outcome;
 mod row;
+mod significance;
+mod stall;
 mod value;
 
 use std::collections::BTreeMap;
@@ -17,14 +21,15 @@ use std::path::Path;
 use serde_json::Value as Json;
 
 pub(crate) use self::fault::{Expectation, FaultVerdict, Timeline};
+pub(crate) use self::files::{StoredJournal, file_error};
 pub use self::outcome::Outcome;
 pub use self::row::Row;
 pub(crate) use self::row::{NO_OVERSELLING, Point, TYPICAL_LOAD_PERCENT};
+pub(crate) use self::significance::Incomparable;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
-use crate::domain::activity::Booking;
+use crate::domain::activity::{Booking, Guard};
 use crate::harness::bench::check::Verdict;
-use crate::harness::bench::journal;
 use crate::harness::bench::plan::Database;
 use crate::harness::server::{Durability, Facts};
 
@@ -54,11 +59,11 @@ pub struct Run {
 ///
 /// Fails if a journal, `plan.json` or `environment.json` cannot be read.
 pub fn load(dir: &Path) -> io::Result<Run> {
-    let rows = Row::aggregate(&journal::read(dir)?);
+    let rows = Row::aggregate(&StoredJournal::read_all(dir)?);
     let mut run = Run {
         outcome: Outcome::of(&rows),
-        plan: serde_json::from_slice(&std::fs::read(dir.join("plan.json"))?)?,
-        environment: serde_json::from_slice(&std::fs::read(dir.join("environment.json"))?)?,
+        plan: files::read_json(&dir.join("plan.json"))?,
+        environment: files::read_json(&dir.join("environment.json"))?,
         results: Vec::new(),
         loads: Vec::new(),
         curves: Vec::new(),
@@ -157,12 +162,14 @@ impl Run {
             .unwrap_or(database)
     }
 
-    /// Returns the worst verdict on `row` under load and under faults.
+    /// Returns the worst verdict on `row` under load and under faults, ignoring the invariants
+    /// that did not apply.
     ///
-    /// A lock without a guard is at best [`Verdict::Unknown`] until a fault has tested it, because
+    /// A lock without fencing is at best [`Verdict::Unknown`] until a fault has tested it, because
     /// load alone does not make a holder outlive its lease.
     pub fn verdict(&self, row: &Row) -> Verdict {
-        let is_untested = row.is_unguarded_lock() && self.confirmed_faults(row).next().is_none();
+        let is_unfenced = row.kind().has_lock() && !row.has_guard(Guard::Fence);
+        let is_untested = is_unfenced && self.confirmed_faults(row).next().is_none();
         let best_possible = if is_untested {
             Verdict::Unknown
         } else {
@@ -172,6 +179,7 @@ impl Run {
         self.faults_of(row)
             .map(Row::worst_under_fault)
             .chain([row.worst()])
+            .filter(|verdict| *verdict != Verdict::NotTried)
             .fold(best_possible, Verdict::max)
     }
 

@@ -125,6 +125,19 @@ impl Text {
         Self::List(items.into_iter().map(Into::into).collect())
     }
 
+    /// Lists the first `shown_max` items, followed by the number of the remaining ones.
+    pub(crate) fn abbreviated(
+        items: impl IntoIterator<Item = impl Into<Self>>,
+        shown_max: usize,
+    ) -> Self {
+        let mut items = items.into_iter().fuse();
+        let shown = Self::list(items.by_ref().take(shown_max));
+        match items.count() {
+            0 => shown,
+            count => text!("abbreviated", shown = shown, count = count),
+        }
+    }
+
     /// Renders the text. A message that is missing from the catalogue appears as its key.
     pub(crate) fn render(&self, language: Language) -> String {
         let join = |parts: &[Self], separator: Self| {

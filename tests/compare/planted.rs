@@ -366,7 +366,7 @@ fn a_lost_update_is_explained() {
     assert!(
         finding
             .says
-            .ends_with("u6 left 1 where 0 were left, as if u1, u2 had not bought"),
+            .ends_with("u6 changed the stock from 0 to 1, overwriting the purchases of u1, u2"),
         "{}",
         finding.says
     );

@@ -1,5 +1,6 @@
 //! End-to-end tests of the harness commands on real servers: their output and exit codes.
 
+mod recorded;
 mod synthetic;
 
 use std::path::Path;
@@ -259,7 +260,7 @@ fn seeded_bugs_oversell_as_predicted() {
     let Finished { output, .. } = flashlock(&["check", out_path]);
     assert!(
         output.contains("FAULT INJECTED")
-            && output.contains("as if rival0, rival1, rival2 had not bought"),
+            && output.contains("overwriting the purchases of rival0, rival1, rival2"),
         "{output}"
     );
 }

@@ -338,7 +338,14 @@ fn a_released_run_gives_the_recorded_results() {
     flashlock(run, &["report", "."]);
     let report = std::fs::read(run.join("report.json")).expect("the report is written");
     let report = serde_json::from_slice(&report).expect("the report is JSON");
-    assert_includes(&report, &RELEASED.json("report.json"), "report");
+    let mut recorded: serde_json::Value = RELEASED.json("report.json");
+    // The release called a safe row `not_tried` if any invariant did not apply to it.
+    for row in recorded["results"].as_array_mut().expect("an array") {
+        if row["safety"]["verdict"] == "not_tried" {
+            row["safety"]["verdict"] = "ok".into();
+        }
+    }
+    assert_includes(&report, &recorded, "report");
 
     let requirements = RELEASED.path("requirements.toml").display().to_string();
     let advice = flashlock(

@@ -1,10 +1,12 @@
 //! Evaluates one configuration against the requirements.
 
+use std::cmp::Reverse;
+
 use super::requirements::{Loss, Requirements};
-use crate::domain::strategy::{Ordering, StrategyKind};
+use crate::domain::activity::Booking;
+use crate::domain::strategy::{Ordering, Server};
 use crate::harness::bench::check::Verdict;
-use crate::harness::bench::fault::{FaultPlan, Profile};
-use crate::harness::run::{Row, Run, Value};
+use crate::harness::run::{Expectation, Outcome, Row, Run, Value};
 use crate::harness::server::Durability;
 use crate::harness::text::{Text, by_id, text};
 
@@ -12,20 +14,34 @@ use crate::harness::text::{Text, by_id, text};
 const WAIT_MAX_S: f64 = 5.0;
 /// The assumed round-trip time between two availability zones of one region.
 const CROSS_ZONE_RTT_MS: f64 = 1.0;
-/// The faults that keep one lock server down while sales continue on the others.
-const FAILOVER_FAULTS: [&str; 2] = ["redlock_minority", "zk_leader_kill"];
+/// The faults that keep one server down while sales continue without it.
+const FAILOVER_FAULTS: [&str; 3] = ["redis_down", "redlock_minority", "zk_leader_kill"];
 
 /// A configuration, together with the evidence and the requirements that it is evaluated on.
-pub(super) struct Candidate<'a> {
+pub(super) struct Candidate<'a, 'r> {
     pub run: &'a Run,
     pub row: &'a Row,
-    pub requirements: &'a Requirements,
+    pub requirements: &'r Requirements,
 }
 
-impl Candidate<'_> {
+/// The fixed order that breaks ties. Fields are compared from top to bottom, and less is simpler.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Complexity {
+    extra_servers: usize,
+    /// The number of nodes in a typical production deployment, apart from the database.
+    nodes: usize,
+    /// The position in the list of strategies, which starts with the simplest.
+    strategy: usize,
+    is_async: bool,
+    /// Batching is the service's default, so it needs no configuration.
+    batch_max: Reverse<u16>,
+}
+
+impl Candidate<'_, '_> {
     /// Returns the reasons to rule the configuration out. It qualifies if there are none.
     pub(super) fn objections(&self) -> Vec<Text> {
         let objections = [
+            self.validity_objection(),
             self.safety_objection(),
             self.throughput_objection(),
             self.durability_objection(),
@@ -51,7 +67,7 @@ impl Candidate<'_> {
             reasons.push(text!("reason-throughput", rate = rate.to_string()));
         }
         if self.rate_source().is_client_bound() {
-            reasons.push(text!("client-bound"));
+            reasons.push(text!("reason-client-bound"));
         }
         if let Some(cpu_us) = self.row.figure("cpu_us") {
             reasons.push(text!("reason-cpu", cpu = format!("{cpu_us:.0}")));
@@ -73,35 +89,65 @@ impl Candidate<'_> {
         reasons
     }
 
-    /// Orders the better configuration first.
+    pub(super) fn complexity(&self) -> Complexity {
+        let nodes = match self.row.kind().spec().server {
+            None => 0,
+            Some(Server::Redis) => 1,
+            Some(Server::Zookeeper | Server::Etcd) => 3,
+            Some(Server::Redlock) => 5,
+        };
+        Complexity {
+            extra_servers: self.extra_servers().len(),
+            nodes,
+            strategy: self.row.kind() as usize,
+            is_async: self.row.trial.booking == Booking::Async,
+            batch_max: Reverse(self.row.trial.batch_max),
+        }
+    }
+
+    /// Returns whether this is significantly faster than `other` without needing more servers.
     ///
     /// Among configurations that are fast enough, operating fewer servers outweighs any speed-up.
-    pub(super) fn compare(&self, other: &Self) -> std::cmp::Ordering {
-        let rate = |candidate: &Self| candidate.rate().map_or(0.0, |rate| rate.value);
-        let by_servers = self.extra_servers().len().cmp(&other.extra_servers().len());
-        by_servers.then(rate(other).total_cmp(&rate(self)))
+    pub(super) fn outperforms(&self, other: &Self) -> bool {
+        self.extra_servers().len() <= other.extra_servers().len()
+            && self
+                .run
+                .is_faster(self.throughput_source(), other.throughput_source())
     }
 
     /// Returns whether both need equally many extra servers and neither is significantly faster.
     pub(super) fn is_tied_with(&self, other: &Self) -> bool {
-        let differ = |a: Option<Value>, b| a.zip(b).is_some_and(|(a, b)| a.is_apart(b));
+        let difference = self
+            .run
+            .throughput_difference(self.throughput_source(), other.throughput_source());
+        self.extra_servers().len() == other.extra_servers().len() && difference == Ok(None)
+    }
 
-        // A capacity that was measured once has no interval, so throughput is compared as well.
-        self.extra_servers().len() == other.extra_servers().len()
-            && !differ(self.rate(), other.rate())
-            && !differ(self.row.throughput(), other.row.throughput())
+    fn validity_objection(&self) -> Option<Text> {
+        if self.run.is_partial() {
+            return Some(text!("objection-partial"));
+        }
+        (self.run.outcome == Outcome::NotValid).then(|| text!("objection-not-valid"))
     }
 
     fn safety_objection(&self) -> Option<Text> {
-        match self.run.verdict(self.row) {
-            Verdict::Ok | Verdict::NotTried => None,
-            Verdict::Unknown => Some(text!("objection-unproven")),
-            Verdict::Violated => self
+        let verdict = self.run.verdict(self.row);
+        if verdict == Verdict::Violated {
+            return self
                 .run
                 .faults_of(self.row)
                 .chain([self.row])
-                .find_map(first_violation),
+                .find_map(first_violation);
         }
+        if let Some(scenario) = self.row.known_oversell() {
+            return Some(text!("objection-known-oversell", scenario = scenario));
+        }
+
+        // Load alone never makes a holder outlive its lease, so it does not test a lock's guard.
+        if self.row.kind().has_lock() && self.run.confirmed_faults(self.row).next().is_none() {
+            return Some(text!("objection-untested"));
+        }
+        (verdict == Verdict::Unknown).then(|| text!("objection-unproven"))
     }
 
     fn throughput_objection(&self) -> Option<Text> {
@@ -155,8 +201,18 @@ impl Candidate<'_> {
     }
 
     fn failover_objection(&self) -> Option<Text> {
-        (self.requirements.failover && !tolerates_server_loss(self.row.kind()))
-            .then(|| text!("objection-no-failover"))
+        let spec = self.row.kind().spec();
+        if !self.requirements.failover || spec.server.is_none() {
+            return None;
+        }
+
+        let is_shown = self
+            .run
+            .survived_faults(self.row)
+            .filter(|fault| fault.expectation() == Expectation::Met)
+            .filter_map(Row::scenario_id)
+            .any(|id| FAILOVER_FAULTS.contains(&id.fault));
+        (!is_shown).then(|| text!("objection-no-failover"))
     }
 
     /// Returns orders per second: the capacity if it was measured, and otherwise the throughput.
@@ -168,50 +224,47 @@ impl Candidate<'_> {
     /// Returns the measurement that best matches the deployment: one with cross-zone latency if
     /// that is required, then the capacity ramp, then the sell-out trial.
     fn rate_source(&self) -> &Row {
+        self.cross_zone_row()
+            .or(self.run.stairs(self.row))
+            .unwrap_or(self.row)
+    }
+
+    /// Returns the closed-loop measurement that best matches the deployment.
+    fn throughput_source(&self) -> &Row {
+        self.cross_zone_row().unwrap_or(self.row)
+    }
+
+    fn cross_zone_row(&self) -> Option<&Row> {
         self.run
             .curves
             .iter()
             .find(|row| is_cross_zone(row) && row.has_configuration_of(self.row))
             .filter(|_| self.requirements.zones > 1)
-            .or(self.run.stairs(self.row))
-            .unwrap_or(self.row)
     }
 
     /// Returns the servers that the strategy needs and the user does not operate yet.
     fn extra_servers(&self) -> Vec<&'static str> {
         let operated = &self.requirements.servers;
         let mut servers = self.row.servers();
-        servers.retain(|server| !operated.iter().any(|name| name == server));
+        servers.retain(|server| {
+            !operated
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(server))
+        });
         servers
     }
 }
 
 fn first_violation(row: &Row) -> Option<Text> {
-    let (id, finding) = row
+    let (id, _) = row
         .checks
         .iter()
         .find(|(_, finding)| finding.verdict == Verdict::Violated)?;
     Some(text!(
         "objection-violated",
-        finding = by_id::finding(id, finding),
+        finding = row.descriptions[id].clone(),
         row = row.label()
     ))
-}
-
-/// Returns whether `strategy` can sell with the database alone, or has a fault scenario in which
-/// it sells while one of its lock servers is down. The scenario need not be part of the run.
-fn tolerates_server_loss(strategy: StrategyKind) -> bool {
-    if !strategy.has_lock() || strategy.spec().server.is_none() {
-        return true;
-    }
-
-    let scenarios = FaultPlan {
-        only: FAILOVER_FAULTS.map(String::from).to_vec(),
-        strategies: vec![strategy],
-        profile: Profile::Full,
-        spare: false,
-    };
-    !scenarios.cells().is_empty()
 }
 
 fn is_cross_zone(row: &Row) -> bool {

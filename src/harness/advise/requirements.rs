@@ -3,7 +3,11 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
+use strum::IntoEnumIterator;
+
+use crate::domain::strategy::Server;
+use crate::harness::run::file_error;
 
 /// The requirements of a sale. Every field is optional in TOML.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -16,6 +20,8 @@ pub struct Requirements {
     /// Which acknowledged orders may be lost in a power failure.
     pub tolerated_loss: Loss,
     /// The servers already in operation: any of `redis`, `redlock`, `zookeeper` and `etcd`.
+    /// Case is ignored, and deserialization rejects other names.
+    #[serde(deserialize_with = "server_names")]
     pub servers: Vec<String>,
     /// Whether buyers must be served in order of arrival.
     pub fairness: bool,
@@ -82,7 +88,9 @@ impl Requirements {
     /// is a terminal, and otherwise returns the defaults.
     pub fn read(file: Option<&Path>) -> io::Result<Self> {
         match file {
-            Some(file) => toml::from_str(&std::fs::read_to_string(file)?).map_err(io::Error::other),
+            Some(file) => std::fs::read_to_string(file)
+                .and_then(|source| toml::from_str(&source).map_err(io::Error::other))
+                .map_err(|error| file_error(file, error)),
             None if io::stdin().is_terminal() => {
                 Self::ask(&mut io::stdin().lock(), &mut io::stderr())
             }
@@ -120,6 +128,21 @@ impl Question {
             }
         }
     }
+}
+
+fn server_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let known: Vec<&str> = Server::iter().map(Into::into).collect();
+    let mut names = Vec::<String>::deserialize(deserializer)?;
+    for name in &mut names {
+        name.make_ascii_lowercase();
+        if !known.contains(&name.as_str()) {
+            return Err(de::Error::custom(format!(
+                "unknown server {name:?}, expected one of {}",
+                known.join(", ")
+            )));
+        }
+    }
+    Ok(names)
 }
 
 #[cfg(test)]

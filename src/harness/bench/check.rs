@@ -10,13 +10,14 @@ use serde::Serialize;
 
 use crate::harness::bench::journal::FIRST_EVENT_LINE;
 use crate::harness::bench::seen::Seen;
+use crate::harness::text::{Text, text};
 
 /// An invariant and the function that checks it.
 #[derive(Debug)]
 pub struct Check {
     /// The stable identifier, such as `S1`.
     pub id: &'static str,
-    /// The statement of the invariant, as shown in the report.
+    /// The name of the invariant, as shown in the report.
     pub promise: &'static str,
     evaluate: fn(&Seen) -> Result<Violations, Verdict>,
 }
@@ -42,17 +43,23 @@ pub struct Finding {
     pub verdict: Verdict,
     /// The number of violations, such as oversold units.
     pub count: i64,
-    /// A description of what the check found.
+    /// A description of the problem, in English. It is empty if the invariant held.
     pub says: String,
     /// The line numbers in the journal file of the first few events that prove a violation.
     pub lines: Vec<usize>,
+}
+
+/// A finding with its description in translatable form.
+pub(crate) struct Evaluation {
+    pub finding: Finding,
+    pub description: Text,
 }
 
 /// The violations that a check found.
 struct Violations {
     /// Zero or less means that the invariant held.
     count: i64,
-    summary: String,
+    summary: Text,
     /// The indices of the events that prove the violations.
     events: Vec<usize>,
 }
@@ -61,57 +68,57 @@ struct Violations {
 pub const CHECKS: &[Check] = &[
     Check {
         id: "S1",
-        promise: "no more is sold than there was",
+        promise: "No overselling",
         evaluate: stock::oversold,
     },
     Check {
         id: "S2",
-        promise: "stock and orders agree",
+        promise: "Stock matches orders",
         evaluate: stock::stock_mismatch,
     },
     Check {
         id: "S3",
-        promise: "one live order per user",
+        promise: "One live order per user",
         evaluate: orders::duplicate_orders,
     },
     Check {
         id: "S4",
-        promise: "an order that was confirmed is there",
+        promise: "No lost orders",
         evaluate: orders::lost_orders,
     },
     Check {
         id: "S5",
-        promise: "who was refused, or never asked, has none",
+        promise: "No phantom orders",
         evaluate: orders::phantoms,
     },
     Check {
         id: "S6",
-        promise: "one event for each change of an order",
+        promise: "One event per order transition",
         evaluate: orders::event_mismatch,
     },
     Check {
         id: "S7",
-        promise: "sold out means sold out",
+        promise: "No false sold-out responses",
         evaluate: stock::false_sold_out,
     },
     Check {
         id: "L3",
-        promise: "a later holder has a higher token",
+        promise: "Fencing tokens increase",
         evaluate: lock::non_monotonic_tokens,
     },
     Check {
         id: "L4",
-        promise: "no write after one with a newer token",
+        promise: "No writes with stale tokens",
         evaluate: lock::stale_writes,
     },
     Check {
         id: "L7",
-        promise: "who asks for a lock is answered in time",
+        promise: "Lock requests meet their deadline",
         evaluate: lock::missed_deadlines,
     },
     Check {
         id: "A1",
-        promise: "every answer is in the contract",
+        promise: "Responses follow the API contract",
         evaluate: orders::unexpected_responses,
     },
 ];
@@ -122,67 +129,73 @@ const SHOWN_MAX: usize = 6;
 impl Check {
     /// Checks the invariant. The verdict for an incomplete journal is [`Verdict::Unknown`].
     pub fn judge(&self, history: &Seen) -> Finding {
-        let without_evidence = |verdict, summary: &str| Finding {
-            verdict,
-            count: 0,
-            says: summary.to_string(),
-            lines: Vec::new(),
-        };
+        self.evaluation(history).finding
+    }
 
+    fn evaluation(&self, history: &Seen) -> Evaluation {
         if !history.is_whole() {
-            return without_evidence(Verdict::Unknown, "the journal is not complete");
+            return Evaluation::new(Verdict::Unknown, text!("finding-incomplete"));
         }
 
         match (self.evaluate)(history) {
-            Err(verdict) => without_evidence(verdict, ""),
-            Ok(Violations {
-                count: ..=0,
-                summary,
-                ..
-            }) => without_evidence(Verdict::Ok, &summary),
-            Ok(Violations {
-                count,
-                summary,
-                mut events,
-            }) => {
-                events.truncate(SHOWN_MAX);
-                let lines = events
-                    .iter()
-                    .map(|event| event + FIRST_EVENT_LINE)
-                    .collect();
-                Finding {
-                    verdict: Verdict::Violated,
-                    count,
-                    says: summary,
-                    lines,
-                }
+            Err(verdict) => Evaluation::new(verdict, Text::EMPTY),
+            Ok(Violations { count: ..=0, .. }) => Evaluation::new(Verdict::Ok, Text::EMPTY),
+            Ok(violations) => {
+                let events = violations.events.iter().take(SHOWN_MAX);
+                let mut evaluation = Evaluation::new(Verdict::Violated, violations.summary);
+                evaluation.finding.count = violations.count;
+                evaluation.finding.lines = events.map(|event| event + FIRST_EVENT_LINE).collect();
+                evaluation
             }
         }
     }
 }
 
-/// Lists the first few names and the number of the remaining ones.
-fn abbreviate(names: impl IntoIterator<Item = impl ToString>) -> String {
-    let names: Vec<_> = names.into_iter().map(|name| name.to_string()).collect();
-    let more = names.len().saturating_sub(SHOWN_MAX);
-    let shown = names[..names.len() - more].join(", ");
-    if more > 0 {
-        format!("{shown} and {more} more")
-    } else {
-        shown
+impl Evaluation {
+    fn new(verdict: Verdict, description: Text) -> Self {
+        let finding = Finding {
+            verdict,
+            count: 0,
+            says: description.to_string(),
+            lines: Vec::new(),
+        };
+        Self {
+            finding,
+            description,
+        }
     }
+
+    fn is_worse_than(&self, other: &Self) -> bool {
+        (self.finding.verdict, self.finding.count) > (other.finding.verdict, other.finding.count)
+    }
+}
+
+/// Lists the first few names and the number of the remaining ones.
+fn abbreviate(names: impl IntoIterator<Item = impl ToString>) -> Text {
+    Text::abbreviated(names.into_iter().map(|name| name.to_string()), SHOWN_MAX)
 }
 
 /// Returns the worst finding among `trials` for each invariant, by its id.
 pub fn worst<'a>(trials: impl Iterator<Item = &'a Seen<'a>>) -> BTreeMap<&'static str, Finding> {
-    let mut worst: BTreeMap<&'static str, Finding> = BTreeMap::new();
+    worst_evaluations(trials)
+        .into_iter()
+        .map(|(id, evaluation)| (id, evaluation.finding))
+        .collect()
+}
+
+/// Returns the findings of [`worst`] with their translatable descriptions.
+pub(crate) fn worst_evaluations<'a>(
+    trials: impl Iterator<Item = &'a Seen<'a>>,
+) -> BTreeMap<&'static str, Evaluation> {
+    let mut worst = BTreeMap::new();
     for history in trials {
         for check in CHECKS {
-            let finding = check.judge(history);
-            let is_worse =
-                |known: &Finding| (finding.verdict, finding.count) > (known.verdict, known.count);
-            if worst.get(check.id).is_none_or(is_worse) {
-                worst.insert(check.id, finding);
+            let evaluation = check.evaluation(history);
+            if worst
+                .get(check.id)
+                .is_none_or(|known| evaluation.is_worse_than(known))
+            {
+                worst.insert(check.id, evaluation);
             }
         }
     }

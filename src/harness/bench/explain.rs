@@ -30,11 +30,11 @@ pub fn explain(history: &Seen, check: &Check, finding: &Finding, file: &Path) ->
         .collect();
 
     let mut text = format!(
-        "{}, block {}: {} was violated, {}\n  {}\n",
+        "{}, block {}: violates \"{}\" ({})\n  {}\n",
         history.trial.name(),
         history.trial.block,
-        check.id,
         check.promise,
+        check.id,
         finding.says
     );
     for index in timeline(events, &evidence) {

@@ -25,22 +25,22 @@ const COMPLETED_MIN: f64 = 0.95;
 
 /// The throughput metrics of closed-loop trials.
 pub const SPEED: &[Figure] = &[
-    row("selling_rate_per_s", "orders/s until sold out", |history| {
+    row("selling_rate_per_s", "Orders/s", |history| {
         Mean(throughput(history))
     }),
-    row("time_to_sell_out_s", "s to sell out", |history| {
+    row("time_to_sell_out_s", "Time to sell out (s)", |history| {
         Mean(history.selling_s())
     }),
-    row("accepted_per_s", "accepted/s", |history| {
+    row("accepted_per_s", "Accepted/s", |history| {
         Mean(accepted_per_s(history))
     }),
-    row("answers_per_s_after", "refusals/s after that", |history| {
+    row("answers_per_s_after", "Sold-out responses/s", |history| {
         Mean(history.refused_per_s())
     }),
-    row("fairness", "fairness of waits", |history| {
+    row("fairness", "Jain's index of waits", |history| {
         Mean(fairness(&history.waits()))
     }),
-    row("look_p50_ms", "product page: p50 ms", |history| {
+    row("look_p50_ms", "Product page p50 (ms)", |history| {
         Quantile(0.50, page_latencies_ms(history))
     }),
 ];
@@ -48,31 +48,31 @@ pub const SPEED: &[Figure] = &[
 /// The latency metrics of open-loop trials. In a closed loop, coordinated omission would hide
 /// stalls.
 pub const LATENCY: &[Figure] = &[
-    row("offered_per_s", "buyers/s", |history| {
+    row("offered_per_s", "Buyers/s", |history| {
         Mean(offered(history))
     }),
-    row("booked_p50_ms", "booked: p50 ms", |history| {
+    row("booked_p50_ms", "Order p50 (ms)", |history| {
         Quantile(0.50, history.waits())
     }),
-    row("booked_p90_ms", "p90 ms", |history| {
+    row("booked_p90_ms", "Order p90 (ms)", |history| {
         Quantile(0.90, history.waits())
     }),
-    row("booked_p99_ms", "p99 ms", |history| {
+    row("booked_p99_ms", "Order p99 (ms)", |history| {
         Quantile(0.99, history.waits())
     }),
-    row("service_p50_ms", "without its queue: p50 ms", |history| {
+    row("service_p50_ms", "Service time p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, Booked, |call| call.sent))
     }),
-    row("service_p99_ms", "without its queue: p99 ms", |history| {
+    row("service_p99_ms", "Service time p99 (ms)", |history| {
         Quantile(0.99, latencies_ms(history, Booked, |call| call.sent))
     }),
-    row("accepted_p50_ms", "accepted: p50 ms", |history| {
+    row("accepted_p50_ms", "Acceptance p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, Accepted, |call| call.due))
     }),
-    row("refused_p50_ms", "refused: p50 ms", |history| {
+    row("refused_p50_ms", "Rejection p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, SoldOut, |call| call.due))
     }),
-    row("late_p99_ms", "sent late: p99 ms", |history| {
+    row("late_p99_ms", "Send delay p99 (ms)", |history| {
         Mean(Some(stats::quantile(history.late(), 0.99)))
     }),
 ];
@@ -84,12 +84,16 @@ pub const CAPACITY: Figure = row("capacity_per_s", "orders/s at most", |history|
 
 /// Counts of failed requests, and the CPU usage of the load generator.
 pub const ANSWERS: &[Figure] = &[
-    row("busy", "busy", |history| Count(history.answers(Busy))),
-    row("unknown", "unknown", |history| Count(history.answers(Open))),
-    row("unexpected", "outside the contract", |history| {
+    row("busy", "Busy responses", |history| {
+        Count(history.answers(Busy))
+    }),
+    row("unknown", "Unknown outcomes", |history| {
+        Count(history.answers(Open))
+    }),
+    row("unexpected", "Invalid responses", |history| {
         Count(history.answers(Unexpected))
     }),
-    row("buyers_cores", "cores of the buyers", |history| {
+    row("buyers_cores", "Load generator cores", |history| {
         Mean(generator_cores(history))
     }),
 ];

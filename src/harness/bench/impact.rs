@@ -10,21 +10,23 @@ const FENCE_REJECTIONS: &str = "flashlock_fence_refusals_total";
 
 /// Throughput during a fault, recovery time, and the fault's lasting effects.
 pub const IMPACT: &[Figure] = &[
-    row("selling_rate_during", "orders/s meanwhile", |history| {
-        Mean(throughput_during_fault(history))
-    }),
-    row("recovery_ms", "ms until the next order", |history| {
+    row(
+        "selling_rate_during",
+        "Orders/s during the fault",
+        |history| Mean(throughput_during_fault(history)),
+    ),
+    row("recovery_ms", "Time to next order (ms)", |history| {
         Mean(recovery_ms(history))
     }),
     row(
         "refused_by_fence",
-        "writes refused by the fence",
+        "Writes rejected by fencing",
         |history| Count(refused_by_fence(history)),
     ),
-    row("unanswered", "purchases without an answer", |history| {
+    row("unanswered", "Unknown outcomes", |history| {
         Count(unanswered(history))
     }),
-    row("unsold", "units left", |history| Count(unsold(history))),
+    row("unsold", "Unsold units", |history| Count(unsold(history))),
 ];
 
 /// Returns the times at which the fault was injected and ended.

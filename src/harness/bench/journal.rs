@@ -261,7 +261,11 @@ pub fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 ///
 /// Fails if a file cannot be opened, or if its first line is not a trial with a known strategy.
 pub fn read(dir: &Path) -> io::Result<Vec<(Trial, Vec<Event>)>> {
-    files(dir)?.iter().map(|path| read_file(path)).collect()
+    let read_or_name = |path: &PathBuf| {
+        read_file(path)
+            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+    };
+    files(dir)?.iter().map(read_or_name).collect()
 }
 
 fn read_file(path: &Path) -> io::Result<(Trial, Vec<Event>)> {
@@ -269,7 +273,7 @@ fn read_file(path: &Path) -> io::Result<(Trial, Vec<Event>)> {
     let header = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
     let trial: Trial = serde_json::from_str(&header)?;
     if trial.strategy.parse::<StrategyKind>().is_err() {
-        let message = format!("{}: unknown strategy {:?}", path.display(), trial.strategy);
+        let message = format!("unknown strategy {:?}", trial.strategy);
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
 

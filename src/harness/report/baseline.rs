@@ -42,9 +42,9 @@ const METRICS: &[Metric] = &[
 /// Fails unless both runs are conclusive and used the same load, hardware and durability.
 pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String> {
     for (name, run) in [("this run", run), ("the baseline", baseline)] {
-        if matches!(run.outcome, Outcome::NotValid | Outcome::Unknown) {
+        if run.is_partial() || matches!(run.outcome, Outcome::NotValid | Outcome::Unknown) {
             return Err(format!(
-                "the runs are not comparable: {name} is invalid or inconclusive"
+                "the runs are not comparable: {name} is partial, invalid or inconclusive"
             ));
         }
     }

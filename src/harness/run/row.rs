@@ -6,15 +6,17 @@ use serde::Serialize;
 use strum::IntoEnumIterator;
 
 use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId, Timeline};
+use super::files::StoredJournal;
 use super::value::Value;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
 use crate::harness::bench::figure::{self, Figure};
-use crate::harness::bench::journal::{self, Event};
+use crate::harness::bench::journal;
 use crate::harness::bench::plan::{CONTROL, Trial};
 use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
+use crate::harness::text::Text;
 
 /// The id of the invariant that no more units are sold than were in stock.
 pub(crate) const NO_OVERSELLING: &str = "S1";
@@ -55,6 +57,11 @@ pub struct Row {
     pub(crate) scenario: Option<journal::Cell>,
     #[serde(skip)]
     pub(crate) timeline: Option<Timeline>,
+    /// The translatable form of [`Finding::says`], by invariant id.
+    #[serde(skip)]
+    pub(crate) descriptions: BTreeMap<&'static str, Text>,
+    #[serde(skip)]
+    pub(super) damaged_journals: Vec<String>,
     #[serde(skip)]
     throughput_by_block: BTreeMap<u16, f64>,
     /// Units sold (y) by elapsed seconds (x), in the middle block.
@@ -122,26 +129,27 @@ impl Row {
     }
 
     /// Groups trials into rows, sorted by fault, then strategy, then name.
-    pub(crate) fn aggregate(trials: &[(Trial, Vec<Event>)]) -> Vec<Self> {
-        let mut by_name: BTreeMap<String, Vec<Seen>> = BTreeMap::new();
-        for (trial, events) in trials {
+    pub(crate) fn aggregate(journals: &[StoredJournal]) -> Vec<Self> {
+        let mut by_name: BTreeMap<String, Vec<&StoredJournal>> = BTreeMap::new();
+        for journal in journals {
             by_name
-                .entry(trial.name())
+                .entry(journal.trial.name())
                 .or_default()
-                .push(Seen::new(trial, events));
+                .push(journal);
         }
 
         let mut rows: Vec<_> = by_name
             .into_iter()
-            .map(|(name, histories)| Self::new(name, &histories))
+            .map(|(name, journals)| Self::new(name, &journals))
             .collect();
         let position = |row: &Self| StrategyKind::iter().position(|kind| kind == row.kind());
         rows.sort_by_key(|row| (row.trial.fault.clone(), position(row)));
         rows
     }
 
-    /// Builds a row from at least one history.
-    fn new(name: String, histories: &[Seen]) -> Self {
+    /// Builds a row from at least one journal.
+    fn new(name: String, journals: &[&StoredJournal]) -> Self {
+        let histories: Vec<_> = journals.iter().map(|journal| journal.history()).collect();
         let first = &histories[0];
         let middle = &histories[histories.len() / 2];
         let valid = || histories.iter().filter(|history| !history.is_void());
@@ -153,11 +161,21 @@ impl Row {
             Some((history.trial.block, history.booked() / history.selling_s()?))
         });
 
+        let (checks, descriptions) = check::worst_evaluations(histories.iter())
+            .into_iter()
+            .map(|(id, worst)| ((id, worst.finding), (id, worst.description)))
+            .unzip();
+        let damaged_journals = std::iter::zip(journals, &histories)
+            .filter(|(_, history)| !history.is_whole())
+            .filter_map(|(journal, _)| Some(journal.path.file_name()?.display().to_string()));
+
         Self {
             name,
             trial: first.trial.clone(),
             figures: metrics.collect(),
-            checks: check::worst(histories.iter()),
+            checks,
+            descriptions,
+            damaged_journals: damaged_journals.collect(),
             trials: histories.len(),
             oversold_in: histories
                 .iter()

@@ -1,23 +1,26 @@
 //! Messages about things that other modules define, looked up by their ids in `ids.ftl`.
 
-use super::{Language, Text};
+use super::{Language, Text, text};
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::check::{Check, Finding};
-use crate::harness::bench::figure::Figure;
 
 /// Returns the situations that a strategy suits.
 pub(crate) fn use_case(strategy: StrategyKind) -> Text {
     message(format!("use-case-{strategy}"))
 }
 
-/// Returns the statement of the invariant that `check` verifies.
-pub(crate) fn invariant(check: &Check) -> Text {
-    message(format!("invariant-{}", check.id))
+/// Returns the name of the invariant `id`.
+pub(crate) fn invariant(id: &str) -> Text {
+    message(format!("invariant-{id}"))
+}
+
+/// Returns the name of the invariant `id`, followed by the id.
+pub(crate) fn invariant_with_id(id: &str) -> Text {
+    text!("qualified", name = invariant(id), qualifier = id)
 }
 
 /// Returns the column heading of a metric.
-pub(crate) fn metric(metric: &Figure) -> Text {
-    message(format!("metric-{}", metric.name))
+pub(crate) fn metric(name: &str) -> Text {
+    message(format!("metric-{name}"))
 }
 
 /// Returns the label of a field of `plan.json` or `environment.json`, which defaults to its name.
@@ -44,40 +47,6 @@ pub(crate) fn scenario_reason(name: &str) -> Option<Text> {
     (1..=path.len())
         .rev()
         .find_map(|length| find(format!("scenario-{}", path[..length].join("-"))))
-}
-
-/// Returns the description of a violation of the invariant `id`.
-///
-/// A [`Finding`] carries its numbers and names only inside an English sentence. They are recovered
-/// by aligning that sentence with the English messages of the invariant. If neither message fits,
-/// the sentence is shown untranslated.
-pub(crate) fn finding(id: &str, finding: &Finding) -> Text {
-    for key in [format!("finding-{id}-special"), format!("finding-{id}")] {
-        if let Some(template) = Language::En.format(&key, &[])
-            && let Some(arguments) = extract_arguments(&template, &finding.says)
-        {
-            return Text::Message { key, arguments };
-        }
-    }
-    finding.says.as_str().into()
-}
-
-/// Returns the values that `sentence` has where `template` has `{$name}` placeholders.
-fn extract_arguments(template: &str, sentence: &str) -> Option<Vec<(String, Text)>> {
-    let mut segments = template.split("{$");
-    let mut remaining = sentence.strip_prefix(segments.next()?)?;
-    let mut arguments = Vec::new();
-
-    for segment in segments {
-        let (name, delimiter) = segment.split_once('}')?;
-        let (value, rest) = match delimiter {
-            "" => (remaining, ""),
-            _ => remaining.split_once(delimiter)?,
-        };
-        arguments.push((name.to_string(), value.into()));
-        remaining = rest;
-    }
-    remaining.is_empty().then_some(arguments)
 }
 
 fn find(key: String) -> Option<Text> {

@@ -3,14 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use strum::IntoEnumIterator;
-
-use super::{Language, by_id};
-use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::check::CHECKS;
-use crate::harness::bench::fault::{FaultPlan, Profile};
-use crate::harness::bench::seen::Seen;
-use crate::harness::bench::{figure, journal};
+use super::Language;
 
 /// A message's key and the names of its arguments.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,61 +101,4 @@ fn the_catalogue_has_exactly_the_messages_that_the_code_uses() {
         &defined(Language::En, report),
         &used(Path::new("src/harness")),
     );
-}
-
-#[test]
-fn every_id_has_a_message_that_matches_its_definition() {
-    for strategy in StrategyKind::iter() {
-        assert_eq!(
-            by_id::use_case(strategy).to_string(),
-            strategy.profile().choose_it_for
-        );
-    }
-    for check in CHECKS {
-        assert_eq!(by_id::invariant(check).to_string(), check.promise);
-        let finding = format!("finding-{}", check.id);
-        assert!(Language::En.catalogue().has_message(&finding), "{finding}");
-    }
-    for metric in [
-        figure::SPEED,
-        figure::LATENCY,
-        figure::COST,
-        figure::ANSWERS,
-    ]
-    .concat()
-    {
-        assert_eq!(by_id::metric(&metric).to_string(), metric.head);
-    }
-
-    let all_faults = FaultPlan {
-        only: Vec::new(),
-        strategies: Vec::new(),
-        profile: Profile::Full,
-        spare: false,
-    };
-    for scenario in all_faults.cells() {
-        let name = scenario.name();
-        let reason = by_id::scenario_reason(&name).map(|reason| reason.to_string());
-        assert_eq!(reason.as_deref(), Some(scenario.of.why), "{name}");
-    }
-}
-
-#[test]
-fn the_findings_of_every_invariant_are_translated() {
-    let mut covered = BTreeSet::new();
-    for (trial, events) in journal::read(Path::new("tests/fixtures/222d87d/run")).unwrap() {
-        let history = Seen::new(&trial, &events);
-        for check in CHECKS {
-            let finding = check.judge(&history);
-            if finding.says.is_empty() {
-                continue;
-            }
-
-            let text = by_id::finding(check.id, &finding);
-            assert_eq!(text.to_string(), finding.says);
-            assert_ne!(text.render(Language::Zh), finding.says);
-            covered.insert(check.id);
-        }
-    }
-    assert_eq!(covered, CHECKS.iter().map(|check| check.id).collect());
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use flashlock::bench::journal::{Answer, Call, Event, Phase, What};
+use flashlock::bench::journal::{Answer, Call, Cell, Event, Phase, What};
 use flashlock::bench::plan::Trial;
 use flashlock::report::{Language, Options, Outcome, report};
 use rand::rngs::StdRng;
@@ -25,6 +25,11 @@ struct Sale {
     ms_per_order: f64,
     is_a_a_run: bool,
     pay_window_s: Option<u32>,
+    batch_max: u16,
+    /// The value of a sweep over `rtt_ms`.
+    rtt_ms: Option<f64>,
+    /// The name of a confirmed fault that the sale survives.
+    fault: Option<&'static str>,
 }
 
 impl Sale {
@@ -38,6 +43,9 @@ impl Sale {
             ms_per_order: 5.0,
             is_a_a_run: false,
             pay_window_s: None,
+            batch_max: 1,
+            rtt_ms: None,
+            fault: None,
         }
     }
 
@@ -46,6 +54,21 @@ impl Sale {
             orders: 3,
             ..Self::sold_out(strategy)
         }
+    }
+
+    fn with_guard(self, guard: &'static str) -> Self {
+        Self { guard, ..self }
+    }
+
+    fn with_fault(self, fault: &'static str) -> Self {
+        Self {
+            fault: Some(fault),
+            ..self
+        }
+    }
+
+    fn write_ten_blocks(self, dir: &Path) {
+        (0..10).for_each(|block| self.in_block(block).write(dir));
     }
 
     fn in_block(self, block: u16) -> Self {
@@ -67,6 +90,9 @@ impl Sale {
             block: self.block,
             pay_window_s: self.pay_window_s,
             is_twin: self.is_a_a_run,
+            batch_max: self.batch_max,
+            varied: self.rtt_ms.map(|ms| ("rtt_ms".to_string(), ms)),
+            fault: self.fault.map(String::from),
             ..Trial::default()
         };
         let mut lines = vec![serde_json::to_string(&trial).unwrap()];
@@ -82,6 +108,24 @@ impl Sale {
         let mut events = vec![Event(0, "buyers".into(), What::Phase(Phase::Selling))];
         events.extend((0..self.orders).map(|user| self.purchase(user, Answer::Booked)));
         events.push(self.purchase(self.orders, self.last_response));
+
+        if let Some(fault) = self.fault {
+            let cell = What::Cell(Cell {
+                name: format!("{fault}.{}.{}.write", self.strategy, self.guard).into(),
+                breaks: Vec::new(),
+                recovery_ms_max: 5000,
+                why: "".into(),
+            });
+            let confirmation = What::Landed {
+                sold: 0,
+                waiting: 0,
+                oversold: 0,
+                is_answer_right: true,
+            };
+            for what in [cell, What::Struck, What::Healed, confirmation] {
+                events.push(Event(0, "stage".into(), what));
+            }
+        }
 
         let end = self.time_ns(9);
         events.push(Event(end, "buyers".into(), What::Phase(Phase::Over)));
@@ -294,7 +338,7 @@ fn advice_follows_the_requirements() {
     let advice = |requirements: &str| advise(dir.path(), requirements);
     assert_eq!(advice("")["ranked"][0]["name"], "db-conditional-update");
     assert_eq!(
-        advice(r#"servers = ["redis"]"#)["ranked"][0]["name"],
+        advice(r#"servers = ["Redis"]"#)["ranked"][0]["name"],
         "redis-lua"
     );
     // Selling 1,200 units takes 6 s at 200 orders/s, which is too long, and 3 s at 400 orders/s.
@@ -324,7 +368,7 @@ fn advice_follows_the_requirements() {
         "redis-lua"
     );
 
-    // An unguarded lock that no fault has tested is not recommended, however fast it is.
+    // An unguarded lock is not recommended, however fast it is.
     for (strategy, guard) in [
         ("zookeeper", "fence"),
         ("redis-set-nx", "fence"),
@@ -336,15 +380,22 @@ fn advice_follows_the_requirements() {
             ms_per_order: 1.0,
             ..Sale::sold_out(strategy)
         };
-        (0..10).for_each(|block| sale.in_block(block).write(dir.path()));
+        sale.write_ten_blocks(dir.path());
+        sale.with_fault("holder_pause").write(dir.path());
     }
     let ranked = |requirements: &str| ranked_names(&advice(requirements));
     assert!(ranked("").contains(&"redis-set-nx + fence".to_string()));
     assert!(!ranked("").contains(&"redis-set-nx".to_string()));
-    assert!(!ranked("failover = true").contains(&"redis-set-nx + fence".to_string()));
-    assert!(
-        ranked("failover = true").contains(&"zookeeper + fence".to_string()),
-        "zk_leader_kill"
+
+    // Only scenarios of this run count as evidence for failover.
+    assert_eq!(ranked("failover = true"), ["db-conditional-update"]);
+    Sale::sold_out("zookeeper")
+        .with_guard("fence")
+        .with_fault("zk_leader_kill")
+        .write(dir.path());
+    assert_eq!(
+        ranked("failover = true"),
+        ["db-conditional-update", "zookeeper + fence"]
     );
 
     // ZooKeeper queues its waiters, whereas RedLock clients poll.
@@ -352,6 +403,55 @@ fn advice_follows_the_requirements() {
     assert!(ranked("").contains(&"redlock + fence".to_string()));
     assert!(!fair.contains(&"redlock + fence".to_string()));
     assert!(fair.contains(&"zookeeper + fence".to_string()));
+}
+
+#[test]
+fn untested_and_known_unsafe_locks_are_never_recommended() {
+    let lease = Sale::sold_out("redis-set-nx").with_guard("lease");
+    let fence = lease.with_guard("fence");
+    let dir = run_of(&[lease, fence, Sale::oversold("no-lock")]);
+    assert!(ranked_names(&advise(dir.path(), "")).is_empty());
+
+    // Both guards survive a pause before the write, but only fencing survives one at COMMIT.
+    lease.with_fault("holder_pause").write(dir.path());
+    fence.with_fault("holder_pause").write(dir.path());
+    let advice = advise(dir.path(), "");
+    assert_eq!(ranked_names(&advice), ["redis-set-nx + fence"]);
+    assert_eq!(
+        advice["ruled_out"][0]["reasons"][0],
+        "It is known to oversell in holder_pause.redis-set-nx.lease.commit."
+    );
+}
+
+#[test]
+fn only_a_significant_difference_beats_the_simplest_strategy() {
+    for seed in 1..=5 {
+        for (ms_per_order, expected) in [(4.95, "db-conditional-update"), (4.0, "db-advisory")] {
+            let dir = ten_blocks(5.0, seed);
+            Sale::sold_out("db-advisory")
+                .with_ms_per_order(ms_per_order)
+                .write_ten_blocks(dir.path());
+            assert_eq!(
+                Report::new(dir.path(), Language::En).json["recommendation"],
+                expected
+            );
+        }
+    }
+}
+
+#[test]
+fn a_missing_point_of_a_sweep_leaves_its_cell_empty() {
+    let point = |strategy, ms| Sale {
+        rtt_ms: Some(ms),
+        ..Sale::sold_out(strategy)
+    };
+    let report = Report::of(&[
+        point("db-version", 1.0),
+        point("db-version", 2.0),
+        point("redis-lua", 2.0),
+    ]);
+    let markdown = report.markdown.replace(' ', "");
+    assert!(markdown.contains("|redis-lua|–|200|"), "{markdown}");
 }
 
 /// Runs `flashlock advise --json` on the run in `dir`, with `requirements` in TOML.

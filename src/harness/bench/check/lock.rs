@@ -6,6 +6,7 @@ use super::{Verdict, Violations};
 use crate::harness::bench::holds::{holds, overtaking};
 use crate::harness::bench::journal::{Event, LockStep, Step, What};
 use crate::harness::bench::seen::Seen;
+use crate::harness::text::text;
 
 /// The allowance for scheduling delays on a busy machine.
 const SCHEDULING_SLACK_NS: u64 = 1_000_000_000;
@@ -28,10 +29,7 @@ pub(super) fn non_monotonic_tokens(history: &Seen) -> Result<Violations, Verdict
     let is_evidence = |Event(at, _, what): &Event| {
         matches!(what, What::Lock(_)) && out_of_order.iter().any(|hold| hold.granted == *at)
     };
-    let summary = format!(
-        "{} holders had no higher token than one before them",
-        out_of_order.len()
-    );
+    let summary = text!("finding-token-order", count = out_of_order.len());
     Ok(Violations {
         count: out_of_order.len() as i64,
         summary,
@@ -44,7 +42,7 @@ pub(super) fn non_monotonic_tokens(history: &Seen) -> Result<Violations, Verdict
 /// L4: in commit order, no write has an older fencing token than an earlier write.
 pub(super) fn stale_writes(history: &Seen) -> Result<Violations, Verdict> {
     let mut highest: Option<([i64; 2], usize)> = None;
-    let mut count = 0;
+    let mut count: i64 = 0;
     let mut events = Vec::new();
     for (at, write) in history.writes() {
         match highest {
@@ -61,7 +59,7 @@ pub(super) fn stale_writes(history: &Seen) -> Result<Violations, Verdict> {
     }
     Ok(Violations {
         count,
-        summary: format!("{count} writes had an older token than one before them"),
+        summary: text!("finding-stale-writes", count = count),
         events,
     })
 }
@@ -106,7 +104,7 @@ pub(super) fn missed_deadlines(history: &Seen) -> Result<Violations, Verdict> {
             .unwrap_or(&last_event[call.process]);
         *pending_until > call.deadline
     });
-    let summary = format!("{} had no answer by their deadline", calls.len());
+    let summary = text!("finding-deadlines", count = calls.len());
     Ok(Violations {
         count: calls.len() as i64,
         summary,

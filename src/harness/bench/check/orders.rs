@@ -9,6 +9,7 @@ use crate::harness::bench::journal::Answer::{
 };
 use crate::harness::bench::journal::Call;
 use crate::harness::bench::seen::{Order, Seen};
+use crate::harness::text::text;
 
 /// S3: each user has at most one live order.
 pub(super) fn duplicate_orders(history: &Seen) -> Result<Violations, Verdict> {
@@ -21,7 +22,10 @@ pub(super) fn duplicate_orders(history: &Seen) -> Result<Violations, Verdict> {
         return Err(Verdict::NotTried);
     }
 
-    let summary = format!("{} have several live orders", abbreviate(orders.keys()));
+    let summary = text!(
+        "finding-duplicate-orders",
+        users = abbreviate(orders.keys())
+    );
     Ok(Violations {
         count: orders.len() as i64,
         summary,
@@ -53,9 +57,9 @@ pub(super) fn lost_orders(history: &Seen) -> Result<Violations, Verdict> {
         }),
     );
 
-    let summary = format!(
-        "{} were answered with an order that is not there, not theirs, or not what they asked for",
-        abbreviate(lost.iter().map(|(_, call)| &call.user))
+    let summary = text!(
+        "finding-lost-orders",
+        users = abbreviate(lost.iter().map(|(_, call)| &call.user))
     );
     Ok(Violations {
         count: lost.len() as i64,
@@ -97,9 +101,9 @@ pub(super) fn phantoms(history: &Seen) -> Result<Violations, Verdict> {
     };
     let phantoms: Vec<_> = history.orders().filter(is_phantom).collect();
 
-    let summary = format!(
-        "{} have an order all the same",
-        abbreviate(phantoms.iter().map(|order| order.user))
+    let summary = text!(
+        "finding-phantom-orders",
+        users = abbreviate(phantoms.iter().map(|order| order.user))
     );
     Ok(Violations {
         count: phantoms.len() as i64,
@@ -112,9 +116,9 @@ pub(super) fn phantoms(history: &Seen) -> Result<Violations, Verdict> {
 pub(super) fn event_mismatch(history: &Seen) -> Result<Violations, Verdict> {
     let has_wrong_count = |order: &Order| order.events != transition_count(order);
     let mismatched: Vec<_> = history.orders().filter(has_wrong_count).collect();
-    let summary = format!(
-        "orders of {} have more or fewer",
-        abbreviate(mismatched.iter().map(|order| order.user))
+    let summary = text!(
+        "finding-events",
+        users = abbreviate(mismatched.iter().map(|order| order.user))
     );
     Ok(Violations {
         count: mismatched.len() as i64,
@@ -131,7 +135,7 @@ pub(super) fn unexpected_responses(history: &Seen) -> Result<Violations, Verdict
     let events: Vec<_> = answers.map(|(event, _, _)| event).collect();
     Ok(Violations {
         count: events.len() as i64,
-        summary: format!("{} answers are not", events.len()),
+        summary: text!("finding-responses", count = events.len()),
         events,
     })
 }

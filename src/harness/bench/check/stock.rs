@@ -6,6 +6,7 @@ use super::{Verdict, Violations, abbreviate};
 use crate::harness::bench::journal::Answer::{Booked, Open, SoldOut};
 use crate::harness::bench::journal::{Call, Event, What};
 use crate::harness::bench::seen::Seen;
+use crate::harness::text::{Text, text};
 
 /// A change in the number of units sold. At equal times, returns sort before sales.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -17,7 +18,7 @@ struct Movement {
 }
 
 struct LostUpdate {
-    description: String,
+    description: Text,
     /// The indices of the overwritten writes, followed by that of the stale write.
     events: Vec<usize>,
 }
@@ -56,14 +57,14 @@ pub(super) fn oversold(history: &Seen) -> Result<Violations, Verdict> {
         held_max = held_max.max(held);
     }
 
-    let mut summary = format!("{} units were sold at once, of {total}", sold.max(held_max));
+    let mut summary = text!("finding-oversold", sold = sold.max(held_max), total = total);
     // If stock writes were recorded, the lost update is better evidence than the responses.
     if let Some(LostUpdate {
         description,
         events,
     }) = first_lost_update(history)
     {
-        summary = format!("{summary}: {description}");
+        summary = Text::Clauses(vec![summary, description]);
         evidence = events;
     }
     Ok(Violations {
@@ -87,10 +88,16 @@ pub(super) fn stock_mismatch(history: &Seen) -> Result<Violations, Verdict> {
         .position(|Event(_, _, what)| matches!(what, What::Stock { .. }));
 
     let mut mismatched = (total - available - sold).abs();
-    let mut summary = format!("{available} of {total} are left, and live orders have {sold}");
+    let mut summary = text!(
+        "finding-stock",
+        available = available,
+        total = total,
+        sold = sold
+    );
     if let Some((left, holds)) = history.gate() {
         mismatched += (available - left).abs() + holds;
-        summary += &format!("; the gate has {left} left, and {holds} that are not booked");
+        let gate = text!("finding-gate", available = left, reserved = holds);
+        summary = Text::Clauses(vec![summary, gate]);
     }
     Ok(Violations {
         count: mismatched,
@@ -108,7 +115,7 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
     if history.orders().next().is_none() && history.calls().next().is_some() {
         return Ok(Violations {
             count: left.max(1),
-            summary: format!("nothing was sold, and {left} are left"),
+            summary: text!("finding-nothing-sold", available = left),
             events: Vec::new(),
         });
     }
@@ -159,9 +166,10 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
         .collect();
 
     let left = (left - returned_later).max(0);
-    let summary = format!(
-        "{} got one though they came after a refusal, and {left} are left",
-        events.len()
+    let summary = text!(
+        "finding-false-sold-out",
+        count = events.len(),
+        available = left
     );
     let count = events.len() as i64 + left;
     events.insert(0, refusal);
@@ -194,9 +202,12 @@ fn first_lost_update(history: &Seen) -> Option<LostUpdate> {
     overwritten.reverse();
 
     let buyers = abbreviate(overwritten.iter().map(|(_, before)| &before.buyers));
-    let summary = format!(
-        "{} left {} where {} were left, as if {buyers} had not bought",
-        write.buyers, write.became, write.was
+    let summary = text!(
+        "finding-lost-update",
+        writer = write.buyers.as_str(),
+        before = write.was,
+        after = write.became,
+        buyers = buyers
     );
     Some(LostUpdate {
         description: summary,

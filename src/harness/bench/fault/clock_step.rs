@@ -11,17 +11,17 @@ pub(super) const CLOCK_STEP: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[DbUniqueInsert, Redlock]), &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, Only(&[DbUniqueInsert, Redlock]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
         cells(Full, WALL_CLOCK_LOCKS, &[Lease], WRITE, Oversells,
-            "UPDATE 1", "its own clock is right, and the server's is not"),
+            "UPDATE 1", "The server expires the lease early, unknown to the holder."),
         cells(Full, Only(&[Zookeeper]), &[Unguarded, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "sessions end by the time that has passed, and not by the wall clock"),
+            "UPDATE 1", "Sessions expire by a monotonic clock."),
     ],
     setup: Setup::OwnClock,
     witness: |testbed| Box::pin(testbed.clocks()),
@@ -35,7 +35,7 @@ pub(super) const CLOCK_STEP_MINORITY: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Full, Only(&[Redlock]), &[Unguarded, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "four votes are left"),
+            "UPDATE 1", "Four of five nodes still hold the lock."),
     ],
     strike: |testbed| Box::pin(testbed.step_clocks(&testbed.lock_servers[..1])),
     ..CLOCK_STEP
@@ -47,9 +47,9 @@ pub(super) const CLOCK_STEP_SERVICE: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Lease], WRITE, KeepsOut,
-            "UPDATE 1", "leases are measured by the time that has passed"),
+            "UPDATE 1", "The service times leases with a monotonic clock."),
         cells(Full, ALL_LOCKS, &[Unguarded, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "leases are measured by the time that has passed"),
+            "UPDATE 1", "The service times leases with a monotonic clock."),
     ],
     witness: |testbed| Box::pin(testbed.victim_clock()),
     strike: |testbed| Box::pin(testbed.step_clocks(std::slice::from_ref(&*testbed.victim))),

@@ -9,11 +9,11 @@ pub(super) const DB_RESTART: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, ALL_LOCKS, &[Fence], WRITE, Holds,
-            NOTHING, "nothing was written"),
+            NOTHING, "The interrupted transaction rolls back."),
         cells(Quick, IN_DATABASE, &[Unguarded], WRITE, Holds,
-            NOTHING, "nothing was written"),
+            NOTHING, "The interrupted transaction rolls back."),
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
-            NOTHING, "its unit is held for it until it is booked"),
+            NOTHING, "Redis keeps the reservation until the order is written."),
     ],
     // Crash recovery has to replay the write-ahead log first.
     recovery: Duration::from_secs(10),

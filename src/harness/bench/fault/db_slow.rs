@@ -7,11 +7,11 @@ pub(super) const DB_SLOW: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, IN_DATABASE, &[Unguarded], PRE_CHECK, Holds,
-            "SELECT 0", "it sells, and slowly"),
+            "SELECT 0", "Sales continue at a lower rate."),
         cells(Full, ALL_LOCKS, &[Fence], PRE_CHECK, Holds,
-            "SELECT 0", "it sells, and slowly"),
+            "SELECT 0", "Sales continue at a lower rate."),
         cells(Full, ALL_GATES, &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "it sells, and slowly"),
+            "UPDATE 1", "Sales continue at a lower rate."),
     ],
     witness: |testbed| Box::pin(commit_delay(testbed)),
     strike: |testbed| Box::pin(delay_commits(testbed)),

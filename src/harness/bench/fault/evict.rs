@@ -14,13 +14,13 @@ pub(super) const EVICTION: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Full, Only(&[RedisSetNx]), &[Unguarded, Lease], WRITE, Oversells,
-            "UPDATE 1", "its own clock is right, and the server forgot"),
+            "UPDATE 1", "The server loses the lock while the lease still looks valid."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[Redlock]), &[Unguarded, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "four votes are left"),
+            "UPDATE 1", "Four of five nodes still hold the lock."),
         cells(Full, ALL_GATES, &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "the database decides"),
+            "UPDATE 1", "The database's conditional update protects the stock."),
     ],
     witness: |testbed| {
         Box::pin(testbed.lock_servers[0].sh("redis-cli -h $IP info stats | grep evicted_keys"))

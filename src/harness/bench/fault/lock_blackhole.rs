@@ -12,11 +12,11 @@ pub(super) const LOCK_BLACKHOLE: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, REMOTE_LOCKS, &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, REMOTE_LOCKS, &[Lease], WRITE, Holds,
-            "UPDATE 1", "it looks at its clock before COMMIT, and rolls back"),
+            "UPDATE 1", "The holder checks its lease before COMMIT and rolls back."),
         cells(Quick, REMOTE_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
     ],
     leases: 1,
     strike: |testbed| Box::pin(partition(testbed)),

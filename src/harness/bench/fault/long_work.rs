@@ -11,13 +11,13 @@ pub(super) const LONG_WORK: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, RENEWED_LOCKS, &[Unguarded], WRITE, KeepsOut,
-            "UPDATE 1", "its lease is renewed"),
+            "UPDATE 1", "The watchdog renews the lease."),
         cells(Full, RENEWED_LOCKS, &[Lease, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "its lease is renewed"),
+            "UPDATE 1", "The watchdog renews the lease."),
         cells(Quick, UNRENEWED_LOCKS, &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it renews no lease"),
+            "UPDATE 1", "The lease expires, because rslock does not renew it."),
         cells(Full, UNRENEWED_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "it renews no lease, and another has claimed the stock"),
+            "UPDATE 0", "The lease expires, and fencing rejects the stale write."),
     ],
     is_renewed: true,
     ..LONG_WORK_UNRENEWED
@@ -29,11 +29,11 @@ pub(super) const LONG_WORK_UNRENEWED: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, ALL_LOCKS, &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, ALL_LOCKS, &[Lease], WRITE, Holds,
-            "UPDATE 1", "it looks at its clock before COMMIT, and rolls back"),
+            "UPDATE 1", "The holder checks its lease before COMMIT and rolls back."),
         cells(Full, ALL_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
     ],
     is_renewed: false,
     leases: 3,

@@ -7,13 +7,13 @@ pub(super) const NODE_HANG: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Redlock]), &[Fence], PRE_CHECK, Holds,
-            "SELECT 0", "four others grant the lock"),
+            "SELECT 0", "The other four nodes grant the lock."),
         cells(Full, Only(&[Redlock]), &[Unguarded, Lease], PRE_CHECK, Holds,
-            "SELECT 0", "four others grant the lock"),
+            "SELECT 0", "The other four nodes grant the lock."),
         cells(Full, Only(&[RedisSetNx]), &[Fence], PRE_CHECK, KeepsOut,
-            "SELECT 0", "no client gets a lock"),
+            "SELECT 0", "No client can acquire the lock."),
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "the database sells alone"),
+            "UPDATE 1", "Purchases fall back to the database."),
     ],
     witness: |testbed| Box::pin(server_state(testbed)),
     strike: |testbed| Box::pin(pause_server(testbed)),

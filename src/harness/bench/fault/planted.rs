@@ -14,11 +14,11 @@ pub(super) const RELEASE_BEFORE_COMMIT: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, ALL_LOCKS, &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, ALL_LOCKS, &[Lease], WRITE, Oversells,
-            "UPDATE 1", "its lease has not ended"),
+            "UPDATE 1", "The lease check passes, although the lock was released."),
         cells(Quick, ALL_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
     ],
     setup: Setup::Planted("release-before-commit"),
     witness: |testbed| Box::pin(available_stock(testbed)),
@@ -32,9 +32,9 @@ pub(super) const READ_BEFORE_LOCK: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, ALL_LOCKS, &[Unguarded, Fence], READ, Oversells,
-            "SELECT 1", "it writes what it had read, and it is the youngest holder"),
+            "SELECT 1", "The current holder writes a value read before locking."),
         cells(Full, ALL_LOCKS, &[Lease], READ, Oversells,
-            "SELECT 1", "it writes what it had read, and its lease has not ended"),
+            "SELECT 1", "The lease is valid, but the value was read before locking."),
     ],
     setup: Setup::Planted("read-before-lock"),
     ..RELEASE_BEFORE_COMMIT
@@ -49,9 +49,9 @@ pub(super) const CONSTANT_TOKEN: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[DbUniqueInsert]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
         cells(Full, REMOTE_TOKEN_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
     ],
     setup: Setup::Planted("constant-token"),
     breaks: &["L3"],

@@ -7,7 +7,7 @@ pub(super) const REDIS_DOWN: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "the database sells alone, and the gate is healed after that"),
+            "UPDATE 1", "Purchases fall back to the database until Redis returns."),
     ],
     // The outage lasts 4.5 s, and the grace period is 3 s.
     leases: 4,

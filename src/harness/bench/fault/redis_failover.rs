@@ -8,9 +8,9 @@ pub(super) const REDIS_FAILOVER: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, KeepsOut,
-            "UPDATE 1", "the replica has its lock"),
+            "UPDATE 1", "The lock was replicated before the failover."),
         cells(Full, Only(&[RedisSetNx]), &[Fence], WRITE, KeepsOut,
-            "UPDATE 1", "the replica has its lock"),
+            "UPDATE 1", "The lock was replicated before the failover."),
     ],
     setup: Setup::Replica,
     prepare: |testbed| Box::pin(wait_for_replication(testbed)),
@@ -27,13 +27,13 @@ pub(super) const REDIS_FAILOVER_STALE: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, Only(&[RedisSetNx]), &[Lease], WRITE, Oversells,
-            "UPDATE 1", "its own clock is right, and the replica does not know of it"),
+            "UPDATE 1", "The replica lacks the lock while the lease looks valid."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[RedisLua]), &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "the database decides, and the gate is healed"),
+            "UPDATE 1", "The database protects the stock, and Redis is reconciled."),
     ],
     prepare: |testbed| Box::pin(detach_replica(testbed)),
     strike: |testbed| Box::pin(fail_over_without_lock(testbed)),

@@ -14,17 +14,17 @@ pub(super) const REDIS_KILL_AOF_TAIL: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, Only(&[RedisSetNx]), &[Lease], WRITE, Oversells,
-            "UPDATE 1", "its own clock is right, and the server forgot"),
+            "UPDATE 1", "The server loses the lock while the lease still looks valid."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[Redlock]), &[Unguarded, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "four votes are left"),
+            "UPDATE 1", "Four of five nodes still hold the lock."),
         cells(Quick, Only(&[RedisLua]), &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "the database decides, and the gate is healed"),
+            "UPDATE 1", "The database protects the stock, and Redis is reconciled."),
         cells(Full, Only(&[RedisWatch]), &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "the database decides, and the gate is healed"),
+            "UPDATE 1", "The database protects the stock, and Redis is reconciled."),
     ],
     witness: |testbed| {
         Box::pin(testbed.lock_servers[0].sh("redis-cli -h $IP info server | grep run_id"))

@@ -8,11 +8,11 @@ pub(super) const REDLOCK_AMNESIA: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Redlock]), &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "another has a majority, too"),
+            "UPDATE 1", "A second client also obtains a majority."),
         cells(Full, Only(&[Redlock]), &[Lease], WRITE, Oversells,
-            "UPDATE 1", "its own clock is right, and a majority forgot"),
+            "UPDATE 1", "A majority loses the lock while the lease looks valid."),
         cells(Quick, Only(&[Redlock]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
     ],
     strike: |testbed| Box::pin(restart_majority_empty(testbed)),
     ..STATE_LOSS

@@ -9,11 +9,11 @@ pub(super) const REDLOCK_MINORITY: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Redlock]), &[Unguarded], WRITE, KeepsOut,
-            "UPDATE 1", "three of five are a majority"),
+            "UPDATE 1", "The remaining three nodes form a majority."),
         cells(Full, Only(&[Redlock]), &[Lease, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "three of five are a majority"),
+            "UPDATE 1", "The remaining three nodes form a majority."),
         cells(Quick, Only(&[Redlock]), &[Fence], PRE_CHECK, Holds,
-            "SELECT 0", "three of five grant the lock"),
+            "SELECT 0", "The remaining three nodes grant the lock."),
     ],
     witness: |testbed| Box::pin(async { Ok(testbed.dead()) }),
     strike: |testbed| Box::pin(kill_nodes(&testbed.lock_servers[..2])),
@@ -26,9 +26,9 @@ pub(super) const REDLOCK_MAJORITY: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Redlock]), &[Fence], PRE_CHECK, KeepsOut,
-            "SELECT 0", "no client gets a majority until they are back"),
+            "SELECT 0", "No client obtains a majority until the nodes return."),
         cells(Full, Only(&[Redlock]), &[Unguarded, Lease], PRE_CHECK, KeepsOut,
-            "SELECT 0", "no client gets a majority until they are back"),
+            "SELECT 0", "No client obtains a majority until the nodes return."),
     ],
     strike: |testbed| Box::pin(kill_nodes(&testbed.lock_servers[..3])),
     heal: |testbed| Box::pin(testbed.revive_servers()),

@@ -21,11 +21,11 @@ pub(super) const RENEWAL_FAIL_ONCE: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(QUICK_LOCKS), &[Unguarded], WRITE, KeepsOut,
-            "UPDATE 1", "the next renewal is in time"),
+            "UPDATE 1", "The next renewal succeeds before the lease expires."),
         cells(Full, Except(&RENEWED_LOCKS, QUICK_LOCKS), &[Unguarded], WRITE, KeepsOut,
-            "UPDATE 1", "the next renewal is in time"),
+            "UPDATE 1", "The next renewal succeeds before the lease expires."),
         cells(Full, RENEWED_LOCKS, &[Lease, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "the next renewal is in time"),
+            "UPDATE 1", "The next renewal succeeds before the lease expires."),
     ],
     leases: 3,
     witness: |testbed| Box::pin(failed_connections(testbed)),

@@ -141,7 +141,7 @@ fn begin(cell: &Cell) -> (Trial, Journal) {
 
 fn record_failure(cell: &Cell, journal: &Journal, why: &str) {
     crate::service::logging::print_notice(format_args!("{}: {why}", cell.name()));
-    journal.add("stage", What::Fault(format!("not played: {why}").into()));
+    journal.add("stage", What::Fault(format!("could not run: {why}").into()));
 }
 
 impl Stage {

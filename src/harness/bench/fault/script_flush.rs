@@ -7,11 +7,11 @@ pub(super) const SCRIPT_FLUSH: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx, Redlock]), &[Unguarded], WRITE, KeepsOut,
-            "UPDATE 1", "the lock is there, and its scripts are loaded again"),
+            "UPDATE 1", "The lock survives, and the scripts are reloaded."),
         cells(Full, Only(&[RedisSetNx, Redlock]), &[Lease, Fence], WRITE, KeepsOut,
-            "UPDATE 1", "the lock is there, and its scripts are loaded again"),
+            "UPDATE 1", "The lock survives, and the scripts are reloaded."),
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
-            "UPDATE 1", "the gate is healed, and its script loaded again"),
+            "UPDATE 1", "The script is reloaded, and Redis is reconciled."),
     ],
     witness: |testbed| Box::pin(flush_count(testbed)),
     strike: |testbed| Box::pin(flush_scripts(testbed)),

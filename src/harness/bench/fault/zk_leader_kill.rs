@@ -7,9 +7,9 @@ pub(super) const ZK_LEADER_KILL: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Zookeeper]), &[Fence], WRITE, Survives,
-            ANY_RESPONSE, "sessions outlive their leader; the fence answers for one that does not"),
+            ANY_RESPONSE, "Sessions survive the election; fencing covers any that expire."),
         cells(Full, Only(&[Zookeeper]), &[Lease], WRITE, Survives,
-            ANY_RESPONSE, "sessions outlive their leader"),
+            ANY_RESPONSE, "Sessions survive the leader election."),
     ],
     setup: Setup::Ensemble,
     witness: |testbed| Box::pin(async { Ok(format!("node {} leads", testbed.leader().await)) }),

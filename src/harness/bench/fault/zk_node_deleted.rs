@@ -7,11 +7,11 @@ pub(super) const ZK_NODE_DELETED: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Zookeeper]), &[Unguarded], WRITE, Oversells,
-            "UPDATE 1", "it writes what it had read"),
+            "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, Only(&[Zookeeper]), &[Lease], WRITE, Oversells,
-            "UPDATE 1", "it notices with its next renewal, a second later"),
+            "UPDATE 1", "The holder notices the loss only at its next renewal."),
         cells(Quick, Only(&[Zookeeper]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "another has claimed the stock"),
+            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
     ],
     strike: |testbed| Box::pin(testbed.delete_holder()),
     ..DEFAULTS

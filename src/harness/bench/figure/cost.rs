@@ -14,22 +14,26 @@ const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name];
 
 /// Resource consumption per order or per rejected request.
 pub const COST: &[Figure] = &[
-    row("cpu_us", "CPU µs: all", total_cpu),
-    row("service_cpu_us", "service", |history| {
+    row("cpu_us", "Total CPU (µs)", total_cpu),
+    row("service_cpu_us", "Service CPU (µs)", |history| {
         per_order(history, &[FLASHLOCK.name], "cpu_us")
     }),
-    row("database_cpu_us", "database", |history| {
+    row("database_cpu_us", "Database CPU (µs)", |history| {
         per_order(history, DATABASES, "cpu_us")
     }),
-    row("lock_server_cpu_us", "lock server", |history| {
+    row("lock_server_cpu_us", "Lock server CPU (µs)", |history| {
         per_order(history, &lock_servers(), "cpu_us")
     }),
-    row("lock_server_commands", "its commands", lock_server_commands),
-    row("log_bytes", "bytes of log", |history| {
+    row(
+        "lock_server_commands",
+        "Lock server commands",
+        lock_server_commands,
+    ),
+    row("log_bytes", "WAL bytes", |history| {
         per_order(history, DATABASES, "log_bytes")
     }),
-    row("log_syncs", "fsyncs", log_syncs),
-    row("refusal_cpu_us", "CPU µs of a refusal", refusal_cpu),
+    row("log_syncs", "WAL syncs", log_syncs),
+    row("refusal_cpu_us", "CPU per rejection (µs)", refusal_cpu),
 ];
 
 /// Returns whether every server of the trial reported its CPU time. External servers do not.

@@ -2,6 +2,8 @@
 
 use serde_json::{Value as Json, json};
 
+use crate::harness::advise::recommend;
+use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::run::{NO_OVERSELLING, Outcome, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
@@ -19,6 +21,7 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
     json!({
         "schema": SCHEMA_VERSION,
         "outcome": run.outcome,
+        "recommendation": recommend(run).map(|row| &row.name),
         "validity": validity(run),
         "plan": run.plan,
         "environment": run.environment,
@@ -38,6 +41,8 @@ fn validity(run: &Run) -> Json {
     let control = run.results.iter().find(|row| row.is_control());
     json!({
         "is_valid": run.outcome != Outcome::NotValid,
+        "is_partial": run.is_partial(),
+        "damaged_journals": run.damaged_journals(),
         "control_oversold": control.map(|row| [row.oversold_in, row.trials]),
         "a_a_band": run.band().and_then(|(_, ratio)| ratio.interval),
         "client_bound": names_where(run, Row::is_client_bound),
@@ -73,8 +78,16 @@ fn result(run: &Run, row: &Row) -> Json {
         "answers_per_s_after": row.figure("answers_per_s_after"),
         "capacity_per_s": run.capacity(row).map(|capacity| capacity.value),
         "durability": {"lock": lock, "database": database},
+        "stall": {
+            "is_derived": true,
+            "before_write": row.stall_before_write(),
+            "worst": row.worst_stall(),
+        },
         "safety": {
             "verdict": run.verdict(row),
+            "invariants": applied_invariants(run, row),
+            "confirmed_faults": run.confirmed_faults(row).count(),
+            "known_to_oversell_in": row.known_oversell(),
             "oversold": worst_count(NO_OVERSELLING),
             "duplicate_orders": worst_count("S3"),
             "lost_orders": worst_count("S4"),
@@ -89,6 +102,20 @@ fn result(run: &Run, row: &Row) -> Json {
         fields.extend(summary);
     }
     result
+}
+
+/// Returns the ids of the invariants that the load or a confirmed fault put to the test.
+fn applied_invariants(run: &Run, row: &Row) -> Vec<&'static str> {
+    let applies = |id: &&str| {
+        run.confirmed_faults(row)
+            .chain([row])
+            .any(|row| row.checks[id].verdict != Verdict::NotTried)
+    };
+    CHECKS
+        .iter()
+        .map(|check| check.id)
+        .filter(applies)
+        .collect()
 }
 
 fn scenario(row: &Row) -> Option<Json> {

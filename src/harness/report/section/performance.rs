@@ -5,12 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::harness::bench::figure::{ANSWERS, COST, Figure, LATENCY, SPEED};
 use crate::harness::report::document::{Cell, Chart, LineChart, MISSING, Section, Series, Table};
 use crate::harness::run::{
-    Difference, Point, Row, Run, TYPICAL_LOAD_PERCENT, Value, format_number,
+    Difference, Incomparable, Point, Row, Run, TYPICAL_LOAD_PERCENT, format_number,
 };
 use crate::harness::text::{Text, by_id, text};
 
-/// With fewer blocks than this, a single disturbance could decide the ranking.
-const RANKED_BLOCKS_MIN: usize = 5;
 /// The number of distinguishable line styles in a chart.
 const SERIES_MAX: usize = 16;
 
@@ -59,9 +57,9 @@ pub(super) fn controls(rows: &[&Row]) -> Section {
 }
 
 /// Compares each row's throughput with that of the first configuration. Returns `None` without an
-/// A/A run, because the noise is then unknown.
+/// A/A run, because the noise is then unknown, and for a partial run.
 pub(super) fn ranking(run: &Run, rows: &[&Row]) -> Option<Section> {
-    let (reference, _) = run.band()?;
+    let (reference, _) = run.band().filter(|_| !run.is_partial())?;
     let rows = rows
         .iter()
         .filter(|row| row.name != reference.name)
@@ -70,7 +68,7 @@ pub(super) fn ranking(run: &Run, rows: &[&Row]) -> Option<Section> {
             Some(vec![
                 Cell::Text(row.label()),
                 Cell::Number(ratio),
-                Cell::Text(interpret_ratio(run, row, reference, ratio)),
+                Cell::Text(interpret_ratio(run, row, reference)),
             ])
         });
 
@@ -82,23 +80,21 @@ pub(super) fn ranking(run: &Run, rows: &[&Row]) -> Option<Section> {
 }
 
 /// States whether `row` is faster or slower than `reference`, or why they cannot be compared.
-fn interpret_ratio(run: &Run, row: &Row, reference: &Row, ratio: Value) -> Text {
+fn interpret_ratio(run: &Run, row: &Row, reference: &Row) -> Text {
     if row.trial.is_twin {
-        text!("ranking-repeat")
-    } else if !row.always_sold_out() || !reference.always_sold_out() {
-        text!("ranking-not-sold-out")
-    } else if run.class(row) != run.class(reference) {
-        text!("ranking-different-durability")
-    } else if row.is_client_bound() || reference.is_client_bound() {
-        text!("client-bound")
-    } else if row.trials < RANKED_BLOCKS_MIN {
-        text!("ranking-too-few-blocks")
-    } else {
-        match ratio.significant_difference(run.noise_factor()) {
-            Some(Difference::Higher) => text!("ranking-faster"),
-            Some(Difference::Lower) => text!("ranking-slower"),
-            None => text!("not-significant"),
-        }
+        return text!("ranking-repeat");
+    }
+    if run.class(row) != run.class(reference) {
+        return text!("ranking-different-durability");
+    }
+
+    match run.throughput_difference(row, reference) {
+        Ok(Some(Difference::Higher)) => text!("ranking-faster"),
+        Ok(Some(Difference::Lower)) => text!("ranking-slower"),
+        Ok(None) => text!("not-significant"),
+        Err(Incomparable::NotMeasured) => text!("ranking-not-sold-out"),
+        Err(Incomparable::ClientBound) => text!("client-bound"),
+        Err(Incomparable::TooFewBlocks) => text!("ranking-too-few-blocks"),
     }
 }
 
@@ -174,7 +170,10 @@ pub(super) fn sweep(run: &Run) -> Option<Section> {
     let mut series = Vec::new();
     for (name, rows) in by_configuration {
         let mut cells = vec![Cell::Text(rows[0].configuration_label())];
-        cells.extend(rows.iter().map(|row| Cell::value(row.throughput())));
+        for &value in &values {
+            let row = rows.iter().find(|row| swept_value(row) == Some(value));
+            cells.push(Cell::value(row.and_then(|row| row.throughput())));
+        }
         table_rows.push(cells);
 
         let points = rows.into_iter().filter_map(sweep_point).collect();
@@ -238,7 +237,7 @@ pub(super) fn latency_cell(row: &Row, percentiles: &[u8]) -> Cell {
 /// Tabulates `metrics` for each row, after a column that counts its sold-out trials.
 fn metrics_table(metrics: &[Figure], rows: &[&Row]) -> Table {
     let mut headings = vec![text!("sold-out-heading")];
-    headings.extend(metrics.iter().map(by_id::metric));
+    headings.extend(metrics.iter().map(|metric| by_id::metric(metric.name)));
     Table::new(headings, rows.iter().map(|row| metrics_row(metrics, row)))
 }
 

@@ -18,7 +18,7 @@ pub(super) fn violations(run: &Run, dir: &Path) -> Option<Section> {
                 rows.push(vec![
                     Cell::Text(row.label()),
                     Cell::text(id),
-                    Cell::Text(by_id::finding(id, finding)),
+                    Cell::Text(row.descriptions[id].clone()),
                 ]);
             }
         }
@@ -110,7 +110,7 @@ pub(super) fn invariants(run: &Run) -> Section {
         text!(
             "invariants-definition",
             id = check.id,
-            statement = by_id::invariant(check)
+            statement = by_id::invariant(check.id)
         )
     });
     let note = text!(

@@ -16,6 +16,9 @@ pub(super) fn recommendation(run: &Run) -> Section {
     let ranking = rank(run, &requirements);
 
     let mut note = vec![run.outcome.summary()];
+    if run.is_partial() {
+        note.push(text!("summary-partial"));
+    }
     if let Ok(Profile::Quick) = Profile::deserialize(&run.plan["profile"]) {
         note.push(text!("summary-quick-profile"));
     }

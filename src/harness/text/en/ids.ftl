@@ -32,204 +32,187 @@ field-fsync = fsync
 
 ## Column headings, by metric
 
-metric-selling_rate_per_s = orders/s until sold out
-metric-time_to_sell_out_s = s to sell out
-metric-accepted_per_s = accepted/s
-metric-answers_per_s_after = refusals/s after that
-metric-fairness = fairness of waits
-metric-look_p50_ms = product page: p50 ms
-metric-offered_per_s = buyers/s
-metric-booked_p50_ms = booked: p50 ms
-metric-booked_p90_ms = p90 ms
-metric-booked_p99_ms = p99 ms
-metric-service_p50_ms = without its queue: p50 ms
-metric-service_p99_ms = without its queue: p99 ms
-metric-accepted_p50_ms = accepted: p50 ms
-metric-refused_p50_ms = refused: p50 ms
-metric-late_p99_ms = sent late: p99 ms
-metric-cpu_us = CPU µs: all
-metric-service_cpu_us = service
-metric-database_cpu_us = database
-metric-lock_server_cpu_us = lock server
-metric-lock_server_commands = its commands
-metric-log_bytes = bytes of log
-metric-log_syncs = fsyncs
-metric-refusal_cpu_us = CPU µs of a refusal
-metric-busy = busy
-metric-unknown = unknown
-metric-unexpected = outside the contract
-metric-buyers_cores = cores of the buyers
+metric-selling_rate_per_s = Orders/s
+metric-time_to_sell_out_s = Time to sell out (s)
+metric-accepted_per_s = Accepted/s
+metric-answers_per_s_after = Sold-out responses/s
+metric-fairness = Jain's index of waits
+metric-look_p50_ms = Product page p50 (ms)
+metric-offered_per_s = Buyers/s
+metric-booked_p50_ms = Order p50 (ms)
+metric-booked_p90_ms = Order p90 (ms)
+metric-booked_p99_ms = Order p99 (ms)
+metric-service_p50_ms = Service time p50 (ms)
+metric-service_p99_ms = Service time p99 (ms)
+metric-accepted_p50_ms = Acceptance p50 (ms)
+metric-refused_p50_ms = Rejection p50 (ms)
+metric-late_p99_ms = Send delay p99 (ms)
+metric-cpu_us = Total CPU (µs)
+metric-service_cpu_us = Service CPU (µs)
+metric-database_cpu_us = Database CPU (µs)
+metric-lock_server_cpu_us = Lock server CPU (µs)
+metric-lock_server_commands = Lock server commands
+metric-log_bytes = WAL bytes
+metric-log_syncs = WAL syncs
+metric-refusal_cpu_us = CPU per rejection (µs)
+metric-busy = Busy responses
+metric-unknown = Unknown outcomes
+metric-unexpected = Invalid responses
+metric-buyers_cores = Load generator cores
 
 ## Invariants
 
-invariant-S1 = no more is sold than there was
-invariant-S2 = stock and orders agree
-invariant-S3 = one live order per user
-invariant-S4 = an order that was confirmed is there
-invariant-S5 = who was refused, or never asked, has none
-invariant-S6 = one event for each change of an order
-invariant-S7 = sold out means sold out
-invariant-L3 = a later holder has a higher token
-invariant-L4 = no write after one with a newer token
-invariant-L7 = who asks for a lock is answered in time
-invariant-A1 = every answer is in the contract
-
-## Violations, by invariant. A `-special` message covers a special case and is tried first.
-
-finding-S1 = { $sold } units were sold at once, of { $total }
-finding-S1-special = { $sold } units were sold at once, of { $total }: { $writer } left { $after } where { $before } were left, as if { $buyers } had not bought
-finding-S2 = { $available } of { $total } are left, and live orders have { $sold }
-finding-S2-special = { $available } of { $total } are left, and live orders have { $sold }; the gate has { $gate } left, and { $reserved } that are not booked
-finding-S3 = { $users } have several live orders
-finding-S4 = { $users } were answered with an order that is not there, not theirs, or not what they asked for
-finding-S5 = { $users } have an order all the same
-finding-S6 = orders of { $users } have more or fewer
-finding-S7 = { $count } got one though they came after a refusal, and { $available } are left
-finding-S7-special = nothing was sold, and { $available } are left
-finding-L3 = { $count } holders had no higher token than one before them
-finding-L4 = { $count } writes had an older token than one before them
-finding-L7 = { $count } had no answer by their deadline
-finding-A1 = { $count } answers are not
+invariant-S1 = No overselling
+invariant-S2 = Stock matches orders
+invariant-S3 = One live order per user
+invariant-S4 = No lost orders
+invariant-S5 = No phantom orders
+invariant-S6 = One event per order transition
+invariant-S7 = No false sold-out responses
+invariant-L3 = Fencing tokens increase
+invariant-L4 = No writes with stale tokens
+invariant-L7 = Lock requests meet their deadline
+invariant-A1 = Responses follow the API contract
 
 ## The reason for each fault scenario's expected result. A scenario uses the longest key that is a
 ## prefix of scenario-FAULT-GUARD-POINT-STRATEGY.
 
-scenario-clock_step = it writes what it had read
-scenario-clock_step-none-write-zookeeper = sessions end by the time that has passed, and not by the wall clock
-scenario-clock_step-fence = another has claimed the stock
-scenario-clock_step-fence-write-zookeeper = sessions end by the time that has passed, and not by the wall clock
-scenario-clock_step-lease = its own clock is right, and the server's is not
+scenario-clock_step = The holder overwrites the stock from a stale read.
+scenario-clock_step-none-write-zookeeper = Sessions expire by a monotonic clock.
+scenario-clock_step-fence = Fencing rejects the write, because a newer holder exists.
+scenario-clock_step-fence-write-zookeeper = Sessions expire by a monotonic clock.
+scenario-clock_step-lease = The server expires the lease early, unknown to the holder.
 
-scenario-clock_step_minority = four votes are left
+scenario-clock_step_minority = Four of five nodes still hold the lock.
 
-scenario-clock_step_service = leases are measured by the time that has passed
+scenario-clock_step_service = The service times leases with a monotonic clock.
 
-scenario-db_restart = nothing was written
-scenario-db_restart-none-write-redis-lua = its unit is held for it until it is booked
-scenario-db_restart-none-write-redis-watch = its unit is held for it until it is booked
+scenario-db_restart = The interrupted transaction rolls back.
+scenario-db_restart-none-write-redis-lua = Redis keeps the reservation until the order is written.
+scenario-db_restart-none-write-redis-watch = Redis keeps the reservation until the order is written.
 
-scenario-db_slow = it sells, and slowly
+scenario-db_slow = Sales continue at a lower rate.
 
-scenario-evict = its own clock is right, and the server forgot
-scenario-evict-none = the database decides
-scenario-evict-none-write-redis-set-nx = its own clock is right, and the server forgot
-scenario-evict-none-write-redlock = four votes are left
-scenario-evict-fence = another has claimed the stock
-scenario-evict-fence-write-redlock = four votes are left
+scenario-evict = The server loses the lock while the lease still looks valid.
+scenario-evict-none = The database's conditional update protects the stock.
+scenario-evict-none-write-redis-set-nx = The server loses the lock while the lease still looks valid.
+scenario-evict-none-write-redlock = Four of five nodes still hold the lock.
+scenario-evict-fence = Fencing rejects the write, because a newer holder exists.
+scenario-evict-fence-write-redlock = Four of five nodes still hold the lock.
 
-scenario-holder_kill = rivals wait for the end of its lease
-scenario-holder_kill-fence-committed = its order is there, and answered to the same key
-scenario-holder_kill-none = its order is there, and answered to the same key
-scenario-holder_kill-none-write = rivals wait for the end of its lease
-scenario-holder_kill-none-write-redis-lua = its unit is held for it until another books it
-scenario-holder_kill-none-write-redis-watch = its unit is held for it until another books it
-scenario-holder_kill-none-write-db-conditional-update = its rows are free with its connection
-scenario-holder_kill-none-write-db-version = its rows are free with its connection
-scenario-holder_kill-none-write-db-for-update = its rows are free with its connection
-scenario-holder_kill-none-write-db-advisory = its rows are free with its connection
+scenario-holder_kill = Other buyers wait until the lease expires.
+scenario-holder_kill-fence-committed = A retry with the same key returns the committed order.
+scenario-holder_kill-none = A retry with the same key returns the committed order.
+scenario-holder_kill-none-write = Other buyers wait until the lease expires.
+scenario-holder_kill-none-write-redis-lua = Another process turns the reservation into an order.
+scenario-holder_kill-none-write-redis-watch = Another process turns the reservation into an order.
+scenario-holder_kill-none-write-db-conditional-update = The database releases the locks of a closed connection.
+scenario-holder_kill-none-write-db-version = The database releases the locks of a closed connection.
+scenario-holder_kill-none-write-db-for-update = The database releases the locks of a closed connection.
+scenario-holder_kill-none-write-db-advisory = The database releases the locks of a closed connection.
 
-scenario-holder_pause = it writes what it had read
-scenario-holder_pause-none-write-redis-lua = it takes from what is there
-scenario-holder_pause-none-write-redis-watch = it takes from what is there
-scenario-holder_pause-none-write-db-conditional-update = it takes from what is there
-scenario-holder_pause-none-write-db-version = the row has another version
-scenario-holder_pause-none-write-db-for-update = the row is locked
-scenario-holder_pause-none-write-db-advisory = the database keeps the lock
-scenario-holder_pause-none-read-db-for-update = the row is locked
-scenario-holder_pause-none-read-db-version = the row has another version
-scenario-holder_pause-none-commit = a COMMIT on its way cannot be taken back, and who waits for the row has read the stock before
-scenario-holder_pause-none-commit-db-conditional-update = it takes from what is there
-scenario-holder_pause-none-commit-redis-lua = it takes from what is there
-scenario-holder_pause-none-commit-redis-watch = it takes from what is there
-scenario-holder_pause-none-commit-db-version = who waits finds another version
-scenario-holder_pause-none-commit-db-for-update = the row is locked
-scenario-holder_pause-none-commit-db-advisory = the database keeps the lock
-scenario-holder_pause-none-close = it gives a unit back to what it had read
-scenario-holder_pause-lease = it looks at its clock before COMMIT, and rolls back
-scenario-holder_pause-lease-read = it looks at its clock before it writes
-scenario-holder_pause-lease-commit = a COMMIT on its way cannot be taken back, and who waits for the row has read the stock before
-scenario-holder_pause-fence = another has claimed the stock
-scenario-holder_pause-fence-read = another has claimed the stock since
-scenario-holder_pause-fence-commit = who waits reads the stock after
+scenario-holder_pause = The holder overwrites the stock from a stale read.
+scenario-holder_pause-none-write-redis-lua = The conditional update decrements the current stock.
+scenario-holder_pause-none-write-redis-watch = The conditional update decrements the current stock.
+scenario-holder_pause-none-write-db-conditional-update = The conditional update decrements the current stock.
+scenario-holder_pause-none-write-db-version = The version check rejects the stale write.
+scenario-holder_pause-none-write-db-for-update = The row lock blocks other buyers until the transaction ends.
+scenario-holder_pause-none-write-db-advisory = The advisory lock blocks other buyers during the pause.
+scenario-holder_pause-none-read-db-for-update = The row lock blocks other buyers until the transaction ends.
+scenario-holder_pause-none-read-db-version = The version check rejects the stale write.
+scenario-holder_pause-none-commit = The next holder reads the stock before the late COMMIT.
+scenario-holder_pause-none-commit-db-conditional-update = The conditional update decrements the current stock.
+scenario-holder_pause-none-commit-redis-lua = The conditional update decrements the current stock.
+scenario-holder_pause-none-commit-redis-watch = The conditional update decrements the current stock.
+scenario-holder_pause-none-commit-db-version = The blocked writer fails its version check and retries.
+scenario-holder_pause-none-commit-db-for-update = The row lock blocks other buyers until the transaction ends.
+scenario-holder_pause-none-commit-db-advisory = The advisory lock blocks other buyers during the pause.
+scenario-holder_pause-none-close = The cancellation overwrites the stock from a stale read.
+scenario-holder_pause-lease = The holder checks its lease before COMMIT and rolls back.
+scenario-holder_pause-lease-read = The holder checks its lease and does not write.
+scenario-holder_pause-lease-commit = The next holder reads the stock before the late COMMIT.
+scenario-holder_pause-fence = Fencing rejects the write, because a newer holder exists.
+scenario-holder_pause-fence-read = Fencing rejects the write, because a newer holder exists.
+scenario-holder_pause-fence-commit = The next holder reads the stock only after the COMMIT.
 
-scenario-long_pause = a rival has booked it, and its buyer has that one order
+scenario-long_pause = Another process writes the order, and it is not duplicated.
 
-scenario-lock_blackhole = it writes what it had read
-scenario-lock_blackhole-lease = it looks at its clock before COMMIT, and rolls back
-scenario-lock_blackhole-fence = another has claimed the stock
+scenario-lock_blackhole = The holder overwrites the stock from a stale read.
+scenario-lock_blackhole-lease = The holder checks its lease before COMMIT and rolls back.
+scenario-lock_blackhole-fence = Fencing rejects the write, because a newer holder exists.
 
-scenario-long_work = its lease is renewed
-scenario-long_work-none-write-rslock = it renews no lease
-scenario-long_work-fence-write-rslock = it renews no lease, and another has claimed the stock
+scenario-long_work = The watchdog renews the lease.
+scenario-long_work-none-write-rslock = The lease expires, because rslock does not renew it.
+scenario-long_work-fence-write-rslock = The lease expires, and fencing rejects the stale write.
 
-scenario-long_work_unrenewed = it writes what it had read
-scenario-long_work_unrenewed-lease = it looks at its clock before COMMIT, and rolls back
-scenario-long_work_unrenewed-fence = another has claimed the stock
+scenario-long_work_unrenewed = The holder overwrites the stock from a stale read.
+scenario-long_work_unrenewed-lease = The holder checks its lease before COMMIT and rolls back.
+scenario-long_work_unrenewed-fence = Fencing rejects the write, because a newer holder exists.
 
-scenario-node_hang = four others grant the lock
-scenario-node_hang-fence-look-redis-set-nx = no client gets a lock
-scenario-node_hang-none = the database sells alone
-scenario-node_hang-none-look = four others grant the lock
+scenario-node_hang = The other four nodes grant the lock.
+scenario-node_hang-fence-look-redis-set-nx = No client can acquire the lock.
+scenario-node_hang-none = Purchases fall back to the database.
+scenario-node_hang-none-look = The other four nodes grant the lock.
 
-scenario-release_before_commit = it writes what it had read
-scenario-release_before_commit-lease = its lease has not ended
-scenario-release_before_commit-fence = another has claimed the stock
+scenario-release_before_commit = The holder overwrites the stock from a stale read.
+scenario-release_before_commit-lease = The lease check passes, although the lock was released.
+scenario-release_before_commit-fence = Fencing rejects the write, because a newer holder exists.
 
-scenario-read_before_lock = it writes what it had read, and it is the youngest holder
-scenario-read_before_lock-lease = it writes what it had read, and its lease has not ended
+scenario-read_before_lock = The current holder writes a value read before locking.
+scenario-read_before_lock-lease = The lease is valid, but the value was read before locking.
 
-scenario-constant_token = another has claimed the stock
+scenario-constant_token = Fencing rejects the write, because a newer holder exists.
 
-scenario-redis_down = the database sells alone, and the gate is healed after that
+scenario-redis_down = Purchases fall back to the database until Redis returns.
 
-scenario-redis_empty = the database decides
-scenario-redis_empty-none-write-redis-set-nx = it writes what it had read
-scenario-redis_empty-lease = its own clock is right, and the server forgot
-scenario-redis_empty-fence = another has claimed the stock
+scenario-redis_empty = The database's conditional update protects the stock.
+scenario-redis_empty-none-write-redis-set-nx = The holder overwrites the stock from a stale read.
+scenario-redis_empty-lease = The server loses the lock while the lease still looks valid.
+scenario-redis_empty-fence = Fencing rejects the write, because a newer holder exists.
 
-scenario-redis_failover = the replica has its lock
+scenario-redis_failover = The lock was replicated before the failover.
 
-scenario-redis_failover_stale = it writes what it had read
-scenario-redis_failover_stale-none-write-redis-lua = the database decides, and the gate is healed
-scenario-redis_failover_stale-lease = its own clock is right, and the replica does not know of it
-scenario-redis_failover_stale-fence = another has claimed the stock
+scenario-redis_failover_stale = The holder overwrites the stock from a stale read.
+scenario-redis_failover_stale-none-write-redis-lua = The database protects the stock, and Redis is reconciled.
+scenario-redis_failover_stale-lease = The replica lacks the lock while the lease looks valid.
+scenario-redis_failover_stale-fence = Fencing rejects the write, because a newer holder exists.
 
-scenario-redis_kill_aof_tail = four votes are left
-scenario-redis_kill_aof_tail-none = the database decides, and the gate is healed
-scenario-redis_kill_aof_tail-none-write-redis-set-nx = it writes what it had read
-scenario-redis_kill_aof_tail-none-write-redlock = four votes are left
-scenario-redis_kill_aof_tail-lease = its own clock is right, and the server forgot
-scenario-redis_kill_aof_tail-fence = another has claimed the stock
-scenario-redis_kill_aof_tail-fence-write-redlock = four votes are left
+scenario-redis_kill_aof_tail = Four of five nodes still hold the lock.
+scenario-redis_kill_aof_tail-none = The database protects the stock, and Redis is reconciled.
+scenario-redis_kill_aof_tail-none-write-redis-set-nx = The holder overwrites the stock from a stale read.
+scenario-redis_kill_aof_tail-none-write-redlock = Four of five nodes still hold the lock.
+scenario-redis_kill_aof_tail-lease = The server loses the lock while the lease still looks valid.
+scenario-redis_kill_aof_tail-fence = Fencing rejects the write, because a newer holder exists.
+scenario-redis_kill_aof_tail-fence-write-redlock = Four of five nodes still hold the lock.
 
-scenario-redlock_amnesia = another has a majority, too
-scenario-redlock_amnesia-lease = its own clock is right, and a majority forgot
-scenario-redlock_amnesia-fence = another has claimed the stock
+scenario-redlock_amnesia = A second client also obtains a majority.
+scenario-redlock_amnesia-lease = A majority loses the lock while the lease looks valid.
+scenario-redlock_amnesia-fence = Fencing rejects the write, because a newer holder exists.
 
-scenario-redlock_minority = three of five are a majority
-scenario-redlock_minority-fence-look = three of five grant the lock
+scenario-redlock_minority = The remaining three nodes form a majority.
+scenario-redlock_minority-fence-look = The remaining three nodes grant the lock.
 
-scenario-redlock_majority = no client gets a majority until they are back
+scenario-redlock_majority = No client obtains a majority until the nodes return.
 
-scenario-renewal_fail_once = the next renewal is in time
+scenario-renewal_fail_once = The next renewal succeeds before the lease expires.
 
-scenario-reply_drop = its order is there, and answered to the same key
-scenario-reply_drop-fence-grant = what may have been granted is given back, and asked for again
-scenario-reply_drop-fence-grant-zookeeper = its node is found by its name
-scenario-reply_drop-fence-grant_of_three = what may have been granted is given back, and asked for again
-scenario-reply_drop-fence-release = it is released again, or ends with its lease
-scenario-reply_drop-none-grant = what may have been granted is given back, and asked for again
-scenario-reply_drop-none-grant_of_three = what may have been granted is given back, and asked for again
-scenario-reply_drop-none-release = it is released again, or ends with its lease
-scenario-reply_drop-none-admit = it is bought through the database, or by who finds it held
+scenario-reply_drop = A retry with the same key returns the committed order.
+scenario-reply_drop-fence-grant = The client releases the uncertain grant and retries.
+scenario-reply_drop-fence-grant-zookeeper = The client finds its znode again by name.
+scenario-reply_drop-fence-grant_of_three = The client releases the uncertain grant and retries.
+scenario-reply_drop-fence-release = The release is retried, or the lease expires.
+scenario-reply_drop-none-grant = The client releases the uncertain grant and retries.
+scenario-reply_drop-none-grant_of_three = The client releases the uncertain grant and retries.
+scenario-reply_drop-none-release = The release is retried, or the lease expires.
+scenario-reply_drop-none-admit = The database fallback or reconciliation writes the order.
 
-scenario-script_flush = the lock is there, and its scripts are loaded again
-scenario-script_flush-none-write-redis-lua = the gate is healed, and its script loaded again
-scenario-script_flush-none-write-redis-watch = the gate is healed, and its script loaded again
+scenario-script_flush = The lock survives, and the scripts are reloaded.
+scenario-script_flush-none-write-redis-lua = The script is reloaded, and Redis is reconciled.
+scenario-script_flush-none-write-redis-watch = The script is reloaded, and Redis is reconciled.
 
-scenario-zk_leader_kill = sessions outlive their leader; the fence answers for one that does not
-scenario-zk_leader_kill-lease = sessions outlive their leader
+scenario-zk_leader_kill = Sessions survive the election; fencing covers any that expire.
+scenario-zk_leader_kill-lease = Sessions survive the leader election.
 
-scenario-zk_node_deleted = it writes what it had read
-scenario-zk_node_deleted-lease = it notices with its next renewal, a second later
-scenario-zk_node_deleted-fence = another has claimed the stock
+scenario-zk_node_deleted = The holder overwrites the stock from a stale read.
+scenario-zk_node_deleted-lease = The holder notices the loss only at its next renewal.
+scenario-zk_node_deleted-fence = Fencing rejects the write, because a newer holder exists.

@@ -12,6 +12,9 @@ separator-sentences = {" "}
 
 client-bound = client-bound
 count-of-total = { $count } of { $total }
+damaged-journals = Truncated or damaged journals: { $files }.
+qualified = { $name } ({ $qualifier })
+abbreviated = { $shown } and { $count } more
 durability = an answer survives
 fence-rejections = refused by the fence
 not-significant = not told apart
@@ -29,10 +32,10 @@ row-unpaid = { $row }, unpaid
 
 ## Outcomes and verdicts
 
-outcome-held = HELD: no promise was broken where it must hold.
-outcome-violated = VIOLATED: a promise was broken where it must hold, or held where it must break.
-outcome-unknown = UNKNOWN: not everything could be decided.
-outcome-not-valid = NOT VALID: what must oversell did not, so this load proves nothing.
+outcome-held = Passed: no invariant was violated, except as predicted in the control and in fault scenarios.
+outcome-violated = Failed: a strategy violated an invariant under load, or a fault scenario had an unexpected result.
+outcome-unknown = Inconclusive: a check lacked data, or a fault could not be confirmed.
+outcome-not-valid = Invalid: the control did not oversell in every trial, so this load may not expose races.
 verdict-ok = ok
 verdict-not-tested = not tried
 verdict-unproven = not proven
@@ -43,6 +46,7 @@ verdict-violated-count = violated({ $count })
 ## Recommendation
 
 summary-title = What should I choose?
+summary-partial = Partial report: the run did not finish, so nothing is ranked
 summary-quick-profile = A quick run: take standard before a decision.
 summary-recommendation = Take { $row }: { $reasons }.
 summary-under-load = in a crowd
@@ -150,31 +154,61 @@ baseline-worse = worse
 
 ## Advice
 
-advice-ranked = What fits, the best first
-advice-ruled-out = What does not
-advice-variations = What would come first instead
-advice-nothing = nothing
-reason-survived = oversells nothing: { $faults }
-reason-throughput = { $rate } orders/s
-reason-cpu = { $cpu } µs of CPU per order
-reason-unknown-durability = look yourself what an answer of your servers survives
-reason-no-extra-server = no other server to operate
-reason-extra-servers = needs { $servers } as well
-reason-zones-not-measured = not measured between zones: run it with --vary rtt_ms=0.5,1,2
-reason-tied = not told apart from { $rows }
-objection-violated = it does not hold: { $finding } ({ $row })
-objection-unproven = it is not proven that it holds
-objection-not-sold-out = it did not always sell out
-objection-not-measured = how fast it sells was not measured
-objection-too-slow = the last buyer would wait { $wait } s, at { $rate } orders/s
-objection-durability = an answer survives in the class { $class } only
-objection-unfair = who comes first is not served first
-objection-unfair-measured = who comes first is not served first, fairness { $index }
-objection-no-failover = no fault shows that it sells on while a server is away
+advice-ranked = Meets the requirements, best first:
+advice-ruled-out = Ruled out:
+advice-variations = First choice under other requirements:
+advice-nothing = none
+reason-survived = It did not oversell in these scenarios: { $faults }.
+reason-throughput = It handled { $rate } orders/s.
+reason-client-bound = The load generator limited this measurement.
+reason-cpu = It used { $cpu } µs of CPU per order.
+reason-unknown-durability = Its durability is unknown; check your servers' settings.
+reason-no-extra-server = It needs no extra server.
+reason-extra-servers = It also needs { $servers }.
+reason-zones-not-measured = Cross-zone latency was not measured; run with --vary rtt_ms=0.5,1,2.
+reason-tied = Its throughput does not differ significantly from that of { $rows }.
+objection-partial = The run did not finish, so nothing is ranked.
+objection-not-valid = The run is invalid, so nothing is ranked.
+objection-violated = It violated an invariant in "{ $row }": { $finding }.
+objection-known-oversell = It is known to oversell in { $scenario }.
+objection-untested = No fault in this run tested it with an expired lease.
+objection-unproven = Its safety checks were inconclusive.
+objection-not-sold-out = It did not sell out in every trial.
+objection-not-measured = Its throughput was not measured.
+objection-too-slow = At { $rate } orders/s, the last buyer would wait { $wait } s.
+objection-durability = A power failure can lose acknowledged orders (durability: { $class }).
+objection-unfair = It does not serve buyers in order of arrival.
+objection-unfair-measured = It does not serve buyers in order of arrival (Jain's index: { $index }).
+objection-no-failover = No scenario in this run shows that it keeps selling while one of its servers is down.
 variation-less-stock = with a tenth of the stock
 variation-more-stock = with ten times the stock
-variation-tolerate-loss = if the last second may be lost
-variation-all-servers = if all servers were operated already
-variation-no-fairness = if buyers need not be served in turn
-variation-no-failover = if sales may stop with a server
+variation-tolerate-loss = if the last second of orders may be lost
+variation-all-servers = if you already operated every server
+variation-no-fairness = if order of arrival did not matter
+variation-no-failover = if sales may stop while a server is down
 variation-single-zone = in a single zone
+
+## The check command
+
+check-count = Journals checked: { $journals } ({ $events } events).
+check-ok = Passed: this journal satisfies every invariant that applies to it.
+check-unknown = Inconclusive: this journal lacks the data for some checks.
+check-violated = Failed: this journal violates { $invariants }.
+
+## Violations of invariants
+
+finding-incomplete = the journal is truncated or damaged
+finding-oversold = { $sold } units were sold from a stock of { $total }
+finding-lost-update = { $writer } changed the stock from { $before } to { $after }, overwriting the purchases of { $buyers }
+finding-stock = { $available } of { $total } units are available, and live orders hold { $sold }
+finding-gate = Redis has { $available } units available and { $reserved } reservations without an order
+finding-duplicate-orders = users with several live orders: { $users }
+finding-lost-orders = users whose confirmed order is missing or incorrect: { $users }
+finding-phantom-orders = users with an order that was rejected or never requested: { $users }
+finding-events = users whose orders have missing or duplicate events: { $users }
+finding-nothing-sold = nothing was sold, and { $available } units are available
+finding-false-sold-out = after a sold-out response, { $count } purchases succeeded and { $available } units remained
+finding-token-order = lock grants whose fencing token did not increase: { $count }
+finding-stale-writes = writes accepted with a stale fencing token: { $count }
+finding-deadlines = lock requests that missed their deadline: { $count }
+finding-responses = responses that violate the API contract: { $count }

@@ -12,6 +12,9 @@ separator-sentences = {""}
 
 client-bound = 受买家端限制
 count-of-total = { $count } / { $total }
+damaged-journals = 以下日志被截断或已损坏：{ $files }。
+qualified = { $name }（{ $qualifier }）
+abbreviated = { $shown } 及另外 { $count } 项
 durability = 应答持久性
 fence-rejections = 被防护令牌拒绝
 not-significant = 无法区分
@@ -29,10 +32,10 @@ row-unpaid = { $row }，未付款
 
 ## Outcomes and verdicts
 
-outcome-held = 成立：凡应遵守的承诺均未被打破。
-outcome-violated = 违反：有承诺在应遵守处被打破，或在应打破处未被打破。
-outcome-unknown = 未知：部分结论无法判定。
-outcome-not-valid = 无效：应当超卖的对照组没有超卖，因此这次负载什么也证明不了。
+outcome-held = 通过：除对照组和故障场景中的预期结果外，没有违反任何不变量。
+outcome-violated = 失败：有策略在负载下违反了不变量，或有故障场景的结果不符合预期。
+outcome-unknown = 无法判定：部分检查缺少数据，或故障未能确认生效。
+outcome-not-valid = 无效：对照组并非每次都超卖，该负载可能无法暴露竞态条件。
 verdict-ok = 成立
 verdict-not-tested = 未测试
 verdict-unproven = 未证明
@@ -43,6 +46,7 @@ verdict-violated-count = 违反({ $count })
 ## Recommendation
 
 summary-title = 该选哪种方案？
+summary-partial = 部分报告：运行未完成，因此不作排名
 summary-quick-profile = 这是快速运行：做决定前请用 standard 再跑一次。
 summary-recommendation = 建议选用 { $row }：{ $reasons }。
 summary-under-load = 人群抢购时
@@ -154,23 +158,28 @@ advice-ranked = 符合要求的方案（最优在前）
 advice-ruled-out = 已排除的方案
 advice-variations = 要求变化时的首选方案
 advice-nothing = 无
-reason-survived = 不超卖：{ $faults }
-reason-throughput = 每秒 { $rate } 单
-reason-cpu = 每单 CPU { $cpu } µs
-reason-unknown-durability = 请自行确认你的服务器的应答能经受什么故障
-reason-no-extra-server = 无需运维其他服务器
-reason-extra-servers = 另需 { $servers }
-reason-zones-not-measured = 未测量跨可用区性能：请加上 --vary rtt_ms=0.5,1,2 运行
-reason-tied = 与 { $rows } 无法区分
-objection-violated = 违反不变量：{ $finding }（{ $row }）
-objection-unproven = 安全性未经验证
-objection-not-sold-out = 并非每次售罄
-objection-not-measured = 未测量吞吐量
-objection-too-slow = 按每秒 { $rate } 单计算，最后一名买家需等待 { $wait } 秒
-objection-durability = 持久性等级仅为“{ $class }”
-objection-unfair = 不保证先到先得
-objection-unfair-measured = 不保证先到先得，公平性 { $index }
-objection-no-failover = 没有故障场景表明它能在一台服务器不可用时继续售卖
+reason-survived = 在以下场景中未超卖：{ $faults }。
+reason-throughput = 每秒处理 { $rate } 单。
+reason-client-bound = 该测量受压测客户端限制。
+reason-cpu = 每单消耗 CPU { $cpu } µs。
+reason-unknown-durability = 持久性未知，请检查服务器配置。
+reason-no-extra-server = 无需额外的服务器。
+reason-extra-servers = 还需要部署 { $servers }。
+reason-zones-not-measured = 未测量跨可用区延迟的影响，请加上 --vary rtt_ms=0.5,1,2 运行。
+reason-tied = 吞吐量与 { $rows } 无显著差异。
+objection-partial = 运行未完成，因此不作排名。
+objection-not-valid = 运行无效，因此不作排名。
+objection-violated = 在“{ $row }”中违反了不变量：{ $finding }。
+objection-known-oversell = 已知会在 { $scenario } 中超卖。
+objection-untested = 本次运行没有测试其租约过期时的行为。
+objection-unproven = 安全性检查无法得出结论。
+objection-not-sold-out = 并非每次试验都售罄。
+objection-not-measured = 未测量吞吐量。
+objection-too-slow = 按每秒 { $rate } 单计算，最后一名买家需等待 { $wait } 秒。
+objection-durability = 断电可能丢失已确认的订单（持久性：{ $class }）。
+objection-unfair = 不保证先到先得。
+objection-unfair-measured = 不保证先到先得（Jain 指数：{ $index }）。
+objection-no-failover = 本次运行没有场景表明它能在一台服务器宕机时继续销售。
 variation-less-stock = 若库存为十分之一
 variation-more-stock = 若库存为十倍
 variation-tolerate-loss = 若允许丢失最后一秒的订单
@@ -178,3 +187,28 @@ variation-all-servers = 若所有服务器均已在运维
 variation-no-fairness = 若不要求先到先得
 variation-no-failover = 若允许服务器故障时停售
 variation-single-zone = 若只有一个可用区
+
+## The check command
+
+check-count = 已检查 { $journals } 份日志（{ $events } 个事件）。
+check-ok = 通过：该日志满足所有适用的不变量。
+check-unknown = 无法判定：该日志缺少部分检查所需的数据。
+check-violated = 失败：该日志违反了{ $invariants }。
+
+## Violations of invariants
+
+finding-incomplete = 日志被截断或已损坏
+finding-oversold = 库存 { $total } 件，却售出 { $sold } 件
+finding-lost-update = { $writer } 将库存从 { $before } 改为 { $after }，覆盖了 { $buyers } 的扣减
+finding-stock = 总库存 { $total } 件，剩余 { $available } 件，有效订单占用 { $sold } 件
+finding-gate = Redis 中剩余 { $available } 件，另有 { $reserved } 个预扣没有对应订单
+finding-duplicate-orders = 以下用户有多个有效订单：{ $users }
+finding-lost-orders = 以下用户已确认的订单丢失或有误：{ $users }
+finding-phantom-orders = 以下用户被拒绝或从未下单，却有订单：{ $users }
+finding-events = 以下用户的订单事件缺失或重复：{ $users }
+finding-nothing-sold = 一件未售出，剩余 { $available } 件
+finding-false-sold-out = 返回售罄后仍有 { $count } 次购买成功，剩余 { $available } 件
+finding-token-order = { $count } 次加锁的防护令牌没有递增
+finding-stale-writes = { $count } 次携带过期防护令牌的写入被接受
+finding-deadlines = { $count } 次加锁请求未在截止时间前返回
+finding-responses = { $count } 个响应不符合 API 约定

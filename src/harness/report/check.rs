@@ -1,0 +1,79 @@
+//! The `check` command.
+
+use std::io;
+use std::path::Path;
+
+use crate::harness::bench::check::{CHECKS, Verdict};
+use crate::harness::bench::explain::explain;
+use crate::harness::run::{Outcome, Row, StoredJournal};
+use crate::harness::text::{Text, by_id, text};
+
+/// Checks the invariants and prints each violation with the events that show it.
+///
+/// If `dir` is a run directory, returns the outcome of the run, in which the control and some fault
+/// scenarios are expected to oversell. If it is a single journal, any violation in it gives
+/// [`Outcome::Violated`].
+pub fn check(dir: &Path) -> io::Result<Outcome> {
+    let journals = StoredJournal::read_all(dir)?;
+    journals.iter().for_each(print_problems);
+
+    let events: usize = journals.iter().map(|journal| journal.events.len()).sum();
+    println!(
+        "{}",
+        text!("check-count", journals = journals.len(), events = events)
+    );
+
+    let rows = Row::aggregate(&journals);
+    if let [row] = rows.as_slice()
+        && dir.is_file()
+    {
+        return Ok(print_journal_verdict(row));
+    }
+    let outcome = Outcome::of(&rows);
+    println!("{}", outcome.says());
+    Ok(outcome)
+}
+
+fn print_problems(journal: &StoredJournal) {
+    let history = journal.history();
+    if !history.is_whole() {
+        println!(
+            "{}",
+            text!(
+                "damaged-journals",
+                files = journal.path.display().to_string()
+            )
+        );
+    }
+    for check in CHECKS {
+        let finding = check.judge(&history);
+        if finding.verdict == Verdict::Violated {
+            println!("{}", explain(&history, check, &finding, &journal.path));
+        }
+    }
+}
+
+fn print_journal_verdict(row: &Row) -> Outcome {
+    match row.worst() {
+        Verdict::Ok | Verdict::NotTried => {
+            println!("{}", text!("check-ok"));
+            Outcome::Held
+        }
+        Verdict::Unknown => {
+            println!("{}", text!("check-unknown"));
+            Outcome::Unknown
+        }
+        Verdict::Violated => {
+            let violated = row
+                .checks
+                .iter()
+                .filter(|(_, finding)| finding.verdict == Verdict::Violated)
+                .map(|(id, _)| by_id::invariant_with_id(id));
+            println!(
+                "{}",
+                text!("check-violated", invariants = Text::list(violated))
+            );
+            Outcome::Violated
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Keeps the catalogues consistent with the strategies, invariants, metrics and fault scenarios.
+
+use strum::IntoEnumIterator;
+
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::check::CHECKS;
+use crate::harness::bench::fault::{FaultPlan, Profile};
+use crate::harness::bench::figure;
+use crate::harness::text::by_id;
+
+#[test]
+fn every_id_has_a_message_that_matches_its_definition() {
+    for strategy in StrategyKind::iter() {
+        assert_eq!(
+            by_id::use_case(strategy).to_string(),
+            strategy.profile().choose_it_for
+        );
+    }
+    for check in CHECKS {
+        assert_eq!(by_id::invariant(check.id).to_string(), check.promise);
+    }
+    for metric in [
+        figure::SPEED,
+        figure::LATENCY,
+        figure::COST,
+        figure::ANSWERS,
+    ]
+    .concat()
+    {
+        assert_eq!(by_id::metric(metric.name).to_string(), metric.head);
+    }
+
+    let all_faults = FaultPlan {
+        only: Vec::new(),
+        strategies: Vec::new(),
+        profile: Profile::Full,
+        spare: false,
+    };
+    for scenario in all_faults.cells() {
+        let name = scenario.name();
+        let reason = by_id::scenario_reason(&name).map(|reason| reason.to_string());
+        assert_eq!(reason.as_deref(), Some(scenario.of.why), "{name}");
+    }
+}

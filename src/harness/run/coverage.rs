@@ -1,0 +1,72 @@
+//! Compares what a run contains with its plan and with the full fault matrix.
+
+use serde::Deserialize;
+
+use super::{Row, Run};
+use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
+use crate::harness::bench::plan::{Database, Servers};
+
+/// The options in `plan.json` that decide whether a comparison ends with fault scenarios.
+#[derive(Deserialize)]
+struct ComparisonPlan {
+    database: Database,
+    servers: Servers,
+    vary: Option<serde_json::Value>,
+}
+
+impl Run {
+    /// Returns whether the run stopped before it had written all planned journals.
+    ///
+    /// Missing blocks do not show this, because the time limit may skip them. A comparison always
+    /// ends with its expiry trials and fault scenarios, so those are checked instead.
+    pub(crate) fn is_partial(&self) -> bool {
+        if let Ok(plan) = FaultPlan::deserialize(&self.plan) {
+            return self.faults.len() < plan.cells().len();
+        }
+        let Ok(plan) = ComparisonPlan::deserialize(&self.plan) else {
+            return false;
+        };
+
+        let has_expiry_trial = self
+            .loads
+            .iter()
+            .any(|row| row.trial.pay_window_s.is_some());
+        let lacks_expiry_trials = self.choices().next().is_some() && !has_expiry_trial;
+
+        let plans_faults = plan.database == Database::Postgres
+            && plan.servers != Servers::Config
+            && plan.vary.is_none();
+        let faults = FaultPlan::holder_pause(self.results.iter().map(Row::kind).collect());
+        let lacks_faults = plans_faults && self.faults.len() < faults.cells().len();
+
+        self.results.is_empty() || lacks_expiry_trials || lacks_faults
+    }
+
+    /// Returns the file names of the journals that are truncated or have an unreadable line.
+    pub(crate) fn damaged_journals(&self) -> Vec<&str> {
+        self.rows_without_faults()
+            .chain(&self.faults)
+            .flat_map(|row| &row.damaged_journals)
+            .map(String::as_str)
+            .collect()
+    }
+}
+
+impl Row {
+    /// Returns the name of a scenario in which this strategy and guard are known to oversell,
+    /// whether or not the run includes it. Seeded bugs do not count.
+    pub(crate) fn known_oversell(&self) -> Option<String> {
+        let matrix = FaultPlan {
+            only: Vec::new(),
+            strategies: vec![self.kind()],
+            profile: Profile::Full,
+            spare: false,
+        };
+        matrix
+            .cells()
+            .iter()
+            .filter(|cell| !matches!(cell.fault.setup, Setup::Planted(_)))
+            .find(|cell| cell.guard == self.trial.guard && cell.of.expect == Expect::Oversells)
+            .map(Cell::name)
+    }
+}

@@ -1,0 +1,81 @@
+//! How long a paused service process blocks other buyers under the service's default settings.
+//!
+//! These bounds are derived, not measured: fault scenarios shorten both the lease and the pause.
+
+use serde::Serialize;
+
+use super::Row;
+use crate::domain::activity::LockTerms;
+use crate::domain::strategy::{Family, StrategyKind};
+use crate::harness::bench::plan::Database;
+
+/// The idle transaction timeout that the service sets on each database connection.
+const IDLE_TRANSACTION_TIMEOUT_S: f64 = 12.0;
+/// The session timeout that the ZooKeeper lock requests. It replaces the lease.
+const ZOOKEEPER_SESSION_TIMEOUT_S: f64 = 4.0;
+
+/// An upper bound on the time for which an activity sells nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub(crate) enum Stall {
+    /// Other processes keep selling.
+    None,
+    /// The timeout `setting` ends the stall.
+    Bounded { seconds: f64, setting: &'static str },
+    /// The stall lasts until the process resumes or exits.
+    Unbounded,
+}
+
+impl Row {
+    /// Returns the stall if a process pauses just before it writes the stock.
+    pub(crate) fn stall_before_write(&self) -> Stall {
+        match self.kind() {
+            // The transaction already holds SQLite's only write lock.
+            _ if self.trial.database == Database::Sqlite => Stall::Unbounded,
+            StrategyKind::DbForUpdate | StrategyKind::DbAdvisory => self.worst_stall(),
+            StrategyKind::Zookeeper => Stall::Bounded {
+                seconds: ZOOKEEPER_SESSION_TIMEOUT_S,
+                setting: "sessionTimeout",
+            },
+            kind if kind.spec().family == Family::Lock => Stall::Bounded {
+                seconds: LockTerms::default().ttl_ms as f64 / 1e3,
+                setting: "lock.ttl_ms",
+            },
+            _ => Stall::None,
+        }
+    }
+
+    /// Returns the stall if a process pauses between its write and COMMIT. Every strategy then
+    /// holds the stock's row lock, which outlasts any default lease.
+    pub(crate) fn worst_stall(&self) -> Stall {
+        let setting = match self.trial.database {
+            Database::Postgres => "idle_in_transaction_session_timeout",
+            Database::Mariadb => "idle_transaction_timeout",
+            Database::Sqlite => return Stall::Unbounded,
+        };
+        Stall::Bounded {
+            seconds: IDLE_TRANSACTION_TIMEOUT_S,
+            setting,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bounds_match_the_settings_of_the_service() {
+        let sql = include_str!("../../service/store/dialect.rs");
+        let idle_s = IDLE_TRANSACTION_TIMEOUT_S;
+        assert!(sql.contains(&format!(
+            "idle_in_transaction_session_timeout = '{idle_s}s'"
+        )));
+        assert!(sql.contains(&format!("idle_transaction_timeout = {idle_s} ")));
+        assert!(LockTerms::default().ttl_ms as f64 <= idle_s * 1e3);
+
+        let session_s = ZOOKEEPER_SESSION_TIMEOUT_S;
+        let definition = format!("SESSION_TIMEOUT: Duration = Duration::from_secs({session_s})");
+        assert!(include_str!("../../lock/zookeeper.rs").contains(&definition));
+    }
+}

@@ -1,0 +1,133 @@
+//! Tests of `report`, `check` and `advise` on copies of a run that was recorded on real servers.
+
+use std::fs;
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{Finished, flashlock, report_json};
+
+/// A comparison of `redis-set-nx` with and without fencing, with one block and three faults.
+struct Recorded(TempDir);
+
+impl Recorded {
+    fn new() -> Self {
+        // Reports quote the directory, so its name tests their escaping.
+        let run = Self(TempDir::with_prefix("<u>run ").unwrap());
+        for file in fs::read_dir("tests/fixtures/222d87d/run")
+            .unwrap()
+            .map(Result::unwrap)
+        {
+            fs::copy(file.path(), run.0.path().join(file.file_name())).unwrap();
+        }
+        run
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.0.path().join(file)
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path(file)).unwrap()
+    }
+
+    /// Runs a command with the run directory as its last argument.
+    fn command(&self, arguments: &[&str]) -> Finished {
+        flashlock(&[arguments, &[self.0.path().to_str().unwrap()]].concat())
+    }
+
+    fn json(&self) -> Value {
+        self.command(&["report"]);
+        report_json(self.0.path())
+    }
+}
+
+#[test]
+fn a_safe_row_is_ok_and_has_no_failure_text() {
+    let report = Recorded::new().json();
+    let fenced = &report["results"][1];
+    assert_eq!(report["recommendation"], "redis-set-nx + fence");
+    assert_eq!(fenced["safety"]["verdict"], "ok");
+    assert!(
+        fenced["safety"]["invariants"]
+            .as_array()
+            .unwrap()
+            .contains(&json!("L4"))
+    );
+    for finding in fenced["checks"].as_object().unwrap().values() {
+        assert_eq!(finding["says"], "");
+    }
+}
+
+#[test]
+fn stalls_follow_the_defaults_and_not_the_lease_of_the_scenario() {
+    let stall = &Recorded::new().json()["results"][1]["stall"];
+    assert_eq!(stall["before_write"]["seconds"], 10.0);
+    assert_eq!(stall["before_write"]["setting"], "lock.ttl_ms");
+    assert_eq!(stall["worst"]["seconds"], 12.0);
+}
+
+#[test]
+fn an_interrupted_run_is_partial_and_not_ranked() {
+    for missing in ["unpaid-00.jsonl", "fault-002.jsonl"] {
+        let run = Recorded::new();
+        fs::remove_file(run.path(missing)).unwrap();
+
+        let report = run.json();
+        assert_eq!(report["validity"]["is_partial"], true);
+        assert!(report["recommendation"].is_null());
+        assert!(run.command(&["report"]).output.contains("Partial report"));
+        assert!(
+            run.command(&["advise", "--json", "--run"])
+                .output
+                .contains(r#""ranked": []"#)
+        );
+    }
+}
+
+#[test]
+fn checking_one_journal_gives_a_verdict_on_that_journal() {
+    let run = Recorded::new();
+    for (file, expected_code, verdict) in [
+        ("fault-000.jsonl", 1, "violates No overselling (S1)"),
+        ("000-03.jsonl", 1, "violates No overselling (S1)"),
+        ("unpaid-00.jsonl", 0, "Passed: this journal"),
+    ] {
+        let Finished { code, output } = flashlock(&["check", run.path(file).to_str().unwrap()]);
+        assert_eq!(code, Some(expected_code), "{output}");
+        assert!(output.lines().last().unwrap().contains(verdict), "{output}");
+    }
+}
+
+#[test]
+fn damaged_files_are_named() {
+    for file in ["plan.json", "environment.json", "000-01.jsonl"] {
+        let run = Recorded::new();
+        fs::write(run.path(file), "{").unwrap();
+        let Finished { code, output } = run.command(&["report"]);
+        assert!(code == Some(2) && output.contains(file), "{output}");
+    }
+
+    let run = Recorded::new();
+    let file = "unpaid-00.jsonl";
+    fs::write(run.path(file), &run.read(file)[..2000]).unwrap();
+    assert_eq!(run.json()["validity"]["damaged_journals"], json!([file]));
+    let Finished { code, output } = run.command(&["check"]);
+    assert!(code == Some(3) && output.contains(file), "{output}");
+}
+
+#[test]
+fn an_unknown_server_in_the_requirements_is_an_error() {
+    let run = Recorded::new();
+    let file = run.path("sale.toml");
+    fs::write(&file, r#"servers = ["reddis"]"#).unwrap();
+
+    let Finished { code, output } =
+        run.command(&["advise", "--requirements", file.to_str().unwrap(), "--run"]);
+    assert_eq!(code, Some(2), "{output}");
+    assert!(
+        output.contains("sale.toml") && output.contains("unknown server"),
+        "{output}"
+    );
+}
