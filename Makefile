@@ -6,7 +6,7 @@ ARGS ?=
 # The commit of the last release.
 RELEASED ?= 222d87d
 
-.PHONY: help compare faults bench test check lint-python semver peers soak lab deps
+.PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
 
 help:
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
@@ -55,7 +55,7 @@ check:
 test soak: export RUST_TEST_THREADS ?= 4
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
-test: deps lint-python
+test: deps lint-python lint-js
 	@# npm downloads while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) check && wait
@@ -68,6 +68,11 @@ soak: deps
 lint-python:
 	@[ -x target/ruff/bin/ruff ] || timeout 60 python3 -m pip install --quiet --target target/ruff 'ruff==0.17.*' || true
 	@if [ -x target/ruff/bin/ruff ]; then target/ruff/bin/ruff check --no-cache tests; else echo 'SKIPPED: ruff is unavailable'; fi
+
+ESLINT := target/eslint/node_modules/.bin/eslint
+lint-js:
+	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 || true
+	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src; else echo 'SKIPPED: eslint is unavailable'; fi
 
 semver:
 	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

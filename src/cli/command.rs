@@ -44,7 +44,7 @@ enum Command {
         #[arg(long, default_value_os_t = report::new_folder("compare"))]
         out: PathBuf,
         #[command(flatten)]
-        options: report::Options,
+        presentation: report::Presentation,
     },
     /// Inject faults during a purchase and check for overselling
     Faults {
@@ -54,7 +54,7 @@ enum Command {
         #[arg(long, default_value_os_t = report::new_folder("faults"))]
         out: PathBuf,
         #[command(flatten)]
-        options: report::Options,
+        presentation: report::Presentation,
     },
     /// Start local database and lock servers
     ///
@@ -81,7 +81,7 @@ enum Command {
         #[arg(long, value_name = "LIMIT")]
         fail_if: Vec<report::Limit>,
         #[command(flatten)]
-        options: report::Options,
+        presentation: report::Presentation,
     },
     /// Recommend a strategy for your requirements, based on a stored run
     Advise {
@@ -97,7 +97,7 @@ enum Command {
     },
     /// Check a stored run's invariants and show the events that violate them
     Check {
-        /// The directory of the run
+        /// The directory of the run, or a single journal
         dir: PathBuf,
     },
     /// Reconcile an activity. Deprecated: use POST /v1/activities/{id}/reconciliation.
@@ -133,27 +133,37 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     match command {
         Command::Serve(config) => serve::run(*config, axum::Router::new()).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
-        Command::Compare { plan, out, options } => {
+        Command::Compare {
+            plan,
+            out,
+            presentation,
+        } => {
             bench::compare::compare(&plan, &out).await?;
-            report::report(&out, &options)?.exit();
+            report::present(&out, &presentation)?.exit();
         }
-        Command::Faults { plan, out, options } => {
+        Command::Faults {
+            plan,
+            out,
+            presentation,
+        } => {
             bench::fault::run(&plan, &out).await?;
-            report::report(&out, &options)?.exit();
+            report::present(&out, &presentation)?.exit();
         }
         Command::Lab { only, command } => lab::serve(&only, &command).await?,
         Command::Report {
             dir,
             against,
             fail_if,
-            options,
-        } if against.is_none() && fail_if.is_empty() => report::report(&dir, &options)?.exit(),
+            presentation,
+        } if against.is_none() && fail_if.is_empty() => {
+            report::present(&dir, &presentation)?.exit()
+        }
         Command::Report {
             dir,
             against,
             fail_if,
-            options,
-        } => report::compare(&dir, against.as_deref(), &fail_if, &options)?.exit(),
+            presentation,
+        } => report::compare(&dir, against.as_deref(), &fail_if, &presentation.options)?.exit(),
         Command::Advise {
             run,
             requirements,

@@ -16,10 +16,13 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 pub use self::check::check;
-use self::export::{html, json, markdown, terminal};
+use self::document::{CHARTS_DIRECTORY, Document};
+use self::export::{csv, html, json, markdown, svg, terminal};
 pub use self::limit::Limit;
+use crate::harness::run::file_error;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
 pub use crate::harness::text::Language;
+use crate::harness::text::text;
 
 /// The presentation options of a report.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -29,35 +32,68 @@ pub struct Options {
     pub lang: Language,
 }
 
-/// Prints the report on the run in `dir`, and writes `report.html`, `report.md`, `report.json` and
-/// `faults.json` there, replacing earlier versions.
+/// The report's command-line options. [`Options`] is public API and cannot gain fields.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Presentation {
+    #[command(flatten)]
+    pub options: Options,
+    /// Print the full tables before the summary
+    #[arg(long)]
+    pub verbose: bool,
+}
+
+/// Prints a summary of the run in `dir`, and writes `report.html`, `report.md`, `report.json`,
+/// `report.csv`, `faults.json` and `charts/` there, replacing earlier versions.
 pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
+    present(
+        dir,
+        &Presentation {
+            options: options.clone(),
+            verbose: false,
+        },
+    )
+}
+
+/// Reports like [`report`], optionally with the full tables.
+pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
+    let language = presentation.options.lang;
     let run = load(dir)?;
     let document = section::document(&run, dir);
 
     // The files come first, so that they exist even if standard output is closed early.
-    fs::write(
-        dir.join("report.md"),
-        markdown::render(&document, options.lang),
-    )?;
-    fs::write(
-        dir.join("report.json"),
-        serde_json::to_vec_pretty(&json::report(&run))?,
-    )?;
-    fs::write(
-        dir.join("faults.json"),
-        serde_json::to_vec_pretty(&json::faults(&run))?,
-    )?;
-    fs::write(
-        dir.join("report.html"),
-        html::render(&document, options.lang),
-    )?;
+    write_files(dir, &run, &document, language)?;
 
-    for section in &document.sections {
-        println!("{}", terminal::render(section, options.lang));
+    if presentation.verbose {
+        print!("{}", terminal::details(&document, language));
     }
-    println!("{}: report.html, report.md, report.json", dir.display());
+    println!("{}", terminal::summary(&document.summary, language));
+    let path = dir.join("report.html").display().to_string();
+    println!("{}", text!("summary-path", path = path).render(language));
     Ok(run.outcome)
+}
+
+fn write_files(dir: &Path, run: &Run, document: &Document, language: Language) -> io::Result<()> {
+    let write = |name: &str, content: &[u8]| {
+        let path = dir.join(name);
+        fs::write(&path, content).map_err(|error| file_error(&path, error))
+    };
+    write(
+        "report.json",
+        &serde_json::to_vec_pretty(&json::report(run))?,
+    )?;
+    write(
+        "faults.json",
+        &serde_json::to_vec_pretty(&json::faults(run))?,
+    )?;
+    write("report.csv", &csv::render(run)?)?;
+    write("report.md", markdown::render(document, language).as_bytes())?;
+    write("report.html", html::render(document, language).as_bytes())?;
+
+    fs::create_dir_all(dir.join(CHARTS_DIRECTORY))?;
+    for chart in document.charts() {
+        write(&chart.path(), svg::file(chart, language).as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Prints how the run in `dir` compares with the one in `baseline`, and which `limits` it breaches.
@@ -76,7 +112,7 @@ pub fn compare(
     if let Some(baseline) = &baseline {
         baseline::ensure_comparable(&run, baseline).map_err(io::Error::other)?;
         let section = baseline::section(&run, baseline);
-        println!("{}", terminal::render(&section, options.lang));
+        println!("{}", terminal::section(&section, options.lang));
     }
 
     let mut outcome = run.outcome;

@@ -12,6 +12,7 @@ mod outcome;
 mod row;
 mod significance;
 mod stall;
+pub(crate) mod timeline;
 mod value;
 
 use std::collections::BTreeMap;
@@ -20,12 +21,13 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
-pub(crate) use self::fault::{Expectation, FaultVerdict, Timeline};
+pub(crate) use self::fault::{Expectation, FaultVerdict};
 pub(crate) use self::files::{StoredJournal, file_error};
 pub use self::outcome::Outcome;
 pub use self::row::Row;
 pub(crate) use self::row::{NO_OVERSELLING, Point, TYPICAL_LOAD_PERCENT};
 pub(crate) use self::significance::Incomparable;
+pub(crate) use self::stall::Stall;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
 use crate::domain::activity::{Booking, Guard};

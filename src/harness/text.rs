@@ -40,7 +40,7 @@ pub enum Language {
 }
 
 /// Text that can be rendered in any [`Language`]. `Display` renders it in English.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Text {
     /// A name, number or command, which is the same in every language.
     Literal(String),
@@ -145,7 +145,8 @@ impl Text {
             parts.join(&separator.render(language))
         };
         match self {
-            Self::Literal(literal) => literal.clone(),
+            // Literals may come from files. Their control characters would corrupt a table.
+            Self::Literal(literal) => literal.replace(char::is_control, " "),
             Self::Message { key, arguments } => language
                 .format(key, arguments)
                 .unwrap_or_else(|| key.clone()),

@@ -1,25 +1,61 @@
 //! The content of a report, independent of language and output format.
 
-use crate::harness::run::{Point, Timeline, Value};
+use crate::harness::run::timeline::Timeline;
+use crate::harness::run::{Point, Value};
 use crate::harness::text::{Language, Text};
 
 /// The placeholder for a value that was not measured or does not apply.
 pub(super) const MISSING: &str = "–";
+pub(super) const CHARTS_DIRECTORY: &str = "charts";
 
 pub(super) struct Document {
+    pub title: Text,
+    pub summary: Summary,
+    pub chapters: Vec<Chapter>,
+}
+
+/// The first screen of a report, which is all that the terminal shows by default.
+pub(super) struct Summary {
+    /// The command, the database, the load and the machine.
+    pub setup: Text,
+    pub headline: Text,
+    /// The reasons for the headline, and when to choose otherwise.
+    pub reasons: Vec<Text>,
+    pub chart: Option<Chart>,
+    pub table: Table,
+    pub notes: Vec<Text>,
+}
+
+/// A group of sections with an entry in the navigation.
+pub(super) struct Chapter {
+    pub anchor: &'static str,
     pub title: Text,
     pub sections: Vec<Section>,
 }
 
 pub(super) struct Section {
     pub title: Text,
-    /// The paragraph that introduces the table.
+    /// The paragraph that introduces the chart and the table.
     pub note: Text,
     pub table: Table,
     pub chart: Option<Chart>,
+    /// The command that reproduces what the section shows.
+    pub command: Option<Text>,
+    pub visibility: Visibility,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Visibility {
+    Open,
+    /// HTML shows only the title until the reader expands the section.
+    Collapsed,
+    /// HTML shows the section when the reader follows a link to it. Other formats omit it.
+    Linked,
 }
 
 /// A table whose first column holds the row labels.
+#[derive(Default)]
 pub(super) struct Table {
     pub headings: Vec<Text>,
     pub rows: Vec<Vec<Cell>>,
@@ -29,14 +65,46 @@ pub(super) enum Cell {
     /// The value was not measured or does not apply.
     Missing,
     Number(Value),
+    /// A throughput with its margin of error. The terminal adds a bar of relative length `bar`.
+    Rate {
+        value: Value,
+        bar: Option<f64>,
+    },
     Text(Text),
-    /// A violated invariant or an unexpected result, which exporters may highlight.
-    Failure(Text),
+    /// A verdict. `link` is the id of the chart that explains it.
+    Status {
+        status: Status,
+        text: Text,
+        link: Option<String>,
+    },
 }
 
-pub(super) enum Chart {
+#[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Status {
+    Good,
+    Unknown,
+    Bad,
+}
+
+pub(super) struct Chart {
+    /// The HTML anchor and the stem of the SVG file. It never contains text from a journal.
+    pub id: String,
+    pub title: Text,
+    pub plot: Plot,
+}
+
+pub(super) enum Plot {
+    Bars(Vec<Bar>),
     Lines(LineChart),
-    Timelines(Vec<NamedTimeline>),
+    Timeline(Timeline),
+}
+
+pub(super) struct Bar {
+    pub label: Text,
+    pub value: Value,
+    /// `Good` marks the recommendation, and `Bad` a configuration that is ruled out.
+    pub status: Option<Status>,
 }
 
 pub(super) struct LineChart {
@@ -47,13 +115,45 @@ pub(super) struct LineChart {
 
 /// One line of a chart.
 pub(super) struct Series {
-    pub name: String,
+    pub name: Text,
     pub points: Vec<Point>,
 }
 
-pub(super) struct NamedTimeline {
-    pub name: String,
-    pub timeline: Timeline,
+impl Document {
+    /// Returns the charts that Markdown embeds.
+    pub(super) fn charts(&self) -> impl Iterator<Item = &Chart> {
+        let sections = self.chapters.iter().flat_map(Chapter::listed_sections);
+        self.summary
+            .chart
+            .iter()
+            .chain(sections.filter_map(|section| section.chart.as_ref()))
+    }
+}
+
+impl Chapter {
+    /// Returns the sections that formats without links show.
+    pub(super) fn listed_sections(&self) -> impl Iterator<Item = &Section> {
+        self.sections
+            .iter()
+            .filter(|section| section.visibility != Visibility::Linked)
+    }
+}
+
+impl Chart {
+    /// Returns the path of the chart's file, relative to the run directory.
+    pub(super) fn path(&self) -> String {
+        format!("{CHARTS_DIRECTORY}/{}.svg", self.id)
+    }
+}
+
+impl Status {
+    pub(super) fn symbol(self) -> char {
+        match self {
+            Self::Good => '✓',
+            Self::Unknown => '?',
+            Self::Bad => '✗',
+        }
+    }
 }
 
 impl Section {
@@ -63,11 +163,22 @@ impl Section {
             note,
             table,
             chart: None,
+            command: None,
+            visibility: Visibility::Open,
         }
     }
 
-    pub(super) fn with_chart(mut self, chart: Chart) -> Self {
-        self.chart = Some(chart);
+    pub(super) fn collapsed(mut self) -> Self {
+        self.visibility = Visibility::Collapsed;
+        self
+    }
+
+    pub(super) fn with_chart(mut self, id: impl Into<String>, plot: Plot) -> Self {
+        self.chart = Some(Chart {
+            id: id.into(),
+            title: self.title.clone(),
+            plot,
+        });
         self
     }
 }
@@ -101,6 +212,14 @@ impl Cell {
         Self::Text(text.into())
     }
 
+    pub(super) fn status(status: Status, text: Text) -> Self {
+        Self::Status {
+            status,
+            text,
+            link: None,
+        }
+    }
+
     /// Builds a cell that shows a value with its confidence interval.
     pub(super) fn value(value: Option<Value>) -> Self {
         value.map_or(Self::Missing, Self::Number)
@@ -124,7 +243,11 @@ impl Cell {
         match self {
             Self::Missing => MISSING.to_string(),
             Self::Number(value) => value.to_string(),
-            Self::Text(text) | Self::Failure(text) => text.render(language),
+            Self::Rate { value, .. } => value.with_margin(),
+            Self::Text(text) => text.render(language),
+            Self::Status { status, text, .. } => {
+                format!("{} {}", status.symbol(), text.render(language))
+            }
         }
     }
 }

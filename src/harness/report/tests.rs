@@ -37,6 +37,15 @@ fn every_id_has_a_message_that_matches_its_definition() {
         spare: false,
     };
     for scenario in all_faults.cells() {
+        assert_ne!(
+            by_id::fault(scenario.fault.name),
+            scenario.fault.name.into()
+        );
+        assert_ne!(
+            by_id::point(scenario.of.at.name),
+            scenario.of.at.name.into()
+        );
+
         let name = scenario.name();
         let reason = by_id::scenario_reason(&name).map(|reason| reason.to_string());
         assert_eq!(reason.as_deref(), Some(scenario.of.why), "{name}");

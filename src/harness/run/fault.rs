@@ -1,13 +1,9 @@
 //! The types that describe the result of a fault scenario.
 
 use std::fmt;
-use std::ops::Range;
 
 use serde::{Serialize, Serializer};
 
-use crate::harness::bench::holds::holds;
-use crate::harness::bench::impact::struck;
-use crate::harness::bench::journal::Answer;
 use crate::harness::bench::seen::Seen;
 
 /// The parts of a scenario's name, `FAULT.STRATEGY.GUARD.POINT`.
@@ -51,17 +47,6 @@ pub(crate) enum FaultVerdict {
     Oversold {
         units: i64,
     },
-}
-
-/// The events around a fault. Times are relative to its injection.
-#[derive(Debug, Clone)]
-pub(crate) struct Timeline {
-    /// When the fault was removed.
-    pub fault_end_ms: f64,
-    /// The periods during which a process believed that it held the lock.
-    pub holds_ms: Vec<Range<f64>>,
-    /// When orders were confirmed.
-    pub orders_ms: Vec<f64>,
 }
 
 impl<'a> ScenarioId<'a> {
@@ -118,25 +103,5 @@ impl fmt::Display for FaultVerdict {
             Self::Violated => f.write_str("violated"),
             Self::Oversold { units } => write!(f, "violated({units})"),
         }
-    }
-}
-
-impl Timeline {
-    /// Returns `None` unless `history` contains both the injection and the removal of a fault.
-    pub(super) fn of(history: &Seen) -> Option<Self> {
-        let (start_ns, end_ns) = struck(history)?;
-        let relative_ms = |at_ns: u64| (at_ns as f64 - start_ns as f64) / 1e6;
-        let orders = history
-            .calls()
-            .filter(|(_, _, call)| call.answer == Answer::Booked);
-
-        Some(Self {
-            fault_end_ms: relative_ms(end_ns),
-            holds_ms: holds(history)
-                .iter()
-                .map(|hold| relative_ms(hold.granted)..relative_ms(hold.ended))
-                .collect(),
-            orders_ms: orders.map(|(_, at_ns, _)| relative_ms(at_ns)).collect(),
-        })
     }
 }

@@ -1,5 +1,6 @@
 //! Translatable descriptions of a row, built from its trial's parameters.
 
+use super::fault::Expectation;
 use super::row::Row;
 use crate::domain::activity::{Booking, Guard};
 use crate::harness::text::{Text, by_id, text};
@@ -32,42 +33,55 @@ impl Row {
 
     /// Names the strategy, guard, batch size and booking mode, without the load.
     pub(crate) fn configuration_label(&self) -> Text {
-        let trial = &self.trial;
-        let mut label = if self.has_guard(Guard::None) {
-            Text::from(trial.strategy.as_str())
-        } else {
-            Text::from(format!("{} + {}", trial.strategy, trial.guard))
-        };
+        let mut label = self.strategy_label();
+        if self.trial.batch_max > 1 {
+            label = text!("row-batch", row = label, size = self.trial.batch_max);
+        }
+        self.with_booking(label)
+    }
 
-        if trial.batch_max > 1 {
-            label = text!("row-batch", row = label, size = trial.batch_max);
+    /// Names the strategy and its guard.
+    pub(crate) fn strategy_label(&self) -> Text {
+        if self.has_guard(Guard::None) {
+            self.trial.strategy.as_str().into()
+        } else {
+            format!("{} + {}", self.trial.strategy, self.trial.guard).into()
         }
-        if trial.booking == Booking::Async {
-            label = text!("row-async", row = label);
+    }
+
+    /// Adds the booking mode to `label`, unless it is the default.
+    pub(crate) fn with_booking(&self, label: Text) -> Text {
+        match self.trial.booking {
+            Booking::Async => text!("row-async", row = label),
+            Booking::Sync => label,
         }
-        label
     }
 
     /// Names the row's fault and its injection point, if it has a fault.
     pub(crate) fn fault_label(&self) -> Option<Text> {
         let recorded = self.trial.fault.as_deref()?;
         Some(match self.scenario_id() {
-            Some(id) => text!("fault-at-point", fault = id.fault, point = id.point),
+            Some(id) => text!(
+                "fault-at-point",
+                fault = by_id::fault(id.fault),
+                point = by_id::point(id.point)
+            ),
             None => recorded.into(),
         })
     }
 
-    /// Describes the response to the request that the fault interrupted, and the reason for it.
+    /// Explains a fault scenario's result. If that differs from the prediction, returns the
+    /// journal's note instead, which has the server's response or the error.
     pub(crate) fn fault_explanation(&self) -> Text {
-        let note = self.fault_note.as_deref().unwrap_or_default();
-
-        // The journal records `RESPONSE: REASON`, or an error if the scenario could not run.
-        if let Some(scenario) = &self.scenario
-            && let Some(response) = note.strip_suffix(&format!(": {}", scenario.why))
-            && let Some(reason) = by_id::scenario_reason(&scenario.name)
-        {
-            return text!("fault-explanation", response = response, reason = reason);
-        }
-        note.into()
+        self.scenario
+            .as_ref()
+            .filter(|_| self.expectation() == Expectation::Met)
+            .and_then(|scenario| by_id::scenario_reason(&scenario.name))
+            .unwrap_or_else(|| {
+                text!(
+                    "fault-journal-note",
+                    note = self.fault_note.as_deref().unwrap_or_default()
+                )
+            })
     }
 }

@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
-use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId, Timeline};
+use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId};
 use super::files::StoredJournal;
+use super::timeline::Timeline;
 use super::value::Value;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
 use crate::harness::bench::figure::{self, Figure};
-use crate::harness::bench::journal;
+use crate::harness::bench::journal::{self, Event, What};
 use crate::harness::bench::plan::{CONTROL, Trial};
 use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
@@ -62,6 +63,9 @@ pub struct Row {
     pub(crate) descriptions: BTreeMap<&'static str, Text>,
     #[serde(skip)]
     pub(super) damaged_journals: Vec<String>,
+    /// The number of service processes that the load was spread over.
+    #[serde(skip)]
+    pub(crate) processes: usize,
     #[serde(skip)]
     throughput_by_block: BTreeMap<u16, f64>,
     /// Units sold (y) by elapsed seconds (x), in the middle block.
@@ -187,6 +191,7 @@ impl Row {
             fault_note: first.fault().map(String::from),
             scenario: first.cell().cloned(),
             timeline: Timeline::of(first),
+            processes: count_processes(first),
             throughput_by_block: throughputs.collect(),
             sales_curve: middle
                 .sold_over_time()
@@ -346,6 +351,16 @@ fn is_meaningful(metric: &Figure, trial: &Trial) -> bool {
             .iter()
             .all(|latency| latency.name != metric.name),
     }
+}
+
+/// Counts the service processes, each of which is sampled once before the first phase.
+fn count_processes(history: &Seen) -> usize {
+    history
+        .events
+        .iter()
+        .take_while(|Event(_, _, what)| !matches!(what, What::Phase(_)))
+        .filter(|Event(_, by, what)| by == "flashlock" && matches!(what, What::Work(_)))
+        .count()
 }
 
 fn has_oversold(history: &Seen) -> bool {

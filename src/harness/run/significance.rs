@@ -37,6 +37,16 @@ impl Run {
         Ok(ratio.significant_difference(self.noise_factor()))
     }
 
+    /// Estimates the smallest relative difference that would be significant, for a pair of
+    /// configurations that is as noisy as the A/A run.
+    pub(crate) fn detectable_difference(&self) -> Option<f64> {
+        let (_, ratio) = self
+            .band()
+            .filter(|(row, _)| row.trials >= RANKED_BLOCKS_MIN)?;
+        let [low, _] = ratio.interval?;
+        Some(self.noise_factor()? * ratio.value / low - 1.0)
+    }
+
     /// Returns whether the throughput of `row` is significantly higher than that of `other`.
     pub(crate) fn is_faster(&self, row: &Row, other: &Row) -> bool {
         self.throughput_difference(row, other) == Ok(Some(Difference::Higher))

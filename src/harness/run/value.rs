@@ -33,6 +33,15 @@ impl Value {
         })
     }
 
+    /// Formats the value with half the width of its interval, as in `1,250 ±4%`.
+    pub(crate) fn with_margin(self) -> String {
+        let value = format_number(self.value);
+        match self.interval {
+            Some([low, high]) => format!("{value} ±{:.0}%", 50.0 * (high - low) / self.value),
+            None => value,
+        }
+    }
+
     pub(crate) fn without_interval(value: f64) -> Self {
         Self {
             value,
@@ -113,19 +122,41 @@ impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&format_number(self.value))?;
         if let Some([low, high]) = self.interval {
-            write!(f, " [{}, {}]", format_number(low), format_number(high))?;
+            write!(f, " [{}–{}]", format_number(low), format_number(high))?;
         }
         Ok(())
     }
 }
 
-/// Formats a number with up to two decimals; larger numbers get fewer.
+/// Formats a number with up to two decimals; larger numbers get fewer, and integers none.
 pub(crate) fn format_number(value: f64) -> String {
     match value {
         f64::INFINITY => "∞".to_string(),
-        100.0.. => format!("{value:.0}"),
+        100.0.. => group_thousands(format!("{value:.0}")),
+        _ if value.fract() == 0.0 => format!("{value:.0}"),
         10.0.. => format!("{value:.1}"),
-        0.0 => "0".to_string(),
+
         _ => format!("{value:.2}"),
+    }
+}
+
+fn group_thousands(mut digits: String) -> String {
+    for position in (1..digits.len().saturating_sub(2)).rev().step_by(3) {
+        digits.insert(position, ',');
+    }
+    digits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_rounded_and_grouped() {
+        let formatted = [0.0, 0.126, 3.0, 12.34, 999.0, 999.9, 1_234_567.0].map(format_number);
+        assert_eq!(
+            formatted,
+            ["0", "0.13", "3", "12.3", "999", "1,000", "1,234,567"]
+        );
     }
 }

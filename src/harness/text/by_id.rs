@@ -33,6 +33,21 @@ pub(crate) fn durability(class: &str) -> Text {
     find(format!("durability-{class}")).unwrap_or_else(|| class.into())
 }
 
+/// Returns the label of a fault, which defaults to its name.
+pub(crate) fn fault(name: &str) -> Text {
+    find(format!("fault-{name}")).unwrap_or_else(|| name.into())
+}
+
+/// Returns the label of an injection point, which defaults to its name.
+pub(crate) fn point(name: &str) -> Text {
+    find(format!("point-{name}")).unwrap_or_else(|| name.into())
+}
+
+/// Returns the label of a server, which defaults to its name.
+pub(crate) fn server(name: &str) -> Text {
+    find(format!("server-{name}")).unwrap_or_else(|| name.into())
+}
+
 /// Returns the reason for the expected result of the fault scenario `FAULT.STRATEGY.GUARD.POINT`.
 ///
 /// Many scenarios share a reason, so the key is the longest prefix of

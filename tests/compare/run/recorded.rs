@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{Finished, flashlock, report_json};
+use super::{Finished, check_schema, flashlock, report_json};
 
 /// A comparison of `redis-set-nx` with and without fencing, with one block and three faults.
 struct Recorded(TempDir);
@@ -35,6 +35,27 @@ impl Recorded {
     /// Runs a command with the run directory as its last argument.
     fn command(&self, arguments: &[&str]) -> Finished {
         flashlock(&[arguments, &[self.0.path().to_str().unwrap()]].concat())
+    }
+
+    /// Replaces text in every file of the run.
+    fn replace(&self, from: &str, to: &str) {
+        for file in fs::read_dir(self.0.path()).unwrap().map(Result::unwrap) {
+            let content = fs::read_to_string(file.path()).unwrap();
+            fs::write(file.path(), content.replace(from, to)).unwrap();
+        }
+    }
+
+    /// Returns the content of each chart that `report.md` embeds.
+    fn charts(&self) -> Vec<String> {
+        self.read("report.md")
+            .lines()
+            .filter_map(|line| {
+                line.strip_prefix("![")?
+                    .strip_suffix(')')?
+                    .rsplit_once("](")
+            })
+            .map(|(_, path)| self.read(path))
+            .collect()
     }
 
     fn json(&self) -> Value {
@@ -130,4 +151,106 @@ fn an_unknown_server_in_the_requirements_is_an_error() {
         output.contains("sale.toml") && output.contains("unknown server"),
         "{output}"
     );
+}
+
+#[test]
+fn only_verbose_output_has_the_full_tables() {
+    let run = Recorded::new();
+    let summary = run.command(&["report"]).output;
+    let verbose = run.command(&["report", "--verbose"]).output;
+
+    let setup = "PostgreSQL 15, 2 service processes, 4 clients, 2 cores";
+    assert!(summary.contains(setup), "{summary}");
+    assert!(summary.contains("safe, stalls 10 s"), "{summary}");
+    assert!(!summary.contains("Results by invariant"));
+    assert!(verbose.contains("Results by invariant") && verbose.ends_with(&summary));
+}
+
+#[test]
+fn timelines_show_whether_the_stale_write_was_accepted() {
+    let run = Recorded::new();
+    run.command(&["report"]);
+    let charts = run.charts();
+
+    let unfenced = charts
+        .iter()
+        .find(|svg| svg.contains("<title>redis-set-nx:"))
+        .unwrap();
+    assert!(unfenced.contains("Reads stock 19") && unfenced.contains("Lease expires"));
+    assert!(unfenced.contains("accepted: 16 → 18") && !unfenced.contains("rejected"));
+
+    let fenced = charts
+        .iter()
+        .find(|svg| svg.contains("<title>redis-set-nx + fence:"))
+        .unwrap();
+    assert!(fenced.contains("Stale write rejected") && !fenced.contains("accepted"));
+}
+
+#[test]
+fn every_link_in_the_page_has_a_target() {
+    let run = Recorded::new();
+    run.command(&["report"]);
+    let html = run.read("report.html");
+
+    assert!(html.contains("href=\"#timeline-2"));
+    for link in html.split("href=\"#").skip(1) {
+        let (anchor, _) = link.split_once('"').unwrap();
+        assert_eq!(
+            html.matches(&format!(" id=\"{anchor}\"")).count(),
+            1,
+            "{anchor}"
+        );
+    }
+}
+
+#[test]
+fn text_from_paths_and_journals_is_escaped() {
+    let run = Recorded::new();
+    run.replace(r#""guard":"fence""#, r#""guard":"=<u>|\n[x](y)""#);
+    run.replace("holder_pause", "<u>");
+    run.command(&["report"]);
+
+    let markdown = run.read("report.md");
+    let outside_code: String = markdown.split("```").step_by(2).collect();
+    assert!(markdown.contains(r"=&lt;u>\| \[x\](y)"), "{markdown}");
+    for output in [run.read("report.html"), outside_code, run.charts().concat()] {
+        assert!(
+            output.contains("&lt;u") && !output.contains("<u>"),
+            "{output}"
+        );
+    }
+
+    let csv = run.read("report.csv");
+    assert!(csv.contains(",'=<u>") && !csv.contains(",="), "{csv}");
+}
+
+#[test]
+fn findings_and_chart_legends_are_translated() {
+    let run = Recorded::new();
+    run.replace(r#""batch_max":1,"#, r#""batch_max":8,"#);
+    run.command(&["report", "--lang", "zh"]);
+
+    assert!(run.read("report.md").contains("库存 20 件，却售出 43 件"));
+    let charts = run.charts().concat();
+    assert!(
+        charts.contains("批量 8") && !charts.contains("batch"),
+        "{charts}"
+    );
+}
+
+#[test]
+fn the_schema_accepts_added_fields() {
+    let mut report = Recorded::new().json();
+    for object in [
+        "",
+        "/validity",
+        "/results/0",
+        "/results/0/safety",
+        "/results/0/durability",
+        "/results/0/selling_rate_per_s",
+    ] {
+        report.pointer_mut(object).unwrap()["added"] = json!([true]);
+    }
+    let schema = serde_json::from_str(include_str!("../../../docs/report.schema.json")).unwrap();
+    check_schema(schema, &report, "report.json");
 }

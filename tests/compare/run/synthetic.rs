@@ -5,9 +5,11 @@ use std::path::Path;
 use flashlock::bench::journal::{Answer, Call, Cell, Event, Phase, What};
 use flashlock::bench::plan::Trial;
 use flashlock::report::{Language, Options, Outcome, report};
+use flashlock::strategy::StrategyKind;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
+use strum::IntoEnumIterator;
 use tempfile::TempDir;
 
 use super::{Finished, flashlock, report_json};
@@ -299,14 +301,14 @@ fn a_slowdown_is_found_and_noise_is_not() {
     let Finished { code, output } = against(&ten_blocks(5.0, 2), &[limit]);
     assert_eq!(code, Some(0), "{output}");
     assert!(
-        output.contains("not told apart")
-            && !output.contains("worse ")
-            && !output.contains("improved "),
+        output.contains("no significant difference")
+            && !output.contains("worse")
+            && !output.contains("improved"),
         "{output}"
     );
     let Finished { code, output } = against(&ten_blocks(6.0, 3), &[limit]);
     assert_eq!(code, Some(4), "{output}");
-    assert!(output.contains("worse "), "{output}");
+    assert!(output.contains("worse"), "{output}");
     assert_eq!(against(&ten_blocks(6.0, 3), &[]).code, Some(0));
 
     // A metric that only the baseline has breaches the limit.
@@ -454,6 +456,41 @@ fn a_missing_point_of_a_sweep_leaves_its_cell_empty() {
     assert!(markdown.contains("|redis-lua|–|200|"), "{markdown}");
 }
 
+#[test]
+fn the_summary_says_when_to_choose_a_faster_strategy() {
+    let markdown = report_with(&[]).markdown;
+    assert!(markdown.contains("Recommended: db-conditional-update"));
+    assert!(markdown.contains("orders/s, use redis-lua"), "{markdown}");
+    assert!(!markdown.contains("Orders/s, batched"));
+}
+
+#[test]
+fn the_summary_of_a_large_run_fits_one_screen() {
+    let dir = ten_blocks(0.5, 1);
+    for strategy in StrategyKind::iter().filter(|kind| *kind != StrategyKind::NoLock) {
+        for guard in ["none", "lease", "fence"] {
+            let sale = Sale::sold_out(strategy.into()).with_guard(guard);
+            sale.write(dir.path());
+            sale.with_fault("holder_pause").write(dir.path());
+            Sale {
+                batch_max: 64,
+                ..sale
+            }
+            .write(dir.path());
+        }
+    }
+
+    for (lang, batched) in [("en", " batched"), ("zh", "批量")] {
+        let output = flashlock(&["report", dir.path().to_str().unwrap(), "--lang", lang]).output;
+        let width = output.lines().map(textwrap::core::display_width).max();
+        assert!(
+            output.lines().count() <= 50 && width <= Some(100),
+            "{output}"
+        );
+        assert!(output.contains(batched), "{output}");
+    }
+}
+
 /// Runs `flashlock advise --json` on the run in `dir`, with `requirements` in TOML.
 fn advise(dir: &Path, requirements: &str) -> Value {
     let file = dir.join("requirements.toml");
@@ -498,7 +535,7 @@ fn report_with(replacements: &[(&str, &str)]) -> Report {
 fn unreliable_measurements_are_not_ranked() {
     let Report { markdown, .. } = report_with(&[]);
     assert!(
-        markdown.contains(" faster ") && !markdown.contains("not told apart from"),
+        markdown.contains("| faster ") && !markdown.contains("no significant difference"),
         "{markdown}"
     );
 
@@ -513,7 +550,7 @@ fn unreliable_measurements_are_not_ranked() {
     );
     let Report { json, markdown, .. } = report_with(&[begin, end]);
     assert!(
-        markdown.contains(" client-bound ") && !markdown.contains(" faster "),
+        markdown.contains(" client-bound ") && !markdown.contains("| faster "),
         "{markdown}"
     );
     assert_eq!(json["validity"]["client_bound"][0], "db-conditional-update");
@@ -522,7 +559,7 @@ fn unreliable_measurements_are_not_ranked() {
     let Report { json, markdown, .. } = report_with(&[(r#""rate":null"#, r#""rate":100.0"#)]);
     assert!(json["results"][0]["selling_rate_per_s"].is_null(), "{json}");
     assert!(
-        markdown.contains("How long do buyers wait?") && !markdown.contains("Which sells faster?"),
+        markdown.contains("### Latency") && !markdown.contains("Throughput ratio"),
         "{markdown}"
     );
 

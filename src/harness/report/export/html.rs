@@ -1,53 +1,100 @@
-//! Renders `report.html`, a self-contained page with inline charts.
+//! Renders `report.html`, a self-contained page with inline styles, script and charts.
 
-use minijinja::{Value, context};
+use minijinja::{Environment, Value, context};
 
 use super::svg;
-use crate::harness::report::document::{Cell, Document, Section};
-use crate::harness::text::Language;
+use crate::harness::report::document::{Cell, Chapter, Chart, Document, Section, Summary, Table};
+use crate::harness::text::{Language, Text, text};
+
+/// Converts the parts of a document into template values in one language.
+#[derive(Clone, Copy)]
+struct Page(Language);
 
 pub(in crate::harness::report) fn render(document: &Document, language: Language) -> String {
-    let lang = language.tag();
-    let title = document.title.render(language);
-    let sections: Vec<_> = document
-        .sections
+    let page = Page(language);
+    let chapters: Value = document
+        .chapters
         .iter()
-        .map(|section| section_context(section, language))
+        .map(|chapter| page.chapter(chapter))
         .collect();
-    minijinja::render!(include_str!("page.html"), lang, title, sections)
+    let context = context! {
+        lang => language.tag(),
+        title => page.text(&document.title),
+        summary => page.summary(&document.summary),
+        chapters,
+        styles => [include_str!("html/page.css"), svg::STYLE].concat(),
+        script => include_str!("html/page.js"),
+    };
+
+    // The `.html` suffix turns on automatic escaping.
+    Environment::new()
+        .render_named_str("page.html", include_str!("html/page.html"), context)
+        .expect("the embedded template is valid")
 }
 
-fn section_context(section: &Section, language: Language) -> Value {
-    let title = section.title.render(language);
-    let note = section.note.render(language);
-    let chart = section
-        .chart
-        .as_ref()
-        .map(|chart| svg::render(chart, language))
-        .unwrap_or_default();
+impl Page {
+    fn text(self, text: &Text) -> String {
+        text.render(self.0)
+    }
 
-    let table = &section.table;
-    let headings: Vec<_> = table
-        .headings
-        .iter()
-        .map(|text| text.render(language))
-        .collect();
-    let rows: Vec<Vec<_>> = table
-        .rows
-        .iter()
-        .map(|row| {
-            row.iter()
-                .map(|cell| cell_context(cell, language))
-                .collect()
-        })
-        .collect();
+    fn texts(self, texts: &[Text]) -> Value {
+        texts.iter().map(|text| self.text(text)).collect()
+    }
 
-    context! { title, note, chart, headings, rows }
-}
+    fn summary(self, summary: &Summary) -> Value {
+        context! {
+            title => self.text(&text!("chapter-summary")),
+            setup => self.text(&summary.setup),
+            headline => self.text(&summary.headline),
+            reasons => self.texts(&summary.reasons),
+            chart => summary.chart.as_ref().map(|chart| self.chart(chart)),
+            table => self.table(&summary.table),
+            notes => self.texts(&summary.notes),
+        }
+    }
 
-fn cell_context(cell: &Cell, language: Language) -> Value {
-    context! {
-        text => cell.render(language),
-        is_failure => matches!(cell, Cell::Failure(_)),
+    fn chapter(self, chapter: &Chapter) -> Value {
+        let sections: Value = chapter
+            .sections
+            .iter()
+            .map(|section| self.section(section))
+            .collect();
+        context! { anchor => chapter.anchor, title => self.text(&chapter.title), sections }
+    }
+
+    fn section(self, section: &Section) -> Value {
+        context! {
+            title => self.text(&section.title),
+            note => self.text(&section.note),
+            chart => section.chart.as_ref().map(|chart| self.chart(chart)),
+            table => self.table(&section.table),
+            command => section.command.as_ref().map(|command| self.text(command)),
+            visibility => section.visibility,
+        }
+    }
+
+    fn chart(self, chart: &Chart) -> Value {
+        context! { id => chart.id, svg => Value::from_safe_string(svg::inline(chart, self.0)) }
+    }
+
+    fn table(self, table: &Table) -> Value {
+        let rows: Vec<Value> = table
+            .rows
+            .iter()
+            .map(|row| row.iter().map(|cell| self.cell(cell)).collect())
+            .collect();
+        context! { headings => self.texts(&table.headings), rows }
+    }
+
+    fn cell(self, cell: &Cell) -> Value {
+        let text = cell.render(self.0);
+        match cell {
+            Cell::Missing => context! { text, class => "missing" },
+            Cell::Number(value) | Cell::Rate { value, .. } => {
+                context! { text, class => "number", value => value.value.min(f64::MAX) }
+            }
+            Cell::Text(_) => context! { text, class => "text" },
+            Cell::Status { status, link, .. } => context! { text, class => status, link },
+        }
     }
 }

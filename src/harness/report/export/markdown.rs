@@ -1,18 +1,102 @@
-//! Renders `report.md`, which has no charts.
+//! Renders `report.md`, which embeds the chart files.
 
 use comfy_table::presets::ASCII_MARKDOWN;
 
-use super::text_table;
-use crate::harness::report::document::Document;
-use crate::harness::text::Language;
+use crate::harness::report::document::{Cell, Chart, Document, Section, Table};
+use crate::harness::text::{Language, Text};
+
+/// A document as a list of blocks, which blank lines will separate.
+struct Markdown {
+    language: Language,
+    blocks: Vec<String>,
+}
 
 pub(in crate::harness::report) fn render(document: &Document, language: Language) -> String {
-    let mut markdown = format!("# {}\n\n", document.title.render(language));
-    for section in &document.sections {
-        let title = section.title.render(language);
-        let note = section.note.render(language);
-        let table = text_table(&section.table, ASCII_MARKDOWN, language);
-        markdown += &format!("## {title}\n\n{note}\n\n{table}\n\n");
+    let mut markdown = Markdown {
+        language,
+        blocks: Vec::new(),
+    };
+    let summary = &document.summary;
+    markdown.text("# ", &document.title);
+    markdown.text("", &summary.setup);
+    markdown.text("## ", &summary.headline);
+    for reason in &summary.reasons {
+        markdown.text("", reason);
     }
-    markdown
+    markdown.chart(summary.chart.as_ref());
+    markdown.table(&summary.table);
+    for note in &summary.notes {
+        markdown.text("- ", note);
+    }
+
+    for chapter in &document.chapters {
+        markdown.text("## ", &chapter.title);
+        for section in chapter.listed_sections() {
+            markdown.section(section);
+        }
+    }
+    markdown.blocks.join("\n\n") + "\n"
+}
+
+impl Markdown {
+    fn section(&mut self, section: &Section) {
+        self.text("### ", &section.title);
+        self.text("", &section.note);
+        self.chart(section.chart.as_ref());
+        self.table(&section.table);
+        if let Some(command) = &section.command {
+            // A rendered text has no line breaks, so it cannot close the code block.
+            self.blocks.push(format!("```sh\n{command}\n```"));
+        }
+    }
+
+    fn text(&mut self, prefix: &str, text: &Text) {
+        if *text != Text::EMPTY {
+            self.blocks
+                .push(prefix.to_string() + &escape(&text.render(self.language)));
+        }
+    }
+
+    fn chart(&mut self, chart: Option<&Chart>) {
+        if let Some(chart) = chart {
+            let title = escape(&chart.title.render(self.language));
+            self.blocks.push(format!("![{title}]({})", chart.path()));
+        }
+    }
+
+    fn table(&mut self, table: &Table) {
+        if table.rows.is_empty() {
+            return;
+        }
+
+        let mut output = comfy_table::Table::new();
+        output.load_preset(ASCII_MARKDOWN);
+        output.set_header(
+            table
+                .headings
+                .iter()
+                .map(|text| escape(&text.render(self.language))),
+        );
+        for row in &table.rows {
+            output.add_row(row.iter().map(|cell| match cell {
+                Cell::Number(value) => value.to_string(),
+                _ => escape(&cell.render(self.language)),
+            }));
+        }
+        self.blocks.push(output.to_string());
+    }
+}
+
+/// Escapes the characters that could start HTML, a link, a code span or another table cell.
+fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        match character {
+            '<' => escaped += "&lt;",
+            '&' => escaped += "&amp;",
+            '\\' | '|' | '[' | ']' | '`' | '*' => escaped.extend(['\\', character]),
+            _ => escaped.push(character),
+        }
+    }
+    escaped
 }

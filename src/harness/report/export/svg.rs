@@ -1,16 +1,108 @@
-//! Renders charts as inline SVG. Their colours come from the CSS classes in `page.html`.
+//! Renders charts as SVG, with light and dark themes.
 
+mod bars;
 mod lines;
-mod timelines;
+mod timeline;
 
-use crate::harness::report::document::Chart;
-use crate::harness::text::Language;
+use std::ops::Range;
 
-const WIDTH: f64 = 640.0;
+use minijinja::HtmlEscape;
 
-pub(super) fn render(chart: &Chart, language: Language) -> String {
-    match chart {
-        Chart::Lines(chart) => lines::render(chart, language),
-        Chart::Timelines(timelines) => timelines::render(timelines, language),
+use crate::harness::report::document::{Chart, Plot};
+use crate::harness::text::{Language, Text};
+
+pub(super) const STYLE: &str = include_str!("svg/chart.css");
+
+/// A drawing in progress. The `class` of each element refers to [`STYLE`].
+struct Canvas {
+    width: f64,
+    height: f64,
+    language: Language,
+    elements: String,
+}
+
+/// Renders a chart for a page that already includes [`STYLE`].
+pub(super) fn inline(chart: &Chart, language: Language) -> String {
+    render(chart, "", language)
+}
+
+/// Renders a chart as a self-contained file.
+pub(in crate::harness::report) fn file(chart: &Chart, language: Language) -> String {
+    render(chart, &format!("<style>{STYLE}</style>\n"), language)
+}
+
+fn render(chart: &Chart, style: &str, language: Language) -> String {
+    let Canvas {
+        width,
+        height,
+        elements,
+        ..
+    } = match &chart.plot {
+        Plot::Bars(bars) => bars::draw(&chart.title, bars, language),
+        Plot::Lines(lines) => lines::draw(lines, language),
+        Plot::Timeline(timeline) => timeline::draw(timeline, language),
+    };
+    format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' class='chart' role='img' width='{width}' \
+         height='{height}' viewBox='0 0 {width} {height}'>\n\
+         <title>{}</title>\n{style}{elements}</svg>\n",
+        HtmlEscape(&chart.title.render(language))
+    )
+}
+
+impl Canvas {
+    fn new(width: f64, height: f64, language: Language) -> Self {
+        Self {
+            width,
+            height,
+            language,
+            elements: String::new(),
+        }
     }
+
+    /// Draws one line of text, vertically centred on `y`.
+    fn text(&mut self, class: &str, x: f64, y: f64, text: &Text) {
+        self.elements += &format!(
+            "<text class='{class}' x='{x:.1}' y='{y:.1}' dy='.35em'>{}</text>\n",
+            HtmlEscape(&text.render(self.language))
+        );
+    }
+
+    fn rectangle(&mut self, class: &str, x: Range<f64>, y: Range<f64>) {
+        self.elements += &format!(
+            "<rect class='{class}' x='{:.1}' y='{:.1}' width='{:.1}' height='{:.1}' rx='2'/>\n",
+            x.start,
+            y.start,
+            x.end - x.start,
+            y.end - y.start
+        );
+    }
+
+    /// Draws a line through `[x, y]` points.
+    fn line(&mut self, class: &str, points: impl IntoIterator<Item = [f64; 2]>) {
+        let points: Vec<_> = points
+            .into_iter()
+            .map(|[x, y]| format!("{x:.1},{y:.1}"))
+            .collect();
+        self.elements += &format!(
+            "<polyline class='{class}' points='{}'/>\n",
+            points.join(" ")
+        );
+    }
+}
+
+/// Returns axis ticks from zero to `max`, in at most five steps of 1, 2 or 5 times a power of ten.
+fn ticks(max: f64) -> impl Iterator<Item = f64> {
+    let power = 10_f64.powf((max / 5.0).log10().floor());
+    let step = [1.0, 2.0, 5.0, 10.0]
+        .into_iter()
+        .map(|factor| factor * power)
+        .find(|step| max / step <= 5.0)
+        .unwrap_or(max);
+
+    // Rounding keeps floating-point error out of the labels.
+    (0..=5)
+        .map(move |index| f64::from(index) * step)
+        .filter(move |tick| *tick <= max)
+        .map(|tick| (tick * 1e6).round() / 1e6)
 }

@@ -1,22 +1,126 @@
-//! Renders a section for the terminal, without its chart.
+//! Renders the summary and the full tables for the terminal.
 
 use comfy_table::ContentArrangement;
 
-use super::text_table;
-use crate::harness::report::document::Section;
-use crate::harness::text::Language;
+use crate::harness::report::document::{Cell, Document, Section, Summary, Table};
+use crate::harness::text::{Language, Text, text};
 
 /// A `comfy_table` preset whose only border is a rule under the headings.
 const BORDERS: &str = "     ──            ";
-const WIDTH: u16 = 160;
+const WIDTH: u16 = 100;
+const FULL_TABLE_WIDTH: u16 = 160;
+/// With the path of the report and the blank line before it, the output has at most 50 lines.
+const SUMMARY_LINES_MAX: usize = 48;
+const BAR_WIDTH: f64 = 8.0;
 
-pub(in crate::harness::report) fn render(section: &Section, language: Language) -> String {
-    let title = section.title.render(language);
-    let note = section.note.render(language);
+/// Renders the summary on one screen, omitting the last rows of its table if necessary.
+pub(in crate::harness::report) fn summary(summary: &Summary, language: Language) -> String {
+    let mut shown = summary.table.rows.len();
+    loop {
+        let output = summary_with_rows(summary, shown, language);
+        if shown == 0 || output.lines().count() <= SUMMARY_LINES_MAX {
+            return output;
+        }
+        shown -= 1;
+    }
+}
 
-    let mut table = text_table(&section.table, BORDERS, language);
+fn summary_with_rows(summary: &Summary, shown: usize, language: Language) -> String {
+    let mut output = paragraph(&summary.setup, "", language) + "\n";
+    output += &paragraph(&summary.headline, "", language);
+    for reason in &summary.reasons {
+        output += &paragraph(reason, "  ", language);
+    }
+
+    let (rows, omitted) = summary.table.rows.split_at(shown);
+    output += &table(&summary.table.headings, rows, WIDTH, language);
+    if !omitted.is_empty() {
+        output += &paragraph(
+            &text!("summary-omitted", count = omitted.len()),
+            "",
+            language,
+        );
+    }
+
+    if !summary.notes.is_empty() {
+        output.push('\n');
+    }
+    for note in &summary.notes {
+        output += &paragraph(note, "", language);
+    }
+    output
+}
+
+/// Renders every section except those that are only a chart.
+pub(in crate::harness::report) fn details(document: &Document, language: Language) -> String {
+    let mut output = String::new();
+    for chapter in &document.chapters {
+        let sections: Vec<_> = chapter
+            .listed_sections()
+            .filter(|part| part.chart.is_none() || !part.table.rows.is_empty())
+            .map(|part| section(part, language))
+            .collect();
+        if !sections.is_empty() {
+            output += &format!(
+                "== {} ==\n\n{}\n",
+                chapter.title.render(language),
+                sections.join("\n")
+            );
+        }
+    }
+    output
+}
+
+pub(in crate::harness::report) fn section(section: &Section, language: Language) -> String {
+    let Table { headings, rows } = &section.table;
+    let mut output = paragraph(&section.title, "", language);
+    output += &paragraph(&section.note, "", language);
+    output += &table(headings, rows, FULL_TABLE_WIDTH, language);
+    if let Some(command) = &section.command {
+        output += &format!("\n  {command}\n");
+    }
+    output
+}
+
+fn paragraph(text: &Text, indent: &str, language: Language) -> String {
+    if *text == Text::EMPTY {
+        return String::new();
+    }
+    let options = textwrap::Options::new(WIDTH.into())
+        .initial_indent(indent)
+        .subsequent_indent("  ")
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::fill(&text.render(language), options) + "\n"
+}
+
+fn table(headings: &[Text], rows: &[Vec<Cell>], width: u16, language: Language) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+
+    let mut table = comfy_table::Table::new();
+    table.load_preset(BORDERS);
     table.set_content_arrangement(ContentArrangement::Dynamic);
-    table.set_width(WIDTH);
+    table.set_width(width);
+    table.set_header(headings.iter().map(|text| text.render(language)));
+    for row in rows {
+        table.add_row(row.iter().map(|content| cell(content, language)));
+    }
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 1));
+    }
+    format!("\n{}\n", table.trim_fmt())
+}
 
-    format!("{title}\n{note}\n\n{table}\n")
+fn cell(cell: &Cell, language: Language) -> String {
+    let text = cell.render(language);
+    match cell {
+        Cell::Rate {
+            bar: Some(length), ..
+        } => format!(
+            "{text:<11} {}",
+            "█".repeat((length * BAR_WIDTH).round().max(1.0) as usize)
+        ),
+        _ => text,
+    }
 }

@@ -1,9 +1,8 @@
 //! The sections on a run's validity, its environment and how to reproduce it.
 
-use std::path::Path;
-
 use serde_json::Value as Json;
 
+use super::shell_word;
 use crate::domain::activity::Guard;
 use crate::harness::report::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
@@ -12,8 +11,16 @@ use crate::harness::text::{Text, by_id, text};
 /// The field of a fault plan that holds the positional arguments of `flashlock faults`.
 const POSITIONAL_FIELD: &str = "only";
 
-/// Reports the control, the A/A ratio, and anything that disturbed the measurements.
-pub(super) fn validity(run: &Run) -> Section {
+/// Describes the method, with the control, the A/A ratio and anything that disturbed the run.
+pub(super) fn method(run: &Run) -> Section {
+    if run.results.is_empty() {
+        return Section::new(
+            text!("validity-title"),
+            text!("method-faults"),
+            Table::default(),
+        );
+    }
+
     let control = run
         .results
         .iter()
@@ -42,7 +49,19 @@ pub(super) fn validity(run: &Run) -> Section {
         vec![Cell::Text(text!("validity-disturbed")), disturbed],
     ];
     let table = Table::new([Text::EMPTY], rows);
-    Section::new(text!("validity-title"), text!("validity-note"), table)
+    let mut note = vec![text!("validity-note")];
+    if !run.faults.is_empty() {
+        note.push(text!("method-faults"));
+    }
+    Section::new(text!("validity-title"), Text::Sentences(note), table)
+}
+
+pub(super) fn limitations() -> Section {
+    Section::new(
+        text!("limitations-title"),
+        text!("limitations-note"),
+        Table::default(),
+    )
 }
 
 fn results_where(run: &Run, predicate: fn(&Row) -> bool) -> Cell {
@@ -82,13 +101,8 @@ pub(super) fn environment(run: &Run) -> Section {
 }
 
 /// Lists the commands that repeat the run or analyse it again.
-pub(super) fn reproduction(run: &Run, dir: &Path) -> Section {
-    let dir = dir.display();
-    let subcommand = if run.results.is_empty() && run.curves.is_empty() {
-        "faults"
-    } else {
-        "compare"
-    };
+pub(super) fn reproduction(run: &Run, dir: &str) -> Section {
+    let subcommand = subcommand(run);
     let arguments: Vec<_> = plan_fields(run)
         .filter_map(|(name, value)| to_argument(name, value))
         .collect();
@@ -104,6 +118,15 @@ pub(super) fn reproduction(run: &Run, dir: &Path) -> Section {
     Section::new(text!("reproduce-title"), Text::EMPTY, table)
 }
 
+/// Returns the subcommand that recorded the run.
+pub(super) fn subcommand(run: &Run) -> &'static str {
+    if run.plan.get(POSITIONAL_FIELD).is_some() {
+        "faults"
+    } else {
+        "compare"
+    }
+}
+
 fn command_row(purpose: Text, arguments: String) -> Vec<Cell> {
     vec![
         Cell::Text(purpose),
@@ -117,29 +140,30 @@ fn plan_fields(run: &Run) -> impl Iterator<Item = (&String, &Json)> {
 
 /// Converts a field of `plan.json` back into a command-line argument, unless it is unset.
 fn to_argument(name: &str, value: &Json) -> Option<String> {
-    let flag = format!("--{}", name.replace('_', "-"));
+    let flag = format!("--{}", shell_word(&name.replace('_', "-")));
     match value {
         Json::Null | Json::Bool(false) => None,
         Json::Bool(true) => Some(flag),
-        Json::Number(_) | Json::String(_) => Some(format!("{flag} {}", unquoted(value))),
+        Json::Number(_) | Json::String(_) => Some(format!("{flag} {}", argument_value(value))),
         Json::Array(values) if values.is_empty() => None,
         Json::Array(values) if name == POSITIONAL_FIELD => Some(join(values, " ")),
         Json::Array(values) => Some(format!("{flag} {}", join(values, ","))),
         // The only object in a plan is the value of `--vary`.
         Json::Object(_) => {
             let values = join(value["values"].as_array()?, ",");
-            Some(format!("{flag} {}={values}", unquoted(&value["name"])))
+            Some(format!(
+                "{flag} {}={values}",
+                argument_value(&value["name"])
+            ))
         }
     }
 }
 
 fn join(values: &[Json], separator: &str) -> String {
-    let values: Vec<_> = values.iter().map(unquoted).collect();
+    let values: Vec<_> = values.iter().map(argument_value).collect();
     values.join(separator)
 }
 
-fn unquoted(value: &Json) -> String {
-    value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_string)
+fn argument_value(value: &Json) -> String {
+    value.as_str().map_or_else(|| value.to_string(), shell_word)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::bench::figure::{ANSWERS, COST, Figure, LATENCY, SPEED};
-use crate::harness::report::document::{Cell, Chart, LineChart, MISSING, Section, Series, Table};
+use crate::harness::report::document::{Cell, LineChart, MISSING, Plot, Section, Series, Table};
 use crate::harness::run::{
     Difference, Incomparable, Point, Row, Run, TYPICAL_LOAD_PERCENT, format_number,
 };
@@ -12,14 +12,23 @@ use crate::harness::text::{Text, by_id, text};
 /// The number of distinguishable line styles in a chart.
 const SERIES_MAX: usize = 16;
 
-/// Reports closed-loop throughput, with a chart of units sold over time.
+/// Reports closed-loop throughput.
 pub(super) fn throughput(rows: &[&Row]) -> Section {
+    Section::new(
+        text!("throughput-title"),
+        text!("throughput-note"),
+        metrics_table(SPEED, rows),
+    )
+}
+
+/// Charts the units sold over time.
+pub(super) fn sales(rows: &[&Row]) -> Section {
     let series = rows
         .iter()
         .filter(|row| !row.trial.is_twin && !row.is_unguarded_lock())
         .take(SERIES_MAX)
         .map(|row| Series {
-            name: row.name.clone(),
+            name: row.label(),
             points: row.sales_curve.clone(),
         });
     let chart = LineChart {
@@ -28,9 +37,8 @@ pub(super) fn throughput(rows: &[&Row]) -> Section {
         series: series.collect(),
     };
 
-    let table = metrics_table(SPEED, rows);
-    Section::new(text!("throughput-title"), text!("throughput-note"), table)
-        .with_chart(Chart::Lines(chart))
+    Section::new(text!("sales-title"), text!("sales-note"), Table::default())
+        .with_chart("sales", Plot::Lines(chart))
 }
 
 /// Reports latency under open-loop load at a fixed arrival rate.
@@ -75,7 +83,7 @@ pub(super) fn ranking(run: &Run, rows: &[&Row]) -> Option<Section> {
     Some(Section::new(
         text!("ranking-title"),
         text!("ranking-note", reference = reference.label()),
-        Table::new([text!("ranking-ratio"), Text::EMPTY], rows),
+        Table::new([text!("ranking-ratio"), text!("result")], rows),
     ))
 }
 
@@ -125,7 +133,7 @@ pub(super) fn capacity(run: &Run) -> Option<Section> {
         .iter()
         .filter_map(|row| run.under_load(row, TYPICAL_LOAD_PERCENT))
         .map(|row| Series {
-            name: row.trial.strategy.clone(),
+            name: row.configuration_label(),
             points: row.latency_curve.clone(),
         });
     let chart = LineChart {
@@ -134,8 +142,8 @@ pub(super) fn capacity(run: &Run) -> Option<Section> {
         series: series.collect(),
     };
 
-    let section = Section::new(text!("latency-title"), text!("capacity-note"), table);
-    Some(section.with_chart(Chart::Lines(chart)))
+    let section = Section::new(text!("capacity-title"), text!("capacity-note"), table);
+    Some(section.with_chart("latency", Plot::Lines(chart)))
 }
 
 fn capacity_row(run: &Run, row: &Row, load_percents: &BTreeSet<u8>) -> Vec<Cell> {
@@ -168,8 +176,9 @@ pub(super) fn sweep(run: &Run) -> Option<Section> {
 
     let mut table_rows = Vec::new();
     let mut series = Vec::new();
-    for (name, rows) in by_configuration {
-        let mut cells = vec![Cell::Text(rows[0].configuration_label())];
+    for rows in by_configuration.into_values() {
+        let name = rows[0].configuration_label();
+        let mut cells = vec![Cell::Text(name.clone())];
         for &value in &values {
             let row = rows.iter().find(|row| swept_value(row) == Some(value));
             cells.push(Cell::value(row.and_then(|row| row.throughput())));
@@ -185,11 +194,14 @@ pub(super) fn sweep(run: &Run) -> Option<Section> {
         text!("sweep-note", parameter = parameter.as_str()),
         Table::new(values.into_iter().map(Text::from), table_rows),
     );
-    Some(section.with_chart(Chart::Lines(LineChart {
-        x_label: parameter.as_str().into(),
-        y_label: text!("sweep-y-axis"),
-        series,
-    })))
+    Some(section.with_chart(
+        "sweep",
+        Plot::Lines(LineChart {
+            x_label: parameter.as_str().into(),
+            y_label: text!("sweep-y-axis"),
+            series,
+        }),
+    ))
 }
 
 fn swept_value(row: &Row) -> Option<f64> {
@@ -206,7 +218,7 @@ fn sweep_point(row: &Row) -> Option<Point> {
 /// Shows the latencies of an open-loop row at `percentiles`, in milliseconds.
 ///
 /// If the last percentile has too few samples, the highest one with enough replaces it.
-pub(super) fn latency_cell(row: &Row, percentiles: &[u8]) -> Cell {
+fn latency_cell(row: &Row, percentiles: &[u8]) -> Cell {
     if row.trial.rate.is_none() {
         return Cell::Missing;
     }

@@ -1,23 +1,21 @@
-//! The sections on invariants and fault scenarios.
-
-use std::path::Path;
+//! The sections on invariants.
 
 use crate::domain::activity::Guard;
 use crate::harness::bench::check::{CHECKS, Finding, Verdict};
-use crate::harness::report::document::{Cell, Chart, NamedTimeline, Section, Table};
-use crate::harness::run::{Expectation, FaultVerdict, NO_OVERSELLING, Row, Run};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::report::document::{Cell, Section, Status, Table};
+use crate::harness::run::{Expectation, NO_OVERSELLING, Outcome, Row, Run};
+use crate::harness::text::{by_id, text};
 
 /// Describes every violation, including the control's, except in fault scenarios that went as
 /// predicted. Returns `None` if there are none.
-pub(super) fn violations(run: &Run, dir: &Path) -> Option<Section> {
+pub(super) fn violations(run: &Run, dir: &str) -> Option<Section> {
     let mut rows = Vec::new();
     for row in all_rows(run).filter(|row| row.expectation() != Expectation::Met) {
         for (&id, finding) in &row.checks {
             if finding.verdict == Verdict::Violated {
                 rows.push(vec![
                     Cell::Text(row.label()),
-                    Cell::text(id),
+                    Cell::Text(by_id::invariant_with_id(id)),
                     Cell::Text(row.descriptions[id].clone()),
                 ]);
             }
@@ -27,106 +25,35 @@ pub(super) fn violations(run: &Run, dir: &Path) -> Option<Section> {
         return None;
     }
 
-    Some(Section::new(
-        text!("violations-title"),
-        text!("violations-note", dir = dir.display().to_string()),
-        Table::new([Text::EMPTY; 2], rows),
-    ))
-}
-
-/// Lists the result of each fault scenario, with its timeline.
-pub(super) fn faults(scenarios: &[Row]) -> Section {
-    let as_expected = scenarios
-        .iter()
-        .filter(|row| row.expectation() == Expectation::Met)
-        .count();
-    let note = text!("faults-note", count = as_expected, total = scenarios.len());
-
-    let headings = [
-        text!("faults-verdict"),
-        Text::EMPTY,
-        text!("faults-explanation"),
-        text!("fence-rejections"),
-        text!("faults-throughput"),
-        text!("faults-recovery"),
-    ];
-    let table = Table::new(headings, scenarios.iter().map(fault_row));
-
-    let timelines = scenarios.iter().filter_map(|row| {
-        Some(NamedTimeline {
-            name: row.name.clone(),
-            timeline: row.timeline.clone()?,
-        })
-    });
-    Section::new(text!("faults-title"), note, table)
-        .with_chart(Chart::Timelines(timelines.collect()))
-}
-
-fn fault_row(row: &Row) -> Vec<Cell> {
-    let name = match &row.scenario {
-        Some(scenario) => Cell::text(&*scenario.name),
-        None => Cell::Text(row.label()),
-    };
-    let observed = row.observed_verdict();
-    let verdict = match observed {
-        FaultVerdict::Ok | FaultVerdict::Unknown => Cell::Text(verdict_label(observed)),
-        FaultVerdict::Violated | FaultVerdict::Oversold { .. } => {
-            Cell::Failure(verdict_label(observed))
-        }
-    };
-    let expectation = match row.expectation() {
-        Expectation::Met => Cell::Text(text!("faults-as-expected")),
-        Expectation::SlowRecovery => Cell::Failure(text!("faults-slow-recovery")),
-        Expectation::WrongResult => Cell::Failure(text!(
-            "faults-wrong-result",
-            expected = verdict_label(row.expected_verdict())
-        )),
-        Expectation::Undecided => Cell::Text(text!("faults-undecided")),
-    };
-
-    vec![
-        name,
-        verdict,
-        expectation,
-        Cell::Text(row.fault_explanation()),
-        Cell::value(row.metric("refused_by_fence")),
-        Cell::value(row.metric("selling_rate_during")),
-        Cell::value(row.metric("recovery_ms")),
-    ]
-}
-
-fn verdict_label(verdict: FaultVerdict) -> Text {
-    match verdict {
-        FaultVerdict::Ok => text!("verdict-ok"),
-        FaultVerdict::Unknown => text!("verdict-unknown"),
-        FaultVerdict::Violated => text!("verdict-violated"),
-        FaultVerdict::Oversold { units } => text!("verdict-violated-count", count = units),
-    }
+    let table = Table::new(
+        [text!("violations-invariant"), text!("violations-evidence")],
+        rows,
+    );
+    let mut section = Section::new(text!("violations-title"), text!("violations-note"), table);
+    section.command = Some(format!("flashlock check {dir}").into());
+    // In a run that passed, these are only the control's expected violations.
+    Some(if run.outcome == Outcome::Held {
+        section.collapsed()
+    } else {
+        section
+    })
 }
 
 /// Tabulates the verdict on every invariant for every row.
 pub(super) fn invariants(run: &Run) -> Section {
-    let definitions = CHECKS.iter().map(|check| {
-        text!(
-            "invariants-definition",
-            id = check.id,
-            statement = by_id::invariant(check.id)
-        )
-    });
-    let note = text!(
-        "invariants-note",
-        definitions = Text::Clauses(definitions.collect())
-    );
-
     let control = all_rows(run).find(|row| row.validates_load());
     let rows = all_rows(run)
         .filter(|row| is_listed(row))
         .map(|row| invariants_row(row, control));
     let headings = CHECKS
         .iter()
-        .map(|check| check.id.into())
+        .map(|check| by_id::invariant_with_id(check.id))
         .chain([text!("fence-rejections")]);
-    Section::new(text!("invariants-title"), note, Table::new(headings, rows))
+    Section::new(
+        text!("invariants-title"),
+        text!("invariants-note"),
+        Table::new(headings, rows),
+    )
 }
 
 /// Capacity, latency and sweep trials are numerous, so they are listed only if they did not pass.
@@ -161,10 +88,13 @@ fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
 
 fn finding_cell(finding: &Finding) -> Cell {
     match finding.verdict {
-        Verdict::Ok => Cell::Text(text!("verdict-ok")),
-        Verdict::NotTried => Cell::Text(text!("verdict-not-tested")),
-        Verdict::Unknown => Cell::Text(text!("verdict-unknown")),
-        Verdict::Violated => Cell::Failure(text!("verdict-violated-count", count = finding.count)),
+        Verdict::Ok => Cell::status(Status::Good, text!("verdict-ok")),
+        Verdict::NotTried => Cell::Text(text!("verdict-not-applicable")),
+        Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
+        Verdict::Violated => Cell::status(
+            Status::Bad,
+            text!("verdict-violated-count", count = finding.count),
+        ),
     }
 }
 

@@ -20,8 +20,8 @@ use-case-no-lock = demonstrating why concurrency control is needed
 ## Durability classes
 
 durability-fsync = fsync
-durability-second = second
-durability-memory = memory
+durability-second = may lose 1 s
+durability-memory = memory only
 durability-unknown = unknown
 
 ## Fields of plan.json and environment.json. Other fields appear under their own names.
@@ -216,3 +216,59 @@ scenario-zk_leader_kill-lease = Sessions survive the leader election.
 scenario-zk_node_deleted = The holder overwrites the stock from a stale read.
 scenario-zk_node_deleted-lease = The holder notices the loss only at its next renewal.
 scenario-zk_node_deleted-fence = Fencing rejects the write, because a newer holder exists.
+
+## Servers
+
+server-postgres = PostgreSQL
+server-mariadb = MariaDB
+server-sqlite = SQLite
+server-redis = Redis
+server-redlock = 5 × Redis
+server-zookeeper = ZooKeeper
+server-etcd = etcd
+
+## Faults
+
+fault-clock_step = Lock server clock jumps
+fault-clock_step_minority = One node's clock jumps
+fault-clock_step_service = Service clock jumps
+fault-constant_token = Seeded bug (constant token), paused
+fault-db_restart = Database restarts
+fault-db_slow = Database slows down
+fault-evict = Redis evicts keys
+fault-holder_kill = Process is killed
+fault-holder_pause = Process pauses
+fault-lock_blackhole = Lock server is unreachable
+fault-long_pause = Process outlasts its reservation
+fault-long_work = Slow work
+fault-long_work_unrenewed = Slow work without renewal
+fault-node_hang = Redis node hangs
+fault-read_before_lock = Seeded bug (read before lock), delayed
+fault-redis_down = Redis goes down
+fault-redis_empty = Redis loses all keys
+fault-redis_failover = Redis fails over
+fault-redis_failover_stale = Redis fails over to a stale replica
+fault-redis_kill_aof_tail = Redis loses its AOF tail
+fault-redlock_amnesia = 3 of 5 nodes lose their data
+fault-redlock_majority = 3 of 5 nodes crash
+fault-redlock_minority = 2 of 5 nodes crash
+fault-release_before_commit = Seeded bug (early release), delayed
+fault-renewal_fail_once = One renewal fails
+fault-reply_drop = Response is lost
+fault-script_flush = Redis loses its scripts
+fault-zk_leader_kill = ZooKeeper leader crashes
+fault-zk_node_deleted = Lock znode is deleted
+
+## Injection points
+
+point-admit = during the reservation
+point-book = before the order insert
+point-close = during a cancellation
+point-commit = before COMMIT
+point-committed = after COMMIT
+point-grant = during the lock grant
+point-grant_of_three = during three nodes' grants
+point-look = during the pre-check
+point-read = after the read
+point-release = during the release
+point-write = before the write

@@ -1,6 +1,12 @@
 ### Messages that the code names with the `text!` macro.
 
-report-title = Ways to sell, compared
+report-title = Flash-sale strategy comparison
+chapter-summary = Summary
+chapter-safety = Safety
+chapter-timelines = Timelines
+chapter-performance = Performance
+chapter-decision = Decision table
+chapter-method = Method and limitations
 
 ## Punctuation
 
@@ -11,24 +17,26 @@ separator-sentences = {" "}
 ## Shared labels
 
 client-bound = client-bound
+labelled = { $label }: { $content }
+result = Result
 count-of-total = { $count } of { $total }
 damaged-journals = Truncated or damaged journals: { $files }.
 qualified = { $name } ({ $qualifier })
 abbreviated = { $shown } and { $count } more
-durability = an answer survives
-fence-rejections = refused by the fence
-not-significant = not told apart
-sold-out-heading = sold out
-void-trials = { $count } lost a server
+durability = Durability
+fence-rejections = Writes rejected by fencing
+not-significant = no significant difference
+sold-out-heading = Trials sold out
+void-trials = { $count } excluded after a server crash
 
 ## Row names. Each message adds one qualifier to $row.
 
 row-batch = { $row }, batch { $size }
 row-async = { $row }, async
-row-repeat = { $row } (again)
-row-ramp = { $row }, stairs
-row-fault = { $row }, { $fault }
-row-unpaid = { $row }, unpaid
+row-repeat = { $row } (A/A)
+row-ramp = { $row }, ramp
+row-fault = { $row }: { $fault }
+row-unpaid = { $row }, order expiry
 
 ## Outcomes and verdicts
 
@@ -37,118 +45,169 @@ outcome-violated = Failed: a strategy violated an invariant under load, or a fau
 outcome-unknown = Inconclusive: a check lacked data, or a fault could not be confirmed.
 outcome-not-valid = Invalid: the control did not oversell in every trial, so this load may not expose races.
 verdict-ok = ok
-verdict-not-tested = not tried
+verdict-safe = safe
+verdict-oversold = oversold by { $units }
+verdict-can-oversell = can oversell
+verdict-not-applicable = n/a
+verdict-not-tested = no fault tested
 verdict-unproven = not proven
-verdict-unknown = unknown
-verdict-violated = violated
-verdict-violated-count = violated({ $count })
+verdict-unknown = inconclusive
+verdict-violated = violation
+verdict-violated-count = violated ({ $count })
 
 ## Recommendation
 
-summary-title = What should I choose?
 summary-partial = Partial report: the run did not finish, so nothing is ranked
-summary-quick-profile = A quick run: take standard before a decision.
-summary-recommendation = Take { $row }: { $reasons }.
-summary-under-load = in a crowd
-summary-under-faults = under faults
-summary-throughput = orders/s
-summary-latency = p50 / p99 ms at 70 %
-summary-cpu = CPU µs per order
-summary-fairness = fairness
-summary-recovery = s to recover
-summary-servers = to operate as well
-summary-safe = holds
-summary-survived = holds in { $count } of { $total }
-summary-oversold = oversells { $units }
+summary-partial-advice = These results cover only the finished trials. Repeat the run before you decide.
+summary-recommendation = Recommended: { $row }
+summary-no-recommendation = No recommendation
+summary-none-faster = No safe strategy was significantly faster.
+summary-fewest-servers = Every safe strategy that was significantly faster needs more servers.
+summary-not-compared = Where this run could not compare throughput, the simpler strategy won.
+summary-faster = Above { $limit } orders/s, use { $row }, which reached { $rate }.
+summary-spikes = For spikes above { $limit } orders/s, use { $row } with async booking. It accepted { $rate } purchases/s, which are only as durable as Redis until they are booked.
+summary-lock = If you need a lock outside the database, use { $row }.
+summary-faults = Some scenarios are meant to oversell: they use a lock without fencing, or a seeded bug.
+summary-problems = Failed or inconclusive: { $rows }.
+summary-unbatched = Orders/s, unbatched
+summary-batched = Orders/s, batched
+summary-pause = Paused process
+summary-servers = Needs
+summary-chart = { $metric }, with 95% confidence intervals
+summary-fencing = Without a fencing token, { $count } of { $total } locks oversold when the holder paused past its lease.
+summary-control = Control: no-lock sold up to { $sold } of { $stock } units, so this load does expose races.
+summary-weak-control = Control: no-lock oversold in only { $count } of { $total } trials.
+summary-precision = Precision: differences above about { $percent }% are significant. The A/A ratio was { $ratio }.
+summary-no-precision = Precision: the run has too few blocks to test differences in throughput.
+summary-stall = Stalls are derived from the default settings, for a pause before the stock write. In the worst case, a pause just before COMMIT, every strategy { $stall }.
+summary-omitted = Rows omitted: { $count }. Use --verbose to see all results.
+summary-path = Full report: { $path }
+setup-processes = { $count } service processes
+setup-clients = { $count } clients
+setup-rate = { $rate } buyers/s
+setup-cores = { $count } cores
+chart-recommended = recommended
+chart-unsafe = unsafe
+totals-safe = Safe scenarios
+totals-violated = Violations
+totals-unknown = Inconclusive
 
 ## Decision table
 
-decision-title = As the textbooks compare them
-decision-note = All but the last column is from this run.
-decision-throughput = concurrency: orders/s
-decision-consistency = consistency
-decision-reliability = reliability: faults survived
-decision-complexity = complexity: commands beside the database
-decision-use-case = where it fits
-decision-safe-under-faults = holds, also under faults
-decision-safe-under-load = holds in a crowd
+decision-note = Consistency, throughput and CPU time are measured. Stalls are derived from the service's defaults, and use cases are general guidance. Locks appear with their guard, which protects against a holder whose lease has expired.
+decision-throughput = Orders/s
+decision-consistency = Consistency
+decision-reliability = Reliability: pause before write
+decision-servers = Servers to operate
+decision-cpu = CPU per order (µs)
+decision-use-case = Suitable for
+stalls-title = Worst stalls and the settings that bound them
+stalls-note = How long a paused service process blocks other buyers. These bounds are derived from the service's defaults, not measured. MySQL has no idle transaction timeout, so its row locks last until the connection closes.
+stalls-before-write = Pause before the write
+stalls-worst = Pause before COMMIT (worst case)
+stall-none = no stall
+stall-bounded = stalls { $seconds } s
+stall-unbounded = stalls until the process resumes
 
 ## Safety
 
-violations-title = What was violated?
-violations-note = In the trial where it was worst. `flashlock check { $dir }` shows the events.
-invariants-title = Which promises?
-invariants-note = { $definitions }.
-invariants-definition = { $id }: { $statement }
-fault-at-point = { $fault } at its { $point }
-fault-explanation = { $response }: { $reason }
-faults-title = What if something breaks?
-faults-note = { $count } of { $total } as expected. A buyer stops at a point of its purchase, and something breaks. Rivals buy, wait or are kept out; then it is put right. violated(n): n units too many were sold. `flashlock faults NAME` plays a cell again.
-faults-verdict = verdict
-faults-explanation = what the server said to the buyer, and why
-faults-throughput = orders/s meanwhile
-faults-recovery = ms until the next order
-faults-as-expected = as expected
-faults-slow-recovery = UNEXPECTED: too long without a sale
-faults-wrong-result = UNEXPECTED: not { $expected }
-faults-undecided = unknown: the fault did not land
-timelines-title = Faults over time
-timelines-legend = Each cell over time: the fault in grey, who has the lock as bars, orders as ticks
+violations-title = Violations
+violations-note = Each entry describes the worst trial. The control is expected here, and predicted violations under faults are left out. The command below prints the events.
+violations-invariant = Invariant
+violations-evidence = Evidence
+invariants-title = Results by invariant
+invariants-note = The worst verdict of any trial. An invariant does not apply (n/a) if nothing in the trial could have violated it.
+fault-at-point = { $fault } { $point }
+fault-journal-note = The journal notes: "{ $note }".
+faults-title = All fault scenarios
+faults-note = Each scenario interrupts one request with a fault while other clients keep buying. "+ fence" adds a fencing token to a lock, and a dash marks a combination that was not run. In the HTML report, a result opens its timeline.
+faults-predictions = { $count } of { $total } fault scenarios went as predicted.
+faults-details-note = Scenarios use short faults and their own lease settings, so these times do not predict stalls in production.
+faults-predicted = Predicted
+faults-explanation = Explanation
+faults-throughput = Orders/s during the fault
+faults-recovery = Time to next order (ms)
+faults-slow-recovery = but slow to recover
+faults-wrong-result = not as predicted
+consequence-safe = Nothing was oversold, and all invariants held.
+consequence-unknown = The fault was not confirmed, or a check lacked data.
+consequence-violated = Nothing was oversold, but another invariant was violated.
+consequence-oversold = As a result, sales exceeded the stock by { $units }.
+timeline-time = Time (ms)
+timeline-victim = Process A (interrupted)
+timeline-rival = Process B
+timeline-acquire = Locks
+timeline-acquire-token = Locks, token { $token }
+timeline-expiry = Lease expires
+timeline-fault-start = Fault begins
+timeline-fault-end = Fault ends
+timeline-read = Reads stock { $stock }
+timeline-write = Writes stock { $before } → { $after }
+timeline-accepted = ✗ Stale write accepted: { $before } → { $after }
+timeline-rejected = ✓ Stale write rejected
+timeline-legend = Bars are leases as their holders see them. Time is not to scale.
+timeline-inferred = Steps without a time are inferred from the journal.
 
 ## Performance
 
-throughput-title = How fast is it?
-throughput-note = Geometric means over blocks, with 95 % intervals. A row that did not always sell out has no figure.
-throughput-x-axis = seconds since the first click
-throughput-y-axis = units sold, in one block
-ranking-title = Which sells faster?
-ranking-note = Selling rate as a multiple of { $reference }'s in the same block. A difference has to be larger than what that may differ from itself.
-ranking-ratio = times as fast
-ranking-repeat = itself
+throughput-title = Throughput
+throughput-note = Geometric means with 95% confidence intervals, under closed-loop load. A configuration that did not always sell out has no throughput.
+sales-title = Units sold over time
+sales-note = One trial of each configuration.
+throughput-x-axis = Seconds since the first request
+throughput-y-axis = Units sold
+ranking-title = Significance of the differences
+ranking-note = Throughput relative to { $reference }, paired by block. A difference is significant if its whole interval lies beyond the noise of the A/A run.
+ranking-ratio = Throughput ratio
+ranking-repeat = A/A run
 ranking-not-sold-out = did not always sell out
-ranking-different-durability = another durability
+ranking-different-durability = different durability
 ranking-too-few-blocks = too few blocks
 ranking-faster = faster
 ranking-slower = slower
-latency-title = How long do buyers wait?
-latency-note = { $rate } buyers came each second, whatever the answers. From when a buyer was due until the answer that tells of the order. With 100 samples beyond a quantile, or not at all.
-latency-client-bound = CLIENT-BOUND: buyers were sent late.
-capacity-note = Capacity is the highest rate at which 99 of 100 buyers wait 250 ms at most and the queue does not grow. Beside it p50 / p90 / p99 in ms at a share of that, from when a buyer was due. With too few samples for p99, the highest quantile that has enough. The chart is at 70 %.
-capacity-heading = orders/s at most
-capacity-x-axis = percent of buyers
-capacity-y-axis = ms waited at most
-sweep-title = What changes it?
-sweep-note = Orders a second until it is sold out, over { $parameter }. All else is the same.
-sweep-y-axis = orders/s until sold out
-cost-title = What does an order cost?
-cost-note = Work for each order until it is sold out, and answers that decide nothing. Geometric means over blocks with 95 % intervals.
+latency-title = Latency
+latency-note = Open-loop load of { $rate } buyers/s. Latency runs from a request's scheduled start to its order confirmation. A percentile is shown only if 100 samples lie above it.
+latency-client-bound = The load generator sent requests late, which inflates some results.
+capacity-title = Capacity and latency
+capacity-note = Capacity is the highest arrival rate at which p99 latency stays within 250 ms and the queue does not grow. The other columns give p50 / p90 / p99 in ms at fractions of that rate; if p99 has too few samples, a lower percentile is labelled. The chart shows 70% of capacity.
+capacity-heading = Capacity (orders/s)
+capacity-x-axis = Percentile
+capacity-y-axis = Latency (ms)
+sweep-title = Parameter sweep
+sweep-note = Orders per second at each value of { $parameter }, with all other settings unchanged.
+sweep-y-axis = Orders/s
+cost-title = CPU and I/O per order
+cost-note = Resources per order until sell-out, with 95% confidence intervals. Response counts are totals over all trials.
 controls-title = Controls
-controls-note = They have no lock. If they oversell, this load finds what is unsafe.
+controls-note = The control has no lock. It must oversell, to show that the load exposes races.
 
 ## Method
 
-validity-title = Can this run carry a decision?
-validity-note = A decision needs a control that oversold, and a first strategy that is about as fast in both of its sales.
-validity-control = sales without a lock that oversold
-validity-a-a-ratio = the first strategy: second sale / first sale
-validity-blocks = blocks
-validity-client-bound = limited by the buyers themselves
-validity-disturbed = lost a server
+validity-title = Method
+validity-note = A block runs each configuration once, in random order. The first strategy runs twice (an A/A run) to measure noise. Safe configurations are ranked by fewest extra servers, then by significant differences in throughput; ties go to the simplest.
+method-faults = In a fault scenario, a proxy holds one request at a chosen step while the fault is injected. The scenario counts only if an independent observation confirms the fault.
+limitations-title = Limitations
+limitations-note = The load generator and the service share one machine, by default with all servers, so ratios carry over to production better than absolute rates. "Safe" means that no invariant was violated under the load and faults of this run; it is not a proof. Closed-loop trials report no latency, because coordinated omission would hide stalls.
+validity-control = Control trials that oversold
+validity-a-a-ratio = A/A throughput ratio
+validity-blocks = Blocks completed
+validity-client-bound = Limited by the load generator
+validity-disturbed = Affected by a server crash
 validity-none = none
-environment-title = Where did it run?
-environment-note = As it was asked for, and as machine and servers said themselves.
-reproduce-title = How do I repeat it?
-reproduce-run = the same run
-reproduce-report = this report
-reproduce-check = the events behind a verdict
-reproduce-advise = a choice for other requirements
+environment-title = Environment
+environment-note = The run's options, and the settings that the machine and the servers reported.
+reproduce-title = Commands to reproduce this report
+reproduce-run = Repeat the run
+reproduce-report = Rebuild the report
+reproduce-check = Show the events behind a violation
+reproduce-advise = Get advice for your requirements
 
 ## Comparison with a baseline
 
-baseline-title = How does it compare with the baseline?
-baseline-note = Each figure as a multiple of the baseline's. A difference has to be larger than what a strategy differs from itself in either run.
-baseline-metric = figure
-baseline-ratio = times
+baseline-title = Comparison with the baseline
+baseline-note = Each metric relative to the baseline. A change is significant if it exceeds the A/A noise of both runs.
+baseline-metric = Metric
+baseline-ratio = Ratio
 baseline-improved = improved
 baseline-worse = worse
 

@@ -216,3 +216,59 @@ scenario-zk_leader_kill-lease = 会话在领导者选举后仍然有效。
 scenario-zk_node_deleted = 持锁者用过期的读取结果覆盖了库存。
 scenario-zk_node_deleted-lease = 持锁者到下一次续期时才发现锁已丢失。
 scenario-zk_node_deleted-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+
+## Servers
+
+server-postgres = PostgreSQL
+server-mariadb = MariaDB
+server-sqlite = SQLite
+server-redis = Redis
+server-redlock = 5 × Redis
+server-zookeeper = ZooKeeper
+server-etcd = etcd
+
+## Faults
+
+fault-clock_step = 锁服务器时钟跳变
+fault-clock_step_minority = 单个节点时钟跳变
+fault-clock_step_service = 服务时钟跳变
+fault-constant_token = 植入缺陷：令牌不变
+fault-db_restart = 数据库重启
+fault-db_slow = 数据库变慢
+fault-evict = Redis 淘汰键
+fault-holder_kill = 进程被终止
+fault-holder_pause = 进程暂停
+fault-lock_blackhole = 锁服务器不可达
+fault-long_pause = 进程长时间暂停
+fault-long_work = 临界区耗时过长
+fault-long_work_unrenewed = 耗时过长且不续期
+fault-node_hang = Redis 节点无响应
+fault-read_before_lock = 植入缺陷：先读后加锁
+fault-redis_down = Redis 宕机
+fault-redis_empty = Redis 数据全部丢失
+fault-redis_failover = Redis 故障转移
+fault-redis_failover_stale = Redis 切换到落后的副本
+fault-redis_kill_aof_tail = Redis 丢失 AOF 末尾
+fault-redlock_amnesia = 五个节点中三个丢失数据
+fault-redlock_majority = 五个节点中三个崩溃
+fault-redlock_minority = 五个节点中两个崩溃
+fault-release_before_commit = 植入缺陷：提前释放锁
+fault-renewal_fail_once = 一次续期失败
+fault-reply_drop = 响应丢失
+fault-script_flush = Redis 脚本缓存丢失
+fault-zk_leader_kill = ZooKeeper 领导者崩溃
+fault-zk_node_deleted = 锁节点被删除
+
+## Injection points
+
+point-admit = 预扣时
+point-book = 插入订单前
+point-close = 取消订单时
+point-commit = COMMIT 前
+point-committed = COMMIT 后
+point-grant = 加锁时
+point-grant_of_three = 三个节点加锁时
+point-look = 预检查时
+point-read = 读库存后
+point-release = 释放锁时
+point-write = 写库存前

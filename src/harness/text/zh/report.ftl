@@ -1,6 +1,12 @@
 ### Messages that the code names with the `text!` macro.
 
-report-title = 限量抢购方案对比
+report-title = 秒杀并发控制策略对比
+chapter-summary = 摘要
+chapter-safety = 安全性
+chapter-timelines = 时间线
+chapter-performance = 性能
+chapter-decision = 选型表
+chapter-method = 方法与局限
 
 ## Punctuation
 
@@ -10,25 +16,27 @@ separator-sentences = {""}
 
 ## Shared labels
 
-client-bound = 受买家端限制
+client-bound = 受压测客户端限制
+labelled = { $label }：{ $content }
+result = 结果
 count-of-total = { $count } / { $total }
 damaged-journals = 以下日志被截断或已损坏：{ $files }。
 qualified = { $name }（{ $qualifier }）
 abbreviated = { $shown } 及另外 { $count } 项
-durability = 应答持久性
-fence-rejections = 被防护令牌拒绝
-not-significant = 无法区分
+durability = 持久性
+fence-rejections = 防护令牌拒绝的写入
+not-significant = 无显著差异
 sold-out-heading = 售罄次数
-void-trials = { $count } 次有服务器退出
+void-trials = { $count } 次因服务器崩溃被排除
 
 ## Row names. Each message adds one qualifier to $row.
 
 row-batch = { $row }，批量 { $size }
 row-async = { $row }，异步
-row-repeat = { $row }（重复）
-row-ramp = { $row }，阶梯
-row-fault = { $row }, { $fault }
-row-unpaid = { $row }，未付款
+row-repeat = { $row }（A/A）
+row-ramp = { $row }，阶梯加压
+row-fault = { $row }：{ $fault }
+row-unpaid = { $row }，订单超时
 
 ## Outcomes and verdicts
 
@@ -36,119 +44,170 @@ outcome-held = 通过：除对照组和故障场景中的预期结果外，没�
 outcome-violated = 失败：有策略在负载下违反了不变量，或有故障场景的结果不符合预期。
 outcome-unknown = 无法判定：部分检查缺少数据，或故障未能确认生效。
 outcome-not-valid = 无效：对照组并非每次都超卖，该负载可能无法暴露竞态条件。
-verdict-ok = 成立
-verdict-not-tested = 未测试
+verdict-ok = 通过
+verdict-safe = 安全
+verdict-oversold = 超卖 { $units } 件
+verdict-can-oversell = 可能超卖
+verdict-not-applicable = 不适用
+verdict-not-tested = 未做故障测试
 verdict-unproven = 未证明
-verdict-unknown = 未知
-verdict-violated = 违反
-verdict-violated-count = 违反({ $count })
+verdict-unknown = 无法判定
+verdict-violated = 违反不变量
+verdict-violated-count = 违反（{ $count }）
 
 ## Recommendation
 
-summary-title = 该选哪种方案？
 summary-partial = 部分报告：运行未完成，因此不作排名
-summary-quick-profile = 这是快速运行：做决定前请用 standard 再跑一次。
-summary-recommendation = 建议选用 { $row }：{ $reasons }。
-summary-under-load = 人群抢购时
-summary-under-faults = 故障下
-summary-throughput = 单/秒
-summary-latency = 70 % 负载 p50 / p99 毫秒
-summary-cpu = 每单 CPU µs
-summary-fairness = 公平性
-summary-recovery = 恢复秒数
-summary-servers = 另需运维
-summary-safe = 成立
-summary-survived = { $count } / { $total } 项成立
-summary-oversold = 超卖 { $units }
+summary-partial-advice = 以下结果仅包含已完成的试验，请重新运行后再做决定。
+summary-recommendation = 推荐：{ $row }
+summary-no-recommendation = 无法给出推荐
+summary-none-faster = 没有其他安全的策略显著快于它。
+summary-fewest-servers = 显著更快的安全策略都需要更多服务器。
+summary-not-compared = 本次运行无法比较所有吞吐量，未能比较的按简单程度排序。
+summary-faster = 若需超过每秒 { $limit } 单，请使用 { $row }（实测每秒 { $rate } 单）。
+summary-spikes = 若峰值超过每秒 { $limit } 单，请使用 { $row } 并开启异步下单：实测每秒受理 { $rate } 单，但落库前的持久性取决于 Redis。
+summary-lock = 若需要独立于数据库的锁，请使用 { $row }。
+summary-faults = 部分场景本就应当超卖：它们使用了没有防护令牌的锁，或植入了缺陷。
+summary-problems = 失败或无法判定：{ $rows }。
+summary-unbatched = 单/秒（逐单提交）
+summary-batched = 单/秒（批量）
+summary-pause = 进程暂停时
+summary-servers = 依赖
+summary-chart = { $metric }及 95% 置信区间
+summary-fencing = 没有防护令牌（fencing token）时，持锁者暂停至租约过期，{ $total } 种锁中有 { $count } 种发生超卖。
+summary-control = 对照组：库存 { $stock } 件，no-lock 最多售出 { $sold } 件，说明该负载能暴露竞态条件。
+summary-weak-control = 对照组：no-lock 在 { $total } 次试验中仅有 { $count } 次超卖。
+summary-precision = 精度：差异超过约 { $percent }% 才算显著。A/A 比值为 { $ratio }。
+summary-no-precision = 精度：区组太少，无法检验吞吐量差异。
+summary-stall = 阻塞时长由默认配置推导，对应写库存前的暂停。最坏情况是在 COMMIT 前暂停，此时所有策略都会{ $stall }。
+summary-omitted = 已省略 { $count } 行，使用 --verbose 查看全部结果。
+summary-path = 完整报告：{ $path }
+setup-processes = { $count } 个服务进程
+setup-clients = { $count } 个并发客户端
+setup-rate = 每秒 { $rate } 名买家
+setup-cores = { $count } 核
+chart-recommended = 推荐
+chart-unsafe = 不安全
+totals-safe = 安全的场景
+totals-violated = 违反不变量
+totals-unknown = 无法判定
 
 ## Decision table
 
-decision-title = 教科书式对比
-decision-note = 除末列外均来自本次运行。
-decision-throughput = 并发：单/秒
+decision-note = 一致性、吞吐量和 CPU 时间为实测值，阻塞时长由服务的默认配置推导，适用场景为一般性建议。锁名称后是其防护方式，用于防止租约过期的持锁者写入。
+decision-throughput = 单/秒
 decision-consistency = 一致性
-decision-reliability = 可靠性：经受住的故障
-decision-complexity = 复杂度：数据库之外的命令数
+decision-reliability = 可靠性：写入前暂停
+decision-servers = 需运维的服务器
+decision-cpu = 每单 CPU µs
 decision-use-case = 适用场景
-decision-safe-under-faults = 成立，故障下亦然
-decision-safe-under-load = 人群抢购时成立
+stalls-title = 最长阻塞时间及相关配置
+stalls-note = 服务进程暂停时，其他买家被阻塞的时长。这些上限由服务的默认配置推导，并非实测。MySQL 没有空闲事务超时，行锁会保持到连接关闭。
+stalls-before-write = 写入前暂停
+stalls-worst = COMMIT 前暂停（最坏情况）
+stall-none = 不阻塞
+stall-bounded = 阻塞 { $seconds } 秒
+stall-unbounded = 阻塞至进程恢复
 
 ## Safety
 
-violations-title = 违反了什么？
-violations-note = 取最差的一次试验。运行 `flashlock check { $dir }` 可查看相关事件。
-invariants-title = 检查了哪些承诺？
-invariants-note = { $definitions }。
-invariants-definition = { $id }：{ $statement }
-fault-at-point = { $fault }（{ $point } 时）
-fault-explanation = { $response }：{ $reason }
-faults-title = 出故障时会怎样？
-faults-note = { $count } / { $total } 项符合预期。一名买家停在购买的某一步，此时发生故障。其他买家买到、等待或被挡在外面，随后故障恢复。违反(n)：多卖了 n 件。运行 `flashlock faults NAME` 可重放某一格。
-faults-verdict = 结论
-faults-explanation = 服务器对该买家的答复及原因
+violations-title = 违反的不变量
+violations-note = 每项取最严重的一次试验。对照组出现在此属于正常现象，故障场景中符合预期的违反不在此列。下方命令可输出相关事件。
+violations-invariant = 不变量
+violations-evidence = 证据
+invariants-title = 各不变量的检查结果
+invariants-note = 取所有试验中最差的结论。若试验中不存在可能违反某不变量的操作，则标为“不适用”。
+fault-at-point = { $fault }（{ $point }）
+fault-journal-note = 日志记录：“{ $note }”。
+faults-title = 全部故障场景
+faults-note = 每个场景用一种故障打断一个请求，同时其他客户端继续购买。“+ fence”表示锁带有防护令牌，短横线表示未运行该组合。在 HTML 报告中，点击结果可查看时间线。
+faults-predictions = { $total } 个故障场景中有 { $count } 个符合预期。
+faults-details-note = 场景中的故障持续时间较短，且使用单独的租约配置，因此这些时间不代表生产环境的阻塞时长。
+faults-predicted = 预期
+faults-explanation = 说明
 faults-throughput = 故障期间单/秒
-faults-recovery = 到有人买到的毫秒数
-faults-as-expected = 符合预期
-faults-slow-recovery = 不符合预期：太久无人买到
-faults-wrong-result = 不符合预期：不是 { $expected }
-faults-undecided = 未知：故障未生效
-timelines-title = 故障随时间变化
-timelines-legend = 各单元随时间变化：灰色为故障，横条为持锁者，短线为订单
+faults-recovery = 距下一单的毫秒数
+faults-slow-recovery = 但恢复过慢
+faults-wrong-result = 不符合预期
+consequence-safe = 没有超卖，所有不变量均成立。
+consequence-unknown = 故障未能确认生效，或检查缺少数据。
+consequence-violated = 没有超卖，但违反了其他不变量。
+consequence-oversold = 最终超卖 { $units } 件。
+timeline-time = 毫秒
+timeline-victim = 进程 A（被打断）
+timeline-rival = 进程 B
+timeline-acquire = 加锁
+timeline-acquire-token = 加锁，令牌 { $token }
+timeline-expiry = 租约过期
+timeline-fault-start = 故障开始
+timeline-fault-end = 故障结束
+timeline-read = 读到库存 { $stock }
+timeline-write = 写库存 { $before } → { $after }
+timeline-accepted = ✗ 过期写入被接受：{ $before } → { $after }
+timeline-rejected = ✓ 过期写入被拒绝
+timeline-legend = 竖条为持锁者视角下的租约。时间轴不按比例。
+timeline-inferred = 未标时间的步骤由日志推断得出。
 
 ## Performance
 
-throughput-title = 速度如何？
-throughput-note = 各区组的几何平均值，附 95 % 区间。并非每次都售罄的行不给出数值。
-throughput-x-axis = 距首次点击的秒数
-throughput-y-axis = 一个区组内售出件数
-ranking-title = 哪种卖得更快？
-ranking-note = 同一区组内售出速度与 { $reference } 之比。差异必须大于该方案与自身的差异。
-ranking-ratio = 速度倍数
-ranking-repeat = 与自身相比
+throughput-title = 吞吐量
+throughput-note = 闭环负载下的几何平均值及 95% 置信区间。并非每次都售罄的配置不给出吞吐量。
+sales-title = 销量随时间的变化
+sales-note = 每种配置取一次试验。
+throughput-x-axis = 距首个请求的秒数
+throughput-y-axis = 售出件数
+ranking-title = 差异的显著性
+ranking-note = 相对于 { $reference } 的吞吐量，按区组配对。整个置信区间都超出 A/A 测试的噪声范围时，差异才算显著。
+ranking-ratio = 吞吐量比值
+ranking-repeat = A/A 测试
 ranking-not-sold-out = 并非每次售罄
 ranking-different-durability = 持久性等级不同
 ranking-too-few-blocks = 区组太少
 ranking-faster = 更快
 ranking-slower = 更慢
-latency-title = 买家要等多久？
-latency-note = 每秒到来 { $rate } 名买家，不论应答如何。从买家预定时刻到得知订单的应答。分位数之外至少有 100 个样本，否则不给出。
-latency-client-bound = 受买家端限制：买家请求发出过晚。
-capacity-note = 容量指 100 名买家中有 99 名等待不超过 250 毫秒且队列不增长的最高速率。其旁为相应负载比例下从预定时刻算起的 p50 / p90 / p99 毫秒。p99 样本不足时，给出样本足够的最高分位数。图为 70 % 负载。
-capacity-heading = 最高单/秒
-capacity-x-axis = 买家百分比
-capacity-y-axis = 最长等待毫秒
-sweep-title = 受什么影响？
+latency-title = 延迟
+latency-note = 开环负载，每秒 { $rate } 名买家。延迟从请求的计划发送时刻算起，到订单确认为止。仅当某分位数之上有至少 100 个样本时才显示。
+latency-client-bound = 压测客户端未能按时发出请求，部分结果因此偏高。
+capacity-title = 容量与延迟
+capacity-note = 容量指 p99 延迟不超过 250 毫秒且队列不增长的最高到达速率。其余各列为相应负载比例下的 p50 / p90 / p99（毫秒）；p99 样本不足时改用较低的分位数并注明。图中为 70% 负载。
+capacity-heading = 容量（单/秒）
+capacity-x-axis = 百分位
+capacity-y-axis = 延迟（毫秒）
+sweep-title = 参数扫描
 sweep-note = 售罄前每秒订单数随 { $parameter } 的变化。其余条件相同。
-sweep-y-axis = 售罄前单/秒
-cost-title = 一单的成本是多少？
-cost-note = 售罄前每单的工作量，以及没有结果的应答。各区组的几何平均值及 95 % 区间。
+sweep-y-axis = 单/秒
+cost-title = 每单的 CPU 与 I/O 开销
+cost-note = 售罄前每单消耗的资源及 95% 置信区间。响应数为所有试验的总和。
 controls-title = 对照组
-controls-note = 它们没有锁。若它们超卖，说明该负载能发现不安全的方案。
+controls-note = 对照组不加锁。它必须发生超卖，才能说明负载足以暴露竞态条件。
 
 ## Method
 
-validity-title = 本次运行能支撑决定吗？
-validity-note = 做决定需要对照组超卖，且首个方案与自身速度相近。
-validity-control = 无锁售卖中超卖的次数
-validity-a-a-ratio = 首个方案与自身之比
-validity-blocks = 区组
-validity-client-bound = 受买家端限制的行
-validity-disturbed = 有服务器退出的行
+validity-title = 方法
+validity-note = 每个区组以随机顺序将各配置运行一次。首个策略运行两次（A/A 测试）以测量噪声。安全的配置先按额外服务器数量排序，再看吞吐量有无显著差异，持平时选最简单的。
+method-faults = 在故障场景中，代理将一个请求拦在指定步骤，同时注入故障。只有经独立观测确认故障生效，该场景才计入结果。
+limitations-title = 局限
+limitations-note = 压测客户端与服务运行在同一台机器上，默认还包括所有服务器，因此比值比绝对数值更有参考意义。“安全”仅表示在本次的负载和故障下没有违反不变量，并非形式化证明。闭环试验不报告延迟，因为协调遗漏会掩盖阻塞。
+validity-control = 对照组超卖的次数
+validity-a-a-ratio = A/A 吞吐量比值
+validity-blocks = 已完成的区组
+validity-client-bound = 受压测客户端限制
+validity-disturbed = 受服务器崩溃影响
 validity-none = 无
-environment-title = 在哪里运行？
-environment-note = 按要求的选项，以及机器和服务器自己的报告。
-reproduce-title = 如何重复？
-reproduce-run = 同样的运行
-reproduce-report = 本报告
-reproduce-check = 结论背后的事件
-reproduce-advise = 按其他要求选择
+environment-title = 运行环境
+environment-note = 本次运行的选项，以及机器和服务器报告的配置。
+reproduce-title = 复现命令
+reproduce-run = 重新运行
+reproduce-report = 重新生成报告
+reproduce-check = 查看违反不变量的事件
+reproduce-advise = 按需求获取建议
 
 ## Comparison with a baseline
 
-baseline-title = 与基准运行相比如何？
-baseline-note = 各数值与基准之比。差异必须大于两次运行中同一方案与自身的差异。
-baseline-metric = 数值
-baseline-ratio = 倍数
+baseline-title = 与基线对比
+baseline-note = 各指标与基线的比值。变化超出两次运行的 A/A 噪声时才算显著。
+baseline-metric = 指标
+baseline-ratio = 比值
 baseline-improved = 变好
 baseline-worse = 变差
 

@@ -1,21 +1,24 @@
 //! A line chart with linear axes from zero and a two-column legend.
 
-use super::WIDTH;
+use super::{Canvas, ticks};
 use crate::harness::report::document::{LineChart, Series};
 use crate::harness::text::Language;
 
+const WIDTH: f64 = 640.0;
 /// The height of the chart without its legend.
 const HEIGHT: f64 = 300.0;
 const MARGIN_LEFT: f64 = 48.0;
 const MARGIN_RIGHT: f64 = 16.0;
-const MARGIN_TOP: f64 = 16.0;
+const MARGIN_TOP: f64 = 28.0;
 const MARGIN_BOTTOM: f64 = 36.0;
 const LEGEND_COLUMN_WIDTH: f64 = 300.0;
 const LEGEND_ROW_HEIGHT: f64 = 20.0;
-/// The number of colour classes in `page.html`. Further series reuse them with dashed lines.
+/// The number of colour classes in `chart.css`. Further series reuse them with dashed lines.
 const COLOURS: usize = 8;
 /// Longer series are downsampled, because more points would not be visible.
 const POINTS_MAX: usize = 200;
+/// The shortest axis. It avoids a division by zero when all values are zero.
+const AXIS_MIN: f64 = 0.001;
 
 /// Maps data values to SVG coordinates.
 struct Scale {
@@ -27,8 +30,8 @@ impl Scale {
     fn fitting(series: &[Series]) -> Self {
         let points = || series.iter().flat_map(|series| &series.points);
         Self {
-            x_max: points().map(|point| point.x).fold(0.0, f64::max),
-            y_max: points().map(|point| point.y).fold(0.0, f64::max),
+            x_max: points().map(|point| point.x).fold(AXIS_MIN, f64::max),
+            y_max: points().map(|point| point.y).fold(AXIS_MIN, f64::max),
         }
     }
 
@@ -41,81 +44,46 @@ impl Scale {
     }
 }
 
-pub(super) fn render(chart: &LineChart, language: Language) -> String {
+pub(super) fn draw(chart: &LineChart, language: Language) -> Canvas {
     let scale = Scale::fitting(&chart.series);
     let height = HEIGHT + LEGEND_ROW_HEIGHT * chart.series.len().div_ceil(2) as f64;
-
-    let mut svg = format!("<svg viewBox='0 0 {WIDTH} {height}' role='img'>");
-    svg += &format!("<title>{} over {}</title>", chart.y_label, chart.x_label);
-    svg += &axes(chart, &scale, language);
+    let mut canvas = Canvas::new(WIDTH, height, language);
+    draw_axes(&mut canvas, chart, &scale);
 
     for (index, series) in chart.series.iter().enumerate() {
         let dashed = if index < COLOURS { "" } else { " dashed" };
-        let class = format!("line c{}{dashed}", index % COLOURS);
-        svg += &polyline(series, &scale, &class);
-        svg += &legend_entry(&series.name, index, &class);
+        let class = format!("line series-{}{dashed}", index % COLOURS);
+
+        let step = series.points.len().div_ceil(POINTS_MAX).max(1);
+        let points = series
+            .points
+            .iter()
+            .step_by(step)
+            .chain(series.points.last());
+        canvas.line(
+            &class,
+            points.map(|point| [scale.x(point.x), scale.y(point.y)]),
+        );
+
+        let x = MARGIN_LEFT + LEGEND_COLUMN_WIDTH * (index % 2) as f64;
+        let y = HEIGHT + LEGEND_ROW_HEIGHT * ((index / 2) as f64 + 0.5);
+        canvas.line(&class, [[x, y], [x + 20.0, y]]);
+        canvas.text("", x + 26.0, y, &series.name);
     }
-    svg + "</svg>"
+    canvas
 }
 
-fn axes(chart: &LineChart, scale: &Scale, language: Language) -> String {
+fn draw_axes(canvas: &mut Canvas, chart: &LineChart, scale: &Scale) {
     let right = WIDTH - MARGIN_RIGHT;
-    let mut svg = String::new();
-
     for tick in ticks(scale.x_max) {
-        let x = scale.x(tick);
-        let y = HEIGHT - 20.0;
-        svg += &format!("<text x='{x:.0}' y='{y}' text-anchor='middle'>{tick}</text>");
+        canvas.text("middle muted", scale.x(tick), HEIGHT - 24.0, &tick.into());
     }
     for tick in ticks(scale.y_max) {
-        let x = MARGIN_LEFT - 6.0;
         let y = scale.y(tick);
-        let baseline = y + 4.0;
-        svg += &format!("<path class='grid' d='M{MARGIN_LEFT} {y:.0}H{right}'/>");
-        svg += &format!("<text x='{x}' y='{baseline:.0}' text-anchor='end'>{tick}</text>");
+        canvas.line("grid", [[MARGIN_LEFT, y], [right, y]]);
+        canvas.text("end muted", MARGIN_LEFT - 6.0, y, &tick.into());
     }
 
-    let x_label = chart.x_label.render(language);
-    let y_label = chart.y_label.render(language);
-    let bottom = HEIGHT - 4.0;
-    svg += &format!("<text x='{right}' y='{bottom}' text-anchor='end'>{x_label}</text>");
-    svg + &format!("<text x='{MARGIN_LEFT}' y='12'>{y_label}</text>")
-}
-
-fn polyline(series: &Series, scale: &Scale, class: &str) -> String {
-    let step = series.points.len().div_ceil(POINTS_MAX).max(1);
-    let points: Vec<_> = series
-        .points
-        .iter()
-        .step_by(step)
-        .chain(series.points.last())
-        .map(|point| format!("{:.1},{:.1}", scale.x(point.x), scale.y(point.y)))
-        .collect();
-    format!("<polyline class='{class}' points='{}'/>", points.join(" "))
-}
-
-fn legend_entry(name: &str, index: usize, class: &str) -> String {
-    let x = MARGIN_LEFT + LEGEND_COLUMN_WIDTH * (index % 2) as f64;
-    let y = HEIGHT + 16.0 + LEGEND_ROW_HEIGHT * (index / 2) as f64;
-    format!(
-        "<path class='{class}' d='M{x} {}h20'/><text x='{}' y='{y}'>{name}</text>",
-        y - 4.0,
-        x + 26.0
-    )
-}
-
-/// Returns axis ticks from zero to `max`, in at most five steps of 1, 2 or 5 times a power of ten.
-fn ticks(max: f64) -> impl Iterator<Item = f64> {
-    let power = 10_f64.powf((max / 5.0).log10().floor());
-    let step = [1.0, 2.0, 5.0, 10.0]
-        .into_iter()
-        .map(|factor| factor * power)
-        .find(|step| max / step <= 5.0)
-        .unwrap_or(max);
-
-    // Rounding keeps floating-point error out of the labels.
-    (0..=5)
-        .map(move |index| f64::from(index) * step)
-        .filter(move |tick| *tick <= max)
-        .map(|tick| (tick * 1e6).round() / 1e6)
+    canvas.text("end", right, HEIGHT - 8.0, &chart.x_label);
+    canvas.text("", MARGIN_LEFT, 10.0, &chart.y_label);
 }

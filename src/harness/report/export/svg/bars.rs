@@ -1,0 +1,99 @@
+//! A horizontal bar chart with confidence intervals.
+
+use super::{Canvas, ticks};
+use crate::harness::report::document::{Bar, Status};
+use crate::harness::run::format_number;
+use crate::harness::text::{Language, Text, text};
+
+const WIDTH: f64 = 500.0;
+const PLOT_LEFT: f64 = 204.0;
+const PLOT_RIGHT: f64 = 440.0;
+const PLOT_TOP: f64 = 28.0;
+const FOOTER_HEIGHT: f64 = 44.0;
+const ROW_HEIGHT: f64 = 24.0;
+const BAR_HALF_HEIGHT: f64 = 8.0;
+/// An interval is cut off at this multiple of the longest bar, so that the bars stay legible.
+const AXIS_FACTOR_MAX: f64 = 1.6;
+
+pub(super) fn draw(title: &Text, bars: &[Bar], language: Language) -> Canvas {
+    let bottom = PLOT_TOP + ROW_HEIGHT * bars.len() as f64;
+    let max = axis_max(bars);
+    let x = |value: f64| PLOT_LEFT + (value / max).min(1.0) * (PLOT_RIGHT - PLOT_LEFT);
+
+    let mut canvas = Canvas::new(WIDTH, bottom + FOOTER_HEIGHT, language);
+    canvas.text("middle strong", WIDTH / 2.0, 12.0, title);
+    for tick in ticks(max) {
+        canvas.line("grid", [[x(tick), PLOT_TOP], [x(tick), bottom]]);
+        canvas.text("middle muted", x(tick), bottom + 10.0, &tick.into());
+    }
+
+    let mut legend = Vec::new();
+    for (index, bar) in bars.iter().enumerate() {
+        let y = PLOT_TOP + ROW_HEIGHT * (index as f64 + 0.5);
+        let mut class = "bar";
+        if let Some(mark) = Mark::of(bar) {
+            class = mark.class;
+            canvas.text(class, 2.0, y, &mark.symbol.into());
+            let entry = text!("labelled", label = mark.symbol, content = mark.meaning);
+            if !legend.contains(&entry) {
+                legend.push(entry);
+            }
+        }
+
+        canvas.text("", 18.0, y, &bar.label);
+        canvas.rectangle(
+            class,
+            PLOT_LEFT..x(bar.value.value),
+            y - BAR_HALF_HEIGHT..y + BAR_HALF_HEIGHT,
+        );
+        canvas.text(
+            "end",
+            WIDTH - 4.0,
+            y,
+            &format_number(bar.value.value).into(),
+        );
+
+        if let Some(interval) = bar.value.interval {
+            canvas.line("whisker", interval.map(|end| [x(end), y]));
+            for end in interval.into_iter().filter(|end| *end <= max) {
+                canvas.line("whisker", [[x(end), y - 4.0], [x(end), y + 4.0]]);
+            }
+        }
+    }
+    canvas.text("muted", 2.0, bottom + 30.0, &Text::Clauses(legend));
+    canvas
+}
+
+/// The highlighting of a bar, which does not rely on colour alone.
+struct Mark {
+    class: &'static str,
+    symbol: &'static str,
+    meaning: Text,
+}
+
+impl Mark {
+    fn of(bar: &Bar) -> Option<Self> {
+        match bar.status? {
+            Status::Good => Some(Self {
+                class: "safe",
+                symbol: "★",
+                meaning: text!("chart-recommended"),
+            }),
+            Status::Bad => Some(Self {
+                class: "unsafe",
+                symbol: "✗",
+                meaning: text!("chart-unsafe"),
+            }),
+            Status::Unknown => None,
+        }
+    }
+}
+
+fn axis_max(bars: &[Bar]) -> f64 {
+    let longest = bars.iter().map(|bar| bar.value.value).fold(1.0, f64::max);
+    bars.iter()
+        .filter_map(|bar| bar.value.interval)
+        .map(|[_, high]| high)
+        .fold(longest, f64::max)
+        .min(longest * AXIS_FACTOR_MAX)
+}

@@ -1,0 +1,220 @@
+//! Reconstructs what each service process did during a fault scenario.
+
+use std::ops::Range;
+
+use super::fault::ScenarioId;
+use crate::harness::bench::impact::struck;
+use crate::harness::bench::journal::{self, Event, StockWrite, What};
+use crate::harness::bench::seen::Seen;
+
+/// The user whose purchase the fault interrupts.
+const VICTIM_USER: &str = "victim";
+/// The faults after which the other process completes the interrupted purchase.
+const HANDOVER_FAULTS: [&str; 2] = ["holder_kill", "long_pause"];
+/// The injection points between a lock holder's read of the stock and its write.
+const POINTS_AFTER_READ: [&str; 3] = ["read", "write", "close"];
+/// PostgreSQL's command tag for an update whose condition matched no row.
+const NO_ROW_UPDATED: &str = "UPDATE 0";
+
+/// The steps from the start of the interrupted request until regular load resumes, in order.
+#[derive(Debug, Clone)]
+pub(crate) struct Timeline {
+    pub steps: Vec<Step>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Step {
+    /// The time since the injection. For an inferred action, it only determines the order.
+    pub at_ms: f64,
+    pub process: Process,
+    pub action: Action,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Process {
+    /// The process whose request is held while the fault is injected.
+    Victim,
+    /// The process that serves the other buyers.
+    Rival,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    Acquire {
+        token: Option<i64>,
+    },
+    /// The lease ends, by the holder's clock, before the holder has released the lock.
+    LeaseExpiry,
+    FaultStart,
+    FaultEnd,
+    /// Inferred from the last write before the fault, because journals do not record reads.
+    Read {
+        stock: i64,
+    },
+    Write {
+        before: i64,
+        after: i64,
+    },
+    /// A committed write that overwrote other purchases.
+    StaleWrite {
+        before: i64,
+        after: i64,
+    },
+    /// Inferred from the database's response to the held statement.
+    RejectedWrite,
+}
+
+/// Collects the steps of one history.
+struct Builder<'a> {
+    history: &'a Seen<'a>,
+    scenario: ScenarioId<'a>,
+    fault_ns: Range<u64>,
+    window_ns: Range<u64>,
+    steps: Vec<Step>,
+}
+
+impl Timeline {
+    /// Returns `None` unless `history` contains both the injection and the end of a fault.
+    pub(super) fn of(history: &Seen) -> Option<Self> {
+        let (start_ns, end_ns) = struck(history)?;
+        // One order is confirmed before the fault, and the first phase begins after it.
+        let first_order_ns = history
+            .calls()
+            .map(|(_, at, _)| at)
+            .find(|at| *at < start_ns);
+        let load_ns = history
+            .events
+            .iter()
+            .find_map(|Event(at, _, what)| matches!(what, What::Phase(_)).then_some(*at));
+
+        let mut builder = Builder {
+            history,
+            scenario: ScenarioId::parse(&history.cell()?.name)?,
+            fault_ns: start_ns..end_ns,
+            window_ns: first_order_ns.unwrap_or(0)..load_ns.unwrap_or(end_ns),
+            steps: Vec::new(),
+        };
+        builder.add_leases();
+        builder.add_writes();
+        builder.add_fault();
+
+        let mut steps = builder.steps;
+        steps.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms));
+        Some(Self { steps })
+    }
+}
+
+impl Action {
+    /// Returns whether the journal implies the action without recording its time.
+    pub(crate) fn is_inferred(self) -> bool {
+        matches!(self, Self::Read { .. } | Self::RejectedWrite)
+    }
+}
+
+impl Builder<'_> {
+    fn add(&mut self, at_ns: u64, process: Process, action: Action) {
+        if self.window_ns.contains(&at_ns) {
+            let at_ms = (at_ns as f64 - self.fault_ns.start as f64) / 1e6;
+            self.steps.push(Step {
+                at_ms,
+                process,
+                action,
+            });
+        }
+    }
+
+    fn add_leases(&mut self) {
+        let mut rival = None;
+        for Event(at, by, what) in self.history.events {
+            let What::Lock(lock) = what else { continue };
+            // The rival takes the lock first, for the order that precedes the fault.
+            let process = if *rival.get_or_insert(by) == by {
+                Process::Rival
+            } else {
+                Process::Victim
+            };
+
+            if let journal::Step::Granted { token, valid_until } = lock.step
+                && self.window_ns.contains(at)
+            {
+                self.add(*at, process, Action::Acquire { token });
+                if let Some(expiry_ns) = self.expiry_ns(&lock.owner, valid_until) {
+                    self.add(expiry_ns, process, Action::LeaseExpiry);
+                }
+            }
+        }
+    }
+
+    /// Returns when the lease of `owner` expired, or `None` if its hold ended before that.
+    fn expiry_ns(&self, owner: &str, mut deadline_ns: u64) -> Option<u64> {
+        for Event(at, _, what) in self.history.events {
+            let lock = what.try_as_lock_ref().filter(|lock| lock.owner == owner);
+            match lock.map(|lock| &lock.step) {
+                Some(journal::Step::Renewed { valid_until }) => deadline_ns = *valid_until,
+                Some(journal::Step::Released | journal::Step::Lost) if *at <= deadline_ns => {
+                    return None;
+                }
+                _ => {}
+            }
+        }
+        Some(deadline_ns)
+    }
+
+    fn add_writes(&mut self) {
+        // The first write belongs to the order that precedes the fault.
+        for (index, write) in self.history.writes().skip(1) {
+            let at_ns = self.history.events[index].0;
+            let StockWrite {
+                was: before,
+                became: after,
+                moved,
+                ..
+            } = *write;
+            let action = if after == before + moved {
+                Action::Write { before, after }
+            } else {
+                Action::StaleWrite { before, after }
+            };
+            self.add(at_ns, self.writer(write, at_ns), action);
+        }
+    }
+
+    fn writer(&self, write: &StockWrite, at_ns: u64) -> Process {
+        let is_cancellation = write.moved > 0;
+        let is_handed_over =
+            at_ns > self.fault_ns.start && HANDOVER_FAULTS.contains(&self.scenario.fault);
+        if (write.buyers == VICTIM_USER || is_cancellation) && !is_handed_over {
+            Process::Victim
+        } else {
+            Process::Rival
+        }
+    }
+
+    fn add_fault(&mut self) {
+        let Range { start, end } = self.fault_ns;
+        if self.history.trial.kind().has_lock()
+            && POINTS_AFTER_READ.contains(&self.scenario.point)
+            && let Some((_, write)) = self.history.writes().next()
+        {
+            self.add(
+                start,
+                Process::Victim,
+                Action::Read {
+                    stock: write.became,
+                },
+            );
+        }
+
+        self.add(start, Process::Victim, Action::FaultStart);
+        self.add(end, Process::Victim, Action::FaultEnd);
+
+        // The scenario's note starts with the command tag of the held statement.
+        if self
+            .history
+            .fault()
+            .is_some_and(|note| note.starts_with(NO_ROW_UPDATED))
+        {
+            self.add(end, Process::Victim, Action::RejectedWrite);
+        }
+    }
+}
