@@ -6,7 +6,7 @@ use super::requirements::{Loss, Requirements};
 use crate::domain::activity::Booking;
 use crate::domain::strategy::{Ordering, Server};
 use crate::harness::bench::check::Verdict;
-use crate::harness::run::{Expectation, Outcome, Row, Run, Value};
+use crate::harness::run::{Expectation, Outcome, Row, Run, Value, format_number};
 use crate::harness::server::Durability;
 use crate::harness::text::{Text, by_id, text};
 
@@ -76,6 +76,8 @@ impl Candidate<'_, '_> {
             reasons.push(text!("reason-unknown-durability"));
         }
 
+        reasons.extend(self.scaling_estimate());
+
         let servers = self.extra_servers();
         if servers.is_empty() {
             reasons.push(text!("reason-no-extra-server"));
@@ -121,6 +123,27 @@ impl Candidate<'_, '_> {
             .run
             .throughput_difference(self.throughput_source(), other.throughput_source());
         self.extra_servers().len() == other.extra_servers().len() && difference == Ok(None)
+    }
+
+    /// Estimates the processes needed if buyers arrive faster than the run could reject them.
+    ///
+    /// Most buyers of a flash sale receive a sold-out response. Unlike orders, those do not contend
+    /// for the stock, so the estimate assumes that they scale linearly with processes.
+    fn scaling_estimate(&self) -> Option<Text> {
+        let rejections_per_s = self
+            .row
+            .figure("answers_per_s_after")
+            .filter(|rate| *rate > 0.0)?;
+        let overload = self.requirements.peak_rate_per_s / rejections_per_s;
+        let needed = (overload * self.row.processes as f64).ceil();
+        (overload > 1.0).then(|| {
+            text!(
+                "reason-scale-out",
+                rate = format_number(rejections_per_s),
+                processes = self.row.processes,
+                needed = format_number(needed)
+            )
+        })
     }
 
     fn validity_objection(&self) -> Option<Text> {
@@ -170,13 +193,19 @@ impl Candidate<'_, '_> {
             0.0
         };
         let wait_s = stock / rate.value - arrival_s;
-        (wait_s > WAIT_MAX_S).then(|| {
-            text!(
-                "objection-too-slow",
-                wait = format!("{wait_s:.0}"),
-                rate = format!("{:.0}", rate.value)
-            )
-        })
+        if wait_s <= WAIT_MAX_S {
+            return None;
+        }
+
+        let mut sentences = vec![text!(
+            "objection-too-slow",
+            wait = format_number(wait_s),
+            rate = format_number(rate.value)
+        )];
+        if self.run.choices().all(|row| row.trial.batch_max <= 1) {
+            sentences.push(text!("objection-unbatched"));
+        }
+        Some(Text::Sentences(sentences))
     }
 
     fn durability_objection(&self) -> Option<Text> {

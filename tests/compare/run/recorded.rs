@@ -254,3 +254,18 @@ fn the_schema_accepts_added_fields() {
     let schema = serde_json::from_str(include_str!("../../../docs/report.schema.json")).unwrap();
     check_schema(schema, &report, "report.json");
 }
+
+#[test]
+fn advice_says_when_the_requirements_exceed_what_was_measured() {
+    let run = Recorded::new();
+    let file = run.path("sale.toml");
+    let advice = |requirements| {
+        fs::write(&file, requirements).unwrap();
+        run.command(&["advise", "--requirements", file.to_str().unwrap(), "--run"])
+            .output
+    };
+
+    assert!(!advice("peak_rate_per_s = 10").contains("extrapolation"));
+    assert!(advice("peak_rate_per_s = 1000000").contains("extrapolation"));
+    assert!(advice("stock = 100000").contains("--batch-max"));
+}
