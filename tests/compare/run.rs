@@ -256,6 +256,7 @@ fn seeded_bugs_oversell_as_predicted() {
         "release_before_commit none write violated(3) 0.0 refused",
     ];
     assert_eq!(verdicts, expected, "{output}");
+    assert!(output.contains("Seeded bugs detected"), "{output}");
     // `check` shows the writes that caused a violation.
     let Finished { output, .. } = flashlock(&["check", out_path]);
     assert!(

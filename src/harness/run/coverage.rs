@@ -1,10 +1,23 @@
 //! Compares what a run contains with its plan and with the full fault matrix.
 
+use std::sync::LazyLock;
+
 use serde::Deserialize;
 
 use super::{Row, Run};
 use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
 use crate::harness::bench::plan::{Database, Servers};
+
+/// Every fault scenario. Related faults are adjacent, and seeded bugs come last.
+static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| {
+    let everything = FaultPlan {
+        only: Vec::new(),
+        strategies: Vec::new(),
+        profile: Profile::Full,
+        spare: false,
+    };
+    everything.cells()
+});
 
 /// The options in `plan.json` that decide whether a comparison ends with fault scenarios.
 #[derive(Deserialize)]
@@ -56,17 +69,29 @@ impl Row {
     /// Returns the name of a scenario in which this strategy and guard are known to oversell,
     /// whether or not the run includes it. Seeded bugs do not count.
     pub(crate) fn known_oversell(&self) -> Option<String> {
-        let matrix = FaultPlan {
-            only: Vec::new(),
-            strategies: vec![self.kind()],
-            profile: Profile::Full,
-            spare: false,
-        };
-        matrix
-            .cells()
+        MATRIX
             .iter()
-            .filter(|cell| !matches!(cell.fault.setup, Setup::Planted(_)))
+            .filter(|cell| cell.strategy == self.trial.strategy && !is_seeded_bug(cell))
             .find(|cell| cell.guard == self.trial.guard && cell.of.expect == Expect::Oversells)
             .map(Cell::name)
     }
+
+    /// Returns where the row's fault and injection point first appear in the fault matrix.
+    pub(crate) fn matrix_position(&self) -> Option<usize> {
+        let id = self.scenario_id()?;
+        MATRIX
+            .iter()
+            .position(|cell| cell.fault.name == id.fault && cell.of.at.name == id.point)
+    }
+
+    /// Returns whether the row's fault is a deliberate bug, which tests the checks and not the
+    /// strategy.
+    pub(crate) fn has_seeded_bug(&self) -> bool {
+        self.matrix_position()
+            .is_some_and(|position| is_seeded_bug(&MATRIX[position]))
+    }
+}
+
+fn is_seeded_bug(cell: &Cell) -> bool {
+    matches!(cell.fault.setup, Setup::Planted(_))
 }

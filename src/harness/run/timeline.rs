@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use super::fault::ScenarioId;
+use crate::domain::activity::Guard;
 use crate::harness::bench::impact::struck;
-use crate::harness::bench::journal::{self, Event, StockWrite, What};
+use crate::harness::bench::journal::{self, Answer, Event, StockWrite, What};
 use crate::harness::bench::seen::Seen;
 
 /// The user whose purchase the fault interrupts.
@@ -40,6 +41,7 @@ pub(crate) enum Process {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
+    /// `token` is set if the lock issues one and writes are fenced with it.
     Acquire {
         token: Option<i64>,
     },
@@ -124,6 +126,7 @@ impl Builder<'_> {
     }
 
     fn add_leases(&mut self) {
+        let is_fenced = self.history.trial.guard == Guard::Fence.to_string();
         let mut rival = None;
         for Event(at, by, what) in self.history.events {
             let What::Lock(lock) = what else { continue };
@@ -137,6 +140,7 @@ impl Builder<'_> {
             if let journal::Step::Granted { token, valid_until } = lock.step
                 && self.window_ns.contains(at)
             {
+                let token = token.filter(|_| is_fenced);
                 self.add(*at, process, Action::Acquire { token });
                 if let Some(expiry_ns) = self.expiry_ns(&lock.owner, valid_until) {
                     self.add(expiry_ns, process, Action::LeaseExpiry);
@@ -160,10 +164,33 @@ impl Builder<'_> {
         Some(deadline_ns)
     }
 
+    /// Estimates by how much the times of the writes are too late.
+    ///
+    /// They are converted from the database's clock, which adds the latency of one query to all of
+    /// them. No write can have happened after its order was confirmed.
+    fn write_skew_ns(&self) -> u64 {
+        let skews = self
+            .history
+            .writes()
+            .filter(|(_, write)| write.moved < 0)
+            .filter_map(|(index, write)| {
+                let (_, confirmed_ns, _) = self
+                    .history
+                    .calls()
+                    .filter(|(_, _, call)| {
+                        call.answer == Answer::Booked && call.user == write.buyers
+                    })
+                    .last()?;
+                self.history.events[index].0.checked_sub(confirmed_ns)
+            });
+        skews.max().unwrap_or(0)
+    }
+
     fn add_writes(&mut self) {
+        let skew_ns = self.write_skew_ns();
         // The first write belongs to the order that precedes the fault.
         for (index, write) in self.history.writes().skip(1) {
-            let at_ns = self.history.events[index].0;
+            let at_ns = self.history.events[index].0.saturating_sub(skew_ns);
             let StockWrite {
                 was: before,
                 became: after,

@@ -269,3 +269,36 @@ fn advice_says_when_the_requirements_exceed_what_was_measured() {
     assert!(advice("peak_rate_per_s = 1000000").contains("extrapolation"));
     assert!(advice("stock = 100000").contains("--batch-max"));
 }
+
+#[test]
+fn late_database_timestamps_do_not_reorder_a_timeline() {
+    let run = Recorded::new();
+    let mut journal = String::new();
+    for line in run.read("fault-001.jsonl").lines() {
+        let mut event: Value = serde_json::from_str(line).unwrap();
+        if event[2]["write"].is_object() {
+            event[0] = json!(event[0].as_u64().unwrap() + 50_000_000);
+        }
+        journal += &format!("{event}\n");
+    }
+    fs::write(run.path("fault-001.jsonl"), journal).unwrap();
+    run.command(&["report"]);
+
+    let svg = run
+        .charts()
+        .into_iter()
+        .find(|svg| svg.contains("token #1"))
+        .unwrap();
+    let steps = [
+        "token #2",
+        "19 → 18",
+        "token #3",
+        "18 → 17",
+        "token #5",
+        "16 → 15",
+    ];
+    assert!(
+        steps.map(|step| svg.find(step).unwrap()).is_sorted(),
+        "{svg}"
+    );
+}

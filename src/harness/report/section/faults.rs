@@ -11,7 +11,11 @@ const GRID_COLUMNS_MAX: usize = 7;
 
 /// Returns the strategy × fault grid, followed by a list of all scenarios.
 pub(super) fn sections(run: &Run) -> Vec<Section> {
-    let faults = distinct(run.faults.iter().filter_map(Row::fault_label));
+    let faults = distinct(
+        in_matrix_order(run)
+            .into_iter()
+            .filter_map(Row::fault_label),
+    );
     let mut sections: Vec<_> = faults
         .chunks(GRID_COLUMNS_MAX)
         .map(|faults| Section::new(Text::EMPTY, Text::EMPTY, grid(run, faults)))
@@ -39,29 +43,46 @@ pub(super) fn predictions(run: &Run) -> Text {
 
 /// Counts the scenarios of each strategy and guard by their result.
 pub(super) fn totals(run: &Run) -> Table {
-    let rows = strategies(run).into_iter().map(|strategy| {
-        let mut cells = vec![Cell::Text(strategy.strategy_label())];
-        for status in [Status::Good, Status::Bad, Status::Unknown] {
-            let count = run
-                .faults_of(strategy)
-                .filter(|row| status_of(row.observed_verdict()) == status)
-                .count();
-            cells.push(if count == 0 {
-                Cell::Missing
-            } else {
-                Cell::status(status, count.into())
-            });
-        }
-        cells
-    });
+    let headings = [
+        text!("totals-safe"),
+        text!("totals-violated"),
+        text!("totals-unknown"),
+        text!("totals-seeded"),
+    ];
     Table::new(
-        [
-            text!("totals-safe"),
-            text!("totals-violated"),
-            text!("totals-unknown"),
-        ],
-        rows,
+        headings,
+        strategies(run)
+            .into_iter()
+            .map(|strategy| totals_row(run, strategy)),
     )
+}
+
+fn totals_row(run: &Run, strategy: &Row) -> Vec<Cell> {
+    let (detected_bugs, others): (Vec<_>, Vec<_>) = run
+        .faults_of(strategy)
+        .partition(|row| row.has_seeded_bug() && status_of(row.observed_verdict()) == Status::Bad);
+
+    let mut cells = vec![Cell::Text(strategy.strategy_label())];
+    for status in [Status::Good, Status::Bad, Status::Unknown] {
+        let matching = others
+            .iter()
+            .filter(|row| status_of(row.observed_verdict()) == status);
+        cells.push(match matching.count() {
+            0 => Cell::Missing,
+            count => Cell::status(status, count.into()),
+        });
+    }
+    cells.push(match detected_bugs.len() {
+        0 => Cell::Missing,
+        count => Cell::text(count),
+    });
+    cells
+}
+
+fn in_matrix_order(run: &Run) -> Vec<&Row> {
+    let mut rows: Vec<_> = run.faults.iter().collect();
+    rows.sort_by_cached_key(|row| row.matrix_position());
+    rows
 }
 
 /// Returns one scenario for each strategy and guard, in the usual order of strategies.
@@ -148,8 +169,12 @@ fn details(run: &Run) -> Section {
 /// Returns a timeline for each scenario. Those that are not featured open from the grid.
 pub(super) fn timelines(run: &Run) -> Vec<Section> {
     let featured = featured(run);
+    let mut scenarios: Vec<_> = run.faults.iter().enumerate().collect();
+    // The failure comes before its remedy.
+    scenarios.sort_by_key(|(_, row)| row.has_guard(Guard::Fence));
+
     let mut sections = Vec::new();
-    for (index, row) in run.faults.iter().enumerate() {
+    for (index, row) in scenarios {
         let Some(timeline) = row.timeline.clone() else {
             continue;
         };
@@ -173,7 +198,10 @@ pub(super) fn timelines(run: &Run) -> Vec<Section> {
 
 /// Names a scenario that oversold and the same scenario with fencing, or else the first scenario.
 fn featured(run: &Run) -> Vec<&str> {
-    for oversold in run.faults.iter().filter(|row| row.oversold_units() > 0) {
+    for oversold in in_matrix_order(run)
+        .into_iter()
+        .filter(|row| row.oversold_units() > 0)
+    {
         let fenced = run.faults.iter().find(|row| {
             row.kind() == oversold.kind()
                 && row.trial.fault == oversold.trial.fault

@@ -91,6 +91,7 @@ chart-unsafe = unsafe
 totals-safe = Safe scenarios
 totals-violated = Violations
 totals-unknown = Inconclusive
+totals-seeded = Seeded bugs detected
 
 ## Decision table
 
@@ -137,7 +138,7 @@ timeline-time = Time (ms)
 timeline-victim = Process A (interrupted)
 timeline-rival = Process B
 timeline-acquire = Locks
-timeline-acquire-token = Locks, token { $token }
+timeline-acquire-token = Locks, token #{ $token }
 timeline-expiry = Lease expires
 timeline-fault-start = Fault begins
 timeline-fault-end = Fault ends
@@ -146,7 +147,7 @@ timeline-write = Writes stock { $before } → { $after }
 timeline-accepted = ✗ Stale write accepted: { $before } → { $after }
 timeline-rejected = ✓ Stale write rejected
 timeline-legend = Bars are leases as their holders see them. Time is not to scale.
-timeline-inferred = Steps without a time are inferred from the journal.
+timeline-inferred = Steps without a time are inferred. Tokens are numbered by rank.
 
 ## Performance
 

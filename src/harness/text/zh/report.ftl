@@ -91,6 +91,7 @@ chart-unsafe = 不安全
 totals-safe = 安全的场景
 totals-violated = 违反不变量
 totals-unknown = 无法判定
+totals-seeded = 检出的植入缺陷
 
 ## Decision table
 
@@ -137,7 +138,7 @@ timeline-time = 毫秒
 timeline-victim = 进程 A（被打断）
 timeline-rival = 进程 B
 timeline-acquire = 加锁
-timeline-acquire-token = 加锁，令牌 { $token }
+timeline-acquire-token = 加锁，令牌 #{ $token }
 timeline-expiry = 租约过期
 timeline-fault-start = 故障开始
 timeline-fault-end = 故障结束
@@ -146,7 +147,7 @@ timeline-write = 写库存 { $before } → { $after }
 timeline-accepted = ✗ 过期写入被接受：{ $before } → { $after }
 timeline-rejected = ✓ 过期写入被拒绝
 timeline-legend = 竖条为持锁者视角下的租约。时间轴不按比例。
-timeline-inferred = 未标时间的步骤由日志推断得出。
+timeline-inferred = 未标时间的步骤由日志推断得出。令牌按大小顺序编号。
 
 ## Performance
 

@@ -3,27 +3,33 @@
 //! Time runs downwards, one labelled row per step. On a linear axis, writes that are milliseconds
 //! apart would overlap next to a pause of seconds.
 
+use std::collections::BTreeSet;
+
 use super::Canvas;
 use crate::harness::run::timeline::{Action, Process, Step, Timeline};
 use crate::harness::text::{Language, Text, text};
 
 const WIDTH: f64 = 480.0;
+/// The width that leaves room for the label of a stale write in the right lane.
+const WIDE_WIDTH: f64 = 550.0;
 const TIME_RIGHT: f64 = 66.0;
 const HEADER_HEIGHT: f64 = 26.0;
 const FOOTER_HEIGHT: f64 = 46.0;
 const ROW_HEIGHT: f64 = 22.0;
-/// Longer fencing tokens are shortened to their last three digits.
-const TOKEN_MODULUS: i64 = 1000;
 
 pub(super) fn draw(Timeline { steps }: &Timeline, language: Language) -> Canvas {
     let bottom = row_top(steps.len());
-    let mut canvas = Canvas::new(WIDTH, bottom + FOOTER_HEIGHT, language);
+    let is_wide = steps.iter().any(|step| {
+        step.process == Process::Rival && matches!(step.action, Action::StaleWrite { .. })
+    });
+    let width = if is_wide { WIDE_WIDTH } else { WIDTH };
+    let mut canvas = Canvas::new(width, bottom + FOOTER_HEIGHT, language);
 
     let row_of = |action| steps.iter().position(|step| step.action == action);
     if let Some(start) = row_of(Action::FaultStart)
         && let Some(end) = row_of(Action::FaultEnd)
     {
-        canvas.rectangle("fault shade", 0.0..WIDTH, row_top(start)..row_top(end + 1));
+        canvas.rectangle("fault shade", 0.0..width, row_top(start)..row_top(end + 1));
     }
 
     canvas.text("end muted", TIME_RIGHT + 4.0, 12.0, &text!("timeline-time"));
@@ -54,7 +60,7 @@ pub(super) fn draw(Timeline { steps }: &Timeline, language: Language) -> Canvas 
                 &(step.at_ms.round() as i64).into(),
             );
         }
-        canvas.text(class(step.action), x + 10.0, y, &label(step.action));
+        canvas.text(class(step.action), x + 10.0, y, &label(step.action, steps));
     }
 
     canvas.text("muted", 4.0, bottom + 16.0, &text!("timeline-legend"));
@@ -101,11 +107,11 @@ fn class(action: Action) -> &'static str {
     }
 }
 
-fn label(action: Action) -> Text {
+fn label(action: Action, steps: &[Step]) -> Text {
     match action {
         Action::Acquire { token: None } => text!("timeline-acquire"),
         Action::Acquire { token: Some(token) } => {
-            text!("timeline-acquire-token", token = shorten(token))
+            text!("timeline-acquire-token", token = token_rank(token, steps))
         }
         Action::LeaseExpiry => text!("timeline-expiry"),
         Action::FaultStart => text!("timeline-fault-start"),
@@ -119,10 +125,15 @@ fn label(action: Action) -> Text {
     }
 }
 
-fn shorten(token: i64) -> String {
-    if token < TOKEN_MODULUS {
-        token.to_string()
-    } else {
-        format!("…{:03}", token % TOKEN_MODULUS)
-    }
+/// Numbers the tokens from 1 in ascending order. Real tokens have up to 16 digits, and only their
+/// order matters.
+fn token_rank(token: i64, steps: &[Step]) -> usize {
+    let tokens: BTreeSet<i64> = steps
+        .iter()
+        .filter_map(|step| match step.action {
+            Action::Acquire { token } => token,
+            _ => None,
+        })
+        .collect();
+    tokens.range(..=token).count()
 }
