@@ -11,6 +11,8 @@ const WIDTH: u16 = 100;
 const FULL_TABLE_WIDTH: u16 = 160;
 /// With the path of the report and the blank line before it, the output has at most 50 lines.
 const SUMMARY_LINES_MAX: usize = 48;
+/// A table with more data columns is split, so that names and numbers do not wrap.
+const COLUMNS_MAX: usize = 5;
 const BAR_WIDTH: f64 = 8.0;
 
 /// Renders the summary on one screen, omitting the last rows of its table if necessary.
@@ -98,13 +100,29 @@ fn table(headings: &[Text], rows: &[Vec<Cell>], width: u16, language: Language) 
         return String::new();
     }
 
+    let columns: Vec<usize> = (1..headings.len()).collect();
+    columns
+        .chunks(COLUMNS_MAX)
+        .map(|columns| table_part(headings, rows, columns, width, language))
+        .collect()
+}
+
+/// Renders the row labels and the given `columns`.
+fn table_part(
+    headings: &[Text],
+    rows: &[Vec<Cell>],
+    columns: &[usize],
+    width: u16,
+    language: Language,
+) -> String {
+    let columns = || std::iter::once(0).chain(columns.iter().copied());
     let mut table = comfy_table::Table::new();
     table.load_preset(BORDERS);
     table.set_content_arrangement(ContentArrangement::Dynamic);
     table.set_width(width);
-    table.set_header(headings.iter().map(|text| text.render(language)));
+    table.set_header(columns().map(|column| headings[column].render(language)));
     for row in rows {
-        table.add_row(row.iter().map(|content| cell(content, language)));
+        table.add_row(columns().map(|column| cell(&row[column], language)));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 1));
