@@ -320,8 +320,8 @@ impl Plan {
     /// Returns one trial per strategy except the control, in random order, for the capacity and
     /// expiry trials.
     ///
-    /// Each uses the last selected guard and batch size, and synchronous booking if selected. With
-    /// the standard profile, these are the service's defaults.
+    /// Each uses the strongest selected guard, the largest batch size, and synchronous booking if
+    /// selected. With the standard profile, these are the service's defaults.
     pub fn defaults(&self, block: u16) -> Vec<Trial> {
         let subjects = self
             .subjects()
@@ -334,7 +334,14 @@ impl Plan {
             .filter_map(|strategy| {
                 self.configurations(strategy, block)
                     .into_iter()
-                    .rfind(is_sync)
+                    .filter(is_sync)
+                    .max_by_key(|trial| {
+                        (
+                            trial.has_guard(Guard::Fence),
+                            trial.has_guard(Guard::Lease),
+                            trial.batch_max,
+                        )
+                    })
             })
             .collect();
         trials.shuffle(&mut StdRng::seed_from_u64(self.seed + u64::from(block)));
@@ -382,6 +389,14 @@ mod tests {
         assert_eq!(order("1", 0), order("1", 0));
         assert_ne!(order("1", 0), order("1", 1));
         assert_ne!(order("1", 0), order("2", 0));
+    }
+
+    #[test]
+    fn capacity_is_measured_with_the_strongest_guard_in_any_order() {
+        for guards in ["--guards=fence,lease,none", "--guards=none,fence,lease"] {
+            let plan = plan(&["--strategies=redlock", "--batch-max=64,1", guards]).unwrap();
+            assert_eq!(plan.defaults(0)[0].name(), "redlock + fence, batch 64");
+        }
     }
 
     #[test]
