@@ -71,8 +71,9 @@ lint-python:
 
 ESLINT := target/eslint/node_modules/.bin/eslint
 lint-js:
-	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 || true
-	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src; else echo 'SKIPPED: eslint is unavailable'; fi
+	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 typescript@5 || true
+	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
+	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --allowJs --checkJs --noEmit --strict --target es2022 $$(find src -name '*.js')
 
 semver:
 	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

@@ -8,6 +8,8 @@ const WALL_CLOCK_LOCKS: Strategies = Only(&[RedisSetNx, DbUniqueInsert, Redlock]
 /// Steps the clocks of a majority of the lock servers.
 pub(super) const CLOCK_STEP: Fault = Fault {
     name: "clock_step",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,

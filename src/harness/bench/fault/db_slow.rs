@@ -4,6 +4,8 @@ use super::*;
 
 pub(super) const DB_SLOW: Fault = Fault {
     name: "db_slow",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, IN_DATABASE, &[Unguarded], PRE_CHECK, Holds,

@@ -11,6 +11,8 @@ const EVICT: &str = r#"cli="redis-cli -h $IP"
 
 pub(super) const EVICTION: Fault = Fault {
     name: "evict",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Full, Only(&[RedisSetNx]), &[Unguarded, Lease], WRITE, Oversells,

@@ -9,6 +9,8 @@ const REMOTE_LOCKS: Strategies =
 
 pub(super) const LOCK_BLACKHOLE: Fault = Fault {
     name: "lock_blackhole",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, REMOTE_LOCKS, &[Unguarded], WRITE, Oversells,

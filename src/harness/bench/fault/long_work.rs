@@ -8,6 +8,8 @@ const UNRENEWED_LOCKS: Strategies =
 /// Runs with the watchdog enabled, so locks that support renewal keep their lease.
 pub(super) const LONG_WORK: Fault = Fault {
     name: "long_work",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, RENEWED_LOCKS, &[Unguarded], WRITE, KeepsOut,

@@ -4,6 +4,8 @@ use super::*;
 
 pub(super) const NODE_HANG: Fault = Fault {
     name: "node_hang",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Redlock]), &[Fence], PRE_CHECK, Holds,

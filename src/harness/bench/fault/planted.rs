@@ -11,6 +11,8 @@ const REMOTE_TOKEN_LOCKS: Strategies =
 /// The victim releases the lock before it has written the stock.
 pub(super) const RELEASE_BEFORE_COMMIT: Fault = Fault {
     name: "release_before_commit",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, ALL_LOCKS, &[Unguarded], WRITE, Oversells,
@@ -43,7 +45,8 @@ pub(super) const READ_BEFORE_LOCK: Fault = Fault {
 /// The victim uses the same fencing token for every acquisition.
 ///
 /// The store treats this as a lock server that lost its counter and starts a new fence generation,
-/// in which the next holder's token is higher. The stock stays correct, but invariant L3 fails.
+/// in which the next holder's token is higher. The stock stays correct, but the invariant that
+/// tokens increase (L3) fails.
 pub(super) const CONSTANT_TOKEN: Fault = Fault {
     name: "constant_token",
     #[rustfmt::skip]
@@ -59,7 +62,7 @@ pub(super) const CONSTANT_TOKEN: Fault = Fault {
 };
 
 async fn available_stock(testbed: &Stage) -> Result<String, LabError> {
-    // A change shows that rivals wrote the stock during the victim's critical section.
+    // A change confirms the fault: others wrote the stock during the victim's critical section.
     testbed
         .ask("SELECT available || ' left' FROM activity_sku WHERE activity_id = $1")
         .await

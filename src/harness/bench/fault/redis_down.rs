@@ -4,6 +4,8 @@ use super::*;
 
 pub(super) const REDIS_DOWN: Fault = Fault {
     name: "redis_down",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,

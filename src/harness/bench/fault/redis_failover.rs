@@ -5,6 +5,8 @@ use super::*;
 /// Fails over after the victim's lock has been replicated.
 pub(super) const REDIS_FAILOVER: Fault = Fault {
     name: "redis_failover",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, KeepsOut,

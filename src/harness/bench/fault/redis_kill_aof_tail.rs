@@ -11,6 +11,8 @@ const TRUNCATE_LOG: &str = r#"
 
 pub(super) const REDIS_KILL_AOF_TAIL: Fault = Fault {
     name: "redis_kill_aof_tail",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,

@@ -5,6 +5,8 @@ use super::*;
 
 pub(super) const REDLOCK_AMNESIA: Fault = Fault {
     name: "redlock_amnesia",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Redlock]), &[Unguarded], WRITE, Oversells,

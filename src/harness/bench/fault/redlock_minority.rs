@@ -6,6 +6,8 @@ use crate::harness::lab::Node;
 /// Two nodes crash and stay down until the sale is over.
 pub(super) const REDLOCK_MINORITY: Fault = Fault {
     name: "redlock_minority",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Redlock]), &[Unguarded], WRITE, KeepsOut,

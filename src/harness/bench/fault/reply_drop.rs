@@ -46,6 +46,8 @@ const ADMIT: Place = Place {
 
 pub(super) const REPLY_DROP: Fault = Fault {
     name: "reply_drop",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx, Redlock]), &[Fence], GRANT, Survives,

@@ -4,6 +4,8 @@ use super::*;
 
 pub(super) const SCRIPT_FLUSH: Fault = Fault {
     name: "script_flush",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[RedisSetNx, Redlock]), &[Unguarded], WRITE, KeepsOut,

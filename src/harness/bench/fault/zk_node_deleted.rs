@@ -4,6 +4,8 @@ use super::*;
 
 pub(super) const ZK_NODE_DELETED: Fault = Fault {
     name: "zk_node_deleted",
+    // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
+    // to the interrupted process (the victim), and the explanation.
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[Zookeeper]), &[Unguarded], WRITE, Oversells,
