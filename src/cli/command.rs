@@ -11,7 +11,7 @@ use crate::harness::bench;
 use crate::harness::lab;
 use crate::harness::report;
 use crate::harness::server;
-use crate::service::config::{self, Config, LogFormat};
+use crate::service::config::{self, LogFormat, Options};
 use crate::service::legacy;
 use crate::service::logging;
 use crate::service::serve;
@@ -28,7 +28,7 @@ const EXIT_ERROR: u8 = 2;
 )]
 enum Command {
     /// Run the flash-sale service
-    Serve(Box<Config>),
+    Serve(Box<Options>),
     /// Create or upgrade the database schema, then exit
     Migrate {
         /// The database: sqlite:FILE, postgres://… or mysql://…
@@ -122,7 +122,7 @@ pub async fn main() -> ExitCode {
 
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     let _log_guard = match &command {
-        Command::Serve(config) => Some(logging::start_buffered(config.log_format)),
+        Command::Serve(options) => Some(logging::start_buffered(options.config.log_format)),
         _ => {
             logging::start(LogFormat::Text, std::io::stderr);
             None
@@ -131,7 +131,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     legacy::warn_about_ignored_variables();
 
     match command {
-        Command::Serve(config) => serve::run(*config, axum::Router::new()).await?,
+        Command::Serve(options) => serve::run_with(*options, axum::Router::new()).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Compare {
             plan,

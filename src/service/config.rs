@@ -20,6 +20,19 @@ pub(crate) use secret::parse_from;
 
 pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
 
+/// All options of the service. [`Config`] has public fields and so cannot grow.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Options {
+    #[command(flatten)]
+    pub config: Config,
+}
+
+impl From<Config> for Options {
+    fn from(config: Config) -> Self {
+        Self { config }
+    }
+}
+
 /// The service's configuration. Options marked with `hide_env_values` are secrets.
 #[derive(Debug, Clone, Args)]
 pub struct Config {

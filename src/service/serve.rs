@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::service::app::{self, App};
-use crate::service::config::{Config, Servers};
+use crate::service::config::{Config, Options, Servers};
 use crate::service::http::{self, Access, ConnectionLimit};
 use crate::service::legacy::OrderIds;
 use crate::service::store::Store;
@@ -27,6 +27,15 @@ pub async fn run(
     config: Config,
     extra_routes: Router<Arc<App>>,
 ) -> Result<(), Box<dyn std::error::Error>> {
+    run_with(config.into(), extra_routes).await
+}
+
+/// Does the same as [`run`], with all options.
+pub(crate) async fn run_with(
+    options: Options,
+    extra_routes: Router<Arc<App>>,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let config = &options.config;
     config.check()?;
     if let Some(plant) = config.plant {
         tracing::warn!(?plant, "running with a seeded locking bug");
@@ -36,7 +45,7 @@ pub async fn run(
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;
     let store = Store::open(&config.database_url, config.database_connections_max).await?;
-    let servers = Servers::new(&config).await?;
+    let servers = Servers::new(config).await?;
     servers.all_redis.check().await?;
     let receiver = config.receiver(&servers)?;
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);
