@@ -62,6 +62,8 @@ pub struct Store {
     writer: Arc<Semaphore>,
     bulkhead: Arc<Bulkhead<Workload>>,
     workload: Option<Workload>,
+    /// Whether this handle books orders after `closes_at`.
+    ignores_closing_time: bool,
     unreadable: Arc<Reports>,
     /// False for a PostgreSQL database with a legacy encoding, which no session or column can
     /// override.
@@ -98,9 +100,19 @@ impl Store {
             writer: Arc::new(Semaphore::new(1)),
             bulkhead: Arc::new(isolation::bulkhead(connections_max)),
             workload: None,
+            ignores_closing_time: false,
             unreadable: Arc::default(),
             stores_unicode,
         })
+    }
+
+    /// Returns a handle for purchases that were accepted in time, which may be booked after
+    /// `closes_at`. Pausing or closing the activity still stops them.
+    pub fn ignoring_closing_time(&self) -> Self {
+        Self {
+            ignores_closing_time: true,
+            ..self.clone()
+        }
     }
 
     /// Returns whether the database's encoding is known to represent `text`.

@@ -93,10 +93,12 @@ impl Store {
     /// Reads the stock without locking it.
     pub async fn stock(&self, activity: Uuid) -> Result<Stock, Refusal> {
         let asked_at = Instant::now();
-        stock(
-            &self.rows(select_stock(self.dialect, activity, "")).await?,
-            asked_at,
-        )
+        let rows = self.rows(select_stock(self.dialect, activity, "")).await?;
+        let mut stock = stock(&rows, asked_at)?;
+        if self.ignores_closing_time {
+            stock.closes_at = Timestamp::MAX;
+        }
+        Ok(stock)
     }
 
     /// Returns the stock counts of several activities, by activity and SKU.
@@ -346,10 +348,12 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
     ) -> Result<bool, Refusal> {
-        let sells = if self.is_sale {
-            "AND sells_until > {now}"
-        } else {
+        let sells = if !self.is_sale {
             ""
+        } else if self.ignores_closing_time {
+            "AND sells_until > 0"
+        } else {
+            "AND sells_until > {now}"
         };
         let update = self.dialect.sql(&format!(
             "{WRITE_STOCK} UPDATE activity_sku SET available = {available}, version = version + 1 \

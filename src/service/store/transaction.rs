@@ -24,6 +24,7 @@ pub struct Tx {
     pub(super) release: Option<&'static str>,
     /// Whether the transaction books orders, which requires the activity to be open.
     pub(super) is_sale: bool,
+    pub(super) ignores_closing_time: bool,
     /// `None` once the transaction has ended.
     connection: Option<Connection>,
     /// Held until the server has ended the transaction.
@@ -48,6 +49,7 @@ impl Store {
             begun,
             release: None,
             is_sale: false,
+            ignores_closing_time: self.ignores_closing_time,
             connection: Some(connection),
             permit,
         })

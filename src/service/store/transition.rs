@@ -29,21 +29,30 @@ pub struct Written {
 impl Store {
     /// Records that an accepted purchase was refused, so that polling and replays find the result.
     pub async fn reject(&self, new: &NewOrder, reason: &Refusal) -> Result<(), Refusal> {
+        self.reject_all(new.id.activity, &[(new, reason)]).await
+    }
+
+    /// Records several refusals in one transaction, and skips purchases that already have an order.
+    pub(crate) async fn reject_all(
+        &self,
+        activity: Uuid,
+        refused: &[(&NewOrder, &Refusal)],
+    ) -> Result<(), Refusal> {
         // The time is read first, because waiting for a second connection could deadlock the pool.
-        let mut order = new.into_order(Transition::Reject.target(), self.now().await?);
-        order.reason = Some(reason.name().to_string());
+        let now = self.now().await?;
+        let orders = refused.iter().map(|(new, reason)| {
+            Some(Order {
+                reason: Some(reason.name().to_string()),
+                ..new.into_order(Transition::Reject.target(), now)
+            })
+        });
+
         let mut tx = self.begin().await?;
-        if tx.insert_orders(&[&order]).await?.len() == 1 {
-            tx.insert_events(&[&order], None).await?;
-            // This also increments the version, which tells pre-checks that there is a new order.
-            for line in &order.lines {
-                tx.add_stock(
-                    new.id.activity,
-                    &line.sku,
-                    Transition::Reject.stock_effect(line.quantity),
-                )
-                .await?;
-            }
+        let inserted = tx.book(orders.collect()).await?;
+        let written = tx.finish_transition(Transition::Reject, inserted).await?;
+        // Adding zero increments the version, which tells pre-checks that there are new orders.
+        for (sku, units) in &written.units {
+            tx.add_stock(activity, sku, *units).await?;
         }
         tx.commit().await
     }
