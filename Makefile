@@ -7,6 +7,7 @@ ARGS ?=
 RELEASED ?= 222d87d
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
+.PHONY: servers test-topologies
 
 help:
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
@@ -14,6 +15,8 @@ help:
 	@echo 'make bench     Measure overhead against raw servers (ARGS=refuse, book, grow or locks)'
 	@echo 'make peers     Fetch the Python, Node and Java lock libraries for "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
+	@echo 'make test-topologies'
+	@echo '               Test MySQL, Galera, RabbitMQ and other production set-ups'
 	@echo 'make semver    Check the public Rust API against the last release'
 	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
@@ -23,7 +26,11 @@ help:
 deps:
 	@bash compose/deps.sh
 
-compare faults: deps
+# A comparison skips the servers that could not be installed.
+servers:
+	@bash compose/deps.sh --servers || echo 'Continuing with the servers that are installed.' >&2
+
+compare faults: servers
 	$(CARGO) build --release --locked
 	./target/release/flashlock $@ $(ARGS)
 
@@ -60,6 +67,9 @@ test: deps lint-python lint-js
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) check && wait
 	$(CARGO) test --lib --test all --locked $(ARGS)
+
+test-topologies: deps
+	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
 
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture --exact \

@@ -4,17 +4,22 @@
 #
 #   compose/deps.sh           install missing packages with apt, using sudo unless run as root
 #   compose/deps.sh --check   only list missing packages
+#   compose/deps.sh --servers leave out the tools, which a comparison does not need
+#
+# EXTRA_PACKAGES names further packages to install.
 #
 # Exit status: 0 if everything is installed or the missing packages were listed, 1 if apt failed,
 # 2 for an invalid argument. The script is idempotent, and fast if nothing is missing.
 set -eu
 
 check_only=no
+servers_only=no
 case "${1-}" in
 '') ;;
 --check) check_only=yes ;;
+--servers) servers_only=yes ;;
 *)
-    echo "usage: $0 [--check]" >&2
+    echo "usage: $0 [--check | --servers]" >&2
     exit 2
     ;;
 esac
@@ -46,8 +51,13 @@ missing() {
     has_mariadb || echo mariadb-server
     has etcd || echo etcd-server
     has curl || echo curl
+    [ "$servers_only" = no ] || return 0
     has wrk || echo wrk
     has promtool || echo prometheus
+    has haproxy || echo haproxy
+    has etcdctl || echo etcd-client
+    has pgbouncer || echo pgbouncer
+    for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
 }
 
 check_toolchain() {
@@ -139,6 +149,7 @@ if ! as_root apt-get update -q ||
     echo "apt could not install: $packages" >&2
     exit 1
 fi
+EXTRA_PACKAGES=
 left=$(missing | tr '\n' ' ')
 if [ -n "${left% }" ]; then
     print_manual_steps "$left"

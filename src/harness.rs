@@ -4,6 +4,7 @@
 pub mod advise;
 pub mod bench;
 pub mod lab;
+pub(crate) mod program;
 pub mod report;
 mod run;
 pub mod server;

@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::Variable;
+use crate::harness::program;
 use crate::harness::server::ServerKind;
 
 /// The ID of the user `nobody` and of the group `nogroup`.
@@ -45,15 +46,12 @@ pub(super) fn prepare_server(
 /// extended with the directories in which Debian installs servers.
 pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]) -> Command {
     let path = "PATH=$PATH:/usr/sbin:$(echo /usr/lib/postgresql/*/bin | tr ' ' :)";
-    let is_flashlock =
-        |program: &PathBuf| program.file_name().is_some_and(|name| name == "flashlock");
-    let current_exe = std::env::current_exe().ok().filter(is_flashlock);
 
     let mut bash = Command::new(launcher[0]);
     bash.args(&launcher[1..])
         .args(["bash", "-c", &format!("{path}\n{script}")])
         .env_clear()
-        .envs(current_exe.map(|program| ("FLASHLOCK_BIN", program)))
+        .envs(program::path().map(|program| ("FLASHLOCK_BIN", program)))
         .envs(
             INHERITED
                 .iter()
