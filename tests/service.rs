@@ -2,6 +2,7 @@
 //! database where that matters.
 
 pub mod api;
+mod batching;
 mod books;
 mod change;
 mod compatibility;

@@ -10,8 +10,10 @@ mod events;
 mod jobs;
 mod limit;
 mod open_sale;
+mod payments;
 mod precheck;
 mod purchase;
+mod reads;
 mod reconcile;
 
 use std::collections::{BTreeMap, HashMap};
@@ -34,6 +36,7 @@ pub use booking::Outcome;
 pub(crate) use change::ChangeRequest;
 pub use jobs::start as start_jobs;
 use open_sale::OpenSale;
+pub(crate) use reads::ActivitySnapshot;
 pub use reconcile::Reconciliation;
 
 /// An activity stays cached for this long after it closes, for late buyers.
@@ -52,6 +55,8 @@ pub struct App {
     pub retention: Duration,
     /// The tasks that a graceful shutdown waits for.
     pub tasks: TaskTracker,
+    pub(crate) reads: reads::Reads,
+    payments: payments::Payments,
     relay: Option<tokio::sync::Mutex<events::Relay>>,
     open_sales: RwLock<HashMap<Uuid, Arc<OpenSale>>>,
     /// When the database last passed its health check.
@@ -74,6 +79,8 @@ impl App {
         retention: Duration,
     ) -> Self {
         Self {
+            reads: reads::Reads::new(store.clone()),
+            payments: payments::Payments::new(store.clone()),
             store,
             servers,
             receiver,
@@ -134,7 +141,7 @@ impl App {
     /// Returns an order from the database or from its reservation. If `user` is given, another
     /// user's order is not found.
     pub async fn order(&self, id: OrderId, user: Option<&UserId>) -> Result<Order, Refusal> {
-        let order = match self.store.order(id).await? {
+        let order = match self.reads.order(id).await? {
             Some(order) => Some(order),
             None => {
                 let sale = self
@@ -146,7 +153,7 @@ impl App {
                     })?;
                 match sale.accepted(id).await? {
                     // The order may have been booked between the two reads.
-                    None => self.store.order(id).await?,
+                    None => self.reads.order(id).await?,
                     accepted => accepted,
                 }
             }
@@ -168,7 +175,7 @@ impl App {
             OrderState::PendingPayment
             | OrderState::Paid
             | OrderState::Closed
-            | OrderState::Rejected => self.store.pay(id, payment).await,
+            | OrderState::Rejected => self.payments.pay(id, payment).await,
         }
     }
 

@@ -4,12 +4,15 @@
 //! as a newer process adds one during a rolling upgrade.
 
 mod activity;
+mod apply;
+mod booking;
 mod change;
 mod claim;
 mod column;
 mod correction;
 mod dialect;
 mod error;
+mod fence;
 mod gate;
 mod isolation;
 mod migration;
@@ -37,6 +40,8 @@ pub(crate) use claim::ClaimOrder;
 pub(crate) use column::text;
 use column::{json, parse, time, time_or_null};
 pub(crate) use dialect::{Dialect, Statement, bind_all, placeholders};
+use dialect::{Template, to_json};
+pub(crate) use fence::StockRead;
 pub use gate::GateView;
 pub(crate) use isolation::Workload;
 pub(crate) use migration::Migrator;
@@ -44,10 +49,12 @@ pub use migration::OpenError;
 pub use order::OrdersOf;
 pub(crate) use outbox::{ClaimedEvent, REJECTIONS_MAX};
 pub use outbox::{DeadLetter, Event};
+pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
 pub use payment::{Payment, PaymentOutcome, Refund};
 use pool::Pool;
 pub use pool::STATEMENT_MAX;
 pub(crate) use pool::pool_options;
+pub(crate) use stock::StockWrite;
 pub use stock::{Book, Fence, Stock, Units};
 pub use transaction::{TRANSACTION_MAX, Tx};
 pub use transition::Written;
@@ -140,6 +147,12 @@ impl Store {
         let changed = tx.execute(statement).await?;
         tx.commit().await?;
         Ok(changed)
+    }
+
+    /// Runs a single write with a `RETURNING` clause on PostgreSQL.
+    async fn execute_returning(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
+        let _permit = self.workload_permit().await?;
+        self.rows(statement).await
     }
 
     /// Deletes the rows whose ids `select` returns, and reports whether there were any. It takes

@@ -25,7 +25,7 @@ const COMMIT: &[&str] = &["/* insert_orders */", "COMMIT"];
 
 /// One more service of a shop on PostgreSQL, whose only way to it leads through a tap. It leaves
 /// the jobs to others.
-async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
+pub async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.expect("PostgreSQL");
     let at = lab.address().expect("an address");
@@ -197,7 +197,11 @@ async fn a_purchase_survives_kill_9_at_every_point() {
                         tap.keep(Point::Request(point)).await;
                         process.pause().await;
                         if is_carried_out {
-                            assert_eq!(tap.release().await, "COMMIT", "{context}");
+                            let committed = match *strategy {
+                                "db-for-update" | "db-version" | "db-advisory" => "COMMIT",
+                                _autocommit => "UPDATE 1",
+                            };
+                            assert_eq!(tap.release().await, committed, "{context}");
                         } else {
                             tap.cut();
                         }

@@ -7,6 +7,7 @@ use crate::domain::activity::Guard;
 use crate::harness::bench::impact::struck;
 use crate::harness::bench::journal::{self, Answer, Event, StockWrite, What};
 use crate::harness::bench::seen::Seen;
+use crate::harness::lab::tap::ABORTED;
 
 /// The user whose purchase the fault interrupts.
 const VICTIM_USER: &str = "victim";
@@ -235,12 +236,13 @@ impl Builder<'_> {
         self.add(start, Process::Victim, Action::FaultStart);
         self.add(end, Process::Victim, Action::FaultEnd);
 
-        // The scenario's note starts with the command tag of the held statement.
-        if self
+        // The scenario's note starts with the result of the held statement. At the point `book`,
+        // no row is updated because the order is a duplicate.
+        let is_rejected = self
             .history
             .fault()
-            .is_some_and(|note| note.starts_with(NO_ROW_UPDATED))
-        {
+            .is_some_and(|note| note.starts_with(NO_ROW_UPDATED) || note.starts_with(ABORTED));
+        if is_rejected && self.scenario.point != "book" {
             self.add(end, Process::Victim, Action::RejectedWrite);
         }
     }

@@ -1,9 +1,12 @@
 //! Coalesces concurrent requests: items that arrive during one call share the next call.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 
 use tokio::sync::{Mutex, mpsc, oneshot};
+use uuid::Uuid;
 
+use super::lock;
 use crate::domain::error::Refusal;
 
 /// Callers receive `Busy` when this many items are queued.
@@ -64,6 +67,39 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     }
 }
 
+/// One batcher per activity, so that a blocked activity delays no other. A batcher lives only while
+/// requests use it, so unknown ids occupy no memory.
+#[derive(Debug)]
+pub struct PerActivity<T, R>(std::sync::Mutex<HashMap<Uuid, Weak<Batcher<T, R>>>>);
+
+impl<T, R> Default for PerActivity<T, R> {
+    fn default() -> Self {
+        Self(std::sync::Mutex::default())
+    }
+}
+
+impl<T, R> PerActivity<T, R> {
+    /// Returns the activity's batcher, calling `start` if it has none.
+    pub fn get_or_start(
+        &self,
+        activity: Uuid,
+        start: impl FnOnce() -> Batcher<T, R>,
+    ) -> Arc<Batcher<T, R>> {
+        let mut batchers = lock(&self.0);
+        if let Some(batcher) = batchers.get(&activity).and_then(Weak::upgrade) {
+            return batcher;
+        }
+
+        // Sweeping only when the map would grow keeps the amortized cost low.
+        if batchers.len() == batchers.capacity() {
+            batchers.retain(|_, batcher| batcher.strong_count() > 0);
+        }
+        let batcher = Arc::new(start());
+        batchers.insert(activity, Arc::downgrade(&batcher));
+        batcher
+    }
+}
+
 /// Runs one batch. After an error that a single item can cause, it bisects the batch so that only
 /// that item fails.
 async fn process<T: Clone, R: Send + 'static, F>(
@@ -112,6 +148,21 @@ mod tests {
         let batcher = Batcher::new("test", 9, 1, together);
         assert!(batcher.submit(1).now_or_never().is_none());
         assert_eq!(batcher.submit(2).await.unwrap(), [2]);
+    }
+
+    #[tokio::test]
+    async fn an_activity_keeps_its_batcher_only_while_it_is_used() {
+        let start = || Batcher::new("test", 9, 1, |items: Vec<u32>| async { Ok(items) });
+        let batchers = PerActivity::default();
+        let used = batchers.get_or_start(Uuid::nil(), start);
+        for id in 1..1000 {
+            batchers.get_or_start(Uuid::from_u128(id), start);
+        }
+        assert!(Arc::ptr_eq(
+            &used,
+            &batchers.get_or_start(Uuid::nil(), start)
+        ));
+        assert!(lock(&batchers.0).len() < 10);
     }
 
     #[tokio::test]

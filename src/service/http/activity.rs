@@ -15,7 +15,7 @@ use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
 use super::page::{Page, PageQuery};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku, is_units};
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::app::{App, ChangeRequest, Reconciliation};
+use crate::service::app::{ActivitySnapshot, App, ChangeRequest, Reconciliation};
 use crate::service::legacy;
 
 /// An activity with its current state and stock.
@@ -33,6 +33,32 @@ pub(super) struct ActivityStatus {
 struct Available {
     sku: Sku,
     units: i64,
+}
+
+impl From<&ActivitySnapshot> for ActivityStatus {
+    fn from(snapshot: &ActivitySnapshot) -> Self {
+        let mut settings = snapshot.settings.clone();
+        for line in &mut settings.skus {
+            line.stock = snapshot
+                .counts
+                .get(&line.sku)
+                .map_or(line.stock, |units| units.total);
+        }
+        let available = snapshot.counts.iter().map(|(sku, units)| Available {
+            sku: sku.clone(),
+            units: units.left,
+        });
+        Self {
+            state: snapshot.state,
+            phase: Phase::at(
+                snapshot.now,
+                snapshot.state,
+                settings.opens_at..settings.closes_at,
+            ),
+            settings,
+            available: available.collect(),
+        }
+    }
 }
 
 /// Create an activity
@@ -105,47 +131,7 @@ pub(super) async fn read(
     State(app): AppState,
     Path(id): Path<Uuid>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
-    let activity = app.store.activity(id).await?;
-    statuses(&app, vec![activity])
-        .await?
-        .pop()
-        .map(Json)
-        .ok_or(Refusal::Internal)
-}
-
-/// Adds the current phase and stock to stored activities.
-async fn statuses(
-    app: &App,
-    activities: Vec<(Activity, ActivityState)>,
-) -> Result<Vec<ActivityStatus>, Refusal> {
-    let ids: Vec<Uuid> = activities.iter().map(|(activity, _)| activity.id).collect();
-    let mut counts = app.store.stock_counts(&ids).await?;
-    let now = app.store.now().await?;
-
-    let mut statuses = Vec::new();
-    for (mut settings, state) in activities {
-        let counts = counts.remove(&settings.id).unwrap_or_default();
-        for line in &mut settings.skus {
-            line.stock = counts
-                .get(&line.sku)
-                .map_or(line.stock, |units| units.total);
-        }
-        let available = counts
-            .into_iter()
-            .map(|(sku, units)| Available {
-                sku,
-                units: units.left,
-            })
-            .collect();
-        let phase = Phase::at(now, state, settings.opens_at..settings.closes_at);
-        statuses.push(ActivityStatus {
-            state,
-            phase,
-            settings,
-            available,
-        });
-    }
-    Ok(statuses)
+    Ok(Json(app.reads.activity(id).await?.as_ref().into()))
 }
 
 /// List activities
@@ -162,8 +148,8 @@ pub(super) async fn list(
     State(app): AppState,
     Query(query): Query<PageQuery<Uuid>>,
 ) -> Result<Json<Page<ActivityStatus>>, Refusal> {
-    let activities = app.store.activities(query.cursor, query.limit()?).await?;
-    let activities = statuses(&app, activities).await?;
+    let activities = app.reads.activities(query.cursor, query.limit()?).await?;
+    let activities = activities.iter().map(ActivityStatus::from).collect();
     Ok(Json(query.page(activities, |activity| {
         activity.settings.id.to_string()
     })))

@@ -40,8 +40,9 @@ pub async fn serve(
 
         match accepted {
             Ok((stream, _)) => {
-                let serving =
-                    connection::serve(stream, router.clone(), limit.clone(), stop.clone());
+                // A clone would share one mutex, which every poll of every connection locks.
+                let stop = stop.child_token();
+                let serving = connection::serve(stream, router.clone(), limit.clone(), stop);
                 connections.spawn(serving.map(|()| drop(permit)));
             }
             Err(error) => {

@@ -10,6 +10,9 @@ use crate::service::store::Event;
 
 const STREAM: &str = "flashlock:events";
 const RETAINED_ENTRIES: StreamMaxlen = StreamMaxlen::Approx(1_000_000);
+/// Appends are pipelined on one connection. The window must exceed what is booked during one cycle
+/// of leasing, sending and deleting events, or delivery falls behind.
+const CONCURRENCY_MAX: usize = 2048;
 
 #[derive(Debug)]
 pub(super) struct RedisStream(pub Redis);
@@ -26,6 +29,6 @@ impl Sink for RedisStream {
     }
 
     fn concurrency_max(&self) -> usize {
-        256
+        CONCURRENCY_MAX
     }
 }

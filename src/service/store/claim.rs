@@ -2,7 +2,7 @@
 
 use sqlx::any::AnyRow;
 
-use super::{Dialect, Store, bind_all, placeholders, text};
+use super::{Dialect, Store, text};
 use crate::domain::error::Refusal;
 
 /// A table whose rows become due at a stored time.
@@ -39,6 +39,24 @@ impl Store {
             lease_ms,
         } = queue;
         let due = format!("FROM {table} WHERE {due_column} <= (SELECT {{now}}) AND {filter}");
+        let direction = match order {
+            ClaimOrder::OldestFirst => "ASC",
+            ClaimOrder::NewestFirst => "DESC",
+        };
+        let first_due = format!("{due} ORDER BY {due_column} {direction} LIMIT ?");
+        let lease = format!("UPDATE {table} SET {due_column} = (SELECT {{now}}) + {lease_ms}");
+
+        if self.dialect == Dialect::Postgres {
+            let claim = format!(
+                "WITH due AS (SELECT {columns} {first_due} FOR UPDATE SKIP LOCKED), \
+                 leased AS ({lease} WHERE id = ANY (ARRAY(SELECT id FROM due))) \
+                 SELECT {columns} FROM due"
+            );
+            return self
+                .execute_returning(self.dialect.sql(&claim).bind(limit))
+                .await;
+        }
+
         // Polling an empty queue must not take SQLite's write lock.
         if self
             .rows(self.dialect.sql(&format!("SELECT 1 {due} LIMIT 1")))
@@ -54,24 +72,15 @@ impl Store {
         } else {
             "FOR UPDATE SKIP LOCKED"
         };
-        let direction = if order == ClaimOrder::OldestFirst {
-            "ASC"
-        } else {
-            "DESC"
-        };
-        let select =
-            format!("SELECT {columns} {due} ORDER BY {due_column} {direction} LIMIT ? {lock}");
+        let select = format!("SELECT {columns} {first_due} {lock}");
         let rows = tx.rows(self.dialect.sql(&select).bind(limit)).await?;
         if !rows.is_empty() {
             let ids = rows
                 .iter()
                 .map(|row| text(row, "id"))
                 .collect::<Result<Vec<_>, _>>()?;
-            let marks = placeholders(ids.len());
-            let lease = format!(
-                "UPDATE {table} SET {due_column} = {{now}} + {lease_ms} WHERE id IN ({marks})"
-            );
-            tx.execute(bind_all(self.dialect.sql(&lease), &ids)).await?;
+            let lease = format!("{lease} WHERE id {{in_ids}}");
+            tx.execute(self.dialect.sql_with_ids(&lease, &ids)).await?;
         }
         tx.commit().await?;
         Ok(rows)

@@ -1,17 +1,47 @@
 //! The differences between the supported databases' SQL, and helpers that build statements.
 
+use std::fmt::{Display, Write};
+use std::sync::OnceLock;
+
+use serde::Serialize;
 use sqlx::any::AnyArguments;
 use sqlx::query::Query;
-use sqlx::{Any, AnyConnection, AssertSqlSafe};
+use sqlx::{Any, AnyConnection, AssertSqlSafe, SqlSafeStr};
+use strum::EnumCount;
 
 pub(crate) type Statement = Query<'static, Any, AnyArguments>;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, EnumCount)]
 pub(crate) enum Dialect {
     Sqlite,
     Postgres,
     Mariadb,
     Mysql,
+}
+
+/// The SQL of a frequent statement, which is built only once for each dialect.
+pub(super) struct Template {
+    build: fn(Dialect) -> String,
+    rendered: [OnceLock<String>; Dialect::COUNT],
+}
+
+impl Template {
+    /// `build` returns SQL in the notation of [`Dialect::sql`].
+    pub(super) const fn new(build: fn(Dialect) -> String) -> Self {
+        Self {
+            build,
+            rendered: [const { OnceLock::new() }; Dialect::COUNT],
+        }
+    }
+
+    pub(super) fn sql(&'static self, dialect: Dialect) -> Statement {
+        let rendered = &self.rendered[dialect as usize];
+        statement(
+            rendered
+                .get_or_init(|| dialect.render(&(self.build)(dialect)))
+                .as_str(),
+        )
+    }
 }
 
 impl Dialect {
@@ -50,6 +80,11 @@ impl Dialect {
     /// milliseconds, and `{bigint}` is the type to cast sums to, because some servers return them
     /// as decimals.
     pub(crate) fn sql(self, sql: &str) -> Statement {
+        statement(AssertSqlSafe(self.render(sql)))
+    }
+
+    /// Translates the notation of [`Self::sql`] into this dialect.
+    pub(super) fn render(self, sql: &str) -> String {
         let (now, bigint) = match self {
             Self::Sqlite => ("CAST(unixepoch('subsec') * 1000 AS INTEGER)", "BIGINT"),
             Self::Postgres => (
@@ -60,19 +95,37 @@ impl Dialect {
                 ("CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)", "SIGNED")
             }
         };
-        let mut sql = sql.replace("{now}", now).replace("{bigint}", bigint);
-        if self == Self::Postgres {
-            let mut parts = sql.split('?');
-            let first = parts.next().unwrap_or_default().to_string();
-            sql = parts
-                .zip(1..)
-                .fold(first, |sql, (part, n)| format!("{sql}${n}{part}"));
+        let sql = sql.replace("{now}", now).replace("{bigint}", bigint);
+        if self != Self::Postgres {
+            return sql;
         }
-        sqlx::query(AssertSqlSafe(sql))
+
+        let mut parts = sql.split('?');
+        let mut numbered = parts.next().unwrap_or_default().to_string();
+        for (part, n) in parts.zip(1..) {
+            let _infallible = write!(numbered, "${n}{part}");
+        }
+        numbered
+    }
+
+    /// Builds a statement whose only parameter is `{in_ids}`, a test for membership in `ids`, which
+    /// must not be empty. On PostgreSQL one prepared statement serves any number of ids.
+    pub(super) fn sql_with_ids<T: Display>(self, sql: &str, ids: &[T]) -> Statement {
+        if self == Self::Postgres {
+            // The subquery hides the list from the planner, which would otherwise plan every call.
+            let test = "= ANY (CAST((SELECT string_to_array(?, chr(10))) AS text[]))";
+            return self.sql(&sql.replace("{in_ids}", test)).bind(list(ids));
+        }
+        let test = format!("IN ({})", placeholders(ids.len()));
+        bind_all(self.sql(&sql.replace("{in_ids}", &test)), ids)
     }
 
     /// Returns the SQL that every connection runs first. It sets timeouts, and overrides each
     /// server default that would change the meaning of a statement.
+    ///
+    /// PostgreSQL keeps a prepared statement's plan until the table is next analyzed. A sequential
+    /// scan that suits the empty tables before a sale would still be used a million rows later, so
+    /// those scans are disabled. So is JIT compilation, which their penalty cost would trigger.
     ///
     /// MySQL reads `/*M! … */` as a comment. It has no idle transaction timeout, so a paused
     /// process keeps its row locks there until its connection closes.
@@ -83,6 +136,7 @@ impl Dialect {
             }
             Self::Postgres => {
                 "SET default_transaction_isolation = 'read committed'; \
+                 SET enable_seqscan = off; SET jit = off; \
                  SET lock_timeout = '3s'; SET statement_timeout = '5s'; \
                  SET idle_in_transaction_session_timeout = '12s'"
             }
@@ -150,6 +204,27 @@ impl Dialect {
             }
         }
     }
+}
+
+/// Turns rendered SQL into a statement. Every statement of the store is created here.
+pub(super) fn statement(sql: impl SqlSafeStr) -> Statement {
+    sqlx::query(sql)
+}
+
+/// Joins values with line feeds into one parameter, which PostgreSQL splits with `string_to_array`.
+/// This needs no escaping, because ids, names and compact JSON never contain a line feed.
+pub(super) fn list(values: impl IntoIterator<Item = impl Display>) -> String {
+    let mut list = String::new();
+    for value in values {
+        let _infallible = writeln!(list, "{value}");
+    }
+    list.pop();
+    list
+}
+
+/// Serializes a column's value, or the rows for [`Dialect::json_table`].
+pub(super) fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("stored types have only string keys")
 }
 
 /// Returns `?, ?, …` for [`bind_all`]. The count is rounded up to a power of two, which limits the

@@ -1,5 +1,6 @@
 //! Reads orders.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -68,17 +69,29 @@ impl Store {
 
     /// Returns the order, if it is in the database.
     pub async fn order(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
-        let select = format!("SELECT {COLUMNS} FROM orders WHERE id = ? AND activity_id = ?");
-        let select = self
-            .dialect
-            .sql(&select)
-            .bind(id.purchase.to_string())
-            .bind(id.activity.to_string());
-        self.rows(select)
+        self.orders_by_id(&[id])
             .await?
-            .first()
-            .map(|row| self.decode(&ORDER, row))
-            .transpose()
+            .pop()
+            .ok_or(Refusal::Internal)?
+    }
+
+    /// Returns one result for each of `ids`, which must not be empty. An unreadable row fails only
+    /// its own result.
+    pub(crate) async fn orders_by_id(
+        &self,
+        ids: &[OrderId],
+    ) -> Result<Vec<Result<Option<Order>, Refusal>>, Refusal> {
+        let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
+        let select = format!("SELECT {COLUMNS} FROM orders WHERE id {{in_ids}}");
+        let rows = self
+            .rows(self.dialect.sql_with_ids(&select, &purchases))
+            .await?;
+
+        let rows = by_order_id(&rows);
+        let orders = ids
+            .iter()
+            .map(|id| rows.get(id).map(|row| self.decode(&ORDER, row)));
+        Ok(orders.map(Option::transpose).collect())
     }
 
     /// Lists orders, newest first, starting after the creation time and purchase id in `before`.
@@ -192,14 +205,25 @@ fn bind_position(
     Ok(select.bind(created_at).bind(created_at).bind(id))
 }
 
+/// Indexes rows of the `orders` table.
+pub(super) fn by_order_id(rows: &[AnyRow]) -> HashMap<OrderId, &AnyRow> {
+    rows.iter()
+        .filter_map(|row| Some((decode_id(row).ok()?, row)))
+        .collect()
+}
+
+fn decode_id(row: &AnyRow) -> Result<OrderId, sqlx::Error> {
+    Ok(OrderId {
+        activity: parse(row, "activity_id")?,
+        purchase: parse(row, "id")?,
+    })
+}
+
 fn decode_order(row: &AnyRow) -> Result<Order, sqlx::Error> {
-    let activity_id = parse(row, "activity_id")?;
+    let id = decode_id(row)?;
     Ok(Order {
-        id: OrderId {
-            activity: activity_id,
-            purchase: parse(row, "id")?,
-        },
-        activity_id,
+        id,
+        activity_id: id.activity,
         user_id: parse(row, "user_id")?,
         status: parse(row, "state")?,
         reason: row.try_get("reason")?,

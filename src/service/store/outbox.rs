@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
-use serde_json::json;
 use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::activity::DELETE_MAX;
 use super::claim::{ClaimOrder, Queue};
-use super::{Decoder, Store, Tx, bind_all, parse, placeholders};
+use super::{Decoder, Store, Template, Tx, bind_all, parse, placeholders, to_json};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
 
@@ -138,14 +137,11 @@ impl Store {
         if ids.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let marks = placeholders(ids.len());
-        let select = format!(
-            "SELECT id, next_at, attempts, (SELECT {{now}}) AS now_ms FROM outbox WHERE id IN \
-             ({marks})"
-        );
+        let select =
+            "SELECT id, next_at, attempts, (SELECT {now}) AS now_ms FROM outbox WHERE id {in_ids}";
 
         let mut times = BTreeMap::new();
-        for row in self.rows(bind_all(self.dialect.sql(&select), ids)).await? {
+        for row in self.rows(self.dialect.sql_with_ids(select, ids)).await? {
             let now: i64 = row.try_get("now_ms")?;
             let has_failed = row.try_get::<i64, _>("attempts")? > 0;
             let time = match row.try_get::<Option<i64>, _>("next_at")? {
@@ -165,12 +161,8 @@ impl Store {
     /// Deletes delivered events.
     pub async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), Refusal> {
         if !ids.is_empty() {
-            let delete = format!(
-                "DELETE FROM outbox WHERE id IN ({})",
-                placeholders(ids.len())
-            );
-            self.execute(bind_all(self.dialect.sql(&delete), ids))
-                .await?;
+            let delete = "DELETE FROM outbox WHERE id {in_ids}";
+            self.execute(self.dialect.sql_with_ids(delete, ids)).await?;
         }
         Ok(())
     }
@@ -285,15 +277,18 @@ impl Tx {
             return Ok(());
         }
 
-        let rows: Vec<_> = orders.iter().map(|order| event_row(order, at)).collect();
-        let table = self
-            .dialect
-            .json_table("id text, order_id text, payload text");
-        let insert = format!(
-            "INSERT INTO outbox (id, order_id, payload, next_at) SELECT id, order_id, payload, \
-             {{now}} FROM {table}"
-        );
-        self.execute(self.dialect.sql(&insert).bind(json!(rows).to_string()))
+        static INSERT: Template = Template::new(|dialect| {
+            format!(
+                "INSERT INTO outbox (id, order_id, payload, next_at) \
+                 SELECT id, order_id, payload, (SELECT {{now}}) FROM {}",
+                dialect.json_table("id text, order_id text, payload text")
+            )
+        });
+        let rows: Vec<_> = orders
+            .iter()
+            .map(|order| EventRow::new(order, at))
+            .collect();
+        self.execute(INSERT.sql(self.dialect).bind(to_json(&rows)))
             .await
             .map(drop)
     }
@@ -332,15 +327,39 @@ fn event_id(order: OrderId, kind: &str) -> Uuid {
     Uuid::new_v5(&order.purchase, kind.as_bytes())
 }
 
-fn event_row(order: &Order, at: Option<Timestamp>) -> serde_json::Value {
-    let at = at.or(order.closed_at).unwrap_or(order.created_at);
-    let kind = match order.status {
-        OrderState::Accepted | OrderState::PendingPayment => CREATED,
-        OrderState::Paid => PAID,
-        OrderState::Closed => CLOSED,
-        OrderState::Rejected => REJECTED,
-    };
-    let id = event_id(order.id, kind);
-    let payload = json!({"type": kind, "timestamp": at, "data": order}).to_string();
-    json!({"id": id, "order_id": order.id, "payload": payload})
+/// A new row of the outbox.
+#[derive(Serialize)]
+pub(super) struct EventRow {
+    pub id: Uuid,
+    order_id: OrderId,
+    pub payload: String,
+}
+
+#[derive(Serialize)]
+struct Payload<'a> {
+    data: &'a Order,
+    timestamp: Timestamp,
+    r#type: &'static str,
+}
+
+impl EventRow {
+    /// Describes the order's current state. `at` defaults to its closing or creation time.
+    pub fn new(order: &Order, at: Option<Timestamp>) -> Self {
+        let kind = match order.status {
+            OrderState::Accepted | OrderState::PendingPayment => CREATED,
+            OrderState::Paid => PAID,
+            OrderState::Closed => CLOSED,
+            OrderState::Rejected => REJECTED,
+        };
+        let payload = Payload {
+            data: order,
+            timestamp: at.or(order.closed_at).unwrap_or(order.created_at),
+            r#type: kind,
+        };
+        Self {
+            id: event_id(order.id, kind),
+            order_id: order.id,
+            payload: to_json(&payload),
+        }
+    }
 }

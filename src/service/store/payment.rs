@@ -1,12 +1,14 @@
 //! Stores payments and due refunds.
 
+use std::collections::HashMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::check_reader_version;
-use super::{Decoder, Store, Workload, order, parse, text, time};
+use super::{Decoder, Dialect, Store, Template, Tx, Workload, order, parse, text, time, to_json};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, Transition};
 
@@ -46,6 +48,100 @@ pub struct Refund {
     pub created_at: Timestamp,
 }
 
+/// The outcome of a payment, and its order afterwards.
+pub(crate) type Paid = Result<(PaymentOutcome, Order), Refusal>;
+
+/// A payment with the order that it is for.
+#[derive(Debug, Clone)]
+pub(crate) struct OrderPayment {
+    /// A hash of the provider and its transaction.
+    id: Uuid,
+    order: OrderId,
+    payment: Payment,
+}
+
+/// What a payment does if another transaction has locked its order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LockedOrders {
+    Wait,
+    /// The payment fails with `OrderNotFound`.
+    Skip,
+}
+
+#[derive(Clone, Copy)]
+struct Recorded {
+    purchase: Uuid,
+    outcome: PaymentOutcome,
+}
+
+#[derive(Serialize)]
+struct PaymentRow<'a> {
+    id: Uuid,
+    order_id: Uuid,
+    provider: &'a str,
+    provider_txn: &'a str,
+    outcome: PaymentOutcome,
+}
+
+/// Decides payments in sequence, so that each sees the effect of those before it.
+struct PaymentBatch<'a> {
+    orders: HashMap<OrderId, Result<Order, Refusal>>,
+    recorded: HashMap<Uuid, Recorded>,
+    new_payments: Vec<PaymentRow<'a>>,
+    newly_paid: Vec<Order>,
+}
+
+impl OrderPayment {
+    pub(crate) fn new(order: OrderId, payment: &Payment) -> Self {
+        let name = format!("{}\0{}", payment.provider, payment.provider_txn);
+        Self {
+            id: Uuid::new_v5(&Uuid::NAMESPACE_URL, name.as_bytes()),
+            order,
+            payment: payment.clone(),
+        }
+    }
+}
+
+impl<'a> PaymentBatch<'a> {
+    fn decide(&mut self, request: &'a OrderPayment) -> Paid {
+        let order = self
+            .orders
+            .get_mut(&request.order)
+            .ok_or(Refusal::OrderNotFound)?;
+        let order = order.as_mut().map_err(|unreadable| unreadable.clone())?;
+        let purchase = order.id.purchase;
+
+        if let Some(recorded) = self.recorded.get(&request.id) {
+            if recorded.purchase != purchase {
+                return Err(Refusal::invalid(
+                    "provider_txn: this transaction has paid another order",
+                ));
+            }
+            return Ok((recorded.outcome, order.clone()));
+        }
+
+        let outcome = if order.status == Transition::Pay.source() {
+            // A payment may bypass the strategy's critical section only because it moves no stock.
+            const { assert!(Transition::Pay.stock_effect(1) == 0) };
+            order.status = Transition::Pay.target();
+            self.newly_paid.push(order.clone());
+            PaymentOutcome::Applied
+        } else {
+            PaymentOutcome::RefundDue
+        };
+        self.recorded
+            .insert(request.id, Recorded { purchase, outcome });
+        self.new_payments.push(PaymentRow {
+            id: request.id,
+            order_id: purchase,
+            provider: &request.payment.provider,
+            provider_txn: &request.payment.provider_txn,
+            outcome,
+        });
+        Ok((outcome, order.clone()))
+    }
+}
+
 impl Store {
     /// Records a provider's transaction once. A replay returns its recorded outcome.
     pub async fn pay(
@@ -53,79 +149,49 @@ impl Store {
         id: OrderId,
         payment: &Payment,
     ) -> Result<(PaymentOutcome, Order), Refusal> {
-        let Payment {
-            provider,
-            provider_txn,
-        } = payment;
-        let payment_id = Uuid::new_v5(
-            &Uuid::NAMESPACE_URL,
-            format!("{provider}\0{provider_txn}").as_bytes(),
-        );
-
-        let mut tx = self
-            .isolated(Workload::Payment(id.activity))
-            .begin()
+        let payments = [OrderPayment::new(id, payment)];
+        let mut results = self
+            .pay_all(id.activity, &payments, LockedOrders::Wait)
             .await?;
-        let lock = self.dialect.for_update("orders");
-        let select = format!(
-            "SELECT {}, {{now}} AS now_ms, (SELECT min_reader_version FROM activity a WHERE a.id \
-             = activity_id) AS min_reader_version FROM orders WHERE id = ? AND activity_id = ? \
-             {lock}",
-            order::COLUMNS
-        );
-        let select = self
-            .dialect
-            .sql(&select)
-            .bind(id.purchase.to_string())
-            .bind(id.activity.to_string());
-        let rows = tx.rows(select).await?;
-        let mut paid = self.decode(&order::ORDER, rows.first().ok_or(Refusal::OrderNotFound)?)?;
-        check_reader_version(&rows[0])?;
-        let now = time(&rows[0], "now_ms")?;
+        results.pop().ok_or(Refusal::Internal)?
+    }
 
-        let before = self
-            .dialect
-            .sql("SELECT order_id, outcome FROM payment WHERE id = ?");
-        if let Some(row) = tx.rows(before.bind(payment_id.to_string())).await?.first() {
-            return match parse::<Uuid>(row, "order_id")? == id.purchase {
-                true => Ok((parse(row, "outcome")?, paid)),
-                false => Err(Refusal::invalid(
-                    "provider_txn: this transaction has paid another order",
-                )),
-            };
-        }
-
-        let outcome = if paid.status == Transition::Pay.source() {
-            PaymentOutcome::Applied
-        } else {
-            PaymentOutcome::RefundDue
+    /// Records payments for orders of `activity` in one transaction, and returns a result for each.
+    pub(crate) async fn pay_all(
+        &self,
+        activity: Uuid,
+        payments: &[OrderPayment],
+        locked: LockedOrders,
+    ) -> Result<Vec<Paid>, Refusal> {
+        let mut tx = self.isolated(Workload::Payment(activity)).begin().await?;
+        let rows = tx.lock_orders_to_pay(payments, locked).await?;
+        let Some(first) = rows.first() else {
+            return Ok(vec![Err(Refusal::OrderNotFound); payments.len()]);
         };
-        if outcome == PaymentOutcome::Applied {
-            // A payment may bypass the strategy's critical section only because it moves no stock.
-            const { assert!(Transition::Pay.stock_effect(1) == 0) };
-            let update = self
-                .dialect
-                .sql("UPDATE orders SET state = 'PAID', due_at = NULL WHERE id = ?");
-            tx.execute(update.bind(id.purchase.to_string())).await?;
-            paid.status = Transition::Pay.target();
-            tx.insert_events(&[&paid], Some(now)).await?;
-        }
+        let now = time(first, "now_ms")?;
 
-        let insert = "INSERT INTO payment (id, order_id, activity_id, provider, provider_txn, \
-            outcome, created_at) VALUES (?, ?, ?, ?, ?, ?, ?)";
-        let insert = self
-            .dialect
-            .sql(insert)
-            .bind(payment_id.to_string())
-            .bind(id.purchase.to_string());
-        let insert = insert
-            .bind(id.activity.to_string())
-            .bind(provider.clone())
-            .bind(provider_txn.clone());
-        tx.execute(insert.bind(outcome.to_string()).bind(now.as_millisecond()))
+        let orders = order::by_order_id(&rows).into_iter().map(|(id, row)| {
+            (
+                id,
+                check_reader_version(row).and_then(|()| self.decode(&order::ORDER, row)),
+            )
+        });
+        let mut batch = PaymentBatch {
+            orders: orders.collect(),
+            recorded: tx.recorded_payments(payments).await?,
+            new_payments: Vec::new(),
+            newly_paid: Vec::new(),
+        };
+        let results = payments
+            .iter()
+            .map(|payment| batch.decide(payment))
+            .collect();
+
+        tx.mark_paid(&batch.newly_paid, now).await?;
+        tx.insert_payments(activity, batch.new_payments, now)
             .await?;
         tx.commit().await?;
-        Ok((outcome, paid))
+        Ok(results)
     }
 
     /// Lists due refunds in ascending order of id, starting after `after`.
@@ -147,6 +213,90 @@ impl Store {
             0 => Err(Refusal::NotFound { what: "refund" }),
             _ => Ok(()),
         }
+    }
+}
+
+impl Tx {
+    async fn lock_orders_to_pay(
+        &mut self,
+        payments: &[OrderPayment],
+        locked: LockedOrders,
+    ) -> Result<Vec<AnyRow>, Refusal> {
+        let mut lock = self.dialect.for_update("orders");
+        if locked == LockedOrders::Skip && self.dialect != Dialect::Sqlite {
+            lock.push_str(" SKIP LOCKED");
+        }
+        let select = format!(
+            "SELECT {}, (SELECT {{now}}) AS now_ms, (SELECT min_reader_version FROM activity a \
+             WHERE a.id = activity_id) AS min_reader_version FROM orders \
+             WHERE id {{in_ids}} {lock}",
+            order::COLUMNS
+        );
+        let ids: Vec<Uuid> = payments
+            .iter()
+            .map(|payment| payment.order.purchase)
+            .collect();
+        self.rows(self.dialect.sql_with_ids(&select, &ids)).await
+    }
+
+    async fn recorded_payments(
+        &mut self,
+        payments: &[OrderPayment],
+    ) -> Result<HashMap<Uuid, Recorded>, Refusal> {
+        let select = "SELECT id, order_id, outcome FROM payment WHERE id {in_ids}";
+        let ids: Vec<Uuid> = payments.iter().map(|payment| payment.id).collect();
+
+        let mut recorded = HashMap::new();
+        for row in self.rows(self.dialect.sql_with_ids(select, &ids)).await? {
+            let payment = Recorded {
+                purchase: parse(&row, "order_id")?,
+                outcome: parse(&row, "outcome")?,
+            };
+            recorded.insert(parse(&row, "id")?, payment);
+        }
+        Ok(recorded)
+    }
+
+    async fn mark_paid(&mut self, orders: &[Order], now: Timestamp) -> Result<(), Refusal> {
+        if orders.is_empty() {
+            return Ok(());
+        }
+        let update = "UPDATE orders SET state = 'PAID', due_at = NULL WHERE id {in_ids}";
+        let ids: Vec<Uuid> = orders.iter().map(|order| order.id.purchase).collect();
+        self.execute(self.dialect.sql_with_ids(update, &ids))
+            .await?;
+
+        let orders: Vec<&Order> = orders.iter().collect();
+        self.insert_events(&orders, Some(now)).await
+    }
+
+    async fn insert_payments(
+        &mut self,
+        activity: Uuid,
+        mut rows: Vec<PaymentRow<'_>>,
+        now: Timestamp,
+    ) -> Result<(), Refusal> {
+        static INSERT: Template = Template::new(|dialect| {
+            const NAMES: &str = "id, order_id, provider, provider_txn, outcome";
+            const TYPES: &str =
+                "id text, order_id text, provider text, provider_txn text, outcome text";
+            format!(
+                "INSERT INTO payment (activity_id, created_at, {NAMES}) \
+                 SELECT ?, ?, {NAMES} FROM {}",
+                dialect.json_table(TYPES)
+            )
+        });
+
+        if rows.is_empty() {
+            return Ok(());
+        }
+        // A fixed insertion order prevents deadlocks between batches with the same transactions.
+        rows.sort_unstable_by_key(|row| row.id);
+        let insert = INSERT
+            .sql(self.dialect)
+            .bind(activity.to_string())
+            .bind(now.as_millisecond());
+        self.execute(insert.bind(to_json(&rows))).await.map(drop)
     }
 }
 

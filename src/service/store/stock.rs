@@ -10,13 +10,40 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::check_reader_version;
-use super::tag::{CLAIM_FENCE, LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
-use super::{
-    Decoder, Dialect, Statement, Store, Tx, Workload, bind_all, parse, placeholders, time,
-};
+use super::tag::{LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
+use super::{Decoder, Dialect, Store, Template, Tx, Workload, bind_all, parse, placeholders, time};
 use crate::domain::activity::{ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::Line;
+
+pub(super) const COLUMNS: &str = "state, opens_at, closes_at, min_reader_version, {now} AS now_ms, sku, \
+    total, available, version, fence_generation, fence";
+
+static READ: Template = Template::new(|_| select_stock(READ_STOCK, ""));
+static LOCK: Template = Template::new(|dialect| select_stock(LOCK_STOCK, &dialect.for_update("s")));
+
+/// How a critical section writes a stock count when it sells `n` units.
+#[derive(Debug, Clone, Copy, strum::EnumIter)]
+pub(crate) enum StockWrite {
+    /// `available = available - n`, if `available >= n`.
+    Conditional,
+    /// `available = <the count that was read> - n`. This is correct only if the caller has had
+    /// mutual exclusion since the read.
+    Absolute,
+    /// Like `Absolute`, if the row still has the fencing token that was read, and the
+    /// `nonce` of a claim that was not durable.
+    Fenced { nonce: Option<i64> },
+}
+
+impl StockWrite {
+    /// Records that the write's condition failed, and returns the error for it.
+    pub(super) fn rejected(self) -> Refusal {
+        if let Self::Fenced { .. } = self {
+            metrics::counter!("flashlock_fence_refusals_total").increment(1);
+        }
+        Refusal::Conflict
+    }
+}
 
 /// A consistent snapshot of an activity's state and stock.
 #[derive(Debug, Clone)]
@@ -93,8 +120,8 @@ impl Store {
     /// Reads the stock without locking it.
     pub async fn stock(&self, activity: Uuid) -> Result<Stock, Refusal> {
         let asked_at = Instant::now();
-        let rows = self.rows(select_stock(self.dialect, activity, "")).await?;
-        let mut stock = stock(&rows, asked_at)?;
+        let select = READ.sql(self.dialect).bind(activity.to_string());
+        let mut stock = decode_stock(&self.rows(select).await?, asked_at)?;
         if self.ignores_closing_time {
             stock.closes_at = Timestamp::MAX;
         }
@@ -132,56 +159,6 @@ impl Store {
         Ok(counts)
     }
 
-    /// Stores a fencing token, which stops earlier lock holders from writing, and then reads the
-    /// stock. Without a `token`, the database issues one. Returns `Conflict` if the token is stale.
-    pub async fn claim(&self, activity: Uuid, token: Option<i64>) -> Result<Stock, Refusal> {
-        let mut tx = self.begin().await?;
-        let claim = match token {
-            Some(token) => {
-                let claim = format!(
-                    "{CLAIM_FENCE} UPDATE activity_sku SET fence = ? \
-                     WHERE activity_id = ? AND fence < ?"
-                );
-                self.dialect
-                    .sql(&claim)
-                    .bind(token)
-                    .bind(activity.to_string())
-                    .bind(token)
-            }
-            None => {
-                let claim = format!(
-                    "{CLAIM_FENCE} UPDATE activity_sku SET fence = fence + 1 \
-                     WHERE activity_id = ?"
-                );
-                self.dialect.sql(&claim).bind(activity.to_string())
-            }
-        };
-        if tx.execute(claim).await? == 0 {
-            return Err(Refusal::Conflict);
-        }
-        let stock = stock(
-            &tx.rows(select_stock(self.dialect, activity, "")).await?,
-            tx.begun,
-        )?;
-        tx.commit().await?;
-        Ok(stock)
-    }
-
-    /// Starts a new generation of tokens after a lock server has lost its counter. It has no effect
-    /// unless the current generation is `from`.
-    pub async fn raise_fence_generation(&self, activity: Uuid, from: i64) -> Result<(), Refusal> {
-        let raise = "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
-                     WHERE activity_id = ? AND fence_generation = ?";
-        self.execute(
-            self.dialect
-                .sql(raise)
-                .bind(activity.to_string())
-                .bind(from),
-        )
-        .await
-        .map(drop)
-    }
-
     /// Returns each SKU's balance. It is a single statement, so stock and orders are consistent.
     pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
         let select = self.dialect.sql(
@@ -216,16 +193,14 @@ impl Store {
 impl Tx {
     /// Reads the stock, and locks its rows until the transaction ends.
     pub async fn stock_for_update(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
-        let select = select_stock(self.dialect, activity, &self.dialect.for_update("s"));
-        stock(&self.rows(select).await?, self.begun)
+        let select = LOCK.sql(self.dialect).bind(activity.to_string());
+        decode_stock(&self.rows(select).await?, self.begun)
     }
 
     /// Reads the latest committed stock.
     pub async fn stock(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
-        stock(
-            &self.rows(select_stock(self.dialect, activity, "")).await?,
-            self.begun,
-        )
+        let select = READ.sql(self.dialect).bind(activity.to_string());
+        decode_stock(&self.rows(select).await?, self.begun)
     }
 
     /// Takes the activity's advisory lock until the transaction ends.
@@ -325,6 +300,21 @@ impl Tx {
         .await
     }
 
+    /// Like [`Self::set_stock_fenced`], but also returns `false` if the claim with `nonce` was lost.
+    pub(super) async fn set_stock_claimed(
+        &mut self,
+        activity: Uuid,
+        sku: &Sku,
+        units: i64,
+        fence: Fence,
+        nonce: i64,
+    ) -> Result<bool, Refusal> {
+        let condition = "fence_generation = ? AND fence = ? AND fence_nonce = ?";
+        let claim = [fence.generation, fence.token, nonce];
+        self.write_stock("?", units, condition, &claim, activity, sku)
+            .await
+    }
+
     /// Overwrites the count, or returns `false` if its version has changed.
     pub async fn set_stock_at(
         &mut self,
@@ -372,21 +362,14 @@ impl Tx {
 
 /// Reads state and stock in one statement. Sorting by SKU gives row locks a fixed order, which
 /// prevents deadlocks.
-fn select_stock(dialect: Dialect, activity: Uuid, lock: &str) -> Statement {
-    let tag = if lock.is_empty() {
-        READ_STOCK
-    } else {
-        LOCK_STOCK
-    };
-    let select = format!(
-        "{tag} SELECT state, opens_at, closes_at, min_reader_version, {{now}} AS now_ms, sku, \
-         total, available, version, fence_generation, fence FROM activity_sku s JOIN activity a \
-         ON a.id = s.activity_id WHERE s.activity_id = ? ORDER BY sku {lock}"
-    );
-    dialect.sql(&select).bind(activity.to_string())
+fn select_stock(tag: &str, lock: &str) -> String {
+    format!(
+        "{tag} SELECT {COLUMNS} FROM activity_sku s JOIN activity a ON a.id = s.activity_id \
+         WHERE s.activity_id = ? ORDER BY sku {lock}"
+    )
 }
 
-fn stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
+pub(super) fn decode_stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
     let first = rows.first().ok_or(Refusal::NotFound { what: "activity" })?;
     // Every critical section reads the stock, so this also stops a process that has cached the
     // settings.

@@ -12,3 +12,5 @@ pub(crate) const INSERT_ORDERS: &str = "/* insert_orders */";
 pub(crate) const WRITE_STOCK: &str = "/* write_stock */";
 /// This statement is its own tag.
 pub(crate) const COMMIT: &str = "COMMIT";
+/// Ends a statement that commits by itself. It contains [`COMMIT`], and so matches that tag.
+pub(crate) const AUTOCOMMIT: &str = "/* AUTOCOMMIT */";

@@ -1,19 +1,21 @@
 //! Writes the transitions of orders that go through a critical section or end a reservation.
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
 
-use jiff::{SignedDuration, Timestamp};
-use serde_json::{Value, json};
+use jiff::Timestamp;
+use serde::Serialize;
 use uuid::Uuid;
 
+use super::booking::{BookingBatch, in_insertion_order, keep_inserted};
 use super::order::{COLUMNS, ORDER};
 use super::tag::INSERT_ORDERS;
-use super::{Dialect, Stock, Store, Tx, bind_all, parse, placeholders, time};
-use crate::domain::activity::{Activity, Sku};
+use super::{
+    Dialect, Statement, Stock, Store, Template, Tx, bind_all, parse, placeholders, time, to_json,
+};
+use crate::domain::activity::{Activity, Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{
-    Change, CloseReason, Correction, CorrectionKind, NewOrder, Order, Transition,
+    Change, CloseReason, Correction, CorrectionKind, NewOrder, Order, OrderState, Transition,
 };
 
 /// The orders that a transaction has written, and the resulting change to the stock.
@@ -24,6 +26,17 @@ pub struct Written {
     pub orders: Vec<Option<Order>>,
     /// The amount to add to the available stock of each SKU.
     pub units: BTreeMap<Sku, i64>,
+}
+
+impl Written {
+    /// Adds up the effect of the orders' transition on the stock.
+    fn new(transition: Transition, orders: Vec<Option<Order>>) -> Self {
+        let mut units = BTreeMap::new();
+        for line in orders.iter().flatten().flat_map(|order| &order.lines) {
+            *units.entry(line.sku.clone()).or_default() += transition.stock_effect(line.quantity);
+        }
+        Self { orders, units }
+    }
 }
 
 impl Store {
@@ -48,8 +61,7 @@ impl Store {
         });
 
         let mut tx = self.begin().await?;
-        let inserted = tx.book(orders.collect()).await?;
-        let written = tx.finish_transition(Transition::Reject, inserted).await?;
+        let written = tx.insert_new(Transition::Reject, orders.collect()).await?;
         // Adding zero increments the version, which tells pre-checks that there are new orders.
         for (sku, units) in &written.units {
             tx.add_stock(activity, sku, *units).await?;
@@ -72,48 +84,36 @@ impl Tx {
         match change {
             Change::Book(purchases) => {
                 self.is_sale = true;
-                stock.check_open()?;
-                let orders = self.book(allocate(activity, purchases, stock)).await?;
-                self.finish_transition(Transition::Book, orders).await
+                let batch = BookingBatch::allocate(activity, purchases, stock)?;
+                if self.dialect != Dialect::Postgres {
+                    return self.insert_new(Transition::Book, batch.orders).await;
+                }
+                let rows = self.rows(batch.insert_statement()).await?;
+                Ok(Written::new(Transition::Book, batch.into_booked(&rows)?))
             }
             Change::Close(orders, reason) => {
                 let orders = self.close_pending(orders, *reason).await?;
-                self.finish_transition(Transition::Close, orders).await
+                let closed: Vec<&Order> = orders.iter().flatten().collect();
+                self.insert_events(&closed, None).await?;
+                Ok(Written::new(Transition::Close, orders))
             }
             Change::Correct(correction) => self.correct(activity.id, correction).await,
         }
     }
 
-    /// Inserts the orders, and replaces duplicates with `None`.
-    async fn book(
-        &mut self,
-        mut orders: Vec<Option<Order>>,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
-        // A fixed insertion order prevents deadlocks between batches that contain the same users.
-        let mut sorted: Vec<&Order> = orders.iter().flatten().collect();
-        sorted.sort_by_key(|order| &order.user_id);
-        let inserted = self.insert_orders(&sorted).await?;
-
-        for order in &mut orders {
-            order.take_if(|order| !inserted.contains(&order.id.purchase));
-        }
-        Ok(orders)
-    }
-
-    /// Writes the orders' events, and adds up their effect on the stock.
-    async fn finish_transition(
+    /// Inserts the orders and their events, and replaces duplicates with `None`.
+    async fn insert_new(
         &mut self,
         transition: Transition,
         orders: Vec<Option<Order>>,
     ) -> Result<Written, Refusal> {
-        let changed: Vec<&Order> = orders.iter().flatten().collect();
-        self.insert_events(&changed, None).await?;
-
-        let mut units = BTreeMap::new();
-        for line in changed.iter().flat_map(|order| &order.lines) {
-            *units.entry(line.sku.clone()).or_default() += transition.stock_effect(line.quantity);
-        }
-        Ok(Written { orders, units })
+        let inserted = self
+            .insert_orders(&in_insertion_order(&orders), transition.target())
+            .await?;
+        let orders = keep_inserted(orders, &inserted);
+        let new: Vec<&Order> = orders.iter().flatten().collect();
+        self.insert_events(&new, None).await?;
+        Ok(Written::new(transition, orders))
     }
 
     async fn correct(
@@ -132,38 +132,46 @@ impl Tx {
         })
     }
 
-    /// Inserts the orders, skipping duplicates, and returns the purchase ids of those that were
-    /// new.
-    async fn insert_orders(&mut self, orders: &[&Order]) -> Result<HashSet<Uuid>, Refusal> {
-        const INTO: &str = "id, activity_id, user_id, live_key, state, reason, cart, created_at, \
-            pay_deadline, due_at";
-        const TYPES: &str = "id text, activity_id text, user_id text, live_key text, state text, \
-            reason text, cart text, created_at bigint, pay_deadline bigint, due_at bigint";
+    /// Inserts the orders in `state`, skipping duplicates, and returns the purchase ids of those
+    /// that were new.
+    async fn insert_orders(
+        &mut self,
+        orders: &[&Order],
+        state: OrderState,
+    ) -> Result<HashSet<Uuid>, Refusal> {
+        static INSERT: Template = Template::new(insert_orders_sql);
 
-        let rows: Vec<Value> = orders.iter().copied().map(order_row).collect();
-        let (insert, returning) = match self.dialect {
-            Dialect::Sqlite | Dialect::Postgres => {
-                ("INSERT INTO", "ON CONFLICT DO NOTHING RETURNING id")
-            }
-            Dialect::Mariadb => ("INSERT IGNORE INTO", "RETURNING id"),
-            // MySQL has no RETURNING, so a duplicate fails the whole batch with `Conflict`.
-            Dialect::Mysql => ("INSERT INTO", ""),
-        };
-        let table = self.dialect.json_table(TYPES);
-        let insert = format!(
-            "{INSERT_ORDERS} {insert} orders ({INTO}) \
-             SELECT {INTO} FROM {table} WHERE 1 = 1 {returning}"
-        );
-        let inserted = self
-            .rows(self.dialect.sql(&insert).bind(json!(rows).to_string()))
-            .await?;
-        if returning.is_empty() {
-            return Ok(orders.iter().map(|order| order.id.purchase).collect());
+        let rows: Vec<_> = orders.iter().copied().map(OrderRow::from).collect();
+        let insert = INSERT.sql(self.dialect);
+        if self.dialect != Dialect::Mysql {
+            let insert = insert.bind(state.to_string()).bind(to_json(&rows));
+            return Ok(self.ids(insert).await?.into_iter().collect());
         }
-        Ok(inserted
-            .iter()
-            .map(|row| parse(row, "id"))
-            .collect::<Result<_, _>>()?)
+
+        // MySQL has no RETURNING. No row is ever committed as accepted, so that state identifies
+        // the rows that this transaction has inserted.
+        let marker = OrderState::Accepted;
+        let count = self
+            .execute(insert.bind(marker.to_string()).bind(to_json(&rows)))
+            .await?;
+        if count == 0 {
+            return Ok(HashSet::new());
+        }
+        let mut ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
+        if count < ids.len() as u64 {
+            let select =
+                format!("SELECT id FROM orders WHERE id {{in_ids}} AND state = '{marker}'");
+            ids = self.ids(self.dialect.sql_with_ids(&select, &ids)).await?;
+        }
+        let update = format!("UPDATE orders SET state = '{state}' WHERE id {{in_ids}}");
+        self.execute(self.dialect.sql_with_ids(&update, &ids))
+            .await?;
+        Ok(ids.into_iter().collect())
+    }
+
+    async fn ids(&mut self, statement: Statement) -> Result<Vec<Uuid>, Refusal> {
+        let rows = self.rows(statement).await?;
+        rows.iter().map(|row| Ok(parse(row, "id")?)).collect()
     }
 
     /// Closes and returns those of the orders that are still unpaid.
@@ -208,43 +216,48 @@ impl Tx {
     }
 }
 
-/// Allocates stock to the purchases in order of arrival, at most one per user.
-fn allocate(activity: &Activity, new: &[Arc<NewOrder>], stock: &Stock) -> Vec<Option<Order>> {
-    let pay_deadline = stock.now + SignedDuration::from_secs(activity.pay_window_s);
-    let mut remaining = stock.clone();
-    let mut users = HashSet::new();
-    let mut orders = Vec::with_capacity(new.len());
-
-    for purchase in new {
-        if remaining.short_of(&purchase.lines).is_some() || !users.insert(&purchase.user) {
-            orders.push(None);
-            continue;
-        }
-        for line in &purchase.lines {
-            if let Some(units) = remaining.skus.get_mut(&line.sku) {
-                units.left += Transition::Book.stock_effect(line.quantity);
-            }
-        }
-        orders.push(Some(Order {
-            pay_deadline: Some(pay_deadline),
-            ..purchase.into_order(Transition::Book.target(), stock.now)
-        }));
-    }
-    orders
+/// Returns an insert whose parameters are the state and a JSON array of [`OrderRow`].
+fn insert_orders_sql(dialect: Dialect) -> String {
+    const NAMES: &str =
+        "id, activity_id, user_id, live_key, reason, cart, created_at, pay_deadline";
+    let table = dialect.json_table(
+        "id text, activity_id text, user_id text, live_key text, reason text, cart text, \
+         created_at bigint, pay_deadline bigint",
+    );
+    let (insert, returning) = match dialect {
+        Dialect::Sqlite | Dialect::Postgres => ("INSERT", "ON CONFLICT DO NOTHING RETURNING id"),
+        Dialect::Mariadb => ("INSERT IGNORE", "RETURNING id"),
+        Dialect::Mysql => ("INSERT IGNORE", ""),
+    };
+    format!(
+        "{INSERT_ORDERS} {insert} INTO orders ({NAMES}, due_at, state) \
+         SELECT {NAMES}, pay_deadline, ? FROM {table} WHERE 1 = 1 {returning}"
+    )
 }
 
-fn order_row(order: &Order) -> Value {
-    let pay_deadline = order.pay_deadline.map(Timestamp::as_millisecond);
-    json!({
-        "id": order.id.purchase,
-        "activity_id": order.activity_id,
-        "user_id": order.user_id,
-        "live_key": order.is_live().then_some(&order.user_id),
-        "state": order.status,
-        "reason": order.reason,
-        "cart": serde_json::to_string(&order.lines).unwrap_or_default(),
-        "created_at": order.created_at.as_millisecond(),
-        "pay_deadline": pay_deadline,
-        "due_at": pay_deadline,
-    })
+#[derive(Serialize)]
+struct OrderRow<'a> {
+    id: Uuid,
+    activity_id: Uuid,
+    user_id: &'a UserId,
+    live_key: Option<&'a UserId>,
+    reason: Option<&'a str>,
+    cart: String,
+    created_at: i64,
+    pay_deadline: Option<i64>,
+}
+
+impl<'a> From<&'a Order> for OrderRow<'a> {
+    fn from(order: &'a Order) -> Self {
+        Self {
+            id: order.id.purchase,
+            activity_id: order.activity_id,
+            user_id: &order.user_id,
+            live_key: order.is_live().then_some(&order.user_id),
+            reason: order.reason.as_deref(),
+            cart: to_json(&order.lines),
+            created_at: order.created_at.as_millisecond(),
+            pay_deadline: order.pay_deadline.map(Timestamp::as_millisecond),
+        }
+    }
 }

@@ -6,9 +6,8 @@ use async_trait::async_trait;
 
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::Store;
+use crate::service::store::{StockWrite, Store};
 
 /// Sells under an advisory lock.
 #[derive(Debug)]
@@ -22,17 +21,10 @@ impl Strategy for Advisory {
         // The stock must be read after locking, or it could already be stale.
         let stock = tx.stock(activity.id).await?;
 
-        let written = tx.write(activity, change, &stock).await?;
-        for (sku, delta) in &written.units {
-            if !tx
-                .set_stock(activity.id, sku, stock.left_of(sku) + delta)
-                .await?
-            {
-                return Err(Refusal::Conflict);
-            }
-        }
-
+        let orders = tx
+            .apply(activity, change, &stock, StockWrite::Absolute)
+            .await?;
         tx.commit().await?;
-        Ok(written.orders)
+        Ok(orders)
     }
 }

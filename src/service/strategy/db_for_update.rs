@@ -5,9 +5,8 @@ use async_trait::async_trait;
 
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::Store;
+use crate::service::store::{StockWrite, Store};
 
 /// Sells under row locks (pessimistic locking).
 #[derive(Debug)]
@@ -19,17 +18,10 @@ impl Strategy for ForUpdate {
         let mut tx = store.begin().await?;
         let stock = tx.stock_for_update(activity.id).await?;
 
-        let written = tx.write(activity, change, &stock).await?;
-        for (sku, delta) in &written.units {
-            if !tx
-                .set_stock(activity.id, sku, stock.left_of(sku) + delta)
-                .await?
-            {
-                return Err(Refusal::Conflict);
-            }
-        }
-
+        let orders = tx
+            .apply(activity, change, &stock, StockWrite::Absolute)
+            .await?;
         tx.commit().await?;
-        Ok(written.orders)
+        Ok(orders)
     }
 }

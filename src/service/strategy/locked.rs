@@ -19,7 +19,7 @@ use super::{Applied, Strategy};
 use crate::domain::activity::{Activity, Guard};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::{Stock, Store};
+use crate::service::store::{StockRead, StockWrite, Store};
 
 /// The strategy that sells under the lock `L`.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl<L: Lock> Strategy for Locked<L> {
 
         let acquired_at = Instant::now();
         let result = match read(store, activity, &*lock).await {
-            Ok(stock) => write(store, activity, change, &stock, &*lock).await,
+            Ok(read) => write(store, activity, change, &read, &*lock).await,
             Err(refusal) => Err(refusal),
         };
         histogram!("flashlock_lock_hold_seconds", &labels).record(acquired_at.elapsed());
@@ -71,49 +71,40 @@ impl<L: Lock> Strategy for Locked<L> {
     }
 }
 
-async fn read(store: &Store, activity: &Activity, lock: &dyn Held) -> Result<Stock, Refusal> {
+async fn read(store: &Store, activity: &Activity, lock: &dyn Held) -> Result<StockRead, Refusal> {
     match activity.guard.unwrap_or_default() {
         Guard::Fence => fence_and_read(store, activity.id, lock).await,
-        Guard::None | Guard::Lease => store.stock(activity.id).await,
+        Guard::None | Guard::Lease => Ok(StockRead {
+            stock: store.stock(activity.id).await?,
+            write: StockWrite::Absolute,
+        }),
     }
 }
 
-/// Checks the change against `stock`, writes the orders and the new counts, and commits.
+/// Checks the change against the stock, writes the orders and the new counts, and commits.
 async fn write(
     store: &Store,
     activity: &Activity,
     change: &Change<'_>,
-    stock: &Stock,
+    read: &StockRead,
     lock: &dyn Held,
 ) -> Applied {
-    let guard = activity.guard.unwrap_or_default();
-    check_lease(guard, lock)?;
-
-    let mut tx = store.begin().await?;
-    let written = tx.write(activity, change, stock).await?;
-    for (sku, delta) in &written.units {
-        let count = stock.left_of(sku) + delta;
-        let is_written = match guard {
-            Guard::Fence => {
-                tx.set_stock_fenced(activity.id, sku, count, stock.fence)
-                    .await?
-            }
-            Guard::None | Guard::Lease => tx.set_stock(activity.id, sku, count).await?,
-        };
-        if !is_written {
-            counter!("flashlock_fence_refusals_total").increment(1);
-            return Err(Refusal::Conflict);
-        }
+    if activity.guard != Some(Guard::Lease) {
+        return store.apply(activity, change, &read.stock, read.write).await;
     }
 
+    check_lease(lock)?;
+    let mut tx = store.begin().await?;
+    let orders = tx.apply(activity, change, &read.stock, read.write).await?;
+
     // This is the last chance to notice an expired lease. A pause after it defeats the lease guard.
-    check_lease(guard, lock)?;
+    check_lease(lock)?;
     tx.commit().await?;
-    Ok(written.orders)
+    Ok(orders)
 }
 
-fn check_lease(guard: Guard, lock: &dyn Held) -> Result<(), Refusal> {
-    if guard == Guard::Lease && !lock.is_held() {
+fn check_lease(lock: &dyn Held) -> Result<(), Refusal> {
+    if !lock.is_held() {
         return Err(Refusal::Conflict);
     }
     Ok(())
@@ -121,9 +112,13 @@ fn check_lease(guard: Guard, lock: &dyn Held) -> Result<(), Refusal> {
 
 /// Stores this holder's fencing token before reading, so that no earlier holder can write
 /// afterwards.
-async fn fence_and_read(store: &Store, activity: Uuid, lock: &dyn Held) -> Result<Stock, Refusal> {
+async fn fence_and_read(
+    store: &Store,
+    activity: Uuid,
+    lock: &dyn Held,
+) -> Result<StockRead, Refusal> {
     let token = lock.token();
-    match store.claim(activity, token).await {
+    match store.claim_with_nonce(activity, token).await {
         // A valid lease with a stale token means that the lock server has lost its counter.
         Err(Refusal::Conflict) if lock.is_held() => {
             let fence = store.stock(activity).await?.fence;
@@ -132,7 +127,7 @@ async fn fence_and_read(store: &Store, activity: Uuid, lock: &dyn Held) -> Resul
                 .await?;
             counter!("flashlock_fence_generations_total").increment(1);
             tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
-            store.claim(activity, token).await
+            store.claim_with_nonce(activity, token).await
         }
         result => result,
     }

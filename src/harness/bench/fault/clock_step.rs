@@ -1,6 +1,7 @@
 //! A wall clock jumps forward by a minute, which expires any lease that is measured against it.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 /// The tested locks whose servers expire leases by wall-clock time.
 const WALL_CLOCK_LOCKS: Strategies = Only(&[RedisSetNx, DbUniqueInsert, Redlock]);
@@ -15,11 +16,11 @@ pub(super) const CLOCK_STEP: Fault = Fault {
         cells(Quick, Only(&[RedisSetNx]), &[Unguarded], WRITE, Oversells,
             "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[DbUniqueInsert, Redlock]), &[Unguarded], WRITE, Oversells,
             "UPDATE 1", "The holder overwrites the stock from a stale read."),
         cells(Full, Only(&[DbUniqueInsert, Redlock]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
         cells(Full, WALL_CLOCK_LOCKS, &[Lease], WRITE, Oversells,
             "UPDATE 1", "The server expires the lease early, unknown to the holder."),
         cells(Full, Only(&[Zookeeper]), &[Unguarded, Fence], WRITE, KeepsOut,

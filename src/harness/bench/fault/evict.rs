@@ -1,6 +1,7 @@
 //! Redis reaches its memory limit and evicts arbitrary keys, including the victim's lock.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 /// Evicts keys until the activity has none left. Fails if it had none to begin with.
 const EVICT: &str = r#"cli="redis-cli -h $IP"
@@ -18,7 +19,7 @@ pub(super) const EVICTION: Fault = Fault {
         cells(Full, Only(&[RedisSetNx]), &[Unguarded, Lease], WRITE, Oversells,
             "UPDATE 1", "The server loses the lock while the lease still looks valid."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[Redlock]), &[Unguarded, Fence], WRITE, KeepsOut,
             "UPDATE 1", "Four of five nodes still hold the lock."),
         cells(Full, ALL_GATES, &[Unguarded], WRITE, Holds,

@@ -2,6 +2,7 @@
 //! database stays reachable.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 /// Locks outside the database. Only these can be unreachable while the stock is reachable.
 const REMOTE_LOCKS: Strategies =
@@ -18,7 +19,7 @@ pub(super) const LOCK_BLACKHOLE: Fault = Fault {
         cells(Full, REMOTE_LOCKS, &[Lease], WRITE, Holds,
             "UPDATE 1", "The holder checks its lease before COMMIT and rolls back."),
         cells(Quick, REMOTE_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
     leases: 1,
     strike: |testbed| Box::pin(partition(testbed)),

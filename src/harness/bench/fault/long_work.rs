@@ -1,6 +1,7 @@
 //! The victim's critical section lasts three times as long as its lease. Nothing else fails.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 const UNRENEWED_LOCKS: Strategies =
     Matching(|spec| spec.family == Family::Lock && spec.renewal == Renewal::None);
@@ -19,7 +20,7 @@ pub(super) const LONG_WORK: Fault = Fault {
         cells(Quick, UNRENEWED_LOCKS, &[Unguarded], WRITE, Oversells,
             "UPDATE 1", "The lease expires, because rslock does not renew it."),
         cells(Full, UNRENEWED_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "The lease expires, and fencing rejects the stale write."),
+            ABORTED, "The lease expires, and fencing rejects the stale write."),
     ],
     is_renewed: true,
     ..LONG_WORK_UNRENEWED
@@ -35,7 +36,7 @@ pub(super) const LONG_WORK_UNRENEWED: Fault = Fault {
         cells(Full, ALL_LOCKS, &[Lease], WRITE, Holds,
             "UPDATE 1", "The holder checks its lease before COMMIT and rolls back."),
         cells(Full, ALL_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
     is_renewed: false,
     leases: 3,

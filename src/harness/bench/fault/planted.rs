@@ -3,6 +3,7 @@
 use super::holder_pause::{HOLDER_PAUSE, READ};
 use super::*;
 use crate::domain::strategy::Fencing;
+use crate::harness::lab::tap::ABORTED;
 
 /// Locks outside the database that issue their own fencing tokens.
 const REMOTE_TOKEN_LOCKS: Strategies =
@@ -20,7 +21,7 @@ pub(super) const RELEASE_BEFORE_COMMIT: Fault = Fault {
         cells(Full, ALL_LOCKS, &[Lease], WRITE, Oversells,
             "UPDATE 1", "The lease check passes, although the lock was released."),
         cells(Quick, ALL_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
     setup: Setup::Planted("release-before-commit"),
     witness: |testbed| Box::pin(available_stock(testbed)),
@@ -52,9 +53,9 @@ pub(super) const CONSTANT_TOKEN: Fault = Fault {
     #[rustfmt::skip]
     cells: &[
         cells(Quick, Only(&[DbUniqueInsert]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
         cells(Full, REMOTE_TOKEN_LOCKS, &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
     setup: Setup::Planted("constant-token"),
     breaks: &["L3"],

@@ -1,6 +1,7 @@
 //! The Redis master crashes, and its replica is promoted.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 /// Fails over after the victim's lock has been replicated.
 pub(super) const REDIS_FAILOVER: Fault = Fault {
@@ -33,7 +34,7 @@ pub(super) const REDIS_FAILOVER_STALE: Fault = Fault {
         cells(Full, Only(&[RedisSetNx]), &[Lease], WRITE, Oversells,
             "UPDATE 1", "The replica lacks the lock while the lease looks valid."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[RedisLua]), &[Unguarded], WRITE, Holds,
             "UPDATE 1", "The database protects the stock, and Redis is reconciled."),
     ],

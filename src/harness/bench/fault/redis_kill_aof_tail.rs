@@ -2,6 +2,7 @@
 //! lock.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 /// Truncates the append-only file at the last mention of the activity's lock or reservations.
 const TRUNCATE_LOG: &str = r#"
@@ -20,7 +21,7 @@ pub(super) const REDIS_KILL_AOF_TAIL: Fault = Fault {
         cells(Full, Only(&[RedisSetNx]), &[Lease], WRITE, Oversells,
             "UPDATE 1", "The server loses the lock while the lease still looks valid."),
         cells(Quick, Only(&[RedisSetNx]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[Redlock]), &[Unguarded, Fence], WRITE, KeepsOut,
             "UPDATE 1", "Four of five nodes still hold the lock."),
         cells(Quick, Only(&[RedisLua]), &[Unguarded], WRITE, Holds,

@@ -2,6 +2,7 @@
 //! are trusted to grant locks again immediately.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 pub(super) const REDLOCK_AMNESIA: Fault = Fault {
     name: "redlock_amnesia",
@@ -14,7 +15,7 @@ pub(super) const REDLOCK_AMNESIA: Fault = Fault {
         cells(Full, Only(&[Redlock]), &[Lease], WRITE, Oversells,
             "UPDATE 1", "A majority loses the lock while the lease looks valid."),
         cells(Quick, Only(&[Redlock]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
     strike: |testbed| Box::pin(restart_majority_empty(testbed)),
     ..STATE_LOSS

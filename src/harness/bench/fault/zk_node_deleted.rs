@@ -1,6 +1,7 @@
 //! An operator deletes the ZooKeeper node that represents the victim's lock.
 
 use super::*;
+use crate::harness::lab::tap::ABORTED;
 
 pub(super) const ZK_NODE_DELETED: Fault = Fault {
     name: "zk_node_deleted",
@@ -13,7 +14,7 @@ pub(super) const ZK_NODE_DELETED: Fault = Fault {
         cells(Full, Only(&[Zookeeper]), &[Lease], WRITE, Oversells,
             "UPDATE 1", "The holder notices the loss only at its next renewal."),
         cells(Quick, Only(&[Zookeeper]), &[Fence], WRITE, Holds,
-            "UPDATE 0", "Fencing rejects the write, because a newer holder exists."),
+            ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
     strike: |testbed| Box::pin(testbed.delete_holder()),
     ..DEFAULTS

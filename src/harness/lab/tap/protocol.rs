@@ -20,11 +20,12 @@ const PARSE: u8 = b'P';
 const BIND: u8 = b'B';
 const QUERY: u8 = b'Q';
 const COMMAND_COMPLETE: u8 = b'C';
+const ERROR_RESPONSE: u8 = b'E';
 
 /// The SQL of a connection's prepared statements, by name.
 pub(super) type Statements = HashMap<String, String>;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     Postgres,
     /// Any other protocol. The bytes of one read are treated as one message.
@@ -72,6 +73,7 @@ impl Protocol {
     pub(super) fn result(self, message: &[u8]) -> Option<String> {
         match self {
             Self::Postgres if message[0] == COMMAND_COMPLETE => strings(message).next(),
+            Self::Postgres if message[0] == ERROR_RESPONSE => statement_error(message),
             Self::Postgres => None,
             Self::Opaque => Some(OPAQUE_RESULT.to_string()),
         }
@@ -116,6 +118,13 @@ fn executed_sql(frame: &[u8], statements: &mut Statements) -> Option<String> {
         QUERY => fields.next(),
         _ => None,
     }
+}
+
+/// Returns `ERROR` and the SQLSTATE, unless the error ends the connection. The first letter of a
+/// field is its type: `V` for the severity, and `C` for the code.
+fn statement_error(frame: &[u8]) -> Option<String> {
+    strings(frame).find(|field| field == "VERROR")?;
+    strings(frame).find_map(|field| Some(format!("ERROR {}", field.strip_prefix('C')?)))
 }
 
 /// Splits the body of a PostgreSQL message into null-terminated strings.

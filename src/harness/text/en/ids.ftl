@@ -133,7 +133,7 @@ scenario-holder_pause-lease-read = The holder checks its lease and does not writ
 scenario-holder_pause-lease-commit = The next holder reads the stock before the late COMMIT.
 scenario-holder_pause-fence = Fencing rejects the write, because a newer holder exists.
 scenario-holder_pause-fence-read = Fencing rejects the write, because a newer holder exists.
-scenario-holder_pause-fence-commit = The next holder reads the stock only after the COMMIT.
+scenario-holder_pause-fence-commit = Fencing rejects a commit that follows the next holder's read.
 
 scenario-long_pause = Another process writes the order, and it is not duplicated.
 

@@ -133,7 +133,7 @@ scenario-holder_pause-lease-read = 持锁者检查租约后放弃写入。
 scenario-holder_pause-lease-commit = 下一个持锁者在延迟的 COMMIT 生效前读取了库存。
 scenario-holder_pause-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
 scenario-holder_pause-fence-read = 已有更新的持锁者，防护令牌使该写入被拒绝。
-scenario-holder_pause-fence-commit = 下一个持锁者在 COMMIT 之后才读取库存。
+scenario-holder_pause-fence-commit = 下一个持锁者读取库存之后，fencing 会拒绝延迟的提交。
 
 scenario-long_pause = 另一个进程写入了订单，且没有重复。
 

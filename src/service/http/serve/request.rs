@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, Bytes};
+use axum::body::{Body, Bytes, HttpBody};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request};
 use axum::response::{IntoResponse, Response};
 use futures::{FutureExt, StreamExt};
@@ -101,7 +101,13 @@ fn request_id(headers: &HeaderMap) -> Option<HeaderValue> {
         .get(REQUEST_ID)
         .filter(|id| is_safe_to_log(id))
         .cloned()
-        .or_else(|| HeaderValue::try_from(Uuid::new_v4().simple().to_string()).ok())
+        .or_else(random_id)
+}
+
+/// Uses the thread's generator, because `Uuid::new_v4` makes a system call.
+fn random_id() -> Option<HeaderValue> {
+    let id = uuid::Builder::from_random_bytes(rand::random()).into_uuid();
+    HeaderValue::from_str(id.simple().encode_lower(&mut Uuid::encode_buffer())).ok()
 }
 
 fn is_safe_to_log(id: &HeaderValue) -> bool {
@@ -127,6 +133,9 @@ async fn buffer_request(request: Request<Body>) -> Result<Request<Body>, Refusal
         return Err(Refusal::HeaderFieldsTooLarge);
     }
 
+    if request.body().is_end_stream() {
+        return Ok(request);
+    }
     let (head, body) = request.into_parts();
     let body = timeout(READ_TIMEOUT, read_body(body))
         .await

@@ -57,9 +57,9 @@ impl<L: Lock> Strategy for WithBug<L> {
         }
 
         let result: Result<_, Refusal> = async {
-            let mut stock = read(store, activity, &lock).await?;
-            stock.skus = stale_counts.unwrap_or(stock.skus);
-            write(store, activity, change, &stock, &lock).await
+            let mut read = read(store, activity, &lock).await?;
+            read.stock.skus = stale_counts.unwrap_or(read.stock.skus);
+            write(store, activity, change, &read, &lock).await
         }
         .await;
         lock.release_real().await;

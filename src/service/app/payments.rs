@@ -1,0 +1,63 @@
+//! Records the concurrent payments of an activity in shared transactions.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::batch::{Batcher, PerActivity};
+use crate::domain::error::Refusal;
+use crate::domain::order::OrderId;
+use crate::service::store::{LockedOrders, OrderPayment, Paid, Payment, Store};
+
+const BATCH_SIZE: usize = 256;
+/// One transaction writes while the other commits.
+const WORKERS: usize = 2;
+/// After this time the caller receives `outcome-unknown`.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct Payments {
+    store: Store,
+    batchers: PerActivity<OrderPayment, Paid>,
+}
+
+impl Payments {
+    pub fn new(store: Store) -> Self {
+        Self {
+            store,
+            batchers: PerActivity::default(),
+        }
+    }
+
+    /// Records a provider's transaction once. A replay returns its recorded outcome.
+    pub async fn pay(&self, order: OrderId, payment: &Payment) -> Paid {
+        let batcher = self.batchers.get_or_start(order.activity, || {
+            let store = self.store.clone();
+            Batcher::new("payment", BATCH_SIZE, WORKERS, move |payments| {
+                let store = store.clone();
+                async move {
+                    store
+                        .pay_all(order.activity, &payments, LockedOrders::Skip)
+                        .await
+                }
+            })
+        });
+
+        let batched = timeout(
+            BATCH_TIMEOUT,
+            batcher.submit(OrderPayment::new(order, payment)),
+        );
+        match batched
+            .await
+            .unwrap_or(Err(Refusal::OutcomeUnknown))
+            .flatten()
+        {
+            // A payment waits for a locked order, or repeats a lost race, on its own, so that it
+            // cannot delay or fail the others.
+            Err(Refusal::OrderNotFound | Refusal::Conflict) => {
+                Box::pin(self.store.pay(order, payment)).await
+            }
+            paid => paid,
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Coalesces the reads that buyers poll. Nothing is cached: a request shares only a read that
+//! starts after it arrived, so it sees every change that was confirmed before.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::batch::{Batcher, PerActivity};
+use crate::domain::activity::{Activity, ActivityState, Sku};
+use crate::domain::error::Refusal;
+use crate::domain::order::{Order, OrderId};
+use crate::service::store::{Store, Units};
+
+const BATCH_SIZE: usize = 512;
+/// With a second worker, one slow read does not delay all later requests.
+const WORKERS: usize = 2;
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// An activity with its current state and stock.
+#[derive(Debug, Clone)]
+pub(crate) struct ActivitySnapshot {
+    pub settings: Activity,
+    pub state: ActivityState,
+    pub counts: BTreeMap<Sku, Units>,
+    /// The database's time at the read.
+    pub now: Timestamp,
+}
+
+#[derive(Debug)]
+pub(crate) struct Reads {
+    store: Store,
+    activities: PerActivity<(), Result<Arc<ActivitySnapshot>, Refusal>>,
+    orders: PerActivity<OrderId, Result<Option<Order>, Refusal>>,
+}
+
+impl Reads {
+    pub(super) fn new(store: Store) -> Self {
+        Self {
+            store,
+            activities: PerActivity::default(),
+            orders: PerActivity::default(),
+        }
+    }
+
+    /// Returns the order, if it is in the database.
+    pub(super) async fn order(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
+        let batcher = self.orders.get_or_start(id.activity, || {
+            let store = self.store.clone();
+            Batcher::new("order", BATCH_SIZE, WORKERS, move |ids| {
+                let store = store.clone();
+                async move { store.orders_by_id(&ids).await }
+            })
+        });
+        timeout(READ_TIMEOUT, batcher.submit(id))
+            .await
+            .unwrap_or(Err(Refusal::Busy))?
+    }
+
+    /// Returns the activity, or `NotFound`.
+    pub(crate) async fn activity(&self, id: Uuid) -> Result<Arc<ActivitySnapshot>, Refusal> {
+        let batcher = self.activities.get_or_start(id, || {
+            let store = self.store.clone();
+            Batcher::new("activity", BATCH_SIZE, WORKERS, move |requests| {
+                let store = store.clone();
+                async move { Ok(vec![snapshot(&store, id).await; requests.len()]) }
+            })
+        });
+        timeout(READ_TIMEOUT, batcher.submit(()))
+            .await
+            .unwrap_or(Err(Refusal::Busy))?
+    }
+
+    /// Lists activities in descending order of id. Lists are not coalesced.
+    pub(crate) async fn activities(
+        &self,
+        after: Option<Uuid>,
+        limit: i64,
+    ) -> Result<Vec<ActivitySnapshot>, Refusal> {
+        with_stock(&self.store, self.store.activities(after, limit).await?).await
+    }
+}
+
+async fn snapshot(store: &Store, id: Uuid) -> Result<Arc<ActivitySnapshot>, Refusal> {
+    let mut snapshots = with_stock(store, vec![store.activity(id).await?]).await?;
+    snapshots.pop().map(Arc::new).ok_or(Refusal::Internal)
+}
+
+async fn with_stock(
+    store: &Store,
+    activities: Vec<(Activity, ActivityState)>,
+) -> Result<Vec<ActivitySnapshot>, Refusal> {
+    let ids: Vec<Uuid> = activities.iter().map(|(activity, _)| activity.id).collect();
+    let mut counts = store.stock_counts(&ids).await?;
+    let now = store.now().await?;
+
+    let snapshots = activities
+        .into_iter()
+        .map(|(settings, state)| ActivitySnapshot {
+            counts: counts.remove(&settings.id).unwrap_or_default(),
+            settings,
+            state,
+            now,
+        });
+    Ok(snapshots.collect())
+}

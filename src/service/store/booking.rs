@@ -1,0 +1,300 @@
+//! Allocates stock to a batch of purchases, and books it with one statement on PostgreSQL.
+//!
+//! The statement inserts the orders, skipping duplicates, and derives the events and the deduction
+//! from those that were new. Its parameters are:
+//!
+//! | Parameters | Values |
+//! |---|---|
+//! | `$1` to `$4` | The activity, creation time, payment deadline and number of orders |
+//! | `$5` to `$9` | Lists by order: purchase id, user, cart, event id and event payload |
+//! | `$10` to `$13` | Lists by order line: purchase id, SKU, quantity and the count that was read |
+//! | `$14` to `$16` | The fence's generation, token and nonce |
+//! | `$17` | Whether the closing time is ignored |
+
+use std::collections::{HashMap, HashSet};
+use std::mem::{Discriminant, discriminant};
+use std::sync::{Arc, LazyLock};
+
+use jiff::{SignedDuration, Timestamp};
+use sqlx::Row;
+use sqlx::any::AnyRow;
+use strum::{EnumIter, IntoEnumIterator};
+use uuid::Uuid;
+
+use super::dialect::{list, statement, to_json};
+use super::outbox::EventRow;
+use super::stock::StockWrite;
+use super::tag::{AUTOCOMMIT, INSERT_ORDERS, WRITE_STOCK};
+use super::{Dialect, Statement, Stock, TRANSACTION_MAX, Template};
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::{NewOrder, Order, Transition};
+
+/// `IS TRUE` makes the planner use a hash table. As a join, this could become a nested loop, which
+/// is quadratic in the size of the batch.
+const IS_BOOKED: &str = "(purchase IN (SELECT id FROM booked)) IS TRUE";
+/// Pausing or closing an activity sets `sells_until` to 0.
+const SELLS: &str = "sells_until > CASE WHEN $17 THEN 0 ELSE {now} END";
+/// The purchase ids of the new orders, or NULL if all were new.
+const BOOKED_IDS: &str =
+    "(SELECT COALESCE(string_agg(id, ' '), '') FROM booked HAVING COUNT(*) < $4) AS booked_ids";
+
+/// The orders that the stock covers, before they are written.
+pub(super) struct BookingBatch<'a> {
+    activity: Uuid,
+    stock: &'a Stock,
+    pay_deadline: Timestamp,
+    /// One entry per purchase, with `None` if it was left out.
+    pub orders: Vec<Option<Order>>,
+}
+
+/// Selects a variant of the statement.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Variant {
+    write: Discriminant<StockWrite>,
+    commit: Commit,
+    skus: Skus,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, EnumIter)]
+pub(super) enum Commit {
+    /// The statement is its own transaction.
+    Auto,
+    Explicit,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, EnumIter)]
+enum Skus {
+    One,
+    Several,
+}
+
+impl<'a> BookingBatch<'a> {
+    /// Allocates stock to the purchases in order of arrival, at most one per user. Fails unless the
+    /// activity is open.
+    pub fn allocate(
+        activity: &Activity,
+        purchases: &[Arc<NewOrder>],
+        stock: &'a Stock,
+    ) -> Result<Self, Refusal> {
+        stock.check_open()?;
+        let pay_deadline = stock.now + SignedDuration::from_secs(activity.pay_window_s);
+        let mut remaining = stock.clone();
+        let mut users = HashSet::with_capacity(purchases.len());
+        let mut orders = Vec::with_capacity(purchases.len());
+
+        for purchase in purchases {
+            if remaining.short_of(&purchase.lines).is_some() || !users.insert(&purchase.user) {
+                orders.push(None);
+                continue;
+            }
+            for line in &purchase.lines {
+                if let Some(units) = remaining.skus.get_mut(&line.sku) {
+                    units.left += Transition::Book.stock_effect(line.quantity);
+                }
+            }
+            orders.push(Some(Order {
+                pay_deadline: Some(pay_deadline),
+                ..purchase.into_order(Transition::Book.target(), stock.now)
+            }));
+        }
+        Ok(Self {
+            activity: activity.id,
+            stock,
+            pay_deadline,
+            orders,
+        })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.orders.iter().all(Option::is_none)
+    }
+
+    /// Returns one entry per purchase, given the rows that the batch's statement returned.
+    pub fn into_booked(self, rows: &[AnyRow]) -> Result<Vec<Option<Order>>, Refusal> {
+        let Some(row) = rows.first() else {
+            return Ok(keep_inserted(self.orders, &HashSet::new()));
+        };
+        Ok(match row.try_get::<Option<String>, _>("booked_ids")? {
+            Some(ids) => keep_inserted(self.orders, &ids.split(' ').flat_map(str::parse).collect()),
+            None => self.orders,
+        })
+    }
+
+    /// Returns the statement that writes orders and events, and leaves the stock to the caller.
+    pub fn insert_statement(&self) -> Statement {
+        static INSERT: Template = Template::new(|_| format!("{} SELECT {BOOKED_IDS}", inserts()));
+        self.bind_orders(INSERT.sql(Dialect::Postgres))
+    }
+
+    /// Returns the statement that writes orders, events and stock.
+    pub fn statement(
+        &self,
+        write: StockWrite,
+        commit: Commit,
+        ignores_closing_time: bool,
+    ) -> Statement {
+        static SQL: LazyLock<HashMap<Variant, String>> = LazyLock::new(Variant::render_all);
+
+        let orders = || self.orders.iter().flatten();
+        let lines = || orders().flat_map(|order| &order.lines);
+        let purchases = orders().flat_map(|order| order.lines.iter().map(|_| order.id.purchase));
+        let first_sku = lines().next().map(|line| &line.sku);
+        let skus = if lines().all(|line| Some(&line.sku) == first_sku) {
+            Skus::One
+        } else {
+            Skus::Several
+        };
+
+        let variant = Variant {
+            write: discriminant(&write),
+            commit,
+            skus,
+        };
+        let nonce = match write {
+            StockWrite::Fenced { nonce } => nonce,
+            StockWrite::Conditional | StockWrite::Absolute => None,
+        };
+
+        self.bind_orders(statement(SQL[&variant].as_str()))
+            .bind(list(purchases))
+            .bind(list(lines().map(|line| &line.sku)))
+            .bind(list(lines().map(|line| line.quantity)))
+            .bind(list(lines().map(|line| self.stock.left_of(&line.sku))))
+            .bind(self.stock.fence.generation)
+            .bind(self.stock.fence.token)
+            .bind(nonce)
+            .bind(ignores_closing_time)
+    }
+
+    fn bind_orders(&self, statement: Statement) -> Statement {
+        let orders = in_insertion_order(&self.orders);
+        let events: Vec<_> = orders
+            .iter()
+            .map(|order| EventRow::new(order, None))
+            .collect();
+        statement
+            .bind(self.activity.to_string())
+            .bind(self.stock.now.as_millisecond())
+            .bind(self.pay_deadline.as_millisecond())
+            .bind(orders.len() as i64)
+            .bind(list(orders.iter().map(|order| order.id.purchase)))
+            .bind(list(orders.iter().map(|order| &order.user_id)))
+            .bind(list(orders.iter().map(|order| to_json(&order.lines))))
+            .bind(list(events.iter().map(|event| event.id)))
+            .bind(list(events.iter().map(|event| &event.payload)))
+    }
+}
+
+/// Sorts orders for an insert. A fixed order prevents deadlocks between batches that contain the
+/// same users.
+pub(super) fn in_insertion_order(orders: &[Option<Order>]) -> Vec<&Order> {
+    let mut sorted: Vec<&Order> = orders.iter().flatten().collect();
+    sorted.sort_by_key(|order| &order.user_id);
+    sorted
+}
+
+/// Replaces each order with `None` unless its purchase id is in `inserted`.
+pub(super) fn keep_inserted(
+    mut orders: Vec<Option<Order>>,
+    inserted: &HashSet<Uuid>,
+) -> Vec<Option<Order>> {
+    for order in &mut orders {
+        order.take_if(|order| !inserted.contains(&order.id.purchase));
+    }
+    orders
+}
+
+impl Variant {
+    fn render_all() -> HashMap<Self, String> {
+        let mut all = HashMap::new();
+        for write in StockWrite::iter() {
+            for commit in Commit::iter() {
+                for skus in Skus::iter() {
+                    let variant = Self {
+                        write: discriminant(&write),
+                        commit,
+                        skus,
+                    };
+                    all.insert(variant, Dialect::Postgres.render(&variant.sql(write)));
+                }
+            }
+        }
+        all
+    }
+
+    /// A `WHERE` clause could only skip a stock row, and would leave the orders inserted. A failed
+    /// condition therefore makes the count negative, so that `CHECK (available >= 0)` aborts the
+    /// whole statement. Counting the events makes their insert run before any stock row is locked.
+    fn sql(self, write: StockWrite) -> String {
+        // No idle transaction timeout stops a process that pauses just before an autocommit
+        // statement, so the statement checks its own age.
+        let is_recent = format!("{{now}} < $2 + {}", 2 * TRANSACTION_MAX.as_millis());
+        let (count, condition) = match write {
+            StockWrite::Conditional => (
+                "available - units",
+                format!("available >= units AND {is_recent}"),
+            ),
+            StockWrite::Absolute => ("was - units", "TRUE".to_string()),
+            StockWrite::Fenced { .. } => (
+                "was - units",
+                format!("(fence_generation, fence, fence_nonce) = ($14, $15, $16) AND {is_recent}"),
+            ),
+        };
+        // An UPDATE locks its rows in no particular order, which could deadlock.
+        let lock_in_order = match self.skus {
+            Skus::One => "",
+            Skus::Several => {
+                "AND (SELECT COUNT(*) FROM (SELECT 1 FROM activity_sku WHERE activity_id = $1 \
+                 AND sku IN (SELECT sku FROM sold) ORDER BY sku FOR UPDATE) AS locked) > 0"
+            }
+        };
+        let commit = match self.commit {
+            Commit::Auto => AUTOCOMMIT,
+            Commit::Explicit => "",
+        };
+
+        // `pg_stat_activity` shows only the start of a long statement, so that names the tables.
+        format!(
+            "/* orders, outbox, activity_sku */ {inserts}, sold AS (
+               SELECT sku, SUM(quantity::int) AS units, MIN(was::bigint) AS was
+               FROM {lines} AS line (purchase, sku, quantity, was)
+               WHERE {IS_BOOKED} AND (SELECT COUNT(*) FROM events) > 0 GROUP BY sku
+             )
+             {WRITE_STOCK} UPDATE activity_sku s SET version = version + 1,
+               available = CASE WHEN {condition} AND {SELLS} THEN {count} ELSE -1 END
+             FROM sold WHERE s.activity_id = $1 AND s.sku = sold.sku {lock_in_order}
+             RETURNING {BOOKED_IDS} {commit}",
+            inserts = inserts(),
+            lines = unnest(&[10, 11, 12, 13]),
+        )
+    }
+}
+
+/// Returns the `WITH` clause that inserts the new orders and their events.
+fn inserts() -> String {
+    format!(
+        "{INSERT_ORDERS} WITH booked AS (
+           INSERT INTO orders
+             (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)
+           SELECT purchase, $1, buyer, buyer, '{state}', cart, $2, $3, $3
+           FROM {orders} AS r (purchase, buyer, cart) ON CONFLICT DO NOTHING RETURNING id
+         ), events AS (
+           INSERT INTO outbox (id, order_id, payload, next_at)
+           SELECT event, $1 || '.' || purchase, payload, $2
+           FROM {events} AS r (purchase, event, payload) WHERE {IS_BOOKED} RETURNING 1
+         )",
+        state = Transition::Book.target(),
+        orders = unnest(&[5, 6, 7]),
+        events = unnest(&[5, 8, 9]),
+    )
+}
+
+/// Returns a table expression with one column for each of these [`list`] parameters.
+fn unnest(parameters: &[u8]) -> String {
+    let arrays: Vec<_> = parameters
+        .iter()
+        .map(|n| format!("string_to_array(${n}, chr(10))"))
+        .collect();
+    format!("unnest({})", arrays.join(", "))
+}
