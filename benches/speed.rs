@@ -1,26 +1,35 @@
-//! Compares flashlock with baselines: its servers alone, and other lock libraries.
+//! Compares flashlock with baselines: its last release, its servers alone, and other lock libraries.
 //!
 //! Both sides run in alternating rounds, and each result is the median of the per-round ratios, so
 //! background load affects both alike. Run `make bench` or `make bench ARGS="refuse"`.
 
+#[path = "speed/backlog.rs"]
+mod backlog;
+#[path = "speed/baseline.rs"]
+mod baseline;
 #[path = "speed/book.rs"]
 mod book;
+#[path = "speed/flow.rs"]
+mod flow;
 #[path = "speed/grow.rs"]
 mod grow;
+#[path = "speed/load.rs"]
+mod load;
 #[path = "speed/lock_worker.rs"]
 mod lock_worker;
 #[path = "speed/locks.rs"]
 mod locks;
 #[path = "speed/refuse.rs"]
 mod refuse;
+#[path = "speed/sale.rs"]
+mod sale;
 #[path = "speed/testbed.rs"]
 mod testbed;
 
 use std::error::Error;
+use std::num::NonZeroUsize;
 
-use clap::Parser;
-use flashlock::lab::{self, Lab, Variable};
-use flashlock::server::{flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS};
+use clap::{Parser, ValueEnum};
 use serde::Serialize;
 
 use self::testbed::Testbed;
@@ -31,13 +40,28 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 pub type Outcome<T> = Result<T, Box<dyn Error>>;
 
+#[derive(Clone, Copy, ValueEnum)]
+enum Benchmark {
+    Flow,
+    Refuse,
+    Book,
+    Grow,
+    Locks,
+    Backlog,
+}
+
 #[derive(Parser)]
 struct Options {
-    /// Benchmarks to run: refuse, book, grow, locks (default: all)
-    only: Vec<String>,
-    /// Number of rounds per measurement
-    #[arg(long, default_value_t = 5)]
-    rounds: usize,
+    /// Benchmarks to run
+    #[arg(default_values = ["flow", "refuse", "book", "grow", "locks"])]
+    only: Vec<Benchmark>,
+    /// Rows of `flow` to measure, separated by commas
+    #[arg(long, value_enum, value_delimiter = ',')]
+    #[arg(default_values_t = flow::Work::value_variants().to_vec())]
+    rows: Vec<flow::Work>,
+    /// Number of rounds per measurement [default: 3 for flow, otherwise 5]
+    #[arg(long)]
+    rounds: Option<NonZeroUsize>,
     /// Number of orders in the large database of `grow`
     #[arg(long, default_value_t = 1_000_000)]
     orders: u32,
@@ -69,38 +93,18 @@ async fn main() -> Outcome<()> {
     }
 
     let options = Options::parse();
-    let lab = Lab::of_process();
-    let (postgres, redis) = tokio::try_join!(lab.shared(&POSTGRES), lab.shared(&REDIS))?;
-    let bin: Variable = (
-        "FLASHLOCK_BIN",
-        std::env::current_exe()?.display().to_string(),
-    );
-    let env = [lab::option(&postgres), lab::option(&redis), bin];
-    let service = lab.start(&FLASHLOCK, &env).await?.remove(0);
-    let http = flashlock::tls::http_client().build()?;
-    let testbed = Testbed {
-        postgres,
-        redis,
-        service,
-        http,
-        rounds: options.rounds,
-        orders: options.orders,
-    };
-
-    let is_selected =
-        |name: &str| options.only.is_empty() || options.only.iter().any(|only| only == name);
+    let rounds = |default| options.rounds.map_or(default, NonZeroUsize::get);
+    let testbed = || Testbed::start(rounds(5), options.orders);
     let mut rows = Vec::new();
-    if is_selected("refuse") {
-        rows.extend(refuse::refuse(&testbed).await?);
-    }
-    if is_selected("book") {
-        rows.extend(book::book(&testbed).await?);
-    }
-    if is_selected("grow") {
-        rows.extend(grow::grow(&testbed).await?);
-    }
-    if is_selected("locks") {
-        rows.extend(locks::locks(&testbed).await?);
+    for benchmark in &options.only {
+        rows.extend(match benchmark {
+            Benchmark::Flow => flow::flow(&options.rows, rounds(3)).await?,
+            Benchmark::Refuse => refuse::refuse(&testbed().await?).await?,
+            Benchmark::Book => book::book(&testbed().await?).await?,
+            Benchmark::Grow => grow::grow(&testbed().await?).await?,
+            Benchmark::Locks => locks::locks(&testbed().await?).await?,
+            Benchmark::Backlog => backlog::backlog().await?,
+        });
     }
 
     std::fs::write("target/bench.json", serde_json::to_vec_pretty(&rows)?)?;
@@ -120,7 +124,7 @@ impl Row {
 
     fn new(name: String, mut ratios: Vec<f64>, target: f64, is_met: fn(f64, f64) -> bool) -> Self {
         ratios.sort_by(f64::total_cmp);
-        let ratio = ratios[ratios.len() / 2];
+        let ratio = median(&ratios);
         let spread = [ratios[0], ratios[ratios.len() - 1]];
         let met = is_met(ratio, target);
 
@@ -137,4 +141,10 @@ impl Row {
             met,
         }
     }
+}
+
+fn median(values: &[f64]) -> f64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    sorted[(sorted.len() - 1) / 2].midpoint(sorted[sorted.len() / 2])
 }

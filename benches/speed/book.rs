@@ -19,7 +19,7 @@ const ROUND: Duration = Duration::from_secs(1);
 
 /// A pgbench script with the statements of one purchase. Keep it in step with `src/service/store`.
 ///
-/// The inserts list their values directly, whereas the store passes its rows as one JSON parameter.
+/// The inserts list their values directly, whereas the store passes its rows as lists.
 const PURCHASE_SQL: &str = r"
 \set n random(1, 9000000000000000000)
 SELECT state, opens_at, closes_at, min_reader_version,
@@ -27,17 +27,15 @@ SELECT state, opens_at, closes_at, min_reader_version,
   available, version, fence_generation, fence
   FROM activity_sku s JOIN activity a ON a.id = s.activity_id
   WHERE s.activity_id = ':activity' ORDER BY sku;
-BEGIN;
-INSERT INTO orders
+WITH booked AS (INSERT INTO orders
   (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)
   VALUES (md5(CAST(:n AS text)), ':activity', CAST(:n AS text), CAST(:n AS text),
-    'PENDING_PAYMENT', '[]', 1, 9000000000000, 9000000000000);
-INSERT INTO outbox (id, order_id, payload, next_at)
-  VALUES (md5(CAST(:n AS text)), 'x', repeat('x', 500), 9000000000000);
+    'PENDING_PAYMENT', '[]', 1, 9000000000000, 9000000000000)),
+events AS (INSERT INTO outbox (id, order_id, payload, next_at)
+  VALUES (md5(CAST(:n AS text)), 'x', repeat('x', 500), 9000000000000))
 UPDATE activity_sku SET available = available - 1, version = version + 1
   WHERE activity_id = ':activity' AND sku = 'tea' AND available - 1 >= 0
-  AND sells_until > CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT);
-COMMIT;";
+  AND sells_until > CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT);";
 
 pub async fn book(testbed: &Testbed) -> Outcome<Vec<Row>> {
     Ok(vec![

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use flashlock::activity::Activity;
-use flashlock::lab::Node;
+use flashlock::lab::{self, Lab, Node};
+use flashlock::server::{flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS};
 use flashlock::store::Store;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, Row};
@@ -43,35 +44,28 @@ pub struct Testbed {
 }
 
 impl Testbed {
+    pub async fn start(rounds: usize, orders: u32) -> Outcome<Self> {
+        let lab = Lab::of_process();
+        let (postgres, redis) = tokio::try_join!(lab.shared(&POSTGRES), lab.shared(&REDIS))?;
+        let binary = std::env::current_exe()?.display().to_string();
+        let env = [
+            lab::option(&postgres),
+            lab::option(&redis),
+            ("FLASHLOCK_BIN", binary),
+        ];
+        Ok(Self {
+            postgres,
+            redis,
+            service: lab.start(&FLASHLOCK, &env).await?.remove(0),
+            http: flashlock::tls::http_client().build()?,
+            rounds,
+            orders,
+        })
+    }
+
     /// Creates an activity and returns its id. `terms` overrides the default settings.
     pub async fn create(&self, terms: Value) -> Outcome<String> {
-        let mut activity = json!({
-            "strategy": "db-conditional-update",
-            "skus": [{"sku": "tea", "stock": 1}],
-            "limits": false,
-        });
-        activity
-            .as_object_mut()
-            .ok_or("the terms must be a JSON object")?
-            .extend(
-                terms
-                    .as_object()
-                    .ok_or("the terms must be a JSON object")?
-                    .clone(),
-            );
-
-        let url = format!("{}/v1/activities", self.service.url());
-        let created = self
-            .http
-            .post(url)
-            .json(&activity)
-            .send()
-            .await?
-            .error_for_status()?;
-        Ok(created.json::<Value>().await?["id"]
-            .as_str()
-            .ok_or("the response has no id")?
-            .to_string())
+        create_activity(&self.http, &self.service, terms).await
     }
 
     /// Sends purchases to `path` for one second and returns the number of responses.
@@ -125,11 +119,49 @@ impl Testbed {
 
     /// Returns the resident memory of the service process.
     pub fn memory_kib(&self) -> Outcome<u64> {
-        let status =
-            std::fs::read_to_string(format!("/proc/{}/status", self.service.process.id()))?;
-        let resident = status
-            .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next());
-        Ok(resident.ok_or("the service has exited")?.parse()?)
+        memory_kib(&self.service, "VmRSS")
     }
+}
+
+/// Returns a field of the process's status: `VmRSS` for resident memory, or `VmHWM` for its peak.
+pub fn memory_kib(node: &Node, field: &str) -> Outcome<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.id()))?;
+    let kib = status
+        .lines()
+        .find_map(|line| line.strip_prefix(field)?.split_whitespace().nth(1));
+    Ok(kib.ok_or("the process has exited")?.parse()?)
+}
+
+/// Creates an activity at `service` and returns its id. `terms` overrides the default settings.
+pub async fn create_activity(
+    http: &reqwest::Client,
+    service: &Node,
+    terms: Value,
+) -> Outcome<String> {
+    let mut activity = json!({
+        "strategy": "db-conditional-update",
+        "skus": [{"sku": "tea", "stock": 1}],
+        "limits": false,
+    });
+    activity
+        .as_object_mut()
+        .ok_or("the terms must be a JSON object")?
+        .extend(
+            terms
+                .as_object()
+                .ok_or("the terms must be a JSON object")?
+                .clone(),
+        );
+
+    let url = format!("{}/v1/activities", service.url());
+    let created = http
+        .post(url)
+        .json(&activity)
+        .send()
+        .await?
+        .error_for_status()?;
+    Ok(created.json::<Value>().await?["id"]
+        .as_str()
+        .ok_or("the response has no id")?
+        .to_string())
 }
