@@ -1,6 +1,6 @@
-# Scrapes a flashlock service on localhost.
+# Scrapes the flashlock processes of compose.yaml.
 global: {scrape_interval: 5s, evaluation_interval: 5s}
 rule_files: [alerts.yaml]
 scrape_configs:
   - job_name: flashlock
-    static_configs: [{targets: ["127.0.0.1:8080"]}]
+    static_configs: [{targets: ["flashlock-1:8080", "flashlock-2:8080"]}]
