@@ -1,3 +1,4 @@
 //! The command line: arguments and subcommands.
 
 pub mod command;
+mod doctor;

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 
+use super::doctor::Doctor;
 use crate::harness::advise::{Requirements, advise_and_vary};
 use crate::harness::bench;
 use crate::harness::lab;
@@ -29,6 +30,11 @@ const EXIT_ERROR: u8 = 2;
 enum Command {
     /// Run the flash-sale service
     Serve(Box<Options>),
+    /// Check the servers that `serve` would use with the same options
+    ///
+    /// Checks connectivity, version, permissions, durability, replication and topology. Exits with
+    /// status 1 if a check fails.
+    Doctor(Box<Doctor>),
     /// Create or upgrade the database schema, then exit
     Migrate {
         /// The database: sqlite:FILE, postgres://… or mysql://…
@@ -63,7 +69,7 @@ enum Command {
     Lab {
         /// The servers to start, separated by commas
         #[arg(long, value_delimiter = ',', default_value = "redis,postgres")]
-        #[arg(value_parser = PossibleValuesParser::new(server::ALL.iter().map(|kind| kind.name)))]
+        #[arg(value_parser = PossibleValuesParser::new(server::offered().map(|kind| kind.name)))]
         only: Vec<String>,
         /// The command to run, after `--`
         #[arg(last = true)]
@@ -111,6 +117,7 @@ enum Command {
 /// directly.
 #[tokio::main]
 pub async fn main() -> ExitCode {
+    crate::harness::program::register();
     match run(config::parse_from(&legacy::arguments())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -132,6 +139,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
 
     match command {
         Command::Serve(options) => serve::run_with(*options, axum::Router::new()).await?,
+        Command::Doctor(doctor) => doctor.run().await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Compare {
             plan,

@@ -224,9 +224,7 @@ pub fn option(nodes: &[Node]) -> Variable {
 /// their URLs in its environment. Without a command, prints the variables and waits for Ctrl-C.
 pub async fn serve(only: &[String], command: &[String]) -> Result<(), LabError> {
     let lab = Lab::new()?;
-    let kinds = server::ALL
-        .iter()
-        .filter(|kind| only.iter().any(|name| name == kind.name));
+    let kinds = server::offered().filter(|kind| only.iter().any(|name| name == kind.name));
     let nodes = try_join_all(kinds.map(|kind| lab.start(kind, &[]))).await?;
 
     let options = nodes.iter().map(|nodes| option(nodes));

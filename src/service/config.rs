@@ -19,17 +19,35 @@ pub use secret::parse;
 pub(crate) use secret::parse_from;
 
 pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
+const DEFAULT_AMQP_EXCHANGE: &str = "flashlock.events";
 
 /// All options of the service. [`Config`] has public fields and so cannot grow.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Options {
     #[command(flatten)]
     pub config: Config,
+    /// Digest credentials for ZooKeeper. Only this user can then access the lock nodes.
+    #[arg(help_heading = "Servers", long, env = "FLASHLOCK_ZOOKEEPER_AUTH")]
+    #[arg(value_name = "USER:PASSWORD", hide_env_values = true)]
+    pub zookeeper_auth: Option<String>,
+    /// Publish order events to RabbitMQ: amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_URL")]
+    #[arg(value_name = "URL", hide_env_values = true)]
+    pub amqp_url: Option<String>,
+    /// The topic exchange for order events. It is created if it does not exist.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
+    #[arg(value_name = "NAME", default_value = DEFAULT_AMQP_EXCHANGE)]
+    pub amqp_exchange: String,
 }
 
 impl From<Config> for Options {
     fn from(config: Config) -> Self {
-        Self { config }
+        Self {
+            config,
+            zookeeper_auth: None,
+            amqp_url: None,
+            amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
+        }
     }
 }
 
@@ -81,7 +99,7 @@ pub struct Config {
     )]
     #[arg(value_name = "URL", default_value = DEFAULT_DATABASE_URL)]
     pub database_url: String,
-    /// The size of the database pool. Locks use up to eight more connections, and /readyz one.
+    /// The size of the database pool. Locks and health checks use up to 11 more connections.
     #[arg(
         help_heading = "Servers",
         long,
@@ -89,8 +107,8 @@ pub struct Config {
     )]
     #[arg(value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..))]
     pub database_connections_max: u32,
-    /// Redis for redis-set-nx, redis-lua, redis-watch and the event stream. Give one URL, several
-    /// nodes of a Redis Cluster, or redis-sentinel://HOST,HOST,HOST#MASTER.
+    /// Redis for redis-set-nx, redis-lua, redis-watch and the event stream. Give one URL, one or
+    /// more nodes of a Redis Cluster, or redis-sentinel://HOST,HOST,HOST#MASTER.
     #[arg(
         help_heading = "Servers",
         long,
@@ -108,7 +126,7 @@ pub struct Config {
     )]
     #[arg(value_name = "URL,URL,URL", value_delimiter = ',')]
     pub redlock_urls: Vec<String>,
-    /// The ZooKeeper ensemble, as HOST:PORT,HOST:PORT.
+    /// The ZooKeeper ensemble, as HOST:PORT,HOST:PORT or HOST:PORT,HOST:PORT/CHROOT.
     #[arg(
         help_heading = "Servers",
         long,
@@ -116,14 +134,14 @@ pub struct Config {
         value_name = "SERVERS"
     )]
     pub zookeeper_url: Option<String>,
-    /// The members of an etcd cluster.
+    /// The members of an etcd cluster, as http://HOST:2379 or https://USER:PASSWORD@HOST:2379.
     #[arg(
         help_heading = "Servers",
         long,
         env = "FLASHLOCK_ETCD_URLS",
         value_name = "URL,URL,URL"
     )]
-    #[arg(value_delimiter = ',')]
+    #[arg(value_delimiter = ',', hide_env_values = true)]
     pub etcd_urls: Vec<String>,
     /// The URL to which order events are posted.
     #[arg(

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::service::app::{self, App};
 use crate::service::config::{Config, Options, Servers};
+use crate::service::diagnosis;
 use crate::service::http::{self, Access, ConnectionLimit};
 use crate::service::legacy::OrderIds;
 use crate::service::store::Store;
@@ -36,7 +37,7 @@ pub(crate) async fn run_with(
     extra_routes: Router<Arc<App>>,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let config = &options.config;
-    config.check()?;
+    options.check()?;
     if let Some(plant) = config.plant {
         tracing::warn!(?plant, "running with a seeded locking bug");
         let _first = PLANTED.set(plant);
@@ -45,7 +46,8 @@ pub(crate) async fn run_with(
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;
     let store = Store::open(&config.database_url, config.database_connections_max).await?;
-    let servers = Servers::new(config).await?;
+    let mut servers = Servers::with_options(&options).await?;
+    servers.is_multi_writer = diagnosis::is_multi_writer(&config.database_url).await?;
     servers.all_redis.check().await?;
     let receiver = config.receiver(&servers)?;
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);
@@ -54,9 +56,12 @@ pub(crate) async fn run_with(
     let listener = listen(config.listen).map_err(|error| format!("{}: {error}", config.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
     tokio::spawn(servers.all_redis.clone().watch());
-    let app = Arc::new(
-        App::new(store, servers, receiver, retention).with_relay(&config.extra_webhook_keys()?),
-    );
+    servers.monitor.start();
+    let app = App::new(store, servers, receiver, retention);
+    let app = Arc::new(match app.servers.amqp.clone() {
+        Some(broker) => app.with_sink(Some(broker)),
+        None => app.with_relay(&config.extra_webhook_keys()?),
+    });
     app::start_jobs(&app, &stop, config.without_jobs);
 
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());

@@ -1,5 +1,6 @@
 //! Destinations for order events.
 
+mod amqp;
 mod stream;
 mod webhook;
 
@@ -11,6 +12,7 @@ use async_trait::async_trait;
 
 use crate::service::gate::Redis;
 use crate::service::store::Event;
+pub(crate) use amqp::{Amqp, AmqpError};
 pub(crate) use webhook::signing_keys;
 
 /// A destination for events.

@@ -2,11 +2,17 @@
 //!
 //! All clients use rustls with the ring crypto provider.
 
+mod amqp;
+mod certificates;
 mod database;
+mod etcd;
 mod query;
 mod redis;
 
+pub(crate) use self::amqp::AmqpBroker;
 pub use self::database::check_database_url;
+pub(crate) use self::database::{DatabaseHost, DatabaseUrl};
+pub(crate) use self::etcd::EtcdCluster;
 pub use self::redis::{redis_cluster, redis_servers};
 
 /// Returns a builder for an HTTP client that supports HTTPS.

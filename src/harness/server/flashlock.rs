@@ -3,7 +3,7 @@
 use super::{Durability, ServerKind};
 
 /// One `flashlock serve` process. The binary is `$FLASHLOCK_BIN`, which defaults to the current
-/// executable if that is named `flashlock`.
+/// executable if that is the `flashlock` program.
 pub const FLASHLOCK: ServerKind = ServerKind {
     name: "flashlock",
     option: "FLASHLOCK_URL",

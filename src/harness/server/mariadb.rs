@@ -16,8 +16,8 @@ pub const MARIADB: ServerKind = ServerKind {
           exec mariadbd --defaults-file=$PWD/conf --datadir=$PWD/data --bind-address=$IP \
               --socket=sock $OPTIONS",
     ask: "mariadb --no-defaults -h $IP -u root -N -e \"SHOW GLOBAL VARIABLES;
-              SELECT 'log_bytes', VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS
-              WHERE VARIABLE_NAME = 'Innodb_os_log_written'\"",
+              SHOW GLOBAL STATUS LIKE 'Innodb_os_log_written'\" |
+          sed s/^Innodb_os_log_written/log_bytes/",
     join: "",
     create: "mariadb --no-defaults -h $IP -u root -e \"CREATE DATABASE \\`$DATABASE\\`\"",
     url: "mysql://root@$IP/$DATABASE",
@@ -27,4 +27,17 @@ pub const MARIADB: ServerKind = ServerKind {
         "1" => Durability::Fsync,
         _ => Durability::Second,
     },
+};
+
+/// A Galera cluster of two nodes, both of which accept writes.
+pub const GALERA: ServerKind = ServerKind {
+    name: "galera",
+    packages: "mariadb-server galera-4",
+    nodes: 2,
+    run: include_str!("conf/galera.sh"),
+    join: "for ip in $ALL; do
+               until mariadb --no-defaults -h $ip -u root -e 'SHOW STATUS' | grep -w Synced
+               do sleep 0.05; done
+           done",
+    ..MARIADB
 };

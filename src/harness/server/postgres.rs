@@ -29,3 +29,20 @@ pub const POSTGRES: ServerKind = ServerKind {
         _ => Durability::Fsync,
     },
 };
+
+/// A primary and an asynchronous streaming standby. The URL lists both.
+pub const STANDBY: ServerKind = ServerKind {
+    name: "postgres-standby",
+    nodes: 2,
+    run: "until [ -e data/PG_VERSION ]; do
+              if [ $N = 1 ]
+              then initdb -D data -U flashlock -A trust -E UTF8 --locale=C --no-sync || exit
+              else sleep 0.2; pg_basebackup -h ${ALL%% *} -U flashlock -D data -R -c fast --no-sync
+              fi
+          done
+          exec postgres -D data -c config_file=$PWD/conf -h $IP -k '' $OPTIONS",
+    join: "until psql -h $IP -U flashlock postgres -Xc 'TABLE pg_stat_replication' | grep streaming
+           do sleep 0.05; done",
+    url: "postgres://flashlock@$ALL/$DATABASE?sslmode=disable",
+    ..POSTGRES
+};

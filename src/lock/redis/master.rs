@@ -28,6 +28,8 @@ impl Master {
     ///
     /// The host in the master's URL is then its Sentinel name, as in `redis://:password@mymaster`.
     /// No quorum is required: a response from a single sentinel is sufficient.
+    ///
+    /// A sentinel that requires a password receives the one in its own URL, or else the master's.
     pub fn known_to(
         mut self,
         sentinels: &[impl IntoConnectionInfo + Clone],
@@ -88,7 +90,21 @@ impl Master {
         found.map(|(host, port)| with_address(&self.info, host, port))
     }
 
+    /// The master's credentials are sent only on demand, because a sentinel without a password
+    /// would reject them.
     async fn query_sentinel(&self, sentinel: &ConnectionInfo) -> Result<(String, u16), RedisError> {
+        let master = self.info.redis_settings();
+        let has_own_password = sentinel.redis_settings().password().is_some();
+        match self.query_address(sentinel).await {
+            Err(error) if error.code() == Some("NOAUTH") && !has_own_password => {
+                let sentinel = with_credentials(sentinel, master.username(), master.password());
+                self.query_address(&sentinel).await
+            }
+            response => response,
+        }
+    }
+
+    async fn query_address(&self, sentinel: &ConnectionInfo) -> Result<(String, u16), RedisError> {
         let (ConnectionAddr::Tcp(name, _) | ConnectionAddr::TcpTls { host: name, .. }) =
             self.info.addr()
         else {
@@ -134,4 +150,20 @@ pub(super) fn with_address(info: &ConnectionInfo, host: String, port: u16) -> Co
         ConnectionAddr::Tcp(..) | ConnectionAddr::Unix(_) | _ => ConnectionAddr::Tcp(host, port),
     };
     info.clone().set_addr(address)
+}
+
+/// Returns `info` with the given credentials added.
+pub(crate) fn with_credentials(
+    info: &ConnectionInfo,
+    username: Option<&str>,
+    password: Option<&str>,
+) -> ConnectionInfo {
+    let mut settings = info.redis_settings().clone();
+    if let Some(username) = username {
+        settings = settings.set_username(username);
+    }
+    if let Some(password) = password {
+        settings = settings.set_password(password);
+    }
+    info.clone().set_redis_settings(settings)
 }

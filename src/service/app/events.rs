@@ -46,18 +46,21 @@ struct Attempt {
 impl App {
     /// Sets up delivery to the receiver. A webhook also signs with `extra_keys`, for secret
     /// rotation.
-    pub(crate) fn with_relay(mut self, extra_keys: &[Vec<u8>]) -> Self {
-        self.relay = self
-            .receiver
-            .clone()
-            .map(|receiver| Mutex::new(Relay::new(receiver.into_sink(extra_keys))));
+    pub(crate) fn with_relay(self, extra_keys: &[Vec<u8>]) -> Self {
+        let receiver = self.receiver.clone();
+        self.with_sink(receiver.map(|receiver| receiver.into_sink(extra_keys)))
+    }
+
+    /// Sets up delivery to `sink`.
+    pub(crate) fn with_sink(mut self, sink: Option<Arc<dyn Sink>>) -> Self {
+        self.relay = sink.map(|sink| Mutex::new(Relay::new(sink)));
         self
     }
 
     /// Updates the outbox metrics if a receiver is configured. Always returns `false`: no work
     /// remains.
     pub async fn count_events(&self) -> Result<bool, Refusal> {
-        if self.receiver.is_some() {
+        if self.relay.is_some() {
             let (waiting, dead) = self.store.count_events().await?;
             metrics::gauge!("flashlock_outbox_events", "state" => "waiting").set(waiting as f64);
             metrics::gauge!("flashlock_outbox_events", "state" => "dead").set(dead as f64);

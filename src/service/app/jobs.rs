@@ -103,7 +103,7 @@ impl App {
 
     async fn purge(&self) -> Result<bool, Refusal> {
         // With a receiver, events are kept until they are delivered.
-        let has_more = self.receiver.is_none() && self.store.purge_events(self.retention).await?;
+        let has_more = self.relay.is_none() && self.store.purge_events(self.retention).await?;
         Ok(has_more || self.store.purge(self.retention).await?)
     }
 }

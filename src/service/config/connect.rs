@@ -3,36 +3,47 @@
 use std::collections::HashMap;
 use std::error::Error;
 use std::path::Path;
-use std::time::Duration;
+use std::sync::Arc;
 
 use redis::ConnectionInfo;
 
-use super::Config;
+use super::{Config, Options};
 use crate::domain::strategy::StrategyKind;
 use crate::lock::backend::Backend;
-use crate::lock::database::Database;
 use crate::lock::etcd::Etcd;
 use crate::lock::redis::{Master, RedisCluster};
 use crate::lock::redlock::RedLock;
 use crate::lock::zookeeper::ZooKeeper;
 use crate::lock::{self, LockClient};
+use crate::service::diagnosis::{
+    self, DatabaseProbe, EtcdProbe, Monitor, RedisUse, ZooKeeperProbe,
+};
 use crate::service::gate::{Redis, Server};
 use crate::service::redis_health::{AllRedis, REDIS_TIMEOUT};
-use crate::service::store::{self, Dialect};
+use crate::service::sink::Amqp;
+use crate::service::store::{Connector, Dialect};
 use crate::service::strategy::Servers;
 use crate::service::strategy::locked::journal::{JOURNAL, LockJournal};
 use crate::service::strategy::rslock::Rslock;
 use crate::service::tls;
 
 const LOCK_PREFIX: &str = "flashlock:lock:";
-/// The database lock has its own pool, so that a renewal never queues behind purchases.
-const LOCK_POOL_SIZE: u32 = 8;
+const ZOOKEEPER_ROOT: &str = "/flashlock";
 
 impl Servers {
     /// Creates the clients. They connect on first use, so an unavailable server affects only the
     /// strategies that need it.
     pub async fn new(config: &Config) -> Result<Self, Box<dyn Error>> {
+        Self::with_options(&config.clone().into()).await
+    }
+
+    /// Does the same as [`Self::new`], with all options.
+    pub(crate) async fn with_options(options: &Options) -> Result<Self, Box<dyn Error>> {
+        let config = &options.config;
         let mut servers = Self {
+            amqp: None,
+            monitor: Monitor::default(),
+            is_multi_writer: false,
             redis: None,
             locks: HashMap::new(),
             rslock: None,
@@ -41,20 +52,18 @@ impl Servers {
             all_redis: AllRedis::default(),
         };
 
-        servers.add_redis(&config.redis_url)?;
+        servers.add_redis(&config.redis_url).await?;
         servers.add_redlock(&config.redlock_urls)?;
+        servers.add_database(&config.database_url)?;
         if let Some(hosts) = &config.zookeeper_url {
-            servers.add_lock(StrategyKind::Zookeeper, ZooKeeper::new(hosts, "/flashlock"));
+            servers.add_zookeeper(hosts, options.zookeeper_auth.as_deref());
         }
         if !config.etcd_urls.is_empty() {
-            let etcd = Etcd::new(&config.etcd_urls, LOCK_PREFIX, Default::default());
-            servers.add_lock(StrategyKind::Etcd, etcd);
+            servers.add_etcd(tls::EtcdCluster::parse(&config.etcd_urls)?);
         }
-        let pool = store::pool_options(&config.database_url)
-            .max_connections(LOCK_POOL_SIZE)
-            .acquire_timeout(Duration::from_secs(1))
-            .connect_lazy(&config.database_url)?;
-        servers.add_lock(StrategyKind::DbUniqueInsert, Database::new(pool));
+        if let Some(url) = &options.amqp_url {
+            servers.add_amqp(tls::AmqpBroker::parse(url)?, &options.amqp_exchange);
+        }
 
         if let Some(path) = &config.lock_journal {
             servers.journal_locks(path)?;
@@ -66,10 +75,62 @@ impl Servers {
         self.locks.insert(strategy, LockClient::new(backend));
     }
 
-    fn add_redis(&mut self, urls: &[String]) -> Result<(), Box<dyn Error>> {
-        let server = match self.parse_and_monitor("--redis-url", urls)?.as_slice() {
+    fn add_database(&mut self, url: &str) -> Result<(), sqlx::Error> {
+        let connector = Connector::new(url)?;
+        self.add_lock(StrategyKind::DbUniqueInsert, connector.lock_backend()?);
+        let probe = Arc::new(DatabaseProbe::new(url)?);
+        self.monitor
+            .add("--database-url", &connector.address(), probe);
+        Ok(())
+    }
+
+    fn add_zookeeper(&mut self, hosts: &str, digest: Option<&str>) {
+        let backend = match digest.and_then(|digest| digest.split_once(':')) {
+            Some((user, password)) => ZooKeeper::with_digest(hosts, ZOOKEEPER_ROOT, user, password),
+            None => ZooKeeper::new(hosts, ZOOKEEPER_ROOT),
+        };
+        self.add_lock(StrategyKind::Zookeeper, backend);
+
+        let probe = ZooKeeperProbe {
+            servers: hosts.to_string(),
+            digest: digest.map(String::from),
+            root: ZOOKEEPER_ROOT,
+        };
+        self.monitor.add("--zookeeper-url", hosts, Arc::new(probe));
+    }
+
+    fn add_etcd(&mut self, cluster: tls::EtcdCluster) {
+        let backend = Etcd::new(&cluster.endpoints, LOCK_PREFIX, cluster.options.clone());
+        self.add_lock(StrategyKind::Etcd, backend);
+
+        let address = cluster.endpoints.join(",");
+        let probe = EtcdProbe {
+            cluster,
+            prefix: LOCK_PREFIX,
+        };
+        self.monitor.add("--etcd-urls", &address, Arc::new(probe));
+    }
+
+    fn add_amqp(&mut self, broker: tls::AmqpBroker, exchange: &str) {
+        let address = broker.address();
+        let sink = Arc::new(Amqp::new(broker, exchange));
+        self.monitor.add("--amqp-url", &address, sink.clone());
+        self.amqp = Some(sink);
+    }
+
+    async fn add_redis(&mut self, urls: &[String]) -> Result<(), Box<dyn Error>> {
+        let nodes = tls::redis_servers(urls).map_err(|error| format!("--redis-url: {error}"))?;
+        let usage = match nodes.as_slice() {
             [] => return Ok(()),
-            [master] => {
+            [only] if !diagnosis::is_cluster_node(only).await => RedisUse::Standalone,
+            _ => RedisUse::ClusterNode,
+        };
+        for node in &nodes {
+            self.all_redis.add_as("--redis-url", node.clone(), usage);
+        }
+
+        let server = match nodes.as_slice() {
+            [master] if usage == RedisUse::Standalone => {
                 let backend = lock::redis::Redis::of(master.clone(), LOCK_PREFIX, REDIS_TIMEOUT);
                 self.add_lock(StrategyKind::RedisSetNx, backend);
                 Server::One(Box::new(master.clone()))
@@ -85,20 +146,18 @@ impl Servers {
     }
 
     fn add_redlock(&mut self, urls: &[String]) -> Result<(), Box<dyn Error>> {
-        let nodes = addresses(&self.parse_and_monitor("--redlock-urls", urls)?);
+        let nodes = tls::redis_servers(urls).map_err(|error| format!("--redlock-urls: {error}"))?;
+        for node in &nodes {
+            self.all_redis
+                .add_as("--redlock-urls", node.clone(), RedisUse::RedlockNode);
+        }
+
+        let nodes = addresses(&nodes);
         if !nodes.is_empty() {
             self.add_lock(StrategyKind::Redlock, RedLock::new(&nodes, LOCK_PREFIX)?);
             self.rslock = Some(Rslock::new(nodes));
         }
         Ok(())
-    }
-
-    fn parse_and_monitor(&mut self, flag: &str, urls: &[String]) -> Result<Vec<Master>, String> {
-        let nodes = tls::redis_servers(urls).map_err(|error| format!("{flag}: {error}"))?;
-        for node in &nodes {
-            self.all_redis.add(flag, node.clone());
-        }
-        Ok(nodes)
     }
 
     fn journal_locks(&self, path: &Path) -> Result<(), String> {

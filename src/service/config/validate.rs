@@ -5,8 +5,44 @@ use std::net::IpAddr;
 
 use reqwest::Url;
 
-use super::Config;
+use super::{Config, Options};
 use crate::service::tls;
+
+impl Options {
+    /// Does the same as [`Config::check`], for all options.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.config.check()?;
+        self.check_zookeeper_auth()?;
+        self.check_amqp()
+    }
+
+    fn check_zookeeper_auth(&self) -> Result<(), &'static str> {
+        let Some(digest) = &self.zookeeper_auth else {
+            return Ok(());
+        };
+        if self.config.zookeeper_url.is_none() {
+            return Err("--zookeeper-auth needs --zookeeper-url");
+        }
+        match digest.split_once(':') {
+            None | Some(("", _) | (_, "")) => Err("--zookeeper-auth: write USER:PASSWORD"),
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn check_amqp(&self) -> Result<(), String> {
+        let Some(url) = &self.amqp_url else {
+            return Ok(());
+        };
+        if self.config.webhook_url.is_some() || self.config.event_stream {
+            return Err("set only one of --amqp-url, --webhook-url and --event-stream".into());
+        }
+        if !(1..=255).contains(&self.amqp_exchange.len()) {
+            return Err("--amqp-exchange: the name must have 1 to 255 bytes".into());
+        }
+        tls::AmqpBroker::parse(url).map_err(|error| format!("--amqp-url: {error}"))?;
+        Ok(())
+    }
+}
 
 impl Config {
     /// Validates the options without contacting any server. The error says how to correct them.
@@ -61,21 +97,19 @@ impl Config {
         Ok(())
     }
 
-    fn check_lock_servers(&self) -> Result<(), &'static str> {
-        if let Some(hosts) = &self.zookeeper_url
-            && (hosts.contains("://") || hosts.split(',').any(str::is_empty))
-        {
-            return Err("--zookeeper-url: write HOST:PORT,HOST:PORT; TLS is not supported");
+    fn check_lock_servers(&self) -> Result<(), String> {
+        if let Some(hosts) = &self.zookeeper_url {
+            if hosts.contains("://") || hosts.split(',').any(str::is_empty) {
+                return Err(
+                    "--zookeeper-url: write HOST:PORT,HOST:PORT; TLS is not supported".into(),
+                );
+            }
+            if hosts.contains('@') {
+                return Err("--zookeeper-url: credentials belong in --zookeeper-auth".into());
+            }
         }
-        if !self
-            .etcd_urls
-            .iter()
-            .all(|url| url.starts_with("http://") && Url::parse(url).is_ok())
-        {
-            return Err(
-                "--etcd-urls: write http://HOST:2379,http://HOST:2379; TLS is not supported",
-            );
-        }
+        tls::EtcdCluster::parse(&self.etcd_urls)
+            .map_err(|error| format!("--etcd-urls: {error}"))?;
         Ok(())
     }
 

@@ -53,7 +53,7 @@ pub(super) async fn readiness(State(app): AppState) -> (StatusCode, Json<Readine
     let readiness = Readiness {
         ready: app.is_ready(),
         alarms: app.alarms(),
-        servers: app.servers.all_redis.warnings(),
+        servers: app.servers.warnings(),
     };
     let status = if readiness.ready {
         StatusCode::OK

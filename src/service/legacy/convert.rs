@@ -38,6 +38,10 @@ pub(crate) async fn convert(database: &mut Migrator) -> Result<(), LegacyError> 
     database.lock().await?;
     match schema::stage(database).await? {
         Stage::NotLegacy | Stage::Converted => return Ok(()),
+        Stage::Unconverted | Stage::Copying if database.is_behind_pooler => {
+            let reason = "the conversion needs a direct connection, without pgbouncer=true";
+            return Err(sqlx::Error::InvalidArgument(reason.to_string()).into());
+        }
         Stage::Unconverted => {
             validate(&mut Source::new(database, "")).await?;
             schema::archive_old_tables(database).await?;

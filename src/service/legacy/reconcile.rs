@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::order_id::OrderIds;
 use crate::domain::error::Refusal;
 use crate::service::app::{App, Reconciliation};
-use crate::service::config::{Config, Servers};
+use crate::service::config::{Options, Servers};
 use crate::service::store::Store;
 
 #[derive(Debug, Deserialize, clap::Args, utoipa::ToSchema)]
@@ -40,23 +40,20 @@ pub(crate) struct ReconcileCommand {
     #[command(flatten)]
     options: ReconcileOptions,
     #[command(flatten)]
-    config: Config,
+    service: Options,
 }
 
 impl ReconcileCommand {
     /// Prints the report as JSON. Exits with status 1 if the stock and the orders differ or the
     /// gate is unreachable.
     pub(crate) async fn run(&self) -> Result<(), Box<dyn std::error::Error>> {
-        self.config.check()?;
-        OrderIds::load(&self.config.database_url).await?;
-        let store = Store::open(
-            &self.config.database_url,
-            self.config.database_connections_max,
-        )
-        .await?;
+        self.service.check()?;
+        let config = &self.service.config;
+        OrderIds::load(&config.database_url).await?;
+        let store = Store::open(&config.database_url, config.database_connections_max).await?;
         let app = App::new(
             store,
-            Servers::new(&self.config).await?,
+            Servers::with_options(&self.service).await?,
             None,
             Duration::MAX,
         );

@@ -34,10 +34,10 @@ impl From<sqlx::Error> for Refusal {
             // A lock was not granted in time, or a statement took too long.
             "55P03" | "57014" | "25P03" | "1205" | "1969" | "5" | "6" | "261" => Self::Busy,
             // The server is out of resources, starting, stopping or read-only, or it closed an idle
-            // session.
-            "53100" | "53200" | "53300" | "57P01" | "57P02" | "57P03" | "57P05" | "25006"
-            | "13" | "1021" | "1040" | "1053" | "1114" | "1203" | "1226" | "1290" | "1317"
-            | "1461" | "1792" | "1836" | "1927" | "4031" => {
+            // session. A Galera node has no quorum, or PgBouncer has no server.
+            "53100" | "53200" | "53300" | "57P01" | "57P02" | "57P03" | "57P05" | "25006" | "8"
+            | "13" | "1021" | "1040" | "1047" | "08P01" | "1053" | "1114" | "1203" | "1226"
+            | "1290" | "1317" | "1461" | "1792" | "1836" | "1927" | "4031" => {
                 tracing::warn!(%error, "the database is unavailable");
                 DATABASE
             }

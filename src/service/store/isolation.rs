@@ -5,7 +5,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::Store;
-use super::pool::CONNECTION_WAIT;
+use super::connector::CONNECTION_WAIT;
 use crate::domain::error::Refusal;
 use crate::service::bulkhead::Bulkhead;
 

@@ -4,21 +4,21 @@
 //! DDL rights even when nothing is pending, waits for its lock without a deadline, and cannot
 //! resume a failed migration on MySQL.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use sha2::{Digest, Sha384};
 use sqlx::any::AnyRow;
 use sqlx::migrate::{Migrate, MigrateError};
 use sqlx::{AnyConnection, AssertSqlSafe, Connection, Row};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
+use super::connector::{BEGIN_BEHIND_POOLER, Connector, within};
 use super::dialect::{Dialect, Statement};
 use super::settings::READER_VERSION;
-use crate::lock::database::code;
+use crate::lock::database::is_one_of;
 
 const HISTORY: &str = "_sqlx_migrations";
-/// The deadline for connecting and for queries of the catalogue or the history.
+/// The deadline for queries of the catalogue or the history.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The deadline for a migration's own SQL, which may index a large table. Its lock waits end after
 /// three seconds.
@@ -28,7 +28,6 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// MySQL's error numbers for a table or view, a column, an index and a row that already exist.
 const MYSQL_ALREADY_EXISTS: [&str; 4] = ["1050", "1060", "1061", "1062"];
-const SQLITE_BUSY: [&str; 2] = ["5", "261"];
 
 // Defines MYSQL, POSTGRES and SQLITE, each in ascending order of version.
 include!(concat!(env!("OUT_DIR"), "/migrations.rs"));
@@ -70,6 +69,8 @@ struct Recorded {
 pub(crate) struct Migrator {
     pub(crate) connection: AnyConnection,
     pub(crate) dialect: Dialect,
+    /// If true, a transaction is always open, and it holds the settings and the migration lock.
+    pub(crate) is_behind_pooler: bool,
 }
 
 impl Script {
@@ -110,38 +111,37 @@ impl Script {
 impl Migrator {
     /// Connects, and creates the file of a new SQLite database.
     pub(crate) async fn connect(url: &str) -> Result<Self, OpenError> {
-        sqlx::any::install_default_drivers();
         if Dialect::of_url(url) == Dialect::Sqlite {
             super::pool::create_sqlite_file(url)?;
         }
 
-        let started = Instant::now();
-        loop {
-            match within(QUERY_TIMEOUT, Self::try_connect(url)).await {
-                Err(error)
-                    if is_starting(&error) && started.elapsed() < super::pool::CONNECTION_WAIT =>
-                {
-                    sleep(RETRY_INTERVAL).await;
-                }
-                connected => return Ok(connected?),
-            }
-        }
+        let connector = Connector::new(url)?;
+        let mut connection = connector.connect().await?;
+        let inspection = Dialect::of_url(url).inspect_server(&mut connection);
+        let mut migrator = Self {
+            dialect: within(QUERY_TIMEOUT, inspection).await?,
+            connection,
+            is_behind_pooler: connector.is_behind_pooler(),
+        };
+        migrator.apply_settings().await?;
+        Ok(migrator)
     }
 
-    async fn try_connect(url: &str) -> Result<Self, sqlx::Error> {
-        let mut connection = AnyConnection::connect(url).await?;
-        let dialect = Dialect::of_url(url);
-        sqlx::raw_sql(dialect.session())
-            .execute(&mut connection)
-            .await?;
-        sqlx::raw_sql(dialect.migration_session())
-            .execute(&mut connection)
-            .await?;
-        let dialect = dialect.inspect_server(&mut connection).await?;
-        Ok(Self {
-            connection,
-            dialect,
-        })
+    async fn apply_settings(&mut self) -> Result<(), sqlx::Error> {
+        let sql = if self.is_behind_pooler {
+            format!("{BEGIN_BEHIND_POOLER}; SET LOCAL statement_timeout = 0")
+        } else {
+            self.dialect.migration_session().to_string()
+        };
+        within(QUERY_TIMEOUT, self.run(&sql)).await
+    }
+
+    async fn commit(&mut self) -> Result<(), sqlx::Error> {
+        self.run("COMMIT").await?;
+        if self.is_behind_pooler {
+            self.apply_settings().await?;
+        }
+        Ok(())
     }
 
     /// Waits until no other process is migrating. On SQLite, each migration takes the write lock
@@ -150,6 +150,9 @@ impl Migrator {
         let try_lock = match self.dialect {
             Dialect::Sqlite => return Ok(()),
             // The two-key form cannot collide with the single keys of the db-advisory strategy.
+            Dialect::Postgres if self.is_behind_pooler => {
+                "SELECT 1 WHERE pg_try_advisory_xact_lock(1718378867, 1)"
+            }
             Dialect::Postgres => "SELECT 1 WHERE pg_try_advisory_lock(1718378867, 1)",
             Dialect::Mariadb | Dialect::Mysql => {
                 "SELECT 1 FROM DUAL WHERE GET_LOCK(CONCAT('flashlock.migrate.', \
@@ -192,6 +195,23 @@ impl Migrator {
             }
         }
         Ok(version)
+    }
+
+    /// Returns how many migrations [`Self::upgrade`] would apply, or why it would refuse to.
+    pub(crate) async fn count_pending(&mut self) -> Result<usize, OpenError> {
+        let history = self.history().await?;
+        self.check_compatibility(&history).await?;
+
+        let mut pending = 0;
+        for script in scripts(self.dialect) {
+            match history.iter().find(|row| row.version == script.version) {
+                Some(recorded) if recorded.is_complete => continue,
+                Some(_interrupted) => {}
+                None => self.check_names(script).await?,
+            }
+            pending += 1;
+        }
+        Ok(pending)
     }
 
     /// Accepts migrations of later releases, unless one of them has raised the schema's minimum
@@ -239,8 +259,8 @@ impl Migrator {
     async fn apply(&mut self, script: &Script) -> Result<(), OpenError> {
         match self.dialect {
             Dialect::Sqlite => self.run("BEGIN IMMEDIATE").await?,
-            Dialect::Postgres => self.run("BEGIN").await?,
-            Dialect::Mariadb | Dialect::Mysql => {}
+            Dialect::Postgres if !self.is_behind_pooler => self.run("BEGIN").await?,
+            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => {}
         }
 
         // Another process may have applied the script while this one waited for the lock.
@@ -250,7 +270,7 @@ impl Migrator {
             .iter()
             .find(|recorded| recorded.version == script.version)
         {
-            Some(recorded) if recorded.is_complete => return Ok(self.run("COMMIT").await?),
+            Some(recorded) if recorded.is_complete => return Ok(self.commit().await?),
             Some(_) => tracing::info!(
                 version = script.version,
                 "resuming an interrupted migration"
@@ -274,7 +294,7 @@ impl Migrator {
                 .bind(script.version),
         )
         .await?;
-        self.run("COMMIT").await?;
+        self.commit().await?;
         tracing::info!(
             version = script.version,
             name = script.name,
@@ -283,9 +303,7 @@ impl Migrator {
         Ok(())
     }
 
-    /// Checks for name clashes first, so that a resumed migration never adopts another
-    /// application's table.
-    async fn record_start(&mut self, script: &Script) -> Result<(), OpenError> {
+    async fn check_names(&mut self, script: &Script) -> Result<(), OpenError> {
         for table in script.new_tables() {
             if self.has_table(table).await? {
                 return Err(blocked(format!(
@@ -294,7 +312,13 @@ impl Migrator {
                 )));
             }
         }
+        Ok(())
+    }
 
+    /// Checks for name clashes first, so that a resumed migration never adopts another
+    /// application's table.
+    async fn record_start(&mut self, script: &Script) -> Result<(), OpenError> {
+        self.check_names(script).await?;
         if !self.has_table(HISTORY).await? {
             within(QUERY_TIMEOUT, async {
                 Ok(self.connection.ensure_migrations_table(HISTORY).await?)
@@ -320,7 +344,7 @@ impl Migrator {
     async fn run_resumably(&mut self, script: &Script) -> Result<(), sqlx::Error> {
         for statement in script.statements() {
             match self.run(&statement).await {
-                Err(error) if has_code(&error, &MYSQL_ALREADY_EXISTS) => {}
+                Err(error) if is_one_of(&error, &MYSQL_ALREADY_EXISTS) => {}
                 result => result?,
             }
         }
@@ -369,6 +393,7 @@ impl Migrator {
 
     /// Runs a short statement, with a deadline.
     pub(crate) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, sqlx::Error> {
+        let statement = statement.persistent(!self.is_behind_pooler);
         within(QUERY_TIMEOUT, statement.fetch_all(&mut self.connection)).await
     }
 
@@ -383,7 +408,10 @@ impl Migrator {
     }
 
     /// Disconnects cleanly, so that the server does not log an aborted connection.
-    pub(crate) async fn close(self) -> Result<(), OpenError> {
+    pub(crate) async fn close(mut self) -> Result<(), OpenError> {
+        if self.is_behind_pooler {
+            within(QUERY_TIMEOUT, self.run("COMMIT")).await?;
+        }
         Ok(within(QUERY_TIMEOUT, self.connection.close()).await?)
     }
 }
@@ -398,37 +426,6 @@ fn scripts(dialect: Dialect) -> &'static [Script] {
 
 fn blocked(reason: String) -> OpenError {
     OpenError::Migration(MigrateError::Source(reason.into()))
-}
-
-fn has_code(error: &sqlx::Error, codes: &[&str]) -> bool {
-    error
-        .as_database_error()
-        .is_some_and(|error| codes.contains(&code(error).as_str()))
-}
-
-/// Returns whether the server may still be starting, or another process is initializing the SQLite
-/// file.
-fn is_starting(error: &sqlx::Error) -> bool {
-    match error {
-        sqlx::Error::Io(error) => error.kind() == io::ErrorKind::ConnectionRefused,
-        sqlx::Error::Database(cause) => {
-            cause.is_transient_in_connect_phase() || has_code(error, &SQLITE_BUSY)
-        }
-        _ => false,
-    }
-}
-
-async fn within<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, sqlx::Error>>,
-) -> Result<T, sqlx::Error> {
-    let timed_out = |_elapsed| {
-        io::Error::new(
-            io::ErrorKind::TimedOut,
-            format!("no response within {limit:?}"),
-        )
-    };
-    timeout(limit, call).await.map_err(timed_out)?
 }
 
 #[cfg(test)]

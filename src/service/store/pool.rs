@@ -6,60 +6,63 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use sqlx::any::{AnyPoolOptions, AnyRow};
-use sqlx::pool::PoolConnection;
+use sqlx::AnyConnection;
+use sqlx::any::AnyRow;
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{Any, AnyConnection, AnyPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use super::dialect::{Dialect, Statement};
+use super::connector::{BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, within};
+use super::dialect::Statement;
 use crate::domain::error::Refusal;
 
 /// The client-side deadline of a statement. The server's own statement timeout is slightly shorter.
 pub const STATEMENT_MAX: Duration = Duration::from_secs(6);
-/// The longest wait for a free connection.
-pub(super) const CONNECTION_WAIT: Duration = Duration::from_secs(3);
 /// Idle connections are closed after this time, before a firewall or the server drops them.
 const IDLE_MAX: Duration = Duration::from_secs(180);
 
 #[derive(Debug, Clone)]
 pub(super) struct Pool {
-    connector: AnyPool,
+    connector: Connector,
     idle: IdleList,
     permits: Arc<Semaphore>,
 }
 
-/// Idle connections are kept here because sqlx pings each one that it takes back, which costs a
-/// round trip.
+/// The idle connections. sqlx's pool is not used, because it pings each connection that it takes
+/// back, which costs a round trip.
 #[derive(Debug, Clone, Default)]
 struct IdleList(Arc<Mutex<Vec<Idle>>>);
 
 #[derive(Debug)]
 struct Idle {
     since: Instant,
-    connection: PoolConnection<Any>,
+    connection: AnyConnection,
 }
 
 /// A connection in use. Dropping it returns it to the pool if it is reusable, and closes it
 /// otherwise.
 #[derive(Debug)]
 pub(super) struct Connection {
-    inner: Option<PoolConnection<Any>>,
+    inner: Option<AnyConnection>,
     /// False while a statement is in flight, and after the server has proved unreachable or
     /// read-only.
     pub(super) is_reusable: bool,
+    route: Route,
     idle: IdleList,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-/// Returns options for a pool whose sessions do not depend on the server's defaults.
-pub(crate) fn pool_options(url: &str) -> AnyPoolOptions {
-    let session = Dialect::of_url(url).session();
-    AnyPoolOptions::new().after_connect(move |connection, _| {
-        Box::pin(async move { sqlx::raw_sql(session).execute(connection).await.map(drop) })
-    })
+/// How a statement has to be sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Route {
+    /// The server session is exclusive, so it keeps prepared statements.
+    Direct,
+    /// A pooler may switch server sessions between the two round trips that prepare and execute a
+    /// statement, so each statement needs a transaction around it.
+    Pooler,
+    /// A transaction pins the pooler's server session.
+    PoolerTransaction,
 }
 
 /// Creates the database file, if it is missing, so that only its owner can read it.
@@ -91,15 +94,12 @@ pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphore
 impl Pool {
     /// Allows `size` connections, and one more for [`Self::ping`].
     pub(super) async fn connect(url: &str, size: u32) -> Result<Self, sqlx::Error> {
-        let connector = pool_options(url)
-            .max_connections(size.saturating_add(1))
-            .acquire_timeout(CONNECTION_WAIT)
-            .test_before_acquire(false)
-            .connect(url)
-            .await?;
+        let connector = Connector::new(url)?;
+        let idle = IdleList::default();
+        idle.push(connector.connect().await?);
         Ok(Self {
             connector,
-            idle: IdleList::default(),
+            idle,
             permits: Arc::new(Semaphore::new(size as usize)),
         })
     }
@@ -118,11 +118,18 @@ impl Pool {
         let idle = self.idle.lock().pop();
         let inner = match idle {
             Some(idle) => idle.connection,
-            None => self.connector.acquire().await?,
+            // Boxing this rare path keeps the future of every statement small.
+            None => Box::pin(within(CONNECTION_WAIT, self.connector.connect())).await?,
+        };
+        let route = if self.connector.is_behind_pooler() {
+            Route::Pooler
+        } else {
+            Route::Direct
         };
         Ok(Connection {
             inner: Some(inner),
             is_reusable: true,
+            route,
             idle: self.idle.clone(),
             _permit: permit,
         })
@@ -134,22 +141,64 @@ impl IdleList {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn close(&self, filter: fn(&mut Idle) -> bool) {
-        self.lock()
-            .extract_if(.., filter)
-            .for_each(|idle| drop(idle.connection.detach()));
+    fn push(&self, connection: AnyConnection) {
+        let since = Instant::now();
+        self.lock().push(Idle { since, connection });
+    }
+
+    fn close(&self, filter: fn(&Idle) -> bool) {
+        self.lock().retain(|idle| !filter(idle));
     }
 }
 
 impl Connection {
+    /// Starts a transaction. The caller must end it before the connection is reused.
+    pub(super) async fn begin(&mut self, sql: &'static str) -> Result<(), Refusal> {
+        if self.route == Route::Direct {
+            return self.raw(sql).await;
+        }
+        self.route = Route::PoolerTransaction;
+        self.begin_behind_pooler().await
+    }
+
     pub(super) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
+        let statement = self.enter(statement).await?;
         let rows = timeout(STATEMENT_MAX, statement.fetch_all(self.start()?)).await;
-        self.finish(rows)
+        let rows = self.finish(rows);
+        self.leave(rows).await
     }
 
     pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
+        let statement = self.enter(statement).await?;
         let done = timeout(STATEMENT_MAX, statement.execute(self.start()?)).await;
-        Ok(self.finish(done)?.rows_affected())
+        let done = self.finish(done);
+        Ok(self.leave(done).await?.rows_affected())
+    }
+
+    /// Adapts a statement to the route, and starts its transaction if it needs one.
+    async fn enter(&mut self, statement: Statement) -> Result<Statement, Refusal> {
+        match self.route {
+            Route::Direct => return Ok(statement),
+            Route::Pooler => self.begin_behind_pooler().await?,
+            Route::PoolerTransaction => {}
+        }
+        Ok(statement.persistent(false))
+    }
+
+    /// Ends the transaction that [`Self::enter`] started, if any.
+    async fn leave<T>(&mut self, result: Result<T, Refusal>) -> Result<T, Refusal> {
+        if self.route == Route::Pooler && self.is_reusable {
+            self.raw(if result.is_ok() { "COMMIT" } else { "ROLLBACK" })
+                .await?;
+        }
+        result
+    }
+
+    async fn begin_behind_pooler(&mut self) -> Result<(), Refusal> {
+        let begun = self.raw(BEGIN_BEHIND_POOLER).await;
+        // A failure after the first of its statements leaves the transaction open.
+        self.is_reusable = begun.is_ok();
+        begun
     }
 
     pub(super) async fn raw(&mut self, sql: &'static str) -> Result<(), Refusal> {
@@ -159,7 +208,7 @@ impl Connection {
 
     fn start(&mut self) -> Result<&mut AnyConnection, Refusal> {
         self.is_reusable = false;
-        self.inner.as_deref_mut().ok_or(Refusal::Internal)
+        self.inner.as_mut().ok_or(Refusal::Internal)
     }
 
     fn finish<T>(&mut self, result: Result<Result<T, sqlx::Error>, Elapsed>) -> Result<T, Refusal> {
@@ -178,14 +227,8 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        match self.inner.take() {
-            Some(connection) if self.is_reusable => self.idle.lock().push(Idle {
-                since: Instant::now(),
-                connection,
-            }),
-            // sqlx would wait forever for an unresponsive server, and would reuse one that has
-            // become a replica.
-            connection => drop(connection.map(PoolConnection::detach)),
+        if let Some(connection) = self.inner.take().filter(|_| self.is_reusable) {
+            self.idle.push(connection);
         }
     }
 }

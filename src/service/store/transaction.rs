@@ -43,7 +43,7 @@ impl Store {
         };
 
         let mut connection = self.pool.get().await?;
-        connection.raw(begin).await?;
+        connection.begin(begin).await?;
         Ok(Tx {
             dialect: self.dialect,
             begun,

@@ -1,13 +1,16 @@
 //! The clients that strategies use.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use super::rslock::Rslock;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 use crate::lock::LockClient;
+use crate::service::diagnosis::Monitor;
 use crate::service::gate::Redis;
 use crate::service::redis_health::AllRedis;
+use crate::service::sink::Amqp;
 
 /// Clients for the configured servers. Requesting a missing one returns an error that names the
 /// option to set.
@@ -16,7 +19,12 @@ pub struct Servers {
     pub(crate) redis: Option<Redis>,
     pub(crate) locks: HashMap<StrategyKind, LockClient>,
     pub(crate) rslock: Option<Rslock>,
+    pub(crate) amqp: Option<Arc<Amqp>>,
     pub(crate) is_sqlite: bool,
+    /// Whether the database is a cluster in which every node accepts writes.
+    pub(crate) is_multi_writer: bool,
+    /// Monitors every server other than Redis.
+    pub(crate) monitor: Monitor,
     /// Whether configurations that oversell on purpose are allowed.
     pub allow_control: bool,
     /// Monitors the version and settings of every Redis.
@@ -42,14 +50,27 @@ impl Servers {
         self.rslock.clone().ok_or_else(|| missing(strategy))
     }
 
-    /// Fails if the database is SQLite, which has no advisory locks.
+    /// Fails if the database lacks the locks that `strategy` needs, as SQLite and Galera do.
     pub fn check_advisory(&self, strategy: StrategyKind) -> Result<(), Refusal> {
         if self.is_sqlite {
             return Err(Refusal::invalid(format!(
                 "{strategy} needs PostgreSQL, MariaDB or MySQL"
             )));
         }
+        if self.is_multi_writer && strategy == StrategyKind::DbAdvisory {
+            return Err(Refusal::invalid(format!(
+                "{strategy} would oversell on Galera, because GET_LOCK locks only one node; \
+                 use db-conditional-update"
+            )));
+        }
         Ok(())
+    }
+
+    /// Returns the current problems of all servers, by option and address.
+    pub(crate) fn warnings(&self) -> BTreeMap<String, String> {
+        let mut warnings = self.monitor.warnings();
+        warnings.extend(self.all_redis.warnings());
+        warnings
     }
 }
 

@@ -20,3 +20,15 @@ pub(super) fn option(url: &Url, name: &str) -> Option<String> {
         .find(|(key, _)| key == name)
         .map(|(_, value)| value.into_owned())
 }
+
+/// Removes the option `name` from the URL, and returns its first value.
+pub(super) fn take_option(url: &mut Url, name: &str) -> Option<String> {
+    let value = option(url, name)?;
+    let others: Vec<_> = url
+        .query_pairs()
+        .into_owned()
+        .filter(|(key, _)| key != name)
+        .collect();
+    url.query_pairs_mut().clear().extend_pairs(others);
+    Some(value)
+}

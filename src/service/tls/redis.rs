@@ -6,9 +6,10 @@ use redis::cluster::ClusterClient;
 use redis::{ClientTlsConfig, TlsCertificates};
 use reqwest::Url;
 
+use super::certificates::Certificates;
 use super::install_crypto_provider;
-use super::query::{check_options, option};
-use crate::lock::redis::Master;
+use super::query::{check_options, take_option};
+use crate::lock::redis::{Master, with_credentials};
 
 /// The supported URL options. `db`, `user` and `pass` apply only to Unix sockets, and the
 /// certificate options have the same names as in PostgreSQL.
@@ -56,27 +57,39 @@ fn redis_server(url: &str) -> Result<Master, String> {
         .map_err(|error| invalid_url(&error))
 }
 
-/// Parses `USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?OPTIONS#MASTER`. The credentials and the
-/// database apply only to the master. The TLS options also apply to the sentinels.
+/// Parses `USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?OPTIONS#MASTER`. The TLS options also apply
+/// to the sentinels, whose own credentials are `sentinel_username` and `sentinel_password`.
 fn sentinel_master(scheme: &str, url: &str) -> Result<Master, String> {
     let (url, name) = url.split_once('#').unwrap_or((url, ""));
     let (servers, path) = url.split_at(url.find(['/', '?']).unwrap_or(url.len()));
     let (credentials, hosts) = servers.split_at(servers.rfind('@').map_or(0, |at| at + 1));
-    let options = path.find('?').map_or("", |at| &path[at..]);
     if !is_master_name(name) {
         return Err(
             "invalid master name; expected redis-sentinel://HOST:PORT,HOST:PORT#MASTER".to_string(),
         );
     }
 
+    let mut master = Url::parse(&format!("{scheme}://{credentials}{name}{path}"))
+        .map_err(|error| invalid_url(&error))?;
+    let username = take_option(&mut master, "sentinel_username");
+    let password = take_option(&mut master, "sentinel_password");
+    if username.is_some() && password.is_none() {
+        return Err("sentinel_username requires sentinel_password".to_string());
+    }
+
+    let options = master.query().unwrap_or_default();
     let mut sentinels = Vec::new();
     for host in hosts.split(',') {
         let address = sentinel_address(host);
-        sentinels.push(redis_server(&format!("{scheme}://{address}{options}"))?.info);
+        let info = redis_server(&format!("{scheme}://{address}?{options}"))?.info;
+        sentinels.push(with_credentials(
+            &info,
+            username.as_deref(),
+            password.as_deref(),
+        ));
     }
 
-    let master = redis_server(&format!("{scheme}://{credentials}{name}{path}"))?;
-    master
+    redis_server(master.as_str())?
         .known_to(&sentinels)
         .map_err(|error| invalid_url(&error))
 }
@@ -141,28 +154,17 @@ fn parse_endpoint(url: &str) -> Result<Endpoint, String> {
 }
 
 fn load_certificates(url: &Url) -> Result<Option<TlsCertificates>, String> {
-    let root_cert = read_file(url, "sslrootcert")?;
-    let client_tls = match (read_file(url, "sslcert")?, read_file(url, "sslkey")?) {
-        (Some(client_cert), Some(client_key)) => Some(ClientTlsConfig {
-            client_cert,
-            client_key,
-        }),
-        (None, None) => None,
-        (Some(_), None) | (None, Some(_)) => {
-            return Err("sslcert and sslkey must be set together".to_string());
-        }
+    let tls_scheme = if url.scheme().starts_with("valkey") {
+        "valkeys"
+    } else {
+        "rediss"
     };
-
-    let has_any = root_cert.is_some() || client_tls.is_some();
-    Ok(has_any.then_some(TlsCertificates {
-        client_tls,
-        root_cert,
-    }))
-}
-
-/// Reads the file that the option `name` refers to, if the URL has that option.
-fn read_file(url: &Url, name: &str) -> Result<Option<Vec<u8>>, String> {
-    option(url, name)
-        .map(|path| std::fs::read(&path).map_err(|error| format!("{path}: {error}")))
-        .transpose()
+    let convert = |certificates: Certificates| TlsCertificates {
+        root_cert: certificates.root,
+        client_tls: certificates.client.map(|client| ClientTlsConfig {
+            client_cert: client.chain,
+            client_key: client.key,
+        }),
+    };
+    Ok(Certificates::load(url, tls_scheme)?.map(convert))
 }

@@ -1,0 +1,80 @@
+//! `flashlock doctor`: checks the configured servers once and prints the results.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+
+use crate::service::config::{Options, Servers};
+use crate::service::diagnosis::{Check, Report, Status, check_schema};
+
+const EXIT_CHECK_FAILED: i32 = 1;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Doctor {
+    /// Exit with status 1 on warnings too.
+    #[arg(long, env = "FLASHLOCK_STRICT")]
+    strict: bool,
+    #[command(flatten)]
+    options: Options,
+}
+
+impl Doctor {
+    /// Exits the process with status 1 if a check fails.
+    pub(super) async fn run(&self) -> Result<(), Box<dyn Error>> {
+        let reports = self.examine().await?;
+        for (server, report) in &reports {
+            print(server, report);
+        }
+
+        let count = |status| {
+            let findings = reports.values().flat_map(|report| &report.findings);
+            findings.filter(|finding| finding.status == status).count()
+        };
+        let failures = count(Status::Failed);
+        let warnings = count(Status::Warning);
+        println!("Failures: {failures}. Warnings: {warnings}.");
+        if failures > 0 || (self.strict && warnings > 0) {
+            std::process::exit(EXIT_CHECK_FAILED);
+        }
+        Ok(())
+    }
+
+    async fn examine(&self) -> Result<BTreeMap<String, Report>, Box<dyn Error>> {
+        let mut options = self.options.clone();
+        // The journal may belong to a running service.
+        options.config.lock_journal = None;
+        options.check()?;
+        let servers = Servers::with_options(&options).await?;
+        options.config.receiver(&servers)?;
+
+        let (mut reports, redis) = tokio::join!(
+            servers.monitor.examine(),
+            servers.all_redis.monitor.examine()
+        );
+        for (server, report) in &mut reports {
+            if server.starts_with("--database-url") && is_reachable(report) {
+                check_schema(&options.config.database_url, report).await;
+            }
+        }
+        reports.extend(redis);
+        Ok(reports)
+    }
+}
+
+fn is_reachable(report: &Report) -> bool {
+    let mut findings = report.findings.iter();
+    findings.any(|finding| finding.check == Check::Connectivity && finding.status == Status::Ok)
+}
+
+fn print(server: &str, report: &Report) {
+    println!("{server}");
+    for finding in &report.findings {
+        println!(
+            "  {:8} {:13} {}",
+            finding.status, finding.check, finding.message
+        );
+        if let Some(remedy) = &finding.remedy {
+            println!("{:25}Remedy: {remedy}", "");
+        }
+    }
+    println!();
+}

@@ -1,0 +1,20 @@
+//! Checks whether each configured server can do its job. `flashlock doctor` runs the checks once,
+//! and the service repeats them for `/readyz`.
+//!
+//! No check takes a lock or stores data, so they are safe during a sale.
+
+mod amqp;
+mod database;
+pub(crate) mod durability;
+mod etcd;
+mod monitor;
+mod redis;
+mod report;
+mod zookeeper;
+
+pub(crate) use self::database::{DatabaseProbe, check_schema, is_multi_writer};
+pub(crate) use self::etcd::EtcdProbe;
+pub(crate) use self::monitor::{Monitor, PROBE_TAG};
+pub(crate) use self::redis::{RedisProbe, RedisUse, is_cluster_node};
+pub(crate) use self::report::{Check, Report, Status};
+pub(crate) use self::zookeeper::ZooKeeperProbe;

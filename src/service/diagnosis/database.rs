@@ -1,0 +1,247 @@
+//! Checks the database.
+
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use rustix::fs::{Access, access};
+use sqlx::sqlite::SqliteConnectOptions;
+use sqlx::{AnyConnection, AssertSqlSafe, Connection, Executor};
+
+use super::durability::{self, Durability, Replication, Settings};
+use super::monitor::{Probe, ProbeResult};
+use super::report::{Check, Report};
+use crate::lock::database::is_one_of;
+use crate::service::store::{Connector, Dialect, Migrator};
+
+/// The tables that the service writes, each with one of its columns.
+const TABLES: [(&str, &str); 8] = [
+    ("activity", "id"),
+    ("activity_change", "id"),
+    ("activity_sku", "sku"),
+    ("correction", "id"),
+    ("lock_lease", "name"),
+    ("orders", "id"),
+    ("outbox", "id"),
+    ("payment", "id"),
+];
+/// PostgreSQL's and MySQL's codes for a missing privilege.
+const DENIED: &[&str] = &["42501", "1142", "1143"];
+
+pub(crate) struct DatabaseProbe {
+    connector: Connector,
+    dialect: Dialect,
+    sqlite_file: Option<PathBuf>,
+}
+
+/// Returns whether the database is a node of a cluster in which every node accepts writes.
+pub(crate) async fn is_multi_writer(url: &str) -> Result<bool, sqlx::Error> {
+    Ok(match Dialect::of_url(url) {
+        Dialect::Sqlite | Dialect::Postgres => false,
+        Dialect::Mariadb | Dialect::Mysql => {
+            durability::query_database(url).await?.replication == Replication::MultiWriter
+        }
+    })
+}
+
+/// Checks that the service could start on the schema of an existing database, without
+/// changing it.
+pub(crate) async fn check_schema(url: &str, report: &mut Report) {
+    let pending = async {
+        let mut migrator = Migrator::connect(url).await?;
+        let pending = migrator.count_pending().await?;
+        migrator.close().await.map(|()| pending)
+    };
+    match pending.await {
+        Ok(0) => report.pass(Check::Schema, "it is up to date"),
+        Ok(count) => report.warn(
+            Check::Schema,
+            format!("pending migrations: {count}"),
+            "run `flashlock migrate`, or start the service as a user who may create tables",
+        ),
+        Err(error) => report.fail(
+            Check::Schema,
+            error,
+            "correct this before starting the service; see docs/upgrading.md",
+        ),
+    }
+}
+
+fn sqlite_file(url: &str) -> Option<PathBuf> {
+    if Dialect::of_url(url) != Dialect::Sqlite {
+        return None;
+    }
+    let options: SqliteConnectOptions = url.parse().ok()?;
+    Some(options.get_filename().to_path_buf())
+}
+
+#[async_trait]
+impl Probe for DatabaseProbe {
+    async fn run(&self, report: &mut Report) -> ProbeResult {
+        if let Some(file) = self.sqlite_file.as_ref().filter(|file| !file.exists()) {
+            check_new_file(file, report);
+            return Ok(());
+        }
+
+        let mut connection = self.connector.connect_once().await?;
+        let settings = durability::read_database(&mut connection, self.dialect).await?;
+        report.pass(Check::Connectivity, "connected");
+        self.check_version(&settings, report);
+        if self.dialect == Dialect::Sqlite {
+            check_sqlite_access(&mut connection, report).await;
+        } else {
+            check_privileges(&mut connection, &settings, report).await;
+        }
+        connection.close().await?;
+
+        self.check_durability(&settings, report);
+        self.check_replication(&settings, report);
+        if self.connector.is_multi_host() {
+            self.check_primaries(report).await;
+        }
+        Ok(())
+    }
+}
+
+impl DatabaseProbe {
+    pub(crate) fn new(url: &str) -> Result<Self, sqlx::Error> {
+        Ok(Self {
+            connector: Connector::new(url)?,
+            dialect: Dialect::of_url(url),
+            sqlite_file: sqlite_file(url),
+        })
+    }
+
+    fn check_version(&self, settings: &Settings, report: &mut Report) {
+        let version = settings.version.as_deref();
+        let is_mariadb = version.is_some_and(|version| version.contains("MariaDB"));
+        let (product, minimum) = match self.dialect {
+            Dialect::Sqlite => ("SQLite", "3.42"),
+            Dialect::Postgres => ("PostgreSQL", "13"),
+            Dialect::Mariadb | Dialect::Mysql if is_mariadb => ("MariaDB", "10.6"),
+            Dialect::Mariadb | Dialect::Mysql => ("MySQL", "8.0.16"),
+        };
+        report.version(product, version, minimum);
+    }
+
+    fn check_durability(&self, settings: &Settings, report: &mut Report) {
+        let remedy = match self.dialect {
+            Dialect::Sqlite => "set synchronous to FULL",
+            Dialect::Postgres => "set fsync and synchronous_commit to on",
+            Dialect::Mariadb | Dialect::Mysql => {
+                "set innodb_flush_log_at_trx_commit and sync_binlog to 1"
+            }
+        };
+        match settings.durability {
+            Durability::Fsync => report.pass(Check::Durability, "commits are synced to disk"),
+            Durability::Unknown => report.unknown(Check::Durability, "the settings are hidden"),
+            Durability::Second | Durability::Memory => report.warn(
+                Check::Durability,
+                "a crash can lose confirmed orders, whose units are then sold again",
+                remedy,
+            ),
+        }
+    }
+
+    fn check_replication(&self, settings: &Settings, report: &mut Report) {
+        let check = Check::Replication;
+        match settings.replication {
+            // A URL with several hosts implies a standby, even while that is disconnected.
+            Replication::None if !self.connector.is_multi_host() => {
+                report.pass(check, "no replica is connected");
+            }
+            Replication::None | Replication::Asynchronous => report.warn(
+                check,
+                "replication is asynchronous, so a failover can lose confirmed orders",
+                if self.dialect == Dialect::Postgres {
+                    "set synchronous_standby_names, and synchronous_commit to on"
+                } else {
+                    "enable semi-synchronous replication"
+                },
+            ),
+            Replication::Synchronous if settings.get("wal_senders") == Some("0") => report.fail(
+                check,
+                "commits wait for a synchronous standby, and none is connected",
+                "start a standby, or clear synchronous_standby_names",
+            ),
+            Replication::Synchronous => report.pass(check, "commits wait for a replica"),
+            Replication::MultiWriter if !settings.is_on("wsrep_ready") => report.fail(
+                check,
+                "this Galera node has no quorum or is not synchronized",
+                "restore the cluster, or connect to another node",
+            ),
+            Replication::MultiWriter => report.pass(check, "Galera; db-advisory is refused"),
+            Replication::Unknown => report.unknown(check, "the replicas cannot be listed"),
+        }
+    }
+
+    async fn check_primaries(&self, report: &mut Report) {
+        match self.connector.primaries().await.as_slice() {
+            [] => report.unknown(Check::Topology, "the primary has just become unavailable"),
+            [primary] => report.pass(Check::Topology, format!("{primary} is the primary")),
+            several => report.fail(
+                Check::Topology,
+                format!("several hosts accept writes ({})", several.join(", ")),
+                "stop the old primary, or each will sell the same stock",
+            ),
+        }
+    }
+}
+
+fn check_new_file(file: &Path, report: &mut Report) {
+    match access(file.with_file_name("."), Access::WRITE_OK) {
+        Ok(()) => report.pass(Check::Permissions, "the file can be created"),
+        Err(error) => report.fail(
+            Check::Permissions,
+            format!("the file cannot be created ({error})"),
+            "use an existing, writable directory",
+        ),
+    }
+}
+
+async fn check_sqlite_access(connection: &mut AnyConnection, report: &mut Report) {
+    const SQLITE_READONLY: &[&str] = &["8", "1032", "1544"];
+    let write = sqlx::raw_sql("PRAGMA busy_timeout = 0; DELETE FROM lock_lease WHERE FALSE");
+    match connection.execute(write).await {
+        Ok(_) => report.pass(Check::Permissions, "the file is writable"),
+        Err(error) if is_one_of(&error, SQLITE_READONLY) => report.fail(
+            Check::Permissions,
+            "the database is read-only",
+            "make the file and its directory writable",
+        ),
+        Err(error) => report.unknown(Check::Permissions, error),
+    }
+}
+
+/// `EXPLAIN` checks a statement's privileges without running it.
+async fn check_privileges(
+    connection: &mut AnyConnection,
+    settings: &Settings,
+    report: &mut Report,
+) {
+    let read_only = ["transaction_read_only", "read_only", "innodb_read_only"];
+    if let Some(setting) = read_only.into_iter().find(|name| settings.is_on(name)) {
+        return report.fail(
+            Check::Permissions,
+            format!("the database is read-only ({setting} is on)"),
+            "connect to the primary, or turn the setting off",
+        );
+    }
+
+    let statements = TABLES.map(|(table, column)| {
+        format!(
+            "EXPLAIN INSERT INTO {table} SELECT * FROM {table} WHERE FALSE; \
+             EXPLAIN UPDATE {table} SET {column} = {column} WHERE FALSE; \
+             EXPLAIN DELETE FROM {table} WHERE FALSE"
+        )
+    });
+    let explain = sqlx::raw_sql(AssertSqlSafe(statements.join("; ")));
+    match connection.execute(explain).await {
+        Ok(_) => report.pass(Check::Permissions, "the tables are readable and writable"),
+        Err(error) if is_one_of(&error, DENIED) => report.fail(
+            Check::Permissions,
+            error,
+            "grant SELECT, INSERT, UPDATE and DELETE on all tables",
+        ),
+        Err(error) => report.unknown(Check::Permissions, error),
+    }
+}

@@ -1,0 +1,262 @@
+//! Reads a server's durability and replication settings. Whatever cannot be read is `Unknown`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redis::aio::MultiplexedConnection;
+use redis::{AsyncConnectionConfig, RedisResult};
+use sqlx::{AnyConnection, Connection, Executor};
+use tokio::time::timeout;
+
+use crate::lock::redis::Master;
+use crate::service::store::{Connector, Dialect, text};
+
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
+const REDIS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Any role can count the rows of `pg_stat_replication`, although it cannot read their state.
+const POSTGRES: &str = r#"
+    SELECT name AS "Variable_name", setting AS "Value" FROM pg_settings
+    WHERE name IN ('server_version', 'fsync', 'synchronous_commit', 'synchronous_standby_names',
+        'transaction_read_only')
+    UNION ALL SELECT 'in_recovery', pg_is_in_recovery()::text
+    UNION ALL SELECT 'wal_senders', count(*)::text FROM pg_stat_replication
+    UNION ALL SELECT 'standbys', count(*)::text FROM pg_stat_replication
+    WHERE application_name <> 'pg_basebackup' AND NOT EXISTS
+        (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"#;
+const MYSQL: &str = "
+    SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'innodb_flush_log_at_trx_commit',
+        'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'wsrep_on');
+    SHOW GLOBAL STATUS WHERE Variable_name IN ('Slaves_connected', 'wsrep_ready',
+        'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status')";
+const SQLITE: &str = "
+    SELECT 'version' AS Variable_name, sqlite_version() AS Value
+    UNION ALL SELECT 'synchronous', CAST(synchronous AS TEXT) FROM pragma_synchronous";
+
+/// What a server reports about itself.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Settings {
+    pub version: Option<String>,
+    pub durability: Durability,
+    pub replication: Replication,
+    /// The settings that were read, under the server's names for them.
+    pub values: BTreeMap<String, String>,
+}
+
+/// What happens to acknowledged writes if the machine loses power.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Durability {
+    /// None is lost.
+    Fsync,
+    /// The most recent ones may be lost.
+    Second,
+    /// Any may be lost.
+    Memory,
+    #[default]
+    Unknown,
+}
+
+/// How writes reach other nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Replication {
+    /// No replica is connected.
+    None,
+    /// A failover can lose acknowledged writes.
+    Asynchronous,
+    /// A commit waits for a replica.
+    Synchronous,
+    /// Every node accepts writes, as in Galera.
+    MultiWriter,
+    #[default]
+    Unknown,
+}
+
+/// Returns the settings of the database at `url`.
+#[allow(dead_code)]
+pub(crate) async fn of_database(url: &str) -> Settings {
+    query_database(url).await.unwrap_or_default()
+}
+
+/// Returns the settings of a Redis server. Reading `appendfsync` needs `CONFIG GET`.
+#[allow(dead_code)]
+pub(crate) async fn of_redis(server: &Master) -> Settings {
+    let query = async {
+        let mut connection = connect_redis(server).await?;
+        let mut values = read_redis(&mut connection).await?.values;
+        let config: RedisResult<BTreeMap<String, String>> = redis::cmd("CONFIG")
+            .arg(&["GET", "appendfsync"])
+            .query_async(&mut connection)
+            .await;
+        values.extend(config.unwrap_or_default());
+        RedisResult::Ok(Settings::unclassified(values).classify_redis())
+    };
+    query.await.unwrap_or_default()
+}
+
+pub(super) async fn query_database(url: &str) -> Result<Settings, sqlx::Error> {
+    let query = async {
+        let mut connection = Connector::new(url)?.connect_once().await?;
+        let settings = read_database(&mut connection, Dialect::of_url(url)).await?;
+        connection.close().await?;
+        Ok(settings)
+    };
+    timeout(DATABASE_TIMEOUT, query)
+        .await
+        .map_err(std::io::Error::from)?
+}
+
+pub(super) async fn read_database(
+    connection: &mut AnyConnection,
+    dialect: Dialect,
+) -> Result<Settings, sqlx::Error> {
+    let query = match dialect {
+        Dialect::Sqlite => SQLITE,
+        Dialect::Postgres => POSTGRES,
+        Dialect::Mariadb | Dialect::Mysql => MYSQL,
+    };
+    let mut values = BTreeMap::new();
+    for row in connection.fetch_all(sqlx::raw_sql(query)).await? {
+        values.insert(text(&row, "Variable_name")?, text(&row, "Value")?);
+    }
+
+    // MySQL has no status variable for its replicas, and lists them only for privileged users.
+    if values.contains_key("log_bin")
+        && !values.contains_key("Slaves_connected")
+        && let Ok(replicas) = connection.fetch_all(sqlx::raw_sql("SHOW REPLICAS")).await
+    {
+        values.insert("Slaves_connected".to_string(), replicas.len().to_string());
+    }
+
+    let settings = Settings::unclassified(values);
+    Ok(match dialect {
+        Dialect::Sqlite => settings.classify_sqlite(),
+        Dialect::Postgres => settings.classify_postgres(),
+        Dialect::Mariadb | Dialect::Mysql => settings.classify_mysql(),
+    })
+}
+
+pub(super) async fn connect_redis(server: &Master) -> RedisResult<MultiplexedConnection> {
+    let limits = AsyncConnectionConfig::new()
+        .set_connection_timeout(Some(REDIS_TIMEOUT))
+        .set_response_timeout(Some(REDIS_TIMEOUT));
+    server.connect(&limits).await
+}
+
+/// Uses `INFO` alone, because hosted servers usually deny `CONFIG`.
+pub(super) async fn read_redis(connection: &mut MultiplexedConnection) -> RedisResult<Settings> {
+    const FIELDS: [&str; 7] = [
+        "redis_version",
+        "run_id",
+        "role",
+        "connected_slaves",
+        "cluster_enabled",
+        "aof_enabled",
+        "maxmemory_policy",
+    ];
+    let info: String = redis::cmd("INFO").query_async(connection).await?;
+    let values = info
+        .lines()
+        .filter_map(|line| line.split_once(':'))
+        .filter(|(name, _)| FIELDS.contains(name))
+        .map(|(name, value)| (name.to_string(), value.to_string()));
+    Ok(Settings::unclassified(values.collect()).classify_redis())
+}
+
+impl Settings {
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str)
+    }
+
+    pub(super) fn is_on(&self, name: &str) -> bool {
+        matches!(self.get(name), Some("on" | "ON" | "true" | "1"))
+    }
+
+    fn unclassified(values: BTreeMap<String, String>) -> Self {
+        let version = ["version", "server_version", "redis_version"]
+            .into_iter()
+            .find_map(|name| values.get(name).cloned());
+        Self {
+            version,
+            values,
+            ..Self::default()
+        }
+    }
+
+    fn replication_by_count(&self, name: &str) -> Replication {
+        match self.get(name) {
+            Some("0") => Replication::None,
+            Some(_) => Replication::Asynchronous,
+            None => Replication::Unknown,
+        }
+    }
+
+    fn classify_sqlite(mut self) -> Self {
+        self.durability = match self.get("synchronous") {
+            Some("0") => Durability::Memory,
+            Some("1") => Durability::Second,
+            Some(_) => Durability::Fsync,
+            None => Durability::Unknown,
+        };
+        self.replication = Replication::None;
+        self
+    }
+
+    fn classify_postgres(mut self) -> Self {
+        self.durability = match (self.get("fsync"), self.get("synchronous_commit")) {
+            (Some("off"), _) => Durability::Memory,
+            (_, Some("off")) => Durability::Second,
+            (Some(_), Some(_)) => Durability::Fsync,
+            _ => Durability::Unknown,
+        };
+
+        let names_standbys = !matches!(self.get("synchronous_standby_names"), None | Some(""));
+        let waits = !matches!(self.get("synchronous_commit"), Some("off" | "local"));
+        self.replication = if self.is_on("in_recovery") {
+            Replication::Unknown
+        } else if names_standbys && waits {
+            Replication::Synchronous
+        } else {
+            self.replication_by_count("standbys")
+        };
+        self
+    }
+
+    fn classify_mysql(mut self) -> Self {
+        // Crash recovery rolls back the transactions that are missing from the binary log.
+        let syncs_binlog = !self.is_on("log_bin") || self.get("sync_binlog") == Some("1");
+        self.durability = match self.get("innodb_flush_log_at_trx_commit") {
+            Some("1" | "3") if syncs_binlog => Durability::Fsync,
+            Some(_) => Durability::Second,
+            None => Durability::Unknown,
+        };
+
+        self.replication = if self.is_on("wsrep_on") {
+            Replication::MultiWriter
+        } else if self.get("log_bin") == Some("OFF") {
+            Replication::None
+        } else if self.is_on("Rpl_semi_sync_master_status")
+            || self.is_on("Rpl_semi_sync_source_status")
+        {
+            Replication::Synchronous
+        } else {
+            self.replication_by_count("Slaves_connected")
+        };
+        self
+    }
+
+    fn classify_redis(mut self) -> Self {
+        self.durability = match (self.get("aof_enabled"), self.get("appendfsync")) {
+            (Some("0"), _) | (_, Some("no")) => Durability::Memory,
+            (Some(_), Some("always")) => Durability::Fsync,
+            (Some(_), Some("everysec")) => Durability::Second,
+            _ => Durability::Unknown,
+        };
+        self.replication = match self.get("role") {
+            Some("slave") => Replication::Asynchronous,
+            _ => self.replication_by_count("connected_slaves"),
+        };
+        self
+    }
+}

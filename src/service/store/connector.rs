@@ -1,0 +1,250 @@
+//! Opens database connections: finds the primary among a URL's hosts, and prepares the session.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use sqlx::any::AnyPoolOptions;
+use sqlx::{AnyConnection, AnyPool, Connection, Error, Executor};
+use tokio::time::{sleep, timeout};
+
+use super::dialect::Dialect;
+use crate::lock::database::{Database, is_one_of};
+use crate::service::tls::{DatabaseHost, DatabaseUrl};
+
+/// The longest wait for a free connection, or for a server that is starting.
+pub(super) const CONNECTION_WAIT: Duration = Duration::from_secs(3);
+/// Starts a transaction with the settings of [`Dialect::session`]. Behind a transaction pooler,
+/// session settings would apply to other clients instead.
+pub(super) const BEGIN_BEHIND_POOLER: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
+    SET LOCAL lock_timeout = '3s'; SET LOCAL statement_timeout = '5s'; \
+    SET LOCAL idle_in_transaction_session_timeout = '12s'";
+
+/// The limit for one of several hosts, which leaves time to try the next.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const BACKOFF_MIN: Duration = Duration::from_millis(10);
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
+/// The database lock has its own pool, so that a renewal never queues behind purchases.
+const LOCK_POOL_SIZE: u32 = 8;
+const LOCK_POOL_TIMEOUT: Duration = Duration::from_secs(1);
+const IF_WRITABLE: &str = "SELECT 1 WHERE current_setting('transaction_read_only') = 'off'";
+const SQLITE_BUSY: &[&str] = &["5", "261"];
+/// MySQL's errors for a variable that is unknown, or that cannot be set without Galera.
+const NOT_GALERA: &[&str] = &["1193", "1210"];
+
+/// A source of connections. Clones share what they know about the primary.
+#[derive(Clone)]
+pub(crate) struct Connector {
+    url: Arc<DatabaseUrl>,
+    dialect: Dialect,
+    /// The index of the host to try first.
+    preferred: Arc<AtomicUsize>,
+}
+
+impl Connector {
+    pub(crate) fn new(url: &str) -> Result<Self, Error> {
+        sqlx::any::install_default_drivers();
+        Ok(Self {
+            url: Arc::new(DatabaseUrl::parse(url).map_err(Error::InvalidArgument)?),
+            dialect: Dialect::of_url(url),
+            preferred: Arc::default(),
+        })
+    }
+
+    /// Returns the hosts or the file, without credentials.
+    pub(crate) fn address(&self) -> String {
+        let hosts: Vec<&str> = self.url.hosts.iter().map(|host| &*host.address).collect();
+        hosts.join(",")
+    }
+
+    pub(crate) fn is_multi_host(&self) -> bool {
+        self.url.hosts.len() > 1
+    }
+
+    /// Returns whether each transaction may run in a different server session.
+    pub(super) fn is_behind_pooler(&self) -> bool {
+        self.url.is_behind_pooler
+    }
+
+    /// Connects, retrying for [`CONNECTION_WAIT`] while the server starts or fails over.
+    pub(super) async fn connect(&self) -> Result<AnyConnection, Error> {
+        let started = Instant::now();
+        let mut backoff = BACKOFF_MIN;
+        loop {
+            match self.connect_once().await {
+                Err(error)
+                    if is_starting(&error) && started.elapsed() + backoff < CONNECTION_WAIT => {}
+                connected => return connected,
+            }
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(BACKOFF_MAX);
+        }
+    }
+
+    /// Tries each host once, starting with the last known primary.
+    pub(crate) async fn connect_once(&self) -> Result<AnyConnection, Error> {
+        let hosts = &self.url.hosts;
+        if let [host] = hosts.as_slice() {
+            return self.open(host).await;
+        }
+
+        let first = self.preferred.load(Ordering::Relaxed);
+        let mut failures = Vec::new();
+        for index in (first..hosts.len()).chain(0..first) {
+            // Stored first, so that a cancelled search resumes here.
+            self.preferred.store(index, Ordering::Relaxed);
+            match self.open(&hosts[index]).await {
+                Ok(connection) => return Ok(connection),
+                Err(error) => failures.push(format!("{}: {error}", hosts[index].address)),
+            }
+        }
+        failures.sort();
+        Err(refused(format!(
+            "no host is the primary ({})",
+            failures.join("; ")
+        )))
+    }
+
+    /// Returns the addresses of all hosts that accept writes.
+    pub(crate) async fn primaries(&self) -> Vec<String> {
+        let attempts: Vec<_> = self.url.hosts.iter().map(|host| self.open(host)).collect();
+        let mut primaries = Vec::new();
+        for (host, attempt) in self.url.hosts.iter().zip(join_all(attempts).await) {
+            if let Ok(connection) = attempt {
+                primaries.push(host.address.clone());
+                let _dropped_anyway = connection.close().await;
+            }
+        }
+        primaries
+    }
+
+    /// Returns a lock backend on this database. It connects on first use.
+    pub(crate) fn lock_backend(&self) -> Result<Database, Error> {
+        let connector = self.clone();
+        let pool = AnyPoolOptions::new()
+            .max_connections(LOCK_POOL_SIZE)
+            .acquire_timeout(LOCK_POOL_TIMEOUT)
+            .after_connect(move |connection, _| {
+                let connector = connector.clone();
+                Box::pin(async move { connector.prepare(connection).await })
+            })
+            .connect_lazy(&self.url.hosts[0].url)?;
+        if self.is_multi_host() {
+            tokio::spawn(self.clone().follow_primary(pool.clone()));
+        }
+
+        let begin = self.is_behind_pooler().then_some(BEGIN_BEHIND_POOLER);
+        Ok(Database::new(pool).with_pooler_transaction(begin))
+    }
+
+    /// Keeps `pool`, which knows only one host at a time, pointed at the primary.
+    async fn follow_primary(self, pool: AnyPool) {
+        loop {
+            if let Ok(connection) = self.connect_once().await {
+                let host = &self.url.hosts[self.preferred.load(Ordering::Relaxed)];
+                if let Ok(options) = host.url.parse() {
+                    pool.set_connect_options(options);
+                }
+                wait_for_demotion(connection).await;
+            }
+            sleep(BACKOFF_MAX).await;
+        }
+    }
+
+    async fn open(&self, host: &DatabaseHost) -> Result<AnyConnection, Error> {
+        let mut limit = self.url.connect_timeout.unwrap_or(CONNECT_TIMEOUT);
+        if self.is_multi_host() {
+            limit = limit.min(FAILOVER_TIMEOUT);
+        }
+        within(limit, async {
+            let mut connection = AnyConnection::connect(&host.url).await?;
+            self.prepare(&mut connection).await?;
+            Ok(connection)
+        })
+        .await
+    }
+
+    /// Makes a new session independent of the server's defaults.
+    async fn prepare(&self, connection: &mut AnyConnection) -> Result<(), Error> {
+        if self.url.requires_primary {
+            check_writable(connection).await?;
+        }
+        if !self.is_behind_pooler() {
+            connection
+                .execute(sqlx::raw_sql(self.dialect.session()))
+                .await?;
+        }
+
+        if matches!(self.dialect, Dialect::Mariadb | Dialect::Mysql) {
+            // By default, a Galera node serves reads that miss other nodes' commits, so a lock
+            // holder could overwrite its predecessor's stock count.
+            let causal_reads = sqlx::raw_sql("SET SESSION wsrep_sync_wait = 7");
+            if let Err(error) = connection.execute(causal_reads).await
+                && !is_one_of(&error, NOT_GALERA)
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn check_writable(connection: &mut AnyConnection) -> Result<(), Error> {
+    if connection
+        .fetch_all(sqlx::raw_sql(IF_WRITABLE))
+        .await?
+        .is_empty()
+    {
+        return Err(refused("the server is read-only".to_string()));
+    }
+    Ok(())
+}
+
+/// Returns when the server stops responding or accepting writes.
+async fn wait_for_demotion(mut connection: AnyConnection) {
+    while within(FAILOVER_TIMEOUT, check_writable(&mut connection))
+        .await
+        .is_ok()
+    {
+        sleep(BACKOFF_MAX).await;
+    }
+}
+
+fn refused(reason: String) -> Error {
+    io::Error::new(io::ErrorKind::ConnectionRefused, reason).into()
+}
+
+/// Returns whether the server may still be starting, or another process is initializing the SQLite
+/// file.
+fn is_starting(error: &Error) -> bool {
+    match error {
+        Error::Io(error) => error.kind() == io::ErrorKind::ConnectionRefused,
+        Error::Database(cause) => {
+            cause.is_transient_in_connect_phase() || is_one_of(error, SQLITE_BUSY)
+        }
+        _ => false,
+    }
+}
+
+/// Runs `call` with a deadline.
+pub(super) async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let timed_out = |_elapsed| {
+        io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("no response within {limit:?}"),
+        )
+    };
+    timeout(limit, call).await.map_err(timed_out)?
+}
+
+impl std::fmt::Debug for Connector {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Connector").field(&self.address()).finish()
+    }
+}

@@ -1,0 +1,49 @@
+//! Loads the certificate files that a URL names. The options have the same names as in PostgreSQL.
+
+use reqwest::Url;
+
+use super::query::option;
+
+pub(super) const OPTIONS: [&str; 3] = ["sslrootcert", "sslcert", "sslkey"];
+
+/// The contents of PEM files.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Certificates {
+    pub root: Option<Vec<u8>>,
+    pub client: Option<ClientCertificate>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct ClientCertificate {
+    pub chain: Vec<u8>,
+    pub key: Vec<u8>,
+}
+
+impl Certificates {
+    /// Returns `None` if the URL names no file. Only a URL with `tls_scheme` may name one.
+    pub(super) fn load(url: &Url, tls_scheme: &str) -> Result<Option<Self>, String> {
+        let Some(name) = OPTIONS.iter().find(|name| option(url, name).is_some()) else {
+            return Ok(None);
+        };
+        if url.scheme() != tls_scheme {
+            return Err(format!("{name} requires {tls_scheme}://"));
+        }
+
+        let root = read_file(url, "sslrootcert")?;
+        let client = match (read_file(url, "sslcert")?, read_file(url, "sslkey")?) {
+            (Some(chain), Some(key)) => Some(ClientCertificate { chain, key }),
+            (None, None) => None,
+            (Some(_), None) | (None, Some(_)) => {
+                return Err("sslcert and sslkey must be set together".to_string());
+            }
+        };
+        Ok(Some(Self { root, client }))
+    }
+}
+
+/// Reads the file that the option `name` refers to, if the URL has that option.
+fn read_file(url: &Url, name: &str) -> Result<Option<Vec<u8>>, String> {
+    option(url, name)
+        .map(|path| std::fs::read(&path).map_err(|error| format!("{path}: {error}")))
+        .transpose()
+}
