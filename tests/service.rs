@@ -26,4 +26,5 @@ mod server_defaults;
 mod shop;
 mod soak;
 mod tls;
+mod topology;
 mod upgrade;

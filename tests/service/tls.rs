@@ -46,7 +46,7 @@ fn write(dir: &Path, name: &str, text: &str) {
     chown(&path, Some(owner.uid()), Some(owner.gid())).expect("is the server's");
 }
 
-async fn start(kind: &'static flashlock::server::ServerKind) -> Node {
+pub async fn start(kind: &'static flashlock::server::ServerKind) -> Node {
     let node = Lab::of_process()
         .start(kind, &[])
         .await

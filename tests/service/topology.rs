@@ -1,0 +1,11 @@
+//! The production set-ups of docs/deployment.md. `make test-topologies` also runs the ignored
+//! tests, which are slow or need servers that `make deps` does not install.
+
+mod credentials;
+mod deployment;
+mod doctor;
+mod fixture;
+mod mysql;
+mod postgres;
+mod rabbitmq;
+mod sinks;

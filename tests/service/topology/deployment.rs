@@ -1,0 +1,156 @@
+//! The HAProxy configuration and the Compose file.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use flashlock::lab::{Lab, Node};
+use flashlock::server::{ServerKind, flashlock::FLASHLOCK};
+use futures::future::join_all;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+
+use crate::service::shop::{Shop, eventually};
+
+const HAPROXY: ServerKind = ServerKind {
+    name: "haproxy",
+    packages: "haproxy",
+    conf: include_str!("../../../compose/haproxy.cfg"),
+    run: "PROXY_LISTEN=$IP:8080 PROXY_SOCKET=$PWD/admin exec haproxy -db -f conf",
+    ..FLASHLOCK
+};
+
+/// Clients that buy continuously, and retry with the same key.
+#[derive(Default)]
+struct Load {
+    confirmed: AtomicUsize,
+    retried: AtomicUsize,
+    is_over: AtomicBool,
+}
+
+impl Load {
+    async fn run_client(&self, shop: &Shop, activity: &str) {
+        while !self.is_over.load(Ordering::Relaxed) {
+            let user = uuid::Uuid::new_v4().to_string();
+            let mut response = shop.click(0, activity, &user, "1", "tea").await;
+            if response.status >= 500 {
+                self.retried.fetch_add(1, Ordering::Relaxed);
+                response = shop.buy(0, activity, &user, "1", "tea").await;
+            }
+            assert_eq!(response.body["status"], "PENDING_PAYMENT", "{response:?}");
+            self.confirmed.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    async fn wait_for_progress(&self) {
+        let confirmed = || self.confirmed.load(Ordering::Relaxed);
+        let target = confirmed() + 100;
+        eventually("purchases continue", async || confirmed() >= target).await;
+    }
+}
+
+/// Sends a command to HAProxy's runtime API.
+async fn administer(proxy: &Node, command: &str) -> String {
+    let mut socket = UnixStream::connect(proxy.dir.join("admin")).await.unwrap();
+    socket
+        .write_all(format!("{command}\n").as_bytes())
+        .await
+        .unwrap();
+    let mut response = String::new();
+    socket.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+async fn wait_for_first_server(proxy: &Node, column: &str, value: &str) {
+    eventually(&format!("{column} is {value}"), async || {
+        let table = administer(proxy, "show stat").await;
+        let row = table
+            .lines()
+            .find(|row| row.starts_with("flashlock,one,"))
+            .unwrap();
+        table
+            .split(',')
+            .zip(row.split(','))
+            .any(|cell| cell == (column, value))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_behind_haproxy_lose_nothing_to_a_drain_or_a_kill() {
+    let mut shop = Shop::open("postgres", 2, "").await;
+    let backends = std::mem::take(&mut shop.services);
+    let env = [
+        ("BACKEND_1", format!("{}:8080", backends[0].ip)),
+        ("BACKEND_2", format!("{}:8080", backends[1].ip)),
+    ];
+    let proxy = Arc::new(
+        Lab::of_process()
+            .start(&HAPROXY, &env)
+            .await
+            .unwrap()
+            .remove(0),
+    );
+    shop.services.push(Arc::clone(&proxy));
+    assert_eq!(shop.get(0, "/readyz").await.status, 404);
+
+    let activity = &shop
+        .create("db-conditional-update", &[("tea", 1_000_000)], json!({}))
+        .await;
+    let load = Load::default();
+    let operator = async {
+        load.wait_for_progress().await;
+        administer(&proxy, "set server flashlock/one state drain").await;
+        wait_for_first_server(&proxy, "scur", "0").await;
+        backends[0].process.stop().await;
+        load.wait_for_progress().await;
+        assert_eq!(
+            load.retried.load(Ordering::Relaxed),
+            0,
+            "a drain fails no request"
+        );
+
+        backends[0].restart().await.unwrap();
+        administer(&proxy, "set server flashlock/one state ready").await;
+        wait_for_first_server(&proxy, "status", "UP").await;
+        load.wait_for_progress().await;
+        backends[1].process.kill();
+        load.wait_for_progress().await;
+        load.is_over.store(true, Ordering::Relaxed);
+    };
+    tokio::join!(
+        operator,
+        join_all((0..16).map(|_| load.run_client(&shop, activity)))
+    );
+
+    let confirmed = load.confirmed.into_inner() as i64;
+    assert_eq!(shop.live_orders(activity).await, confirmed);
+    assert_eq!(shop.check_books(activity).await, [1_000_000 - confirmed]);
+}
+
+#[test]
+#[ignore = "needs Compose v2; make test-topologies runs it"]
+fn every_compose_profile_has_the_servers_that_its_variable_names() {
+    let example = crate::docs::read("compose/example.env");
+    let variables = example
+        .lines()
+        .filter_map(|line| line.trim_start_matches('#').split_once('='));
+    let output = std::process::Command::new("docker-compose")
+        .args(["-f", "compose/compose.yaml", "config", "--format", "json"])
+        .envs(variables.map(|(name, value)| (name, if value.is_empty() { name } else { value })))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let services = &serde_json::from_slice::<Value>(&output.stdout).unwrap()["services"];
+    let environment = services["flashlock-2"]["environment"].as_object().unwrap();
+    for (name, urls) in environment.iter().filter(|(name, _)| name.contains("_URL")) {
+        for url in urls.as_str().expect(name).split(',') {
+            let host = match url.parse::<reqwest::Url>().unwrap().host_str() {
+                Some(host) => host.to_string(),
+                None => url.split(':').next().unwrap().to_string(),
+            };
+            assert!(services[&host].is_object(), "{name}: {host}");
+        }
+    }
+}

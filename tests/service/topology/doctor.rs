@@ -1,0 +1,196 @@
+//! `flashlock doctor` and `/readyz` name servers that are reachable but cannot do their job.
+
+use flashlock::lab::{self, Lab};
+use flashlock::server::redis::{CLUSTER, REDIS};
+use flashlock::server::{etcd::ETCD, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER};
+use serde_json::json;
+
+use super::fixture::*;
+use crate::service::link::Link;
+use crate::service::shop::{DATABASES, Shop, eventually};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invalid_options_are_named_without_their_secrets() {
+    let host = format!("shop:{SECRET}@{}", Lab::of_process().address().unwrap());
+    for (options, text) in [
+        (
+            "--database-url postgres://HOST/db?channel_binding=require",
+            "channel_binding",
+        ),
+        (
+            "--database-url postgres://HOST/db?target_session_attrs=standby",
+            "target_session_attrs",
+        ),
+        (
+            "--database-url postgres://HOST/db?connect_timeout=soon",
+            "connect_timeout",
+        ),
+        (
+            "--database-url postgres://HOST/db?sslrootcert=system&sslmode=require",
+            "verify-full",
+        ),
+        (
+            "--database-url postgres://HOST/db?schema=public",
+            "\"schema\"",
+        ),
+        ("--database-url postgres://HOST,/db", "empty host"),
+        ("--database-url mysql://HOST,b/db", "only PostgreSQL"),
+        ("--amqp-url http://HOST", "write amqp://"),
+        (
+            "--amqp-url amqp://HOST?sslrootcert=ca.pem",
+            "requires amqps://",
+        ),
+        ("--amqp-url amqp://HOST --amqp-exchange=", "1 to 255"),
+        (
+            "--amqp-url amqp://HOST --event-stream --redis-url redis://HOST",
+            "only one of",
+        ),
+        ("--etcd-urls http://HOST,https://HOST", "https:// in all"),
+        (
+            "--etcd-urls http://HOST,http://other-HOST",
+            "same credentials",
+        ),
+        ("--zookeeper-url HOST", "belong in --zookeeper-auth"),
+        ("--zookeeper-auth HOST", "needs --zookeeper-url"),
+    ] {
+        assert_run(
+            &format!("doctor {}", options.replace("HOST", &host)),
+            2,
+            &[text],
+        )
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_unreachable_server_is_a_failure() {
+    let ip = Lab::of_process().address().unwrap();
+    let host = format!("shop:{SECRET}@{ip}:1");
+    let doctor = format!(
+        "doctor --database-url postgres://{host}/db --redis-url redis://{host} \
+         --etcd-urls http://{host} --amqp-url amqp://{host} --zookeeper-url {ip}:1"
+    );
+    assert_run(&doctor, 1, &["Failures: 5."]).await;
+    assert_unhealthy("--database-url sqlite:missing/sale.db", "cannot be created").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_foreign_orders_table_is_named_and_nothing_is_changed() {
+    for database in DATABASES.into_iter().filter(|name| *name != "sqlite") {
+        let shop = Shop::open(database, 0, "").await;
+        let options = format!("--database-url {}", shop.database_url());
+        assert_run(&format!("doctor {options}"), 0, &["pending migrations"]).await;
+
+        shop.execute("CREATE TABLE orders (id INT)").await;
+        let texts = ["`orders` already exists", "schema of its own"];
+        assert_run(&format!("doctor {options}"), 1, &texts).await;
+        assert_run(&format!("serve {options}"), 2, &texts).await;
+        let schema = if database == "postgres" {
+            "'public'"
+        } else {
+            "DATABASE()"
+        };
+        let tables = "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema";
+        assert_eq!(shop.number(&format!("{tables} = {schema}")).await, 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn weak_durability_is_a_warning_and_a_read_only_database_a_failure() {
+    let check = async |kind, weaken: &str, demote: &str| {
+        let nodes = start_all(kind).await;
+        let shop = Shop::open_on("", 1, "", &[lab::option(&nodes)]).await;
+        let options = format!("--database-url {}", nodes[0].url());
+
+        sql(&nodes[0], weaken).await;
+        assert_run(&format!("doctor {options}"), 0, &["a crash can lose"]).await;
+        assert_run(&format!("doctor --strict {options}"), 1, &[]).await;
+        sql(&nodes[0], demote).await;
+        assert_unhealthy(&options, "read-only").await;
+        wait_for_warning(&shop, "read-only").await;
+        wait_for_warning(&shop, "a crash can lose").await;
+    };
+    tokio::join!(
+        check(
+            &POSTGRES,
+            "ALTER DATABASE flashlock SET synchronous_commit = off",
+            "ALTER DATABASE flashlock SET default_transaction_read_only = on",
+        ),
+        check(
+            &MARIADB,
+            "SET GLOBAL innodb_flush_log_at_trx_commit = 2",
+            "SET GLOBAL read_only = ON"
+        ),
+    );
+
+    let shop = Shop::open("sqlite", 1, "").await;
+    let options = format!("--database-url {}", shop.database_url());
+    assert_healthy(&options).await;
+    assert_unhealthy(&format!("{options}?mode=ro"), "read-only").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redis_that_rejects_writes_is_a_failure() {
+    let node = start(&REDIS).await;
+    for (command, problem) in [
+        ("config set maxmemory 1", "OOM"),
+        (
+            "config set maxmemory 0 min-replicas-to-write 1",
+            "NOREPLICAS",
+        ),
+        ("replicaof $IP 1", "read-only replica"),
+    ] {
+        node.sh(&format!("redis-cli -e -h $IP {command}"))
+            .await
+            .unwrap();
+        assert_unhealthy(&format!("--redis-url {}", node.url()), problem).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_servers_must_be_independent_or_one_cluster() {
+    let lab = Lab::of_process();
+    for (kind, option, problem) in [
+        (&ETCD, "--etcd-urls", "different clusters"),
+        (&ZOOKEEPER, "--zookeeper-url", "is standalone"),
+        (&REDIS, "--redis-url", "is standalone"),
+    ] {
+        let shared = lab.shared(kind).await.unwrap();
+        let other = start(kind).await;
+        assert_unhealthy(
+            &format!("{option} {},{}", shared[0].url(), other.url()),
+            problem,
+        )
+        .await;
+    }
+
+    let nodes = [start(&REDIS).await, start(&REDIS).await];
+    let link = Link::to(&nodes[0]).await;
+    let (_, alias) = link.option(&nodes[0], lab::option(&nodes[..1]));
+    let (_, urls) = lab::option(&nodes);
+    assert_unhealthy(
+        &format!("--redlock-urls {urls},{alias}"),
+        "the same server as",
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_url_of_a_redis_cluster_reaches_all_nodes() {
+    let nodes = start_all(&CLUSTER).await;
+    let doctor = format!("doctor --strict --redis-url {}", nodes[0].url());
+    assert_run(&doctor, 0, &["Redis Cluster is up", "accepts the commands"]).await;
+
+    let shop = Shop::open_on("postgres", 1, "", &[lab::option(&nodes[..1])]).await;
+    sell_out_each(&shop, &["redis-set-nx"; 12]).await;
+    for _ in 0..12 {
+        let activity = shop
+            .create("redis-lua", &[("tea", 9999)], json!({"booking": "async"}))
+            .await;
+        eventually("the gate admits", async || {
+            let user = uuid::Uuid::new_v4().to_string();
+            shop.click(0, &activity, &user, "1", "tea").await.status == 202
+        })
+        .await;
+    }
+}

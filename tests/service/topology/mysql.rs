@@ -1,0 +1,126 @@
+//! MySQL 8.4, replication and Galera. compose/topologies.sh also runs the service suite on MySQL.
+
+use flashlock::lab::{self, Lab};
+use flashlock::server::mariadb::{GALERA, MARIADB};
+use flashlock::server::mysql::MYSQL;
+use futures::future::join_all;
+use serde_json::json;
+
+use super::fixture::*;
+use crate::service::shop::{Shop, eventually, strategies};
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MySQL; make test-topologies runs it"]
+async fn caching_sha2_password_works_without_tls_after_a_restart() {
+    let node = start(&MYSQL).await;
+    assert_run(&format!("migrate --database-url {}", node.url()), 0, &[]).await;
+    sql(&node, &documented("MariaDB and MySQL user")).await;
+    let plugin = sql(&node, "SELECT plugin FROM mysql.user WHERE user = 'shop'").await;
+    assert_eq!(plugin, "caching_sha2_password");
+
+    let url = format!(
+        "mysql://shop:{SECRET}@{}/flashlock?ssl-mode=DISABLED",
+        node.ip
+    );
+    assert_run(
+        &format!("doctor --strict --database-url {url}"),
+        0,
+        &["MySQL 8.4"],
+    )
+    .await;
+    let shop = Shop::open_on("mysql", 2, "", &[(DATABASE_URL, url)]).await;
+    sell_out_each(&shop, &DATABASE_STRATEGIES).await;
+    node.restart().await.unwrap();
+    sell_out_each(&shop, &DATABASE_STRATEGIES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MySQL; make test-topologies runs it"]
+async fn a_duplicate_never_fails_its_batch_on_mysql() {
+    let nodes = start_all(&MYSQL).await;
+    let url = format!("{}?ssl-mode=DISABLED", nodes[0].url());
+    let shop = &Shop::open_on("mysql", 2, "", &[(DATABASE_URL, url)]).await;
+    for strategy in ["db-conditional-update", "db-for-update", "redis-lua"] {
+        let activity = &shop.create(strategy, &[("tea", 1000)], json!({})).await;
+        let click = async |n| {
+            shop.click(n, activity, &format!("u{}", n / 2), "1", "tea")
+                .await
+        };
+        let mut responses = Vec::new();
+        for first in (0..900).step_by(100) {
+            responses.extend(join_all((first..first + 100).map(&click)).await);
+        }
+        responses.retain(|response| response.status >= 300);
+        assert_eq!(responses.len(), 0, "{strategy}: {:?}", responses.first());
+        assert_eq!(shop.live_orders(activity).await, 450);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MySQL; make test-topologies runs it"]
+async fn an_asynchronous_replica_causes_a_warning() {
+    for (kind, follow) in [
+        (
+            &MARIADB,
+            "CHANGE MASTER TO MASTER_USER = 'root', MASTER_HOST",
+        ),
+        (
+            &MYSQL,
+            "CHANGE REPLICATION SOURCE TO SOURCE_USER = 'root', SOURCE_HOST",
+        ),
+    ] {
+        let options = [("OPTIONS", "--log-bin=binlog --server-id=7".to_string())];
+        let primary = Lab::of_process()
+            .start(kind, &options)
+            .await
+            .unwrap()
+            .remove(0);
+        let doctor = format!("doctor --database-url {}", primary.url());
+        assert_run(&doctor, 0, &["no replica is connected"]).await;
+
+        let replica = start(kind).await;
+        sql(
+            &replica,
+            &format!("{follow} = '{}'; START REPLICA IO_THREAD", primary.ip),
+        )
+        .await;
+        eventually("the replica connects", async || {
+            sql(&primary, "SHOW PROCESSLIST")
+                .await
+                .contains("Binlog Dump")
+        })
+        .await;
+        assert_run(&doctor, 0, &["replication is asynchronous"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow; make test-topologies runs it"]
+async fn two_galera_writers_refuse_advisory_locks_and_otherwise_sell_exactly() {
+    let nodes = start_all(&GALERA).await;
+    // The test's own queries must not be stale, but the second service gets the default of 0.
+    sql(&nodes[0], "SET GLOBAL wsrep_sync_wait = 1").await;
+    let mut shop = Shop::open_on("mariadb", 1, "", &[lab::option(&nodes[..1])]).await;
+    shop.start_service(&[lab::option(&nodes[1..])]).await;
+
+    let advisory = json!({"strategy": "db-advisory", "skus": [{"sku": "tea", "stock": 1}]});
+    let refused = shop.post(1, "/v1/activities", "", &advisory).await;
+    assert_eq!(refused, "400 invalid-request");
+    assert!(refused.body["detail"].to_string().contains("GET_LOCK"));
+
+    for strategy in strategies("postgres").filter(|name| *name != "db-advisory") {
+        sell_out(&shop, strategy, 40, json!({"batch_max": 4})).await;
+    }
+    for strategy in ["redis-set-nx", "db-unique-insert"] {
+        sell_out(
+            &shop,
+            strategy,
+            100,
+            json!({"batch_max": 1, "guard": "lease"}),
+        )
+        .await;
+    }
+
+    nodes[1].process.kill();
+    wait_for_warning(&shop, "no quorum").await;
+}
