@@ -72,8 +72,7 @@ test-topologies: deps
 	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
 
 soak: deps
-	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture --exact \
-		service::soak::every_invariant_holds_through_kills_cuts_and_pauses
+	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture service::soak::
 
 lint-python:
 	@[ -x target/ruff/bin/ruff ] || timeout 60 python3 -m pip install --quiet --target target/ruff 'ruff==0.17.*' || true

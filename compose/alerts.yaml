@@ -21,6 +21,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} open or imminent sales have no stock loaded in Redis: see /readyz on {{ $labels.instance }}"
+      - alert: FlashlockBacklogOld
+        expr: max without (instance) (flashlock_backlog_age_seconds) > 60
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "An accepted order has waited {{ $value | humanizeDuration }} to be booked"
       - alert: FlashlockStockCorrected
         # The first sample of a new process may already be 1, which increase() would miss.
         expr: |

@@ -92,3 +92,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, state: waiting}
             exp_annotations: {summary: "2000 events are undelivered: the receiver is slow or unreachable"}
+  - interval: 5s
+    input_series:
+      - {series: 'flashlock_backlog_age_seconds{instance="a"}', values: "0+5x24"}
+      - {series: 'flashlock_backlog_age_seconds{instance="b"}', values: "0+5x24"}
+    alert_rule_test:
+      - {eval_time: 80s, alertname: FlashlockBacklogOld, exp_alerts: []}
+      - eval_time: 100s
+        alertname: FlashlockBacklogOld
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "An accepted order has waited 1m 40s to be booked"}

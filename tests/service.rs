@@ -21,6 +21,7 @@ mod limit;
 mod link;
 mod logging;
 mod migration;
+mod queue;
 mod sale;
 mod server_defaults;
 mod shop;

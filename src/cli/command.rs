@@ -15,7 +15,7 @@ use crate::harness::server;
 use crate::service::config::{self, LogFormat, Options};
 use crate::service::legacy;
 use crate::service::logging;
-use crate::service::serve;
+use crate::service::serve::{self, Role};
 use crate::service::store::Migrator;
 use crate::service::tls;
 
@@ -35,6 +35,11 @@ enum Command {
     /// Checks connectivity, version, permissions, durability, replication and topology. Exits with
     /// status 1 if a check fails.
     Doctor(Box<Doctor>),
+    /// Book queued orders and run the background jobs, without the sales API
+    ///
+    /// Takes the options of `serve`, and serves only /healthz, /readyz and /metrics.
+    #[command(mut_arg("listen", |listen| listen.default_value("127.0.0.1:8081")))]
+    Worker(Box<Options>),
     /// Create or upgrade the database schema, then exit
     Migrate {
         /// The database: sqlite:FILE, postgres://… or mysql://…
@@ -129,7 +134,9 @@ pub async fn main() -> ExitCode {
 
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     let _log_guard = match &command {
-        Command::Serve(options) => Some(logging::start_buffered(options.config.log_format)),
+        Command::Serve(options) | Command::Worker(options) => {
+            Some(logging::start_buffered(options.config.log_format))
+        }
         _ => {
             logging::start(LogFormat::Text, std::io::stderr);
             None
@@ -138,8 +145,11 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     legacy::warn_about_ignored_variables();
 
     match command {
-        Command::Serve(options) => serve::run_with(*options, axum::Router::new()).await?,
         Command::Doctor(doctor) => doctor.run().await?,
+        Command::Serve(options) => {
+            serve::run_with(*options, Role::Api(axum::Router::new())).await?
+        }
+        Command::Worker(options) => serve::run_with(*options, Role::Worker).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Compare {
             plan,

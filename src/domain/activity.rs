@@ -43,7 +43,8 @@ pub struct Activity {
     #[serde(default = "number::<10>")]
     #[schema(default = 10, minimum = 1, maximum = 100_000_000)]
     pub units_per_user_max: i64,
-    /// The maximum number of purchases in one critical section.
+    /// The maximum number of purchases in one critical section. Queued orders are booked in
+    /// larger batches.
     #[serde(default = "number::<64>")]
     #[schema(default = 64, minimum = 1, maximum = 256)]
     pub batch_max: i64,
@@ -164,7 +165,7 @@ pub enum Booking {
     /// Respond with 201 after the order is written to the database.
     #[default]
     Sync,
-    /// Respond with 202 as soon as Redis has reserved the units.
+    /// Respond with 202 as soon as Redis has reserved the units and queued the order.
     Async,
 }
 

@@ -1,10 +1,12 @@
 //! The application layer: purchases, payments, changes to activities, and background jobs.
 
 mod admission;
+mod backlog;
 mod batch;
 mod booking;
 mod change;
 mod close;
+mod consumer;
 mod deadline;
 mod events;
 mod jobs;
@@ -13,6 +15,7 @@ mod open_sale;
 mod payments;
 mod precheck;
 mod purchase;
+mod queues;
 mod reads;
 mod reconcile;
 
@@ -25,13 +28,14 @@ use jiff::{SignedDuration, Timestamp};
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-use crate::domain::activity::{Activity, ActivityState, UserId};
+use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
 use crate::service::gate;
 pub use crate::service::sink::Receiver;
 use crate::service::store::{Payment, PaymentOutcome, Store};
 use crate::service::strategy::{Servers, check_control};
+pub(crate) use backlog::QueueOptions;
 pub use booking::Outcome;
 pub(crate) use change::ChangeRequest;
 pub use jobs::start as start_jobs;
@@ -68,6 +72,11 @@ pub struct App {
     audits: Mutex<HashMap<Uuid, reconcile::LastAudit>>,
     /// Counts the runs of the gate reconciliation job.
     gate_runs: AtomicUsize,
+    queue_options: QueueOptions,
+    /// This process's name in the queues' consumer groups, or `None` if it does not consume.
+    consumer_name: Option<String>,
+    /// The current activities with async booking.
+    queued_sales: Mutex<Vec<Arc<OpenSale>>>,
 }
 
 impl App {
@@ -92,9 +101,19 @@ impl App {
             expiry_backoff: Mutex::default(),
             audits: Mutex::default(),
             gate_runs: AtomicUsize::default(),
+            queue_options: QueueOptions::default(),
+            consumer_name: Some(Uuid::now_v7().to_string()),
+            queued_sales: Mutex::default(),
             relay: None,
         }
         .with_relay(&[])
+    }
+
+    /// Configures async booking. Without jobs, other processes have to consume the queues.
+    pub(crate) fn with_queues(mut self, options: QueueOptions, without_jobs: bool) -> Self {
+        self.queue_options = options;
+        self.consumer_name.take_if(|_| without_jobs);
+        self
     }
 
     /// Validates and stores a new activity, and returns it with its defaults filled in.
@@ -105,6 +124,14 @@ impl App {
         }
         activity.strategy.open(&self.servers)?;
         self.store.create_activity(&activity).await?;
+
+        // Until the gate is loaded, buyers would bypass the queue and take units that it then
+        // promises to others.
+        if activity.booking == Booking::Async
+            && let Ok(sale) = self.sale(activity.id).await
+        {
+            self.refresh_gate(&sale).await;
+        }
         Ok(activity)
     }
 
@@ -131,9 +158,18 @@ impl App {
 
     /// Propagates a change in the database to Redis. If this fails, the background job does it.
     async fn refresh_gate(&self, sale: &OpenSale) {
-        if let Some(gate) = sale.gate()
-            && let Err(error) = gate::reconcile_one(&self.store, gate).await
-        {
+        let Some(gate) = sale.gate() else {
+            return;
+        };
+        let refresh = async {
+            gate::reconcile_one(&self.store, gate).await?;
+            if let Some(backlog) = sale.backlog() {
+                let closes_at = self.store.stock(gate.activity).await?.closes_at;
+                backlog.queue.close_at(closes_at).await?;
+            }
+            Ok::<_, Refusal>(())
+        };
+        if let Err(error) = refresh.await {
             tracing::warn!(activity = %gate.activity, %error, "the gate will be updated later");
         }
     }
@@ -213,14 +249,20 @@ impl App {
 
     async fn load_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
         let (activity, _) = self.store.activity(id).await?;
-        let sale = Arc::new(OpenSale::new(activity, &self.store, &self.servers)?);
+        let sale = OpenSale::new(activity, &self.store, &self.servers, self.queue_options)?;
+        if sale.backlog().is_some() {
+            self.store.require_queue_readers(id).await?;
+        }
+
         let mut open_sales = self
             .open_sales
             .write()
             .unwrap_or_else(PoisonError::into_inner);
         let cutoff = Timestamp::now() - CACHE_AFTER_END;
-        open_sales.retain(|_, sale| sale.activity.closes_at > cutoff);
-        Ok(Arc::clone(open_sales.entry(id).or_insert(sale)))
+        open_sales.retain(|_, sale| {
+            sale.activity.closes_at > cutoff || sale.backlog().is_some_and(|queue| queue.was_seen())
+        });
+        Ok(Arc::clone(open_sales.entry(id).or_insert(Arc::new(sale))))
     }
 }
 

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 
+use crate::service::app::QueueOptions;
 use crate::service::auth::{Scope, Tokens};
 pub use crate::service::redis_health::AllRedis;
 use crate::service::sink::{Receiver, signing_keys};
@@ -38,6 +39,8 @@ pub(crate) struct Options {
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
     #[arg(value_name = "NAME", default_value = DEFAULT_AMQP_EXCHANGE)]
     pub amqp_exchange: String,
+    #[command(flatten)]
+    pub queue: QueueOptions,
 }
 
 impl From<Config> for Options {
@@ -47,6 +50,7 @@ impl From<Config> for Options {
             zookeeper_auth: None,
             amqp_url: None,
             amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
+            queue: QueueOptions::default(),
         }
     }
 }
@@ -194,7 +198,8 @@ pub struct Config {
         value_name = "FILE"
     )]
     pub lock_journal: Option<PathBuf>,
-    /// Serve requests only. Another process must expire orders, deliver events and reconcile stock.
+    /// Serve requests only. Another process, such as `flashlock worker`, must book queued orders,
+    /// expire orders, deliver events and reconcile stock.
     #[arg(help_heading = "Operation", long, env = "FLASHLOCK_WITHOUT_JOBS")]
     pub without_jobs: bool,
 }

@@ -5,6 +5,7 @@
 //! overselling.
 
 mod connection;
+mod queue;
 mod reconcile;
 mod restock;
 mod snapshot;
@@ -20,6 +21,9 @@ use crate::domain::activity::{Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
 pub use connection::{Redis, Server};
+pub(crate) use queue::{Delivery, Queue, Totals};
+#[cfg(test)]
+pub(crate) use reconcile::Reading;
 pub use reconcile::{Reconciled, reconcile_one, reconcile_shard};
 pub(crate) use snapshot::time_ms;
 pub use snapshot::{Hold, Snapshot};
@@ -30,10 +34,12 @@ pub use self::{
     reconcile_shard as heal_share, shard as share,
 };
 
-/// The most reservations that an activity may have. Reading them all blocks Redis for about a
-/// millisecond.
+/// The most reservations that an activity may have, apart from those that wait in its queue.
+/// Reconciliation reads them all.
 pub const HOLDS_MAX: i64 = 4_000;
 const SHARDS: u8 = 64;
+const QUEUE_INDEX: &str = "queue-index";
+const QUEUE_STATE: &str = "queue-state";
 
 /// One copy of the admit script per shard, each with its own hash. A copy is loaded only after its
 /// shard is reconciled, so `NOSCRIPT` reveals a restart or failover before stale counts are used.
@@ -56,6 +62,18 @@ pub trait Admit: Debug + Send + Sync {
     ) -> RedisResult<Option<Vec<Admission>>>;
 }
 
+/// A method that can also queue the purchases that it admits, in the same atomic step.
+#[async_trait]
+pub(crate) trait Enqueue: Admit {
+    /// Does the same as [`Admit::admit`] while the queue has fewer than `backlog_max` entries.
+    async fn enqueue(
+        &self,
+        queue: &Queue,
+        backlog_max: i64,
+        orders: &[Arc<NewOrder>],
+    ) -> RedisResult<Option<Vec<Admission>>>;
+}
+
 /// The gate's decision on one purchase.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Admission {
@@ -69,7 +87,7 @@ pub enum Admission {
     SoldOut(Sku),
     /// The gate has no count for a SKU, so the database has to decide.
     Unknown,
-    /// The activity already has [`HOLDS_MAX`] reservations.
+    /// The activity already has [`HOLDS_MAX`] reservations, or its queue is full.
     Full,
 }
 
@@ -93,13 +111,12 @@ impl Gate {
     /// Names the activity's keys. The shard is their hash tag, so a cluster keeps them on the node
     /// that has the shard's script.
     pub fn new(activity: Uuid, redis: Redis) -> Self {
-        let key = |name| format!("flashlock:{{{}}}:{activity}:{name}", shard(activity));
         Self {
             activity,
             redis,
-            left: key("left"),
-            holds: key("holds"),
-            buyers: key("buyers"),
+            left: key(activity, "left"),
+            holds: key(activity, "holds"),
+            buyers: key(activity, "buyers"),
         }
     }
 
@@ -111,6 +128,19 @@ impl Gate {
     /// Returns the admit script of this gate's shard.
     pub fn script(&self) -> &'static Script {
         &ADMIT_SCRIPTS[usize::from(shard(self.activity))]
+    }
+
+    /// Returns the counts and the reservations. Of a queue, it lists the oldest [`HOLDS_MAX`].
+    pub async fn picture(&self) -> Result<Snapshot, Refusal> {
+        let mut contents = snapshot::read_all(std::slice::from_ref(self))
+            .await?
+            .pop()
+            .ok_or(Refusal::Internal)??;
+        if contents.has_queue {
+            let queued = Queue::of(self).oldest(HOLDS_MAX).await?;
+            contents.snapshot.holds.extend(queued);
+        }
+        Ok(contents.snapshot)
     }
 
     /// Deletes, in the background, the reservations of orders that are now in the database.
@@ -135,7 +165,7 @@ impl Gate {
         Ok(self.query(&Cmd::unlink(&self.left)).await?)
     }
 
-    /// Deletes all of the activity's keys.
+    /// Deletes the three hashes.
     pub async fn remove(&self) -> Result<(), Refusal> {
         Ok(self
             .query(&Cmd::unlink(&[&self.left, &self.holds, &self.buyers]))
@@ -171,6 +201,18 @@ pub fn record(order: &NewOrder) -> String {
 /// reconciled together.
 pub fn shard(activity: Uuid) -> u8 {
     activity.as_bytes()[15] % SHARDS
+}
+
+fn key(activity: Uuid, name: &str) -> String {
+    format!("flashlock:{{{}}}:{activity}:{name}", shard(activity))
+}
+
+/// Returns whether Redis refused a command, script or transaction because of `maxmemory`.
+pub(crate) fn is_out_of_memory(error: &RedisError) -> bool {
+    error
+        .clone()
+        .into_server_errors()
+        .is_some_and(|errors| errors.iter().any(|(_, error)| error.code() == "OOM"))
 }
 
 fn log_failure(error: &RedisError) {

@@ -62,6 +62,15 @@ pub fn router(app: Arc<App>, access: Access, extra: Router<Arc<App>>) -> Router 
         .with_state(app)
 }
 
+/// Builds a router with only health checks and metrics, and installs the metrics recorder.
+pub(crate) fn monitoring_router(app: Arc<App>) -> Router {
+    metrics::start();
+    Router::from(monitoring_routes())
+        .fallback(async || Refusal::NotFound { what: "path" })
+        .method_not_allowed_fallback(async || Refusal::MethodNotAllowed)
+        .with_state(app)
+}
+
 fn operator_routes() -> Routes {
     Routes::default()
         .routes(routes!(activity::create))
@@ -95,9 +104,12 @@ fn payment_routes() -> Routes {
 }
 
 fn public_routes() -> Routes {
+    monitoring_routes().routes(routes!(openapi::read))
+}
+
+fn monitoring_routes() -> Routes {
     Routes::default()
         .routes(routes!(health::liveness))
         .routes(routes!(health::readiness))
         .routes(routes!(metrics::read))
-        .routes(routes!(openapi::read))
 }

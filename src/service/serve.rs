@@ -23,21 +23,32 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// `net.core.somaxconn`.
 const LISTEN_BACKLOG: u32 = 4096;
 
+/// The routes that a process serves.
+pub(crate) enum Role {
+    /// The whole API, and these extra routes.
+    Api(Router<Arc<App>>),
+    /// Only health checks and metrics.
+    Worker,
+}
+
 /// Runs the service until SIGTERM or Ctrl-C. `extra_routes` are served with the caller scope.
 pub async fn run(
     config: Config,
     extra_routes: Router<Arc<App>>,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    run_with(config.into(), extra_routes).await
+    run_with(config.into(), Role::Api(extra_routes)).await
 }
 
 /// Does the same as [`run`], with all options.
 pub(crate) async fn run_with(
     options: Options,
-    extra_routes: Router<Arc<App>>,
+    role: Role,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let config = &options.config;
-    options.check()?;
+    match role {
+        Role::Api(_) => options.check()?,
+        Role::Worker => options.check_worker()?,
+    }
     if let Some(plant) = config.plant {
         tracing::warn!(?plant, "running with a seeded locking bug");
         let _first = PLANTED.set(plant);
@@ -57,7 +68,8 @@ pub(crate) async fn run_with(
     tracing::info!(address = %listener.local_addr()?, "listening");
     tokio::spawn(servers.all_redis.clone().watch());
     servers.monitor.start();
-    let app = App::new(store, servers, receiver, retention);
+    let app = App::new(store, servers, receiver, retention)
+        .with_queues(options.queue, config.without_jobs);
     let app = Arc::new(match app.servers.amqp.clone() {
         Some(broker) => app.with_sink(Some(broker)),
         None => app.with_relay(&config.extra_webhook_keys()?),
@@ -66,7 +78,10 @@ pub(crate) async fn run_with(
 
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
     let serving = async {
-        let router = order_ids.attach(http::router(Arc::clone(&app), access, extra_routes));
+        let router = match role {
+            Role::Api(extra) => order_ids.attach(http::router(Arc::clone(&app), access, extra)),
+            Role::Worker => http::monitoring_router(Arc::clone(&app)),
+        };
         http::serve(listener, router, connections, stop.clone()).await;
         app.tasks.close();
         app.tasks.wait().await;

@@ -5,6 +5,7 @@
 
 mod activity;
 mod apply;
+mod backlog;
 mod booking;
 mod change;
 mod claim;
@@ -36,6 +37,7 @@ use tokio::sync::Semaphore;
 use crate::domain::error::Refusal;
 use crate::service::bulkhead::Bulkhead;
 pub use activity::Watched;
+pub(crate) use backlog::QueuedActivity;
 pub(crate) use change::{ChangeKey, ChangeProgress};
 pub(crate) use claim::ClaimOrder;
 pub(crate) use column::text;
@@ -55,6 +57,7 @@ pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
 pub use payment::{Payment, PaymentOutcome, Refund};
 use pool::Pool;
 pub use pool::STATEMENT_MAX;
+pub(crate) use settings::READER_VERSION;
 pub(crate) use stock::StockWrite;
 pub use stock::{Book, Fence, Stock, Units};
 pub use transaction::{TRANSACTION_MAX, Tx};
@@ -116,7 +119,7 @@ impl Store {
 
     /// Returns a handle for purchases that were accepted in time, which may be booked after
     /// `closes_at`. Pausing or closing the activity still stops them.
-    pub fn ignoring_closing_time(&self) -> Self {
+    pub(crate) fn ignoring_closing_time(&self) -> Self {
         Self {
             ignores_closing_time: true,
             ..self.clone()

@@ -23,7 +23,7 @@ pub use crate::domain::strategy::{
     Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind,
     StrategyKindIter,
 };
-use crate::service::gate::Admit;
+use crate::service::gate::{Admit, Enqueue};
 use crate::service::store::Store;
 use locked::journal::Journaled;
 use locked::plant::{PLANTED, WithBug};
@@ -83,6 +83,10 @@ impl StrategyKind {
 
     /// Returns how the strategy reserves stock in Redis, if it does.
     pub fn admit(self) -> Option<&'static dyn Admit> {
+        Some(self.gate_method()?)
+    }
+
+    pub(crate) fn gate_method(self) -> Option<&'static dyn Enqueue> {
         match self {
             Self::RedisLua => Some(&redis_lua::Lua),
             Self::RedisWatch => Some(&redis_watch::Watch),

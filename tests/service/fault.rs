@@ -26,6 +26,10 @@ const COMMIT: &[&str] = &["/* insert_orders */", "COMMIT"];
 /// One more service of a shop on PostgreSQL, whose only way to it leads through a tap. It leaves
 /// the jobs to others.
 pub async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
+    start_tapped(shop, "--allow-control --without-jobs --lock-journal locks").await
+}
+
+async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Tap) {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.expect("PostgreSQL");
     let at = lab.address().expect("an address");
@@ -35,10 +39,7 @@ pub async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
     let url = shop
         .database_url()
         .replace(&postgres[0].ip.to_string(), &at.to_string());
-    let options = (
-        "OPTIONS",
-        "--allow-control --without-jobs --lock-journal locks".to_string(),
-    );
+    let options = ("OPTIONS", options.to_string());
     shop.start_service(&[(POSTGRES.option, url), options]).await;
     (shop.services.len() - 1, tap)
 }
@@ -162,82 +163,69 @@ fn last_step(service: &Node) -> Option<Step> {
 async fn a_purchase_survives_kill_9_at_every_point() {
     let mut shop = Shop::open("postgres", 1, "").await;
     let mut victims = Vec::new();
-    let sales = strategies("postgres").map(|strategy| (strategy, "sync"));
-    for (strategy, booking) in sales.chain([("redis-lua", "async"), ("redis-watch", "async")]) {
+    for strategy in strategies("postgres") {
         let (victim, tap) = start_victim(&mut shop).await;
-        victims.push((strategy, booking, victim, tap));
+        victims.push((strategy, victim, tap));
     }
     let shop = &shop;
-    join_all(
-        victims
-            .iter()
-            .map(async |(strategy, booking, victim, tap)| {
-                let terms = if *strategy == "redis-lua" || *strategy == "redis-watch" {
-                    json!({"booking": booking})
-                } else {
-                    json!({"lock": {"ttl_ms": 1000}})
-                };
-                let terms = if strategy.starts_with("db-") && *strategy != "db-unique-insert" {
-                    json!({})
-                } else {
-                    terms
-                };
-                let activity = &shop.create(strategy, &[("tea", 9)], terms).await;
-                for (n, (point, is_carried_out)) in
-                    [(INSERT, false), (COMMIT, false), (COMMIT, true)]
-                        .into_iter()
-                        .enumerate()
-                {
-                    let context = format!(
-                        "{strategy} {booking} at {} {is_carried_out}",
-                        point[point.len() - 1]
-                    );
-                    let (user, process) = (&format!("u{n}"), &shop.services[*victim].process);
-                    let strike = async {
-                        tap.keep(Point::Request(point)).await;
-                        process.pause().await;
-                        if is_carried_out {
-                            let committed = match *strategy {
-                                "db-for-update" | "db-version" | "db-advisory" => "COMMIT",
-                                _autocommit => "UPDATE 1",
-                            };
-                            assert_eq!(tap.release().await, committed, "{context}");
-                        } else {
-                            tap.cut();
-                        }
-                        process.kill();
+    join_all(victims.iter().map(async |(strategy, victim, tap)| {
+        let terms = if *strategy == "redis-lua" || *strategy == "redis-watch" {
+            json!({})
+        } else {
+            json!({"lock": {"ttl_ms": 1000}})
+        };
+        let terms = if strategy.starts_with("db-") && *strategy != "db-unique-insert" {
+            json!({})
+        } else {
+            terms
+        };
+        let activity = &shop.create(strategy, &[("tea", 9)], terms).await;
+        for (n, (point, is_carried_out)) in [(INSERT, false), (COMMIT, false), (COMMIT, true)]
+            .into_iter()
+            .enumerate()
+        {
+            let context = format!("{strategy} at {} {is_carried_out}", point[point.len() - 1]);
+            let (user, process) = (&format!("u{n}"), &shop.services[*victim].process);
+            let strike = async {
+                tap.keep(Point::Request(point)).await;
+                process.pause().await;
+                if is_carried_out {
+                    let committed = match *strategy {
+                        "db-for-update" | "db-version" | "db-advisory" => "COMMIT",
+                        _autocommit => "UPDATE 1",
                     };
-                    let (lost, ()) =
-                        futures::join!(shop.click(*victim, activity, user, "1", "tea"), strike);
-                    // On a busy machine it may have said before that it does not know.
-                    assert!(
-                        lost.status >= 500 || *booking == "async",
-                        "{context}: {lost:?}"
-                    );
-                    let is_held = matches!(
-                        last_step(&shop.services[*victim]),
-                        Some(Step::Granted { .. } | Step::Renewed { .. })
-                    );
-                    // Only the lock library renews leases, and only its locks write to the journal.
-                    let is_in_journal = strategy.parse::<StrategyKind>().unwrap().spec().renewal
-                        == Renewal::Watchdog;
-                    assert_eq!(is_held, is_in_journal, "{context}");
-                    let order = shop.buy_at(0, activity, user, "1", "tea").await;
-                    assert!(order.status < 300, "{context}: {order:?}");
-                    eventually(&format!("{context}: it is booked"), async || {
-                        shop.state(&order.id()).await == "200 PENDING_PAYMENT"
-                    })
-                    .await;
-                    shop.services[*victim].restart().await.expect("the victim");
+                    assert_eq!(tap.release().await, committed, "{context}");
+                } else {
+                    tap.cut();
                 }
-                assert_eq!(shop.rest(activity).await, [6], "{strategy} {booking}");
-            }),
-    )
+                process.kill();
+            };
+            let (lost, ()) =
+                futures::join!(shop.click(*victim, activity, user, "1", "tea"), strike);
+            // On a busy machine it may have said before that it does not know.
+            assert!(lost.status >= 500, "{context}: {lost:?}");
+            let is_held = matches!(
+                last_step(&shop.services[*victim]),
+                Some(Step::Granted { .. } | Step::Renewed { .. })
+            );
+            // Only the lock library renews leases, and only its locks write to the journal.
+            let is_in_journal =
+                strategy.parse::<StrategyKind>().unwrap().spec().renewal == Renewal::Watchdog;
+            assert_eq!(is_held, is_in_journal, "{context}");
+            let order = shop.buy_at(0, activity, user, "1", "tea").await;
+            assert!(order.status < 300, "{context}: {order:?}");
+            eventually(&format!("{context}: it is booked"), async || {
+                shop.state(&order.id()).await == "200 PENDING_PAYMENT"
+            })
+            .await;
+            shop.services[*victim].restart().await.expect("the victim");
+        }
+        assert_eq!(shop.rest(activity).await, [6], "{strategy}");
+    }))
     .await;
 }
 
-/// A purchase that has begun is not booked after `close` was answered; what a pause meets half-way
-/// waits for its end.
+/// A purchase that has begun is not booked after `close` was answered.
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_sold_once_a_sale_is_closed() {
     let mut shop = Shop::open("postgres", 1, "").await;
@@ -261,47 +249,31 @@ async fn nothing_is_sold_once_a_sale_is_closed() {
         assert_eq!(late, "410 activity-ended", "{strategy}");
         assert_eq!(shop.check_books(activity).await, [9], "{strategy}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pause_or_close_stops_a_consumer_that_has_begun_to_book() {
+    let mut shop = Shop::open("postgres", 1, "--without-jobs").await;
+    let (_, tap) = start_tapped(&mut shop, "").await;
+    let set = async |activity: &str, to: &str| shop.set(0, activity, to).await.status;
     for (then, end) in [("resume", "200 PENDING_PAYMENT"), ("close", "200 REJECTED")] {
         let activity = &shop
             .create("redis-lua", &[("tea", 9)], json!({"booking": "async"}))
             .await;
-        eventually("the gate is filled", async || {
-            shop.books(activity).await["gate"]["tea"] == 9
-        })
-        .await;
-        let (mut user, mut promised) = (String::new(), Answer::default());
-        for n in 0..20 {
-            user = format!("a{n}");
-            let pause = async {
-                tap.keep(Point::Request(INSERT)).await;
-                assert_eq!(set(activity, "pause").await, 200);
-                tap.release().await;
-            };
-            (promised, ()) = futures::join!(shop.click(victim, activity, &user, "1", "tea"), pause);
-            if promised == "202 ACCEPTED" {
-                break;
-            }
-            // On a busy machine the gate may answer too late, and is left out for a second.
-            assert_eq!(set(activity, "resume").await, 200);
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
-        assert_eq!(promised, "202 ACCEPTED");
-        assert_eq!(
-            shop.click(0, activity, "b", "1", "tea").await,
-            "503 activity-paused"
-        );
-        // Longer than what was left behind stays untouched.
-        for _ in 0..50 {
-            assert_eq!(shop.state(&promised.id()).await, "200 ACCEPTED", "{then}");
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        let click = async |user| shop.click(0, activity, user, "1", "tea").await;
+        let ((), accepted) = futures::join!(tap.keep(Point::Request(INSERT)), click("a"));
+        assert_eq!(accepted, "202 ACCEPTED");
+        assert_eq!(set(activity, "pause").await, 200);
+        tap.release().await;
+
+        // The consumer reads the stock once per attempt.
+        tap.keep(Point::Request(&["/* read_stock */"; 4])).await;
+        tap.release().await;
+        assert_eq!(click("b").await, "503 activity-paused");
+        assert_eq!(shop.state(&accepted.id()).await, "200 ACCEPTED", "{then}");
+
         assert_eq!(set(activity, then).await, 200);
-        eventually(then, async || shop.state(&promised.id()).await == end).await;
-        assert_eq!(
-            shop.click(0, activity, &user, "1", "tea").await,
-            end,
-            "the same key"
-        );
+        eventually(then, async || click("a").await == end).await;
     }
 }
 

@@ -75,8 +75,6 @@ async fn nothing_is_accepted_outside_the_sale_window() {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        // The last ones may have come too late to be booked.
-        promised.truncate(promised.len() * 4 / 5);
         assert!(!promised.is_empty(), "{strategy}");
         for order in promised {
             wait_for(shop, &order, "200 PENDING_PAYMENT").await;
@@ -173,9 +171,8 @@ async fn what_is_held_is_booked_in_the_end() {
     .await;
 }
 
-/// Whatever happened at the end of the sale: a 202 becomes an order, or REJECTED.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_accepted_order_is_settled_after_an_outage_at_closing_time() {
+async fn an_accepted_order_is_booked_after_an_outage_at_closing_time() {
     let shop = Shop::open("postgres", 1, "").await;
     let create = async || {
         shop.create("redis-lua", &[("tea", 5)], json!({"booking": "async"}))
@@ -206,17 +203,19 @@ async fn an_accepted_order_is_settled_after_an_outage_at_closing_time() {
         promise(&shop, &running, "a").await,
     ];
     shop.services[0].process.kill();
+    // A statement that has reached the database would otherwise commit without its process.
+    shop.execute(
+        "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity \
+         WHERE datname = current_database() AND wait_event_type = 'Lock'",
+    )
+    .await;
     drop(locks);
     eventually("the end", async || Timestamp::now() > closes_at).await;
     shop.services[0].restart().await.expect("the service");
-    wait_for(&shop, &orders[0], "200 REJECTED").await;
-    wait_for(&shop, &orders[1], "200 PENDING_PAYMENT").await;
-    assert_eq!(
-        shop.cancel(0, &orders[0], "a").await,
-        "409 not-allowed-in-state"
-    );
-    assert_eq!(shop.pay(0, &orders[0], "a", "late").await, "200 REFUND_DUE");
-    assert_eq!(shop.check_books(&ended).await, [5]);
+    for order in &orders {
+        wait_for(&shop, order, "200 PENDING_PAYMENT").await;
+    }
+    assert_eq!(shop.check_books(&ended).await, [4]);
 }
 
 /// A fault in one activity does not keep another from being reconciled.

@@ -65,9 +65,10 @@ impl Link {
 
     /// The variable with which a service goes this way.
     pub fn option(&self, server: &Node, (name, url): Variable) -> Variable {
+        // The server is the first one in the URL. Later addresses may begin with the same digits.
         (
             name,
-            url.replace(&server.ip.to_string(), &self.at.to_string()),
+            url.replacen(&server.ip.to_string(), &self.at.to_string(), 1),
         )
     }
 }

@@ -14,13 +14,24 @@ use tokio::time::sleep;
 use super::link::{Break, Link};
 use super::shop::{Answer, Shop, eventually, strategies};
 use flashlock::lab::{self, Lab};
-use flashlock::server::{postgres::POSTGRES, redis::REDIS, zookeeper::ZOOKEEPER};
+use flashlock::server::redis::{CLUSTER, REDIS};
+use flashlock::server::{ServerKind, postgres::POSTGRES, zookeeper::ZOOKEEPER};
 
 const BUYERS: usize = 24;
 const STOCK: i64 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_invariant_holds_through_kills_cuts_and_pauses() {
+    soak(&REDIS, strategies("postgres")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_invariant_holds_with_the_queue_on_redis_cluster() {
+    soak(&CLUSTER, ["redis-lua"].into_iter()).await;
+}
+
+/// Runs a sync sale for each of `strategies`, and an async sale for each gate.
+async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'static str>) {
     let number =
         |name, or: u64| std::env::var(name).map_or(or, |text| text.parse().expect("a number"));
     let (length, seed) = (
@@ -30,7 +41,7 @@ async fn every_invariant_holds_through_kills_cuts_and_pauses() {
     println!("SOAK_SEED={seed}");
     let lab = Lab::of_process();
     let servers =
-        try_join_all([&POSTGRES, &REDIS, &ZOOKEEPER].map(|kind| lab.start(kind, &[]))).await;
+        try_join_all([&POSTGRES, redis, &ZOOKEEPER].map(|kind| lab.start(kind, &[]))).await;
     let servers = &servers.expect("servers");
     let direct: Vec<_> = servers.iter().map(|nodes| lab::option(nodes)).collect();
     let mut shop = Shop::open_on("postgres", 1, "", &direct).await;
@@ -46,16 +57,18 @@ async fn every_invariant_holds_through_kills_cuts_and_pauses() {
         links.extend(own);
     }
     let shop = &shop;
-    let sales = strategies("postgres").map(|strategy| {
+    let sales = strategies.map(|strategy| {
         (
             strategy,
             json!({"pay_window_s": 3, "units_per_user_max": 1000}),
         )
     });
-    let sales = sales.chain([(
-        "redis-lua",
-        json!({"pay_window_s": 3, "units_per_user_max": 1000, "booking": "async"}),
-    )]);
+    let sales = sales.chain(["redis-lua", "redis-watch"].map(|strategy| {
+        (
+            strategy,
+            json!({"pay_window_s": 3, "units_per_user_max": 1000, "booking": "async"}),
+        )
+    }));
     let sales = &join_all(sales.map(async |(strategy, terms)| {
         (
             strategy,
@@ -107,10 +120,9 @@ async fn every_invariant_holds_through_kills_cuts_and_pauses() {
         let (mut random, begun) = (StdRng::seed_from_u64(seed), Instant::now());
         while begun.elapsed() < length {
             let pause = Duration::from_millis(random.random_range(100..4000));
-            let (server, victim) = (
-                &servers[random.random_range(0..3)][0],
-                &shop.services[random.random_range(1..3)],
-            );
+            let nodes = &servers[random.random_range(0..3)];
+            let server = &nodes[random.random_range(0..nodes.len())];
+            let victim = &shop.services[random.random_range(1..3)];
             match random.random_range(0..6) {
                 0 => victim.restart().await.expect("a service"),
                 1 => {
@@ -125,7 +137,7 @@ async fn every_invariant_holds_through_kills_cuts_and_pauses() {
                     server.process.resume();
                 }
                 4 => links[random.random_range(0..links.len())].fail(Break::Silence),
-                _ if server.kind.name == REDIS.name => {
+                _ if server.kind.name == redis.name => {
                     server
                         .sh("redis-cli -h $IP FLUSHALL; redis-cli -h $IP SCRIPT FLUSH")
                         .await

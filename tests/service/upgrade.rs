@@ -151,6 +151,9 @@ async fn a_released_sale_finishes_with_exact_books() {
         .await;
         assert_eq!(shop.rest(EXPIRING).await, [10]);
 
+        let raised = "SELECT COUNT(*) FROM activity WHERE min_reader_version > 1";
+        assert_eq!(shop.number(raised).await, 1, "only the async activity");
+
         replay_purchases(shop).await;
         replay_payments(shop).await;
         replay_restock(shop).await;

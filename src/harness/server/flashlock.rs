@@ -13,7 +13,7 @@ pub const FLASHLOCK: ServerKind = ServerKind {
     port: 8080,
     conf: "",
     run: "FLASHLOCK_LISTEN=$IP:8080 \
-          exec \"${FLASHLOCK_BIN:-flashlock-is-not-running-this}\" serve $OPTIONS",
+          exec \"${FLASHLOCK_BIN:-flashlock-is-not-running-this}\" ${SUBCOMMAND:-serve} $OPTIONS",
     ask: "curl -fs http://$IP:8080/healthz >/dev/null && echo healthy:yes &&
           { curl -fs http://$IP:8080/metrics | grep ^flashlock_fence_refusals_total ||
             echo flashlock_fence_refusals_total 0; }",

@@ -9,7 +9,7 @@ use crate::domain::order::{NewOrder, Order};
 use crate::service::gate::Gate;
 
 /// How often a purchase is attempted while it loses races against others.
-const ATTEMPTS_MAX: u32 = 5;
+pub(super) const ATTEMPTS_MAX: u32 = 5;
 
 /// The result of a successful purchase.
 #[derive(Debug)]
@@ -25,6 +25,7 @@ pub enum Outcome {
 /// What is known about a purchase's reservation in Redis.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Reservation {
+    /// Redis has made one for a sync booking.
     Held,
     /// Redis did not confirm one, but may have made one in a call that timed out.
     Unconfirmed,
@@ -42,7 +43,7 @@ enum Settlement<'a> {
     Release(NewOrder),
     /// Like `Release`, without waiting, because Redis may be unresponsive.
     ReleaseInBackground(NewOrder),
-    /// Release the reservation, after recording the refusal for a buyer who has received 202.
+    /// Release the reservation, and correct what the refusal shows to be wrong in Redis.
     Reject(&'a Refusal),
     /// A job may still book the reservation, so the buyer must not be told that nothing happened.
     LeaveUndecided,
@@ -61,7 +62,7 @@ impl OpenSale {
         };
 
         let settlement = match reservation {
-            Reservation::Held => settle_held(&order, &result, self.activity.booking),
+            Reservation::Held => settle_held(&order, &result),
             Reservation::Unconfirmed => settle_unconfirmed(&order, &result, self.activity.booking),
         };
         match settlement {
@@ -73,7 +74,7 @@ impl OpenSale {
                 let gate = gate.clone();
                 tokio::spawn(async move { gate.ended(&[units]).await });
             }
-            Settlement::Reject(refusal) => self.reject(gate, &order, refusal).await,
+            Settlement::Reject(refusal) => release_refused(gate, &[(&order, refusal)]).await,
             Settlement::LeaveUndecided => return Err(Refusal::OutcomeUnknown),
         }
         result
@@ -90,36 +91,30 @@ impl OpenSale {
         }
         Err(Refusal::Conflict)
     }
+}
 
-    async fn reject(&self, gate: &Gate, order: &NewOrder, refusal: &Refusal) {
-        if self.activity.booking == Booking::Async
-            && self.store.reject(order, refusal).await.is_err()
-        {
-            // The reservation stays, so that a job will try again.
-            return;
-        }
-        gate.ended(&[returnable_units(order, refusal)]).await;
+/// Releases the reservations of refused purchases.
+pub(super) async fn release_refused(gate: &Gate, refused: &[(&NewOrder, &Refusal)]) {
+    let units: Vec<NewOrder> = refused
+        .iter()
+        .map(|(order, refusal)| returnable_units(order, refusal))
+        .collect();
+    gate.ended(&units).await;
+
+    for (order, refusal) in refused {
         if let Refusal::AlreadyPurchased { order_id, .. } = refusal {
             gate.remember(&order.user, *order_id);
         }
     }
 }
 
-fn settle_held<'a>(
-    order: &NewOrder,
-    result: &'a Result<Outcome, Refusal>,
-    booking: Booking,
-) -> Settlement<'a> {
+fn settle_held<'a>(order: &NewOrder, result: &'a Result<Outcome, Refusal>) -> Settlement<'a> {
     match result {
         // The batch that wrote the order has confirmed the reservation.
         Ok(Outcome::Booked(_) | Outcome::Accepted(_)) => Settlement::Nothing,
         Ok(Outcome::Replayed(original)) if original.is_live() => Settlement::Confirm(original),
         Ok(Outcome::Replayed(original)) => Settlement::Release(original.into()),
-        Err(Refusal::ActivityPaused) => match booking {
-            // An accepted order waits for the sale to resume.
-            Booking::Async => Settlement::Nothing,
-            Booking::Sync => Settlement::Release(order.clone()),
-        },
+        Err(Refusal::ActivityPaused) => Settlement::Release(order.clone()),
         Err(refusal) if refusal.is_final() => Settlement::Reject(refusal),
         Err(_) => Settlement::LeaveUndecided,
     }
@@ -139,7 +134,7 @@ fn settle_unconfirmed<'a>(
         (Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }, _) => {
             Settlement::LeaveUndecided
         }
-        // An earlier request may have received 202, and returned units may still fulfil it.
+        // The purchase may be queued, and returned units may still fulfil it.
         (Refusal::SoldOut { .. }, Booking::Async) => Settlement::LeaveUndecided,
         (_, Booking::Sync) if refusal.is_final() => {
             Settlement::ReleaseInBackground(returnable_units(order, refusal))
@@ -194,39 +189,20 @@ mod tests {
         };
 
         for (result, expected) in [
-            (
-                Ok(Outcome::Booked(live.clone())),
-                "nothing nothing record record",
-            ),
-            (
-                Ok(Outcome::Replayed(live)),
-                "confirm confirm nothing nothing",
-            ),
-            (
-                Ok(Outcome::Replayed(closed)),
-                "release-2 release-2 nothing nothing",
-            ),
-            (Err(sold_out), "reject reject background-1 undecided"),
+            (Ok(Outcome::Booked(live.clone())), "nothing record record"),
+            (Ok(Outcome::Replayed(live)), "confirm nothing nothing"),
+            (Ok(Outcome::Replayed(closed)), "release-2 nothing nothing"),
+            (Err(sold_out), "reject background-1 undecided"),
             (
                 Err(Refusal::IdempotencyKeyReused),
-                "reject reject background-2 nothing",
+                "reject background-2 nothing",
             ),
-            (
-                Err(Refusal::ActivityPaused),
-                "release-2 nothing nothing nothing",
-            ),
-            (
-                Err(Refusal::Busy),
-                "undecided undecided undecided undecided",
-            ),
-            (
-                Err(Refusal::Internal),
-                "undecided undecided nothing nothing",
-            ),
+            (Err(Refusal::ActivityPaused), "release-2 nothing nothing"),
+            (Err(Refusal::Busy), "undecided undecided undecided"),
+            (Err(Refusal::Internal), "undecided nothing nothing"),
         ] {
             let settlements = [
-                settle_held(&order, &result, Booking::Sync),
-                settle_held(&order, &result, Booking::Async),
+                settle_held(&order, &result),
                 settle_unconfirmed(&order, &result, Booking::Sync),
                 settle_unconfirmed(&order, &result, Booking::Async),
             ];

@@ -62,7 +62,12 @@ impl App {
             self.store.finish_change(change, request.closes_at).await
         };
         match steps.await {
-            Ok(true) => Ok(()),
+            Ok(true) => {
+                if request.closes_at.is_some() {
+                    self.refresh_gate(&*self.sale(id).await?).await;
+                }
+                Ok(())
+            }
             Ok(false) => Err(Refusal::ActivityEnded {
                 closes_at: stock.closes_at,
             }),

@@ -20,11 +20,24 @@ struct Job {
     step: fn(&App) -> BoxFuture<'_, Result<bool, Refusal>>,
 }
 
-const HEALTH_CHECK: Job = Job {
-    name: "database health check",
-    interval: Duration::from_secs(1),
-    step: |app| app.ping_database().boxed(),
-};
+/// The jobs that a process needs in order to serve requests.
+const MONITORING: [Job; 3] = [
+    Job {
+        name: "database health check",
+        interval: Duration::from_secs(1),
+        step: |app| app.ping_database().boxed(),
+    },
+    Job {
+        name: "queue survey",
+        interval: Duration::from_secs(1),
+        step: |app| app.survey_queues().boxed(),
+    },
+    Job {
+        name: "queue poll",
+        interval: Duration::from_millis(100),
+        step: |app| app.poll_queues().boxed(),
+    },
+];
 
 const DELIVERY: Job = Job {
     name: "event delivery",
@@ -61,10 +74,12 @@ const MAINTENANCE: [Job; 5] = [
 ];
 
 /// Starts the background jobs. When `stop` is cancelled, each finishes its current step and ends.
-pub fn start(app: &Arc<App>, stop: &CancellationToken, health_check_only: bool) {
+pub fn start(app: &Arc<App>, stop: &CancellationToken, monitoring_only: bool) {
     let run = |job: Job| job.run(Arc::clone(app), stop.clone());
-    app.tasks.spawn(run(HEALTH_CHECK));
-    if health_check_only {
+    for job in MONITORING {
+        app.tasks.spawn(run(job));
+    }
+    if monitoring_only {
         return;
     }
 

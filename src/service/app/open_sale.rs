@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use super::admission::GateClient;
+use super::backlog::{Backlog, QueueOptions};
 use super::batch::Batcher;
 use super::limit::Limits;
 use super::precheck::Precheck;
-use crate::domain::activity::Activity;
+use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, OrderId, OrderState};
-use crate::service::gate::Gate;
+use crate::service::gate::{Gate, Queue};
 use crate::service::store::{Store, Workload};
 use crate::service::strategy::{Applied, Servers, Strategy};
 
@@ -42,11 +43,16 @@ struct StockWriter {
 }
 
 impl OpenSale {
-    pub fn new(activity: Activity, store: &Store, servers: &Servers) -> Result<Self, Refusal> {
+    pub fn new(
+        activity: Activity,
+        store: &Store,
+        servers: &Servers,
+        options: QueueOptions,
+    ) -> Result<Self, Refusal> {
         let activity = Arc::new(activity);
         let store = store.isolated(Workload::Stock(activity.id));
         let limits = Arc::new(Limits::default());
-        let gate_client = open_gate(&activity, &store, servers)?;
+        let gate_client = open_gate(&activity, &store, servers, options)?;
 
         let writer = Arc::new(StockWriter {
             activity: Arc::clone(&activity),
@@ -85,6 +91,19 @@ impl OpenSale {
         self.writer.apply(change).await
     }
 
+    /// Does the same as [`Self::apply`] through another handle to the database.
+    pub async fn apply_on(&self, store: &Store, change: &Change<'_>) -> Applied {
+        self.writer
+            .strategy
+            .apply(store, &self.activity, change)
+            .await
+    }
+
+    /// Returns the queue, if the activity has async booking.
+    pub fn backlog(&self) -> Option<&Arc<Backlog>> {
+        self.gate_client.as_ref()?.backlog.as_ref()
+    }
+
     /// Returns the order if Redis holds a reservation for it.
     pub async fn accepted(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
         let Some(gate) = self.gate() else {
@@ -102,12 +121,16 @@ fn open_gate(
     activity: &Activity,
     store: &Store,
     servers: &Servers,
+    options: QueueOptions,
 ) -> Result<Option<Arc<GateClient>>, Refusal> {
-    let Some(method) = activity.strategy.admit() else {
+    let Some(method) = activity.strategy.gate_method() else {
         return Ok(None);
     };
     let gate = Gate::new(activity.id, servers.redis(activity.strategy)?);
-    Ok(Some(Arc::new(GateClient::new(gate, method, store.clone()))))
+    let backlog = (activity.booking == Booking::Async)
+        .then(|| Arc::new(Backlog::new(Queue::of(&gate), store.clone(), options)));
+    let client = GateClient::new(gate, backlog, method, store.clone());
+    Ok(Some(Arc::new(client)))
 }
 
 impl StockWriter {

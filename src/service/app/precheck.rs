@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 use uuid::Uuid;
 
 use super::admission::GateClient;
+use super::backlog::Backlog;
 use super::batch::Batcher;
 use super::deadline::Deadline;
 use super::limit::Limits;
@@ -33,13 +34,15 @@ pub(super) type Verdict = Result<Option<Order>, Refusal>;
 pub(super) struct Precheck {
     reads: Batcher<Arc<NewOrder>, Finding>,
     skip: Deadline,
+    backlog: Option<Arc<Backlog>>,
 }
 
 #[derive(Debug)]
 struct Finding {
     verdict: Verdict,
-    /// Whether Redis held a reservation for the purchase before the database was read.
-    was_reserved: bool,
+    /// Whether Redis held a reservation for the purchase before the database was read. It is `None`
+    /// without a response from Redis.
+    was_reserved: Option<bool>,
 }
 
 struct Reader {
@@ -59,6 +62,7 @@ impl Precheck {
         limits: Arc<Limits>,
     ) -> Self {
         let skip = Deadline::expired();
+        let backlog = gate.as_ref().and_then(|gate| gate.backlog.clone());
         let reader = Arc::new(Reader {
             activity,
             store,
@@ -71,7 +75,11 @@ impl Precheck {
         let reads = Batcher::new("look", BATCH_SIZE, 1, move |orders| {
             Arc::clone(&reader).read(orders)
         });
-        Self { reads, skip }
+        Self {
+            reads,
+            skip,
+            backlog,
+        }
     }
 
     /// Returns whether purchases are likely to succeed, so that a pre-check would be wasted.
@@ -86,12 +94,21 @@ impl Precheck {
 
     /// Checks a purchase that has just arrived. One that has a reservation from an earlier request
     /// proceeds even without stock: if it were refused here, it could still be booked once units
-    /// are returned.
+    /// are returned. Likewise, a queued purchase outlasts a pause and the closing time.
     pub async fn check_on_arrival(&self, order: &Arc<NewOrder>) -> Verdict {
         let finding = self.find(order).await?;
-        match finding.verdict {
-            Err(Refusal::SoldOut { .. }) if finding.was_reserved => Ok(None),
-            verdict => verdict,
+        let may_be_booked_later = match finding.verdict {
+            Err(Refusal::SoldOut { .. }) => true,
+            Err(Refusal::ActivityEnded { .. } | Refusal::ActivityPaused) => self.backlog.is_some(),
+            _ => false,
+        };
+        if !may_be_booked_later {
+            return finding.verdict;
+        }
+        match (finding.was_reserved, &self.backlog) {
+            (Some(true), _) => Ok(None),
+            (None, Some(backlog)) if backlog.is_known().await? => Err(Refusal::OutcomeUnknown),
+            _ => finding.verdict,
         }
     }
 
@@ -121,7 +138,7 @@ impl Reader {
             .enumerate()
             .map(|(index, purchase)| Finding {
                 verdict: decide(purchase, &stock, &orders),
-                was_reserved: reservations.get(index) == Some(&true),
+                was_reserved: reservations.get(index).copied(),
             });
         Ok(findings.collect())
     }
@@ -155,7 +172,7 @@ impl Reader {
 
 /// Checks, in order of precedence: a replay, the user's other order, the activity's phase, and the
 /// stock.
-fn decide(purchase: &NewOrder, stock: &Stock, orders: &[Order]) -> Verdict {
+pub(super) fn decide(purchase: &NewOrder, stock: &Stock, orders: &[Order]) -> Verdict {
     if let Some(original) = orders.iter().find(|order| order.id == purchase.id) {
         if original.lines != purchase.lines {
             return Err(Refusal::IdempotencyKeyReused);

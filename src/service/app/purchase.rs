@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 
 use super::App;
@@ -14,7 +13,7 @@ use super::booking::{Outcome, Reservation};
 use super::open_sale::OpenSale;
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
-use crate::domain::order::{NewOrder, OrderId, OrderState};
+use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
 use crate::service::gate::Admission;
 use crate::service::strategy::check_control;
 
@@ -63,9 +62,11 @@ impl App {
             return Ok(Outcome::Replayed(original));
         }
 
-        self.spawn_purchase(sale, order)
-            .await
-            .unwrap_or(Err(Refusal::OutcomeUnknown))
+        let result = self.spawn_purchase(Arc::clone(&sale), order).await;
+        if let Ok(Ok(Outcome::Accepted(_))) = result {
+            self.wake_consumer(&sale);
+        }
+        result.unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 
     /// Units may be reserved from here on, so the purchase must finish even if the buyer
@@ -75,8 +76,7 @@ impl App {
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
     ) -> JoinHandle<Result<Outcome, Refusal>> {
-        self.tasks
-            .spawn(sale.buy(order, self.tasks.clone()).in_current_span())
+        self.tasks.spawn(sale.buy(order).in_current_span())
     }
 }
 
@@ -100,11 +100,7 @@ fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Refusal> {
 }
 
 impl OpenSale {
-    async fn buy(
-        self: Arc<Self>,
-        order: Arc<NewOrder>,
-        tasks: TaskTracker,
-    ) -> Result<Outcome, Refusal> {
+    async fn buy(self: Arc<Self>, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
         let _in_flight = self
             .activity
             .limits
@@ -117,14 +113,11 @@ impl OpenSale {
 
         match admission {
             Admission::Admitted if self.is_async() => {
-                // If this process dies, another one finds the reservation and books it.
                 let accepted = order.into_order(OrderState::Accepted, jiff::Timestamp::now());
-                let sale = Arc::clone(&self);
-                tasks.spawn(async move { sale.book(order, Reservation::Held).await });
-                Ok(Outcome::Accepted(accepted))
+                self.accept(&order, accepted).await
             }
             Admission::Admitted => self.book(order, Reservation::Held).await,
-            Admission::Unknown => self.book(order, Reservation::Unconfirmed).await,
+            Admission::Unknown => self.bypass_gate(order).await,
             Admission::Full => Err(Refusal::Busy),
             Admission::Replay => self.replay(order).await,
             Admission::Buyer(purchase) => {
@@ -143,6 +136,32 @@ impl OpenSale {
         }
     }
 
+    /// Responds to a queued purchase once it is on the required replicas, or in the database.
+    async fn accept(&self, order: &Arc<NewOrder>, accepted: Order) -> Result<Outcome, Refusal> {
+        let backlog = self.backlog().ok_or(Refusal::Internal)?;
+        backlog.note_entries();
+        let is_durable = backlog.is_replicated(order).await
+            || matches!(self.precheck.check(order).await, Ok(Some(_)));
+        if !is_durable {
+            return Err(Refusal::OutcomeUnknown);
+        }
+        Ok(Outcome::Accepted(accepted))
+    }
+
+    /// Buys without a reservation, unless that could take units that are promised to others.
+    async fn bypass_gate(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+        match &self.gate_client {
+            Some(gate) if gate.has_backlog().await? => {
+                // The purchase itself may be in the backlog, so its outcome is unknown.
+                let original = self.precheck.check_on_arrival(&order).await?;
+                original
+                    .map(Outcome::Replayed)
+                    .ok_or(Refusal::OutcomeUnknown)
+            }
+            _ => self.book(order, Reservation::Unconfirmed).await,
+        }
+    }
+
     /// Handles a purchase that Redis has seen before. Redis is read before the database, so that an
     /// order which moves from one to the other is not missed.
     async fn replay(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
@@ -150,7 +169,7 @@ impl OpenSale {
             Ok(Some(original)) if original.lines != order.lines => {
                 Err(Refusal::IdempotencyKeyReused)
             }
-            Ok(Some(original)) if self.is_async() => Ok(Outcome::Accepted(original)),
+            Ok(Some(original)) if self.is_async() => self.accept(&order, original).await,
             Ok(Some(_)) => self.book(order, Reservation::Held).await,
             Ok(None) => self.buy_from_database(order).await,
             Err(_) => Err(Refusal::OutcomeUnknown),
@@ -178,7 +197,7 @@ impl OpenSale {
     async fn buy_from_database(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
         match self.precheck.check(&order).await? {
             Some(original) => Ok(Outcome::Replayed(original)),
-            None => self.book(order, Reservation::Unconfirmed).await,
+            None => self.bypass_gate(order).await,
         }
     }
 

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Arg, ArgMatches, Command, Parser};
 
 /// The subcommands whose secrets can be given as files.
-const SUBCOMMANDS: &[&str] = &["serve", "doctor", "migrate", "reconcile"];
+const SUBCOMMANDS: &[&str] = &["serve", "worker", "doctor", "migrate", "reconcile"];
 
 /// Parses the command line. Each secret can also be read from a file, as in `--redis-url-file FILE`
 /// or the variable `FLASHLOCK_REDIS_URL_FILE`.

@@ -16,6 +16,16 @@ impl Options {
         self.check_amqp()
     }
 
+    /// Validates the options of a worker, which has no routes that need a token.
+    pub(crate) fn check_worker(&self) -> Result<(), String> {
+        if self.config.without_jobs {
+            return Err("--without-jobs would leave a worker with nothing to do".to_string());
+        }
+        self.config.check_servers()?;
+        self.check_zookeeper_auth()?;
+        self.check_amqp()
+    }
+
     fn check_zookeeper_auth(&self) -> Result<(), &'static str> {
         let Some(digest) = &self.zookeeper_auth else {
             return Ok(());
@@ -49,6 +59,10 @@ impl Config {
     pub fn check(&self) -> Result<(), String> {
         self.check_exposure()?;
         self.check_tokens()?;
+        self.check_servers()
+    }
+
+    fn check_servers(&self) -> Result<(), String> {
         self.check_lock_servers()?;
         self.check_events()?;
         tls::check_database_url(&self.database_url)

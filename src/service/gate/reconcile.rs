@@ -1,5 +1,10 @@
 //! Corrects Redis from the database, by one rule: a SKU's count is the database's available stock
 //! minus the reservations that the database does not know yet.
+//!
+//! A queue is not scanned. Its waiting entries cannot be in the database, so their running total is
+//! subtracted, and only its pending entries are looked up. Entries that are delivered between the
+//! read of Redis and that of the database may be subtracted twice, so a count is left alone if it
+//! exceeds the result by no more than their units.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -8,12 +13,12 @@ use redis::{cmd, pipe};
 use uuid::Uuid;
 
 use super::restock::{self, CountUpdate, UpdateResult};
-use super::snapshot::{self, Hold, Snapshot};
-use super::{Gate, shard};
+use super::snapshot::{self, Contents, Hold, Snapshot};
+use super::{Gate, Queue, Totals, is_out_of_memory, shard};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind, NewOrder};
-use crate::service::store::{GateView, Store};
+use crate::service::store::{GateView, READER_VERSION, Store};
 
 /// An older reservation is abandoned: its process has died, or never received the reply from Redis.
 const ORPHAN_AGE_MS: i64 = 3000;
@@ -26,12 +31,61 @@ pub struct Reconciled {
     pub corrections: Vec<Correction>,
     /// Abandoned reservations, which the caller should book.
     pub orphans: Vec<NewOrder>,
-    /// The number of reservations that were found.
+    /// The number of reservations that were found, including queued ones.
     pub holds: usize,
     /// Whether the activity is neither paused nor over.
     pub sells: bool,
     /// False if a count changed concurrently, and so has to be reconciled again.
     pub is_right: bool,
+}
+
+/// The state of a gate and its queue, read before the database.
+#[derive(Debug)]
+pub(crate) struct Reading {
+    /// The holds are followed by the queue's pending entries.
+    snapshot: Snapshot,
+    /// The number of holds that are not queued.
+    unqueued: usize,
+    /// The number of entries that have not been delivered.
+    waiting: usize,
+    /// `None` if the gate has no queue.
+    totals: Option<Totals>,
+}
+
+impl Reading {
+    /// Reads gates of one shard.
+    pub(crate) async fn of(gates: &[Gate]) -> Result<Vec<Result<Self, Refusal>>, Refusal> {
+        let readings = gates
+            .iter()
+            .zip(snapshot::read_all(gates).await?)
+            .map(|(gate, contents)| async move { Self::with_queue(gate, contents?).await });
+        Ok(join_all(readings).await)
+    }
+
+    async fn with_queue(gate: &Gate, contents: Contents) -> Result<Self, Refusal> {
+        let mut reading = Self {
+            unqueued: contents.snapshot.holds.len(),
+            snapshot: contents.snapshot,
+            waiting: 0,
+            totals: None,
+        };
+        if contents.has_queue {
+            let queue = Queue::of(gate).inspect().await?;
+            reading.snapshot.left = queue.counts;
+            reading.snapshot.holds.extend(queue.pending);
+            reading.waiting = queue.waiting;
+            reading.totals = Some(queue.totals);
+        }
+        Ok(reading)
+    }
+
+    /// Returns the purchases that have to be looked up in the database.
+    pub(crate) fn purchases(&self) -> impl Iterator<Item = Uuid> {
+        self.snapshot
+            .holds
+            .iter()
+            .map(|hold| hold.order.id.purchase)
+    }
 }
 
 /// Reconciles one gate with the database.
@@ -78,24 +132,23 @@ async fn reconcile_all(
     store: &Store,
     gates: &[Gate],
 ) -> Result<Vec<Result<Reconciled, Refusal>>, Refusal> {
-    let snapshots = snapshot::read_all(gates).await?;
-    let reserved: Vec<Uuid> = snapshots
+    let readings = Reading::of(gates).await?;
+    let reserved: Vec<Uuid> = readings
         .iter()
         .flatten()
-        .flat_map(|snapshot| &snapshot.holds)
-        .map(|hold| hold.order.id.purchase)
+        .flat_map(Reading::purchases)
         .collect();
     let activities: Vec<Uuid> = gates.iter().map(|gate| gate.activity).collect();
     let views = &store.gate_views(&activities, &reserved).await?;
 
     let results = gates
         .iter()
-        .zip(snapshots)
-        .map(|(gate, snapshot)| async move {
+        .zip(readings)
+        .map(|(gate, reading)| async move {
             let database = views
                 .get(&gate.activity)
                 .ok_or(Refusal::NotFound { what: "activity" })?;
-            gate.reconcile(&snapshot?, database).await
+            gate.reconcile(&reading?, database).await
         });
     Ok(join_all(results).await)
 }
@@ -105,30 +158,34 @@ impl Gate {
     /// work for about a second.
     pub async fn claim_healing(&self) -> Result<bool, Refusal> {
         let key = format!("flashlock:{{{}}}:healer", shard(self.activity));
-        let reply: Option<String> = self
-            .query(
-                cmd("SET")
-                    .arg(key)
-                    .arg("")
-                    .arg("NX")
-                    .arg("PX")
-                    .arg(LEASE_MS),
-            )
-            .await?;
-        Ok(reply.is_some())
+        let mut claim = cmd("SET");
+        claim.arg((key, READER_VERSION, "NX", "GET", "PX", LEASE_MS));
+        match self.query::<Option<String>>(&claim).await {
+            // An older process skips newer activities, so its lease does not count. Reader version
+            // 1 stored an empty value.
+            Ok(Some(holder)) => Ok(holder.is_empty()
+                || holder
+                    .parse()
+                    .is_ok_and(|version: i64| version < READER_VERSION)),
+            Ok(None) => Ok(true),
+            // Deleting the gates of ended activities frees memory.
+            Err(error) if is_out_of_memory(&error) => Ok(true),
+            Err(error) => Err(error.into()),
+        }
     }
 
-    async fn reconcile(
+    /// Corrects the gate from a view of the database that was read after `reading`.
+    pub(crate) async fn reconcile(
         &self,
-        redis: &Snapshot,
+        reading: &Reading,
         database: &GateView,
     ) -> Result<Reconciled, Refusal> {
-        let unbooked = unbooked_holds(redis, database);
-        let counts = expected_counts(database, &unbooked);
+        let redis = &reading.snapshot;
+        let counts = self.expected_counts(reading, database).await?;
         let mut reconciled = Reconciled {
             corrections: Vec::new(),
-            orphans: orphans(&unbooked),
-            holds: redis.holds.len(),
+            orphans: orphans(&unbooked(&redis.holds[..reading.unqueued], database)),
+            holds: redis.holds.len() + reading.waiting,
             sells: database.sells,
             is_right: true,
         };
@@ -188,6 +245,37 @@ impl Gate {
         Ok(reconciled)
     }
 
+    async fn expected_counts(
+        &self,
+        reading: &Reading,
+        database: &GateView,
+    ) -> Result<BTreeMap<Sku, i64>, Refusal> {
+        let mut counts = database.available.clone();
+        for hold in unbooked(&reading.snapshot.holds, database) {
+            for line in &hold.order.lines {
+                if let Some(count) = counts.get_mut(&line.sku) {
+                    *count -= line.quantity;
+                }
+            }
+        }
+
+        if let Some(before) = &reading.totals {
+            let after = Queue::of(self).totals().await?;
+            for (sku, count) in &mut counts {
+                let lowest = *count - before.waiting(sku);
+                let highest = lowest + after.delivered(sku) - before.delivered(sku);
+                *count = reading
+                    .snapshot
+                    .count(sku)
+                    .filter(|actual| (lowest..=highest).contains(actual))
+                    .unwrap_or(lowest);
+            }
+        }
+
+        counts.values_mut().for_each(|count| *count = 0.max(*count));
+        Ok(counts)
+    }
+
     /// Releases orders whose units the reconciled counts already include.
     async fn release_without_units(&self, mut orders: Vec<NewOrder>) {
         orders.iter_mut().for_each(|order| order.lines.clear());
@@ -195,23 +283,12 @@ impl Gate {
     }
 }
 
-fn unbooked_holds<'a>(redis: &'a Snapshot, database: &GateView) -> Vec<&'a Hold> {
+fn unbooked<'a>(holds: &'a [Hold], database: &GateView) -> Vec<&'a Hold> {
     let known: HashSet<_> = database.orders.iter().map(|order| order.id).collect();
-    redis
-        .holds
+    holds
         .iter()
         .filter(|hold| !known.contains(&hold.order.id))
         .collect()
-}
-
-fn expected_counts(database: &GateView, unbooked: &[&Hold]) -> BTreeMap<Sku, i64> {
-    let mut counts = database.available.clone();
-    for line in unbooked.iter().flat_map(|hold| &hold.order.lines) {
-        if let Some(count) = counts.get_mut(&line.sku) {
-            *count = (*count - line.quantity).max(0);
-        }
-    }
-    counts
 }
 
 /// A negative age means that the clock of Redis has stepped back, and also counts as abandoned.

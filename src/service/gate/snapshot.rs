@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use redis::{RedisResult, Value, cmd, from_redis_value_ref, pipe};
+use redis::{Cmd, RedisResult, Value, cmd, from_redis_value_ref, pipe};
 use serde::Serialize;
 
-use super::Gate;
+use super::{Gate, QUEUE_INDEX, QUEUE_STATE, key};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, OrderId};
@@ -33,6 +33,12 @@ pub struct Snapshot {
     pub holds: Vec<Hold>,
 }
 
+/// What a read of a gate's hashes has found.
+pub(super) struct Contents {
+    pub snapshot: Snapshot,
+    pub has_queue: bool,
+}
+
 impl Snapshot {
     pub(crate) fn counts(&self) -> BTreeMap<String, i64> {
         self.left
@@ -52,50 +58,48 @@ impl Snapshot {
 }
 
 impl Gate {
-    /// Returns the order's reservation, if it has one.
+    /// Returns the order's reservation, queued or not, if it has one.
     pub async fn hold(&self, id: OrderId) -> Result<Option<Hold>, Refusal> {
         let purchase = id.purchase.to_string();
-        let (time, record): (_, Option<String>) = pipe()
+        let (time, held, queued): (_, Option<String>, Option<String>) = pipe()
             .cmd("TIME")
             .hget(&self.holds, &purchase)
+            .hget(key(self.activity, QUEUE_INDEX), &purchase)
             .query_async(&mut self.redis.clone())
             .await?;
+        let record = held.or(queued);
         Ok(record.and_then(|record| self.parse_hold(&purchase, &record, time_ms(time))))
     }
 
-    /// Returns whether each of the orders has a reservation.
+    /// Returns whether each of the orders has a reservation, queued or not.
     pub async fn are_held(&self, orders: &[Arc<NewOrder>]) -> Result<Vec<bool>, Refusal> {
-        let ids: Vec<String> = orders
-            .iter()
-            .map(|order| order.id.purchase.to_string())
-            .collect();
-        let records: Vec<Option<String>> =
-            self.query(cmd("HMGET").arg(&self.holds).arg(ids)).await?;
-        Ok(records.iter().map(Option::is_some).collect())
+        type Records = Vec<Option<String>>;
+        let (held, queued): (Records, Records) = pipe()
+            .add_command(find(&self.holds, orders))
+            .add_command(find(&key(self.activity, QUEUE_INDEX), orders))
+            .query_async(&mut self.redis.clone())
+            .await?;
+        let records = held.into_iter().zip(queued);
+        Ok(records
+            .map(|(held, queued)| held.or(queued).is_some())
+            .collect())
     }
 
-    /// Returns a snapshot of the counts and the reservations.
-    pub async fn picture(&self) -> Result<Snapshot, Refusal> {
-        read_all(std::slice::from_ref(self))
-            .await?
-            .pop()
-            .ok_or(Refusal::Internal)?
-    }
-
-    fn parse_snapshot(&self, [left, holds, time]: &[Value; 3]) -> RedisResult<Snapshot> {
+    fn parse_snapshot(&self, [left, holds, time, queues]: &[Value; 4]) -> RedisResult<Contents> {
         let records: HashMap<String, String> = from_redis_value_ref(holds)?;
         let now_ms = time_ms(from_redis_value_ref(time)?);
         let holds = records
             .iter()
             .filter_map(|(purchase, record)| self.parse_hold(purchase, record, now_ms))
             .collect();
-        Ok(Snapshot {
-            left: from_redis_value_ref(left)?,
-            holds,
+        let left = from_redis_value_ref(left)?;
+        Ok(Contents {
+            snapshot: Snapshot { left, holds },
+            has_queue: from_redis_value_ref(queues)?,
         })
     }
 
-    fn parse_hold(&self, purchase: &str, record: &str, now_ms: i64) -> Option<Hold> {
+    pub(super) fn parse_hold(&self, purchase: &str, record: &str, now_ms: i64) -> Option<Hold> {
         let (admitted_ms, json) = record.split_once(' ')?;
         let admitted_ms: i64 = admitted_ms.parse().ok()?;
         let (user, lines) = serde_json::from_str(json).ok()?;
@@ -112,7 +116,7 @@ impl Gate {
 }
 
 /// Reads gates of one shard in a single pipeline. A damaged key fails only its own gate.
-pub(super) async fn read_all(gates: &[Gate]) -> Result<Vec<Result<Snapshot, Refusal>>, Refusal> {
+pub(super) async fn read_all(gates: &[Gate]) -> Result<Vec<Result<Contents, Refusal>>, Refusal> {
     let Some(first) = gates.first() else {
         return Ok(Vec::new());
     };
@@ -123,6 +127,7 @@ pub(super) async fn read_all(gates: &[Gate]) -> Result<Vec<Result<Snapshot, Refu
         // The counts come first, so that an admission between the two reads shows up as a changed
         // count when reconciliation writes.
         read.hgetall(&gate.left).hgetall(&gate.holds).cmd("TIME");
+        read.exists(key(gate.activity, QUEUE_STATE));
     }
     let replies: Vec<Value> = read.query_async(&mut first.redis.clone()).await?;
 
@@ -132,6 +137,16 @@ pub(super) async fn read_all(gates: &[Gate]) -> Result<Vec<Result<Snapshot, Refu
         .zip(per_gate)
         .map(|(gate, replies)| Ok(gate.parse_snapshot(replies)?))
         .collect())
+}
+
+/// Builds the command that looks up the orders in a hash of reservations.
+pub(super) fn find(hash: &str, orders: &[Arc<NewOrder>]) -> Cmd {
+    let mut command = cmd("HMGET");
+    command.arg(hash);
+    for order in orders {
+        command.arg(order.id.purchase.to_string());
+    }
+    command
 }
 
 /// Converts a reply to `TIME` into Unix milliseconds.

@@ -84,6 +84,14 @@ fn describe() {
         "Size of the corrections that reconciliation made to stock counts in Redis."
     );
     describe_gauge!(
+        "flashlock_backlog_depth",
+        "Orders that were accepted with 202 and are not booked yet, in all activities."
+    );
+    describe_gauge!(
+        "flashlock_backlog_age_seconds",
+        "Age of the oldest order that was accepted with 202 and is not booked yet."
+    );
+    describe_gauge!(
         "flashlock_gates_not_ready",
         "Activities that are open, or open within a minute, whose stock is not loaded into Redis."
     );

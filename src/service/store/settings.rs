@@ -17,9 +17,11 @@ use crate::domain::strategy::StrategyKind;
 /// The newest stored format that this binary understands. The schema and each activity record the
 /// lowest reader version that may use them.
 ///
-/// A release that raises it must also change the admit script's text and the key of the shard
-/// lease. Older processes load that script and take that lease without reconciling newer gates.
-pub(super) const READER_VERSION: i64 = 1;
+/// A release that raises it must also change the admit script's text, because older processes load
+/// that script without reconciling newer gates.
+pub(crate) const READER_VERSION: i64 = 2;
+/// An older reconciler would not count the queue, and so would offer its units again.
+pub(super) const QUEUE_READER_VERSION: i64 = 2;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -62,7 +64,10 @@ impl Settings {
     /// it. At its default, the setting must be left out of the JSON, so that older processes can
     /// still serve the activity.
     pub(super) fn min_reader_version(&self) -> i64 {
-        1
+        match self.booking {
+            Booking::Sync => 1,
+            Booking::Async => QUEUE_READER_VERSION,
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use redis::{ErrorKind, RedisResult, ServerErrorKind, cmd};
 
 use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
-use crate::service::gate::{Admission, Admit, Gate, HOLDS_MAX, record};
+use crate::service::gate::{Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, record};
 
 /// Reserves stock with `lua/admit.lua`.
 #[derive(Debug)]
@@ -21,30 +21,55 @@ impl Admit for Lua {
         gate: &Gate,
         orders: &[Arc<NewOrder>],
     ) -> RedisResult<Option<Vec<Admission>>> {
-        let mut admit = cmd("EVALSHA");
+        let keys = [&gate.left, &gate.holds, &gate.buyers];
+        run_script(gate, &keys, HOLDS_MAX, orders).await
+    }
+}
+
+#[async_trait]
+impl Enqueue for Lua {
+    async fn enqueue(
+        &self,
+        queue: &Queue,
+        backlog_max: i64,
+        orders: &[Arc<NewOrder>],
+    ) -> RedisResult<Option<Vec<Admission>>> {
+        let gate = &queue.gate;
+        let keys = [
+            &gate.left,
+            &queue.index,
+            &gate.buyers,
+            &queue.stream,
+            &queue.state,
+        ];
+        run_script(gate, &keys, backlog_max, orders).await
+    }
+}
+
+async fn run_script(
+    gate: &Gate,
+    keys: &[&String],
+    capacity: i64,
+    orders: &[Arc<NewOrder>],
+) -> RedisResult<Option<Vec<Admission>>> {
+    let mut admit = cmd("EVALSHA");
+    admit.arg((gate.script().get_hash(), keys.len(), keys, capacity));
+    for order in orders {
         admit
-            .arg(gate.script().get_hash())
-            .arg(3)
-            .arg(&gate.left)
-            .arg(&gate.holds)
-            .arg(&gate.buyers)
-            .arg(HOLDS_MAX);
-        for order in orders {
-            admit
-                .arg(order.id.purchase.to_string())
-                .arg(order.user.to_string())
-                .arg(record(order));
-            admit.arg(order.lines.len());
-            for line in &order.lines {
-                admit.arg(line.sku.to_string()).arg(line.quantity);
-            }
+            .arg(order.id.purchase.to_string())
+            .arg(order.user.as_ref())
+            .arg(record(order))
+            .arg(order.lines.len());
+        for line in &order.lines {
+            admit.arg(line.sku.as_ref()).arg(line.quantity);
         }
-        match gate.query::<Vec<Vec<String>>>(&admit).await {
-            Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => Ok(None),
-            replies => Ok(Some(
-                replies?.iter().map(|reply| admission(reply)).collect(),
-            )),
-        }
+    }
+
+    match gate.query::<Vec<Vec<String>>>(&admit).await {
+        Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => Ok(None),
+        replies => Ok(Some(
+            replies?.iter().map(|reply| admission(reply)).collect(),
+        )),
     }
 }
 

@@ -2,16 +2,18 @@
 //! writes with MULTI and EXEC, which fails if a watched key has changed. Under contention, most
 //! attempts have to be retried.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use redis::{Pipeline, RedisResult, pipe};
+use redis::{Cmd, Pipeline, RedisResult, pipe};
 
 use crate::domain::activity::{Sku, UserId};
 use crate::domain::order::NewOrder;
-use crate::service::gate::{Admission, Admit, Gate, HOLDS_MAX, Redis, record, time_ms};
+use crate::service::gate::{
+    Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, Redis, Totals, record, time_ms,
+};
 
 /// After this many conflicts, the database decides alone.
 const ATTEMPTS_MAX: u64 = 20;
@@ -19,6 +21,19 @@ const ATTEMPTS_MAX: u64 = 20;
 /// Reserves stock with a Redis transaction.
 #[derive(Debug)]
 pub struct Watch;
+
+/// Where reservations are written, and how many there may be.
+struct Target<'a> {
+    gate: &'a Gate,
+    queue: Option<&'a Queue>,
+    capacity: i64,
+}
+
+impl Target<'_> {
+    fn holds(&self) -> &str {
+        self.queue.map_or(&self.gate.holds, |queue| &queue.index)
+    }
+}
 
 enum Attempt {
     Decided(Vec<Admission>),
@@ -29,12 +44,13 @@ enum Attempt {
 /// A local copy of the gate, which is updated as the orders of a batch are admitted.
 struct State {
     now_ms: i64,
-    holds: i64,
+    /// How many more reservations fit.
+    capacity: i64,
     counts: HashMap<String, i64>,
     latest_purchases: HashMap<UserId, String>,
     /// For each order of the batch, whether it is a replay of a purchase that has ended.
     has_ended: Vec<bool>,
-    changed_skus: HashSet<Sku>,
+    reserved: HashMap<Sku, i64>,
 }
 
 #[async_trait]
@@ -44,22 +60,51 @@ impl Admit for Watch {
         gate: &Gate,
         orders: &[Arc<NewOrder>],
     ) -> RedisResult<Option<Vec<Admission>>> {
-        // WATCH is connection state. After an error the connection is dropped, because it may still
-        // be watching.
-        let mut connection = gate.redis.take_own();
-        let admissions = admit_with_retries(&mut connection, gate, orders).await?;
-        gate.redis.give_back(connection);
-        Ok(admissions)
+        let target = Target {
+            gate,
+            queue: None,
+            capacity: HOLDS_MAX,
+        };
+        admit(&target, orders).await
     }
+}
+
+#[async_trait]
+impl Enqueue for Watch {
+    async fn enqueue(
+        &self,
+        queue: &Queue,
+        backlog_max: i64,
+        orders: &[Arc<NewOrder>],
+    ) -> RedisResult<Option<Vec<Admission>>> {
+        let target = Target {
+            gate: &queue.gate,
+            queue: Some(queue),
+            capacity: backlog_max,
+        };
+        admit(&target, orders).await
+    }
+}
+
+async fn admit(
+    target: &Target<'_>,
+    orders: &[Arc<NewOrder>],
+) -> RedisResult<Option<Vec<Admission>>> {
+    // WATCH is connection state. After an error the connection is dropped, because it may still be
+    // watching.
+    let mut connection = target.gate.redis.take_own();
+    let admissions = admit_with_retries(&mut connection, target, orders).await?;
+    target.gate.redis.give_back(connection);
+    Ok(admissions)
 }
 
 async fn admit_with_retries(
     connection: &mut Redis,
-    gate: &Gate,
+    target: &Target<'_>,
     orders: &[Arc<NewOrder>],
 ) -> RedisResult<Option<Vec<Admission>>> {
     for conflicts in 0..ATTEMPTS_MAX {
-        match attempt(connection, gate, orders).await? {
+        match attempt(connection, target, orders).await? {
             Attempt::Decided(admissions) => return Ok(Some(admissions)),
             Attempt::NeedsReconciliation => return Ok(None),
             Attempt::Conflict => {
@@ -72,10 +117,11 @@ async fn admit_with_retries(
 
 async fn attempt(
     connection: &mut Redis,
-    gate: &Gate,
+    target: &Target<'_>,
     orders: &[Arc<NewOrder>],
 ) -> RedisResult<Attempt> {
-    let Some(mut state) = watch_and_read(connection, gate, orders).await? else {
+    let gate = target.gate;
+    let Some(mut state) = watch_and_read(connection, target, orders).await? else {
         unwatch(connection, gate).await?;
         return Ok(Attempt::NeedsReconciliation);
     };
@@ -89,17 +135,20 @@ async fn attempt(
             state.decide(order)
         };
         if admission == Admission::Admitted {
-            state.reserve(order, gate, &mut transaction);
+            state.reserve(order, target, &mut transaction);
         }
         admissions.push(admission);
     }
-    if state.changed_skus.is_empty() {
+    if state.reserved.is_empty() {
         unwatch(connection, gate).await?;
         return Ok(Attempt::Decided(admissions));
     }
 
-    for sku in &state.changed_skus {
+    for (sku, units) in &state.reserved {
         transaction.hset(&gate.left, sku.as_ref(), state.counts[sku.as_ref()]);
+        if let Some(queue) = target.queue {
+            transaction.hincr(&queue.state, Totals::waiting_field(sku), units);
+        }
     }
     let executed: Option<()> = transaction.atomic().query_async(connection).await?;
     Ok(executed.map_or(Attempt::Conflict, |()| Attempt::Decided(admissions)))
@@ -109,26 +158,35 @@ async fn attempt(
 /// absence reveals a restart or failover.
 async fn watch_and_read(
     connection: &mut Redis,
-    gate: &Gate,
+    target: &Target<'_>,
     orders: &[Arc<NewOrder>],
 ) -> RedisResult<Option<State>> {
     type Fields = Vec<Option<String>>;
+    let gate = target.gate;
     let users: Vec<&str> = orders.iter().map(|order| order.user.as_ref()).collect();
     let ended_markers: Vec<String> = orders
         .iter()
         .map(|order| format!("\t{}", order.id.purchase))
         .collect();
 
+    // This is read before WATCH, so that it does not widen the window for conflicts.
+    let closes_at_ms: Option<i64> = match target.queue {
+        Some(queue) => gate.query(&Cmd::hget(&queue.state, "closes_at")).await?,
+        None => None,
+    };
+
     let mut read = pipe();
     read.cmd("WATCH").arg(&gate.left).arg(&gate.buyers).ignore();
     read.cmd("SCRIPT")
         .arg("EXISTS")
         .arg(gate.script().get_hash());
-    read.cmd("TIME").hlen(&gate.holds).hgetall(&gate.left);
+    read.cmd("TIME").hlen(target.holds()).hgetall(&gate.left);
     read.cmd("HMGET").arg(&gate.buyers).arg(users);
     read.cmd("HMGET").arg(&gate.buyers).arg(ended_markers);
-    let ((has_script,), time, holds, counts, latest, ended): ((bool,), _, _, _, Fields, Fields) =
+    let ((has_script,), time, holds, counts, latest, ended): ((bool,), _, i64, _, Fields, Fields) =
         read.query_async(connection).await?;
+    let now_ms = time_ms(time);
+    let has_closed = closes_at_ms.is_some_and(|closes_at_ms| now_ms >= closes_at_ms);
 
     let latest_purchases = orders
         .iter()
@@ -136,12 +194,12 @@ async fn watch_and_read(
         .filter_map(|(order, purchase)| Some((order.user.clone(), purchase?)))
         .collect();
     Ok(has_script.then(|| State {
-        now_ms: time_ms(time),
-        holds,
-        counts,
+        now_ms,
+        capacity: target.capacity - holds,
+        counts: if has_closed { HashMap::new() } else { counts },
         latest_purchases,
         has_ended: ended.iter().map(Option::is_some).collect(),
-        changed_skus: HashSet::new(),
+        reserved: HashMap::new(),
     }))
 }
 
@@ -166,7 +224,7 @@ impl State {
                 return Admission::Buyer(latest.parse().unwrap_or_default());
             }
         }
-        if self.holds >= HOLDS_MAX {
+        if self.capacity <= 0 {
             return Admission::Full;
         }
 
@@ -182,17 +240,24 @@ impl State {
         Admission::Admitted
     }
 
-    fn reserve(&mut self, order: &NewOrder, gate: &Gate, transaction: &mut Pipeline) {
+    fn reserve(&mut self, order: &NewOrder, target: &Target, transaction: &mut Pipeline) {
         for line in &order.lines {
             *self.counts.entry(line.sku.to_string()).or_default() -= line.quantity;
-            self.changed_skus.insert(line.sku.clone());
+            *self.reserved.entry(line.sku.clone()).or_default() += line.quantity;
         }
 
         let purchase = order.id.purchase.to_string();
         let hold = format!("{} {}", self.now_ms, record(order));
-        transaction.hset(&gate.holds, &purchase, hold);
-        transaction.hset(&gate.buyers, order.user.as_ref(), &purchase);
+        if let Some(queue) = target.queue {
+            transaction.xadd(
+                &queue.stream,
+                "*",
+                &[("purchase", &purchase), ("hold", &hold)],
+            );
+        }
+        transaction.hset(target.holds(), &purchase, hold);
+        transaction.hset(&target.gate.buyers, order.user.as_ref(), &purchase);
         self.latest_purchases.insert(order.user.clone(), purchase);
-        self.holds += 1;
+        self.capacity -= 1;
     }
 }

@@ -11,9 +11,12 @@ use uuid::Uuid;
 
 use super::CONCURRENCY;
 use crate::domain::error::Refusal;
+use crate::domain::order::NewOrder;
 use crate::service::app::booking::Reservation;
+use crate::service::app::consumer::BATCH_SIZE;
+use crate::service::app::open_sale::OpenSale;
 use crate::service::app::{App, lock};
-use crate::service::gate::{self, Gate, Reconciled};
+use crate::service::gate::{self, Gate, Queue, Reconciled};
 use crate::service::store::Watched;
 
 /// With more gates than this, the shards take turns over several runs.
@@ -82,22 +85,16 @@ impl App {
         reconciled: Reconciled,
     ) -> Result<(), Refusal> {
         self.record_drift(activity.id, &reconciled).await?;
-        if activity.is_over && reconciled.holds == 0 {
+        if activity.is_over && reconciled.holds == 0 && Queue::of(gate).remove_if_empty().await? {
             gate.remove().await?;
             self.store.settled(activity.id).await?;
         }
 
-        // Reservations wait during a pause. After the end, booking them records their rejection.
+        // Reservations wait during a pause. After the end, booking them settles them.
         if !reconciled.orphans.is_empty() && (reconciled.sells || activity.is_over) {
             let sale = self.sale(activity.id).await?;
-            self.tasks.spawn(async move {
-                // The previous run's attempt may still be waiting for the database.
-                let Ok(_recovering) = sale.orphan_recovery.try_lock() else {
-                    return;
-                };
-                let orphans = reconciled.orphans.into_iter().map(Arc::new);
-                join_all(orphans.map(|order| sale.book(order, Reservation::Held))).await;
-            });
+            self.tasks
+                .spawn(book_orphans(sale, gate.clone(), reconciled.orphans));
         }
         Ok(())
     }
@@ -127,6 +124,30 @@ impl App {
         let alarm = format!("the gate is not ready: {error}");
         if alarms.insert(activity, alarm.clone()).as_ref() != Some(&alarm) {
             tracing::error!(%activity, "{alarm}");
+        }
+    }
+}
+
+async fn book_orphans(sale: Arc<OpenSale>, gate: Gate, orphans: Vec<NewOrder>) {
+    // The previous run's attempt may still be waiting for the database.
+    let Ok(_recovering) = sale.orphan_recovery.try_lock() else {
+        return;
+    };
+    let orphans = orphans.into_iter().map(Arc::new);
+    if sale.backlog().is_none() {
+        join_all(orphans.map(|order| sale.book(order, Reservation::Held))).await;
+        return;
+    }
+
+    // A release without the queue has accepted these orders. The next run deletes their
+    // reservations, or tries again.
+    for batch in Vec::from_iter(orphans).chunks(BATCH_SIZE) {
+        if let Err(Refusal::Internal | Refusal::InvalidRequest { .. }) =
+            sale.book_accepted(&gate, batch).await
+        {
+            for order in batch.chunks(1) {
+                let _fails_alone = sale.book_accepted(&gate, order).await;
+            }
         }
     }
 }

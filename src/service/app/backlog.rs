@@ -1,0 +1,119 @@
+//! A process's handle to the queue of an activity with async booking.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+
+use redis::RedisResult;
+
+use super::batch::Batcher;
+use crate::domain::error::Refusal;
+use crate::domain::order::NewOrder;
+use crate::service::gate::Queue;
+use crate::service::store::Store;
+
+const BATCH_SIZE: usize = 4096;
+
+/// The options of async booking.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct QueueOptions {
+    /// The most accepted orders per activity that may wait to be booked. Further buyers receive
+    /// 503.
+    #[arg(help_heading = "Async booking", long, env = "FLASHLOCK_BACKLOG_MAX")]
+    #[arg(value_name = "N", default_value_t = Self::default().backlog_max)]
+    #[arg(value_parser = clap::value_parser!(i64).range(1..=100_000_000))]
+    pub backlog_max: i64,
+    /// How many Redis replicas must have an order before its buyer receives 202.
+    #[arg(help_heading = "Async booking", long, env = "FLASHLOCK_QUEUE_REPLICAS")]
+    #[arg(value_name = "N", default_value_t = Self::default().queue_replicas)]
+    pub queue_replicas: u8,
+}
+
+impl Default for QueueOptions {
+    fn default() -> Self {
+        Self {
+            backlog_max: 1_000_000,
+            queue_replicas: 0,
+        }
+    }
+}
+
+/// The queue, and what was last known about its length.
+#[derive(Debug)]
+pub(super) struct Backlog {
+    pub queue: Queue,
+    pub max: i64,
+    /// The requests to consume that are unfinished. A consumer runs while this is not zero.
+    pub wakeups: AtomicU64,
+    /// Whether the database is believed to record a backlog.
+    pub is_recorded: AtomicBool,
+    /// Counts the times that the queue was seen to have entries.
+    sightings: AtomicU64,
+    /// The sightings that preceded the latest read of an empty queue. Unlike with a flag, a slow
+    /// read cannot erase a newer sighting.
+    outdated_sightings: AtomicU64,
+    record_reads: Batcher<(), bool>,
+    replication: Option<Batcher<Arc<NewOrder>, bool>>,
+}
+
+impl Backlog {
+    pub fn new(queue: Queue, store: Store, options: QueueOptions) -> Self {
+        let activity = queue.gate.activity;
+        let record_reads = Batcher::new("backlog", BATCH_SIZE, 1, move |readers: Vec<()>| {
+            let store = store.clone();
+            async move { Ok(vec![store.has_backlog(activity).await?; readers.len()]) }
+        });
+        let replicas = options.queue_replicas;
+        Self {
+            replication: (replicas > 0).then(|| start_replication_waits(queue.clone(), replicas)),
+            queue,
+            max: options.backlog_max,
+            wakeups: AtomicU64::new(0),
+            is_recorded: AtomicBool::new(false),
+            sightings: AtomicU64::new(0),
+            outdated_sightings: AtomicU64::new(0),
+            record_reads,
+        }
+    }
+
+    /// Remembers that the queue has entries.
+    pub fn note_entries(&self) {
+        self.sightings.fetch_add(1, SeqCst);
+    }
+
+    /// Reads the number of entries, and remembers whether there were any.
+    pub async fn depth(&self) -> RedisResult<u64> {
+        let sightings = self.sightings.load(SeqCst);
+        let depth = self.queue.depth().await?;
+        if depth == 0 {
+            self.outdated_sightings.fetch_max(sightings, SeqCst);
+        } else {
+            self.note_entries();
+        }
+        Ok(depth)
+    }
+
+    /// Returns whether the queue had entries when this process last saw it.
+    pub fn was_seen(&self) -> bool {
+        self.sightings.load(SeqCst) > self.outdated_sightings.load(SeqCst)
+    }
+
+    /// Returns whether this process or the database knows of a backlog, without calling Redis.
+    pub async fn is_known(&self) -> Result<bool, Refusal> {
+        Ok(self.was_seen() || self.record_reads.submit(()).await?)
+    }
+
+    /// Returns whether the order's entry has reached the required replicas, if any are required.
+    pub async fn is_replicated(&self, order: &Arc<NewOrder>) -> bool {
+        match &self.replication {
+            Some(waits) => waits.submit(Arc::clone(order)).await.unwrap_or(false),
+            None => true,
+        }
+    }
+}
+
+fn start_replication_waits(queue: Queue, replicas: u8) -> Batcher<Arc<NewOrder>, bool> {
+    Batcher::new("replication", BATCH_SIZE, 2, move |orders: Vec<_>| {
+        let queue = queue.clone();
+        async move { Ok(queue.replicated(&orders, replicas).await?) }
+    })
+}

@@ -1,0 +1,125 @@
+//! The jobs that watch the queues of all current activities. Every process runs them, because it
+//! needs the last known backlog when Redis becomes unavailable.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+
+use super::backlog::Backlog;
+use super::open_sale::OpenSale;
+use super::{App, lock};
+use crate::domain::error::Refusal;
+use crate::service::store::QueuedActivity;
+
+/// With more queues than this, they take turns in the frequent poll.
+const QUEUES_PER_POLL: usize = 100;
+
+#[derive(Default)]
+struct Status {
+    depth: u64,
+    age_ms: i64,
+}
+
+impl App {
+    /// Finds the current queues, tells them their closing time, and exports their depth and age.
+    pub(super) async fn survey_queues(&self) -> Result<bool, Refusal> {
+        if self.servers.redis.is_none() {
+            return Ok(false);
+        }
+
+        let mut sales = Vec::new();
+        let mut surveys = Vec::new();
+        for activity in self.store.queued_activities().await? {
+            // The stock audit reports an activity that cannot be loaded.
+            if let Ok(sale) = self.sale(activity.id).await {
+                sales.push(Arc::clone(&sale));
+                surveys.push(self.survey(sale, activity));
+            }
+        }
+        *lock(&self.queued_sales) = sales;
+
+        let results: Vec<_> = stream::iter(surveys)
+            .buffer_unordered(QUEUES_PER_POLL)
+            .collect()
+            .await;
+
+        // While no queue can be read, the gauges keep their last values.
+        let statuses: Vec<&Status> = results.iter().flatten().collect();
+        if results.is_empty() || !statuses.is_empty() {
+            let depth: u64 = statuses.iter().map(|status| status.depth).sum();
+            let age_ms = statuses
+                .iter()
+                .map(|status| status.age_ms)
+                .fold(0, i64::max);
+            metrics::gauge!("flashlock_backlog_depth").set(depth as f64);
+            metrics::gauge!("flashlock_backlog_age_seconds").set(age_ms as f64 / 1000.0);
+        }
+        results
+            .into_iter()
+            .find_map(Result::err)
+            .map_or(Ok(false), Err)
+    }
+
+    async fn survey(
+        &self,
+        sale: Arc<OpenSale>,
+        activity: QueuedActivity,
+    ) -> Result<Status, Refusal> {
+        let Some(backlog) = sale.backlog() else {
+            return Ok(Status::default());
+        };
+        backlog.is_recorded.store(activity.has_backlog, SeqCst);
+        let status = async {
+            backlog.queue.close_at(activity.closes_at).await?;
+            let depth = backlog.depth().await?;
+            let oldest = backlog.queue.oldest(1).await?;
+            let age_ms = oldest.first().map_or(0, |hold| hold.age_ms);
+            Ok(Status { depth, age_ms })
+        };
+        let status = status.await;
+
+        if backlog.was_seen() {
+            self.wake_consumer(&sale);
+        }
+        // Without Redis, a process can report a backlog that it saw, but cannot rule one out.
+        if status.is_ok() || backlog.was_seen() {
+            self.record_backlog(backlog).await;
+        }
+        status
+    }
+
+    /// Notices entries that other processes have queued, and queues that have drained.
+    pub(super) async fn poll_queues(&self) -> Result<bool, Refusal> {
+        let turn = {
+            let mut sales = lock(&self.queued_sales);
+            let count = sales.len().min(QUEUES_PER_POLL);
+            let turn = sales[..count].to_vec();
+            sales.rotate_left(count);
+            turn
+        };
+        join_all(turn.iter().map(|sale| self.poll_queue(sale))).await;
+        Ok(false)
+    }
+
+    async fn poll_queue(&self, sale: &Arc<OpenSale>) {
+        let Some(backlog) = sale.backlog() else {
+            return;
+        };
+        match backlog.depth().await {
+            Ok(0) => self.record_backlog(backlog).await,
+            Ok(_) => self.wake_consumer(sale),
+            Err(_logged_by_the_survey) => {}
+        }
+    }
+
+    async fn record_backlog(&self, backlog: &Backlog) {
+        let has_entries = backlog.was_seen();
+        if backlog.is_recorded.swap(has_entries, SeqCst) != has_entries {
+            let activity = backlog.queue.gate.activity;
+            let _retried_after_the_next_survey =
+                self.store.record_backlog(activity, has_entries).await;
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! The queue of purchases that were accepted with 202: a Redis Stream with one consumer group.
+//! `lua/queue.lua` describes the life of an entry.
+
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use redis::{Cmd, FromRedisValue, RedisResult, Script, ToRedisArgs, pipe};
+
+use super::{Gate, HOLDS_MAX, Hold, QUEUE_INDEX, QUEUE_STATE, key, shard, time_ms};
+use crate::domain::activity::Sku;
+use crate::domain::order::NewOrder;
+
+/// This is shorter than the timeout of a Redis command.
+const REPLICATION_WAIT_MS: u64 = 500;
+
+static SCRIPT: LazyLock<Script> =
+    LazyLock::new(|| Script::new(include_str!("../../../lua/queue.lua")));
+
+/// An entry's id, and its field names and values.
+type RawEntry = (String, Vec<String>);
+
+/// The keys of one activity's queue. They are in the same hash slot as its gate.
+#[derive(Debug, Clone)]
+pub(crate) struct Queue {
+    pub gate: Gate,
+    pub stream: String,
+    /// Finds a queued purchase by its id. It has the same format as [`Gate::holds`].
+    pub index: String,
+    /// The closing time, and the [`Totals`].
+    pub state: String,
+}
+
+/// An entry that a consumer has to book and then acknowledge.
+#[derive(Debug, Clone)]
+pub(crate) struct Delivery {
+    pub entry: String,
+    purchase: String,
+    /// `None` if the entry is malformed.
+    pub order: Option<Arc<NewOrder>>,
+}
+
+/// An atomic read of the stock counts and the queue. Its size does not depend on the backlog.
+#[derive(Debug)]
+pub(crate) struct Inspection {
+    pub counts: HashMap<String, i64>,
+    pub totals: Totals,
+    /// The number of entries that have not been delivered.
+    pub waiting: usize,
+    /// The entries that are delivered but not acknowledged. They may already be booked.
+    pub pending: Vec<Hold>,
+}
+
+/// Running totals of units by SKU.
+#[derive(Debug)]
+pub(crate) struct Totals(HashMap<String, i64>);
+
+impl Totals {
+    /// Returns the units of the entries that have not been delivered.
+    pub fn waiting(&self, sku: &Sku) -> i64 {
+        self.get(&Self::waiting_field(sku))
+    }
+
+    /// Returns the units of all entries that were ever delivered.
+    pub fn delivered(&self, sku: &Sku) -> i64 {
+        self.get(&format!("delivered:{sku}"))
+    }
+
+    pub fn waiting_field(sku: &Sku) -> String {
+        format!("waiting:{sku}")
+    }
+
+    /// A total can be negative after the state was evicted.
+    fn get(&self, field: &str) -> i64 {
+        self.0.get(field).map_or(0, |units| (*units).max(0))
+    }
+}
+
+impl Queue {
+    pub fn of(gate: &Gate) -> Self {
+        Self {
+            gate: gate.clone(),
+            stream: key(gate.activity, "queue"),
+            index: key(gate.activity, QUEUE_INDEX),
+            state: key(gate.activity, QUEUE_STATE),
+        }
+    }
+
+    /// Returns the backlog: the number of entries that have not been acknowledged.
+    pub async fn depth(&self) -> RedisResult<u64> {
+        self.gate.query(&Cmd::xlen(&self.stream)).await
+    }
+
+    /// Returns the oldest `count` entries.
+    pub async fn oldest(&self, count: i64) -> RedisResult<Vec<Hold>> {
+        let (entries, time): (Vec<RawEntry>, _) = pipe()
+            .xrange_count(&self.stream, "-", "+", count)
+            .cmd("TIME")
+            .query_async(&mut self.gate.redis.clone())
+            .await?;
+        Ok(self.parse_all(&entries, time_ms(time)))
+    }
+
+    /// Takes up to `count` entries, preferring those that another consumer has left pending for
+    /// `reclaim_after`. It takes no new ones while [`HOLDS_MAX`] are pending.
+    pub async fn deliver(
+        &self,
+        consumer: &str,
+        count: usize,
+        reclaim_after: Duration,
+    ) -> RedisResult<Vec<Delivery>> {
+        let arguments = (consumer, count, reclaim_after.as_millis() as u64, HOLDS_MAX);
+        let entries: Vec<RawEntry> = self.run(("deliver", arguments)).await?;
+        let deliveries = entries.into_iter().map(|(entry, fields)| Delivery {
+            entry,
+            order: self.parse(&fields, 0).map(|hold| Arc::new(hold.order)),
+            purchase: fields.into_iter().nth(1).unwrap_or_default(),
+        });
+        Ok(deliveries.collect())
+    }
+
+    /// Deletes entries whose outcome is committed to the database. It is idempotent.
+    pub async fn acknowledge(&self, deliveries: &[Delivery]) -> RedisResult<()> {
+        if deliveries.is_empty() {
+            return Ok(());
+        }
+        let ids: Vec<_> = deliveries
+            .iter()
+            .map(|delivery| (&delivery.entry, &delivery.purchase))
+            .collect();
+        self.run(("acknowledge", ids)).await
+    }
+
+    pub async fn inspect(&self) -> RedisResult<Inspection> {
+        let (counts, state, depth, pending, time): (_, _, usize, Vec<RawEntry>, _) =
+            self.run("inspect").await?;
+        Ok(Inspection {
+            counts,
+            totals: Totals(state),
+            waiting: depth - pending.len(),
+            pending: self.parse_all(&pending, time_ms(time)),
+        })
+    }
+
+    pub async fn totals(&self) -> RedisResult<Totals> {
+        self.gate
+            .query(&Cmd::hgetall(&self.state))
+            .await
+            .map(Totals)
+    }
+
+    /// Sets the time, by the clock of Redis, from which nothing is admitted.
+    pub async fn close_at(&self, closes_at: Timestamp) -> RedisResult<()> {
+        self.run(("close_at", closes_at.as_millisecond())).await
+    }
+
+    /// Stops admission and deletes the queue, unless it has a backlog. Returns whether it did.
+    pub async fn remove_if_empty(&self) -> RedisResult<bool> {
+        self.run("remove").await
+    }
+
+    /// Returns for each order whether its entry is known to be on `replicas` replicas.
+    ///
+    /// WAIT covers only what precedes the last write of its own connection. The pipeline therefore
+    /// finds the entries and then writes, which also works for a replay and across a failover.
+    pub async fn replicated(
+        &self,
+        orders: &[Arc<NewOrder>],
+        replicas: u8,
+    ) -> RedisResult<Vec<bool>> {
+        let barrier = format!("flashlock:{{{}}}:barrier", shard(self.gate.activity));
+        let mut pipeline = pipe();
+        pipeline.add_command(super::snapshot::find(&self.index, orders));
+        pipeline.cmd("SET").arg((barrier, "", "PX", 1000)).ignore();
+        pipeline.cmd("WAIT").arg((replicas, REPLICATION_WAIT_MS));
+
+        // WAIT would block the other users of the shared connection.
+        let mut connection = self.gate.redis.take_own();
+        let (entries, copies): (Vec<Option<String>>, u64) =
+            pipeline.query_async(&mut connection).await?;
+        self.gate.redis.give_back(connection);
+
+        let is_replicated = copies >= u64::from(replicas);
+        Ok(entries
+            .iter()
+            .map(|entry| is_replicated && entry.is_some())
+            .collect())
+    }
+
+    async fn run<T: FromRedisValue>(&self, arguments: impl ToRedisArgs) -> RedisResult<T> {
+        SCRIPT
+            .key(&[&self.gate.left, &self.index, &self.stream, &self.state])
+            .arg(arguments)
+            .invoke_async(&mut self.gate.redis.clone())
+            .await
+    }
+
+    fn parse_all(&self, entries: &[RawEntry], now_ms: i64) -> Vec<Hold> {
+        entries
+            .iter()
+            .filter_map(|(_, fields)| self.parse(fields, now_ms))
+            .collect()
+    }
+
+    fn parse(&self, fields: &[String], now_ms: i64) -> Option<Hold> {
+        let [_, purchase, _, hold] = fields else {
+            return None;
+        };
+        self.gate.parse_hold(purchase, hold, now_ms)
+    }
+}
