@@ -21,6 +21,7 @@ mod lock_blackhole;
 mod long_work;
 mod node_hang;
 mod planted;
+mod queue;
 mod redis_down;
 mod redis_empty;
 mod redis_failover;
@@ -40,6 +41,7 @@ use serde::{Deserialize, Serialize};
 
 use self::Expect::{Holds, KeepsOut, Oversells, Survives};
 use self::Profile::{Full, Quick};
+use self::queue::QueueFault;
 use self::strategies::Strategies::{self, Except, Matching, Only};
 use self::strategies::{ALL_GATES, ALL_LOCKS, IN_DATABASE, RENEWED_LOCKS};
 use crate::domain::activity::Guard::{self, Fence, Lease, None as Unguarded};
@@ -87,6 +89,12 @@ const ALL: &[&Fault] = &[
     &clock_step::CLOCK_STEP_SERVICE,
     &db_restart::DB_RESTART,
     &db_slow::DB_SLOW,
+    QueueFault::ConsumerKill.definition(),
+    QueueFault::AckLost.definition(),
+    QueueFault::Duplicate.definition(),
+    QueueFault::AofTail.definition(),
+    QueueFault::Failover.definition(),
+    QueueFault::FailoverWithWait.definition(),
     &planted::RELEASE_BEFORE_COMMIT,
     &planted::READ_BEFORE_LOCK,
     &planted::CONSTANT_TOKEN,

@@ -1,6 +1,8 @@
 //! Metrics for the impact of a fault on a sale.
 
-use crate::harness::bench::journal::Answer::{Booked, Open, Replayed};
+use std::collections::HashSet;
+
+use crate::harness::bench::journal::Answer::{Accepted, Booked, Open, Replayed};
 use crate::harness::bench::journal::{Event, Phase, What};
 use crate::harness::bench::metric::Part::{Count, Mean};
 use crate::harness::bench::metric::{Figure, row};
@@ -27,6 +29,9 @@ pub const IMPACT: &[Figure] = &[
         Count(unanswered(history))
     }),
     row("unsold", "Unsold units", |history| Count(unsold(history))),
+    row("lost_acceptances", "Accepted orders lost", |history| {
+        Count(lost_acceptances(history))
+    }),
 ];
 
 /// Returns the times at which the fault was injected and ended.
@@ -93,6 +98,20 @@ fn unanswered(history: &Seen) -> usize {
         .finals()
         .filter(|(_, call)| call.answer == Open)
         .count()
+}
+
+/// Counts the orders of a fault scenario that received 202 and never reached the database.
+fn lost_acceptances(history: &Seen) -> usize {
+    if history.trial.fault.is_none() || history.stock().is_none() {
+        return 0;
+    }
+    let stored: HashSet<&str> = history.orders().map(|order| order.id).collect();
+    let accepted: HashSet<&str> = history
+        .calls()
+        .filter(|(_, _, call)| call.answer == Accepted)
+        .filter_map(|(_, _, call)| Some(call.order.as_deref()?.split_once('.')?.1))
+        .collect();
+    accepted.difference(&stored).count()
 }
 
 fn unsold(history: &Seen) -> usize {

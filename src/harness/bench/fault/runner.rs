@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::scenario::give_up;
+use super::queue::QueueFault;
+use super::scenario::{Injection, give_up};
 use super::{Cell, FaultPlan};
 use crate::harness::bench::run_directory::{begin, describe};
 use crate::harness::bench::testbed::{Setup, Stage};
@@ -71,7 +72,11 @@ fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
 
         let existing = groups.iter_mut().find(|group| {
             let has_room = !plan.spare || group.jobs.len() < DRY_RUN_CELLS_MAX;
-            group.setup == setup && group.strategy == cell.strategy && has_room
+            // A queue fault starts its own servers.
+            let can_share = QueueFault::of(&cell)
+                .or(QueueFault::of(&group.jobs[0].cell))
+                .is_none();
+            can_share && group.setup == setup && group.strategy == cell.strategy && has_room
         });
         match existing {
             Some(group) => group.jobs.push(job),
@@ -86,6 +91,17 @@ fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
 }
 
 async fn run_group(lab: &Lab, plan: &FaultPlan, group: Group) -> Result<(), LabError> {
+    if let [Job { cell, journal }] = &group.jobs[..]
+        && let Some(fault) = QueueFault::of(cell)
+    {
+        let injection = if plan.spare {
+            Injection::DryRun
+        } else {
+            Injection::Enabled
+        };
+        return fault.run(lab, cell, injection, journal).await;
+    }
+
     let mut testbed = match Stage::open(lab, group.strategy, group.setup).await {
         Ok(testbed) => testbed,
         Err(error) => {

@@ -39,7 +39,7 @@ const RIVALS_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time within which rivals would have bought if nothing excluded them.
 const EXCLUSION_WINDOW: Duration = Duration::from_millis(700);
 /// The timeout of a whole cell.
-const CELL_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const CELL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Selects each recorded stock write as `age in nanoseconds|JSON`.
 const WRITES: &str =
@@ -51,7 +51,7 @@ const RIVAL_PROGRESS: &str = "SELECT CONCAT(COUNT(*), '|', (SELECT COUNT(*) FROM
     FROM orders WHERE activity_id = $1 AND user_id LIKE 'rival%'";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Injection {
+pub(super) enum Injection {
     Enabled,
     /// Skips the fault, to show that a fault without effect is never reported as confirmed.
     DryRun,
@@ -95,7 +95,7 @@ fn lease_ms(cell: &Cell) -> u64 {
 }
 
 /// Returns the cell's trial and a journal that starts with the cell's expectations.
-fn begin(cell: &Cell) -> (Trial, Journal) {
+pub(super) fn begin(cell: &Cell) -> (Trial, Journal) {
     let is_lock = cell.spec().is_some_and(|spec| spec.family == Family::Lock);
     let trial = Trial {
         strategy: cell.strategy.to_string(),
@@ -139,7 +139,7 @@ fn begin(cell: &Cell) -> (Trial, Journal) {
     (trial, journal)
 }
 
-fn record_failure(cell: &Cell, journal: &Journal, why: &str) {
+pub(super) fn record_failure(cell: &Cell, journal: &Journal, why: &str) {
     crate::service::logging::print_notice(format_args!("{}: {why}", cell.name()));
     journal.add("stage", What::Fault(format!("could not run: {why}").into()));
 }

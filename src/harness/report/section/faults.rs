@@ -128,13 +128,22 @@ fn verdict_cell(index: usize, row: &Row) -> Cell {
         Expectation::SlowRecovery => Some(text!("faults-slow-recovery")),
         Expectation::WrongResult => Some(text!("faults-wrong-result")),
     };
+    let lost = row
+        .figure("lost_acceptances")
+        .filter(|count| *count > 0.0)
+        .map(|count| text!("faults-lost-acceptances", count = count as usize));
     Cell::Status {
         status: if surprise.is_some() {
             Status::Bad
         } else {
             status_of(verdict)
         },
-        text: Text::list([verdict_label(verdict)].into_iter().chain(surprise)),
+        text: Text::list(
+            [verdict_label(verdict)]
+                .into_iter()
+                .chain(lost)
+                .chain(surprise),
+        ),
         link: row.timeline.as_ref().map(|_| timeline_id(index)),
     }
 }

@@ -163,6 +163,12 @@ scenario-read_before_lock-lease = The lease is valid, but the value was read bef
 
 scenario-constant_token = Fencing rejects the write, because a newer holder exists.
 
+scenario-queue_consumer_kill = Another consumer reclaims the entries and books them.
+scenario-queue_ack_lost = The next consumer finds the orders and only acknowledges them.
+scenario-queue_duplicate = The primary key lets only one consumer book each order.
+scenario-queue_aof_tail = Accepted orders in the tail are lost, and their units are sold again.
+scenario-queue_failover = Unreplicated accepted orders are lost, and their units are sold again.
+scenario-queue_failover_wait = Unreplicated purchases receive 503, so no accepted order is lost.
 scenario-redis_down = Purchases fall back to the database until Redis returns.
 
 scenario-redis_empty = The database's conditional update protects the stock.
@@ -243,6 +249,12 @@ fault-long_pause = Process outlasts its reservation
 fault-long_work = Slow work
 fault-long_work_unrenewed = Slow work without renewal
 fault-node_hang = Redis node hangs
+fault-queue_ack_lost = Consumer is killed after COMMIT
+fault-queue_aof_tail = Queue loses its AOF tail
+fault-queue_consumer_kill = Consumer is killed
+fault-queue_duplicate = Two consumers get the same entries
+fault-queue_failover = Queue fails over to a stale replica
+fault-queue_failover_wait = Queue fails over with WAIT
 fault-read_before_lock = Seeded bug (read before lock), delayed
 fault-redis_down = Redis goes down
 fault-redis_empty = Redis loses all keys
@@ -262,6 +274,8 @@ fault-zk_node_deleted = Lock znode is deleted
 ## Injection points
 
 point-admit = during the reservation
+point-backlog = during a backlog
+point-cluster_backlog = during a backlog on Redis Cluster
 point-book = before the order insert
 point-close = during a cancellation
 point-commit = before COMMIT

@@ -128,6 +128,7 @@ faults-predicted = Predicted
 faults-explanation = Explanation
 faults-throughput = Orders/s during the fault
 faults-recovery = Time to next order (ms)
+faults-lost-acceptances = accepted orders lost: { $count }
 faults-slow-recovery = but slow to recover
 faults-wrong-result = not as predicted
 consequence-safe = Nothing was oversold, and all invariants held.

@@ -163,6 +163,12 @@ scenario-read_before_lock-lease = 租约有效，但写入的值是加锁前读�
 
 scenario-constant_token = 已有更新的持锁者，防护令牌使该写入被拒绝。
 
+scenario-queue_consumer_kill = 另一个消费者认领这些消息并完成落库。
+scenario-queue_ack_lost = 下一个消费者发现订单已存在，只做确认。
+scenario-queue_duplicate = 主键保证每个订单只被一个消费者落库。
+scenario-queue_aof_tail = 末尾已受理的订单丢失，其库存被重新售出。
+scenario-queue_failover = 未复制的已受理订单丢失，其库存被重新售出。
+scenario-queue_failover_wait = 未复制的购买收到 503，因此已受理的订单不会丢失。
 scenario-redis_down = 购买请求降级到数据库，直到 Redis 恢复。
 
 scenario-redis_empty = 数据库的条件更新保护了库存。
@@ -243,6 +249,12 @@ fault-long_pause = 进程长时间暂停
 fault-long_work = 临界区耗时过长
 fault-long_work_unrenewed = 耗时过长且不续期
 fault-node_hang = Redis 节点无响应
+fault-queue_ack_lost = 消费者在 COMMIT 后被终止
+fault-queue_aof_tail = 队列丢失 AOF 末尾
+fault-queue_consumer_kill = 消费者被终止
+fault-queue_duplicate = 两个消费者收到相同的消息
+fault-queue_failover = 队列切换到落后的副本
+fault-queue_failover_wait = 启用 WAIT 时队列故障切换
 fault-read_before_lock = 植入缺陷：先读后加锁
 fault-redis_down = Redis 宕机
 fault-redis_empty = Redis 数据全部丢失
@@ -262,6 +274,8 @@ fault-zk_node_deleted = 锁节点被删除
 ## Injection points
 
 point-admit = 预扣时
+point-backlog = 积压期间
+point-cluster_backlog = Redis Cluster 积压期间
 point-book = 插入订单前
 point-close = 取消订单时
 point-commit = COMMIT 前

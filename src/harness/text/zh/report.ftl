@@ -128,6 +128,7 @@ faults-predicted = 预期
 faults-explanation = 说明
 faults-throughput = 故障期间单/秒
 faults-recovery = 距下一单的毫秒数
+faults-lost-acceptances = 丢失 { $count } 个已受理订单
 faults-slow-recovery = 但恢复过慢
 faults-wrong-result = 不符合预期
 consequence-safe = 没有超卖，所有不变量均成立。
