@@ -21,6 +21,7 @@ mod limit;
 mod link;
 mod logging;
 mod migration;
+mod operations;
 mod queue;
 mod sale;
 mod server_defaults;

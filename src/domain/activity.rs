@@ -13,7 +13,7 @@ pub use super::id::{Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, Feature, StrategyKind};
 
-/// The settings of a flash sale. Only `closes_at` and the stock can change after creation.
+/// The settings of a flash sale. Only its times and its stock can change after creation.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Activity {
@@ -60,7 +60,7 @@ pub struct Activity {
 #[serde(deny_unknown_fields)]
 pub struct SkuStock {
     pub sku: Sku,
-    /// The total number of units, including those already sold.
+    /// The total number of units, including those already sold. Removals can lower it to 0.
     #[schema(minimum = 1, maximum = 100_000_000)]
     pub stock: i64,
 }

@@ -53,12 +53,15 @@ macro_rules! name {
 }
 
 name!(
-    /// A stock keeping unit.
-    #[schema(value_type = String, min_length = 1, max_length = 64, pattern = "^[A-Za-z0-9_.:@-]+$")]
+    /// A stock keeping unit: 1 to 64 bytes of UTF-8, without control characters or surrounding
+    /// whitespace. SKUs are compared byte by byte.
+    #[schema(value_type = String, min_length = 1, max_length = 64,
+        pattern = r"^[^\s\x00-\x1F\x7F-\x9F]([^\x00-\x1F\x7F-\x9F]*[^\s\x00-\x1F\x7F-\x9F])?$")]
     Sku,
-    "1 to 64 letters, digits and any of -_.:@",
+    "1 to 64 bytes, no control characters and no surrounding whitespace",
     |text| (1..=64).contains(&text.len())
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:@".contains(c))
+        && !text.chars().any(char::is_control)
+        && text.trim() == text
 );
 name!(
     /// The caller's id for a buyer: 1 to 128 bytes of UTF-8, without control characters.

@@ -59,7 +59,24 @@ pub enum Change<'a> {
     Close(&'a [Order], CloseReason),
     /// Adjusts a SKU's stock count without an order.
     Correct(&'a Correction),
+    /// Applies corrections to distinct SKUs, in ascending order of SKU: all of them or none.
+    CorrectAll(&'a [Correction]),
+    /// Closes the order if it is paid, and makes its payment a due refund.
+    Refund(&'a Order, RefundedUnits),
 }
+
+/// What happens to the units of a refunded order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RefundedUnits {
+    /// They are for sale again.
+    Restock,
+    /// They are removed from the total stock.
+    WriteOff,
+}
+
+/// The `reason` of an order that was closed by a refund.
+pub(crate) const REFUND_REASON: &str = "refund";
 
 #[derive(Debug, Clone, Copy, strum::Display)]
 #[strum(serialize_all = "lowercase")]
@@ -97,6 +114,23 @@ pub enum CorrectionKind {
     Stock,
     /// The stock count in Redis did not match the database.
     Gate,
+    /// An operator has removed units, or has refunded an order without restocking.
+    Removed,
+}
+
+impl Correction {
+    /// Returns the change to the SKU's total stock. Reconciliation only repairs a count, and so
+    /// has none.
+    pub(crate) fn total_effect(&self) -> i64 {
+        match self.kind {
+            CorrectionKind::Added | CorrectionKind::Removed => self.difference(),
+            CorrectionKind::Stock | CorrectionKind::Gate => 0,
+        }
+    }
+
+    pub(crate) fn difference(&self) -> i64 {
+        self.became - self.was.unwrap_or_default()
+    }
 }
 
 impl NewOrder {

@@ -13,9 +13,9 @@ pub enum OrderState {
     Accepted,
     /// Written to the database, with its units deducted.
     PendingPayment,
-    /// Paid, and therefore final.
+    /// Paid. Only a refund can close it.
     Paid,
-    /// Cancelled or expired. Its units are for sale again.
+    /// Cancelled, expired or refunded. It no longer holds units.
     Closed,
     /// Accepted with 202, and then refused by the database.
     Rejected,
@@ -28,6 +28,7 @@ pub(crate) enum Transition {
     Reject,
     Pay,
     Close,
+    Refund,
 }
 
 impl OrderState {
@@ -46,6 +47,7 @@ impl Transition {
         match self {
             Self::Book | Self::Reject => OrderState::Accepted,
             Self::Pay | Self::Close => OrderState::PendingPayment,
+            Self::Refund => OrderState::Paid,
         }
     }
 
@@ -54,7 +56,7 @@ impl Transition {
             Self::Book => OrderState::PendingPayment,
             Self::Reject => OrderState::Rejected,
             Self::Pay => OrderState::Paid,
-            Self::Close => OrderState::Closed,
+            Self::Close | Self::Refund => OrderState::Closed,
         }
     }
 

@@ -18,6 +18,7 @@ mod purchase;
 mod queues;
 mod reads;
 mod reconcile;
+mod refund;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicUsize;

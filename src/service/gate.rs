@@ -5,6 +5,7 @@
 //! overselling.
 
 mod connection;
+pub(crate) mod field;
 mod queue;
 mod reconcile;
 mod restock;
@@ -97,7 +98,7 @@ pub struct Gate {
     pub activity: Uuid,
     pub redis: Redis,
     /// The key of the counts. `SKU` maps to its unreserved units, and `SKU#` to a version that
-    /// increases whenever the count is raised or set.
+    /// increases whenever the count is raised or set. A SKU that ends with `#` is followed by a tab.
     pub left: String,
     /// The key of the reservations. A purchase id maps to the admission time in milliseconds, a
     /// space, and a [`record`].

@@ -10,6 +10,7 @@ mod dead_letter;
 mod deprecated;
 mod extract;
 mod health;
+mod ledger;
 mod metrics;
 mod openapi;
 mod order;
@@ -81,6 +82,8 @@ fn operator_routes() -> Routes {
         .routes(routes!(activity::read_reconciliation))
         .routes(routes!(activity::reconcile))
         .routes(routes!(order::list_by_activity))
+        .routes(routes!(ledger::read))
+        .routes(routes!(payment::refund))
         .routes(routes!(dead_letter::list))
         .routes(routes!(dead_letter::replay))
         .routes(routes!(payment::list_refunds))

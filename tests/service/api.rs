@@ -22,6 +22,7 @@ const OPERATIONS: &[&str] = &[
     "get /v1/activities/{id} read-activity",
     "patch /v1/activities/{id} change-activity",
     "post /v1/activities/{id}/close close-activity",
+    "get /v1/activities/{id}/ledger read-ledger",
     "post /v1/activities/{id}/open open-activity",
     "get /v1/activities/{id}/orders list-orders-of-activity",
     "post /v1/activities/{id}/orders purchase",
@@ -35,6 +36,7 @@ const OPERATIONS: &[&str] = &[
     "get /v1/orders/{id} read-order",
     "post /v1/orders/{id}/cancel cancel-order",
     "post /v1/orders/{id}/payments pay-order",
+    "post /v1/orders/{id}/refund refund-order",
     "get /v1/outbox/dead list-dead-letters",
     "post /v1/outbox/dead/{id}/replay replay-dead-letter",
     "get /v1/refunds list-refunds",
@@ -302,6 +304,18 @@ async fn requests_and_responses_match_the_document() {
     // The order is already cancelled, so this payment makes a refund due.
     let payment = json!({"user_id": "ann", "provider": "p", "provider_txn": "1"});
     api.call(&format!("POST /v1/orders/{order}/payments"), "", payment)
+        .await;
+    let paid = text(&api.call(&purchase, "1", buy("dan", 1)).await["id"]);
+    shop.pay(0, &paid, "dan", "2").await;
+    for order in [&order, &paid] {
+        api.call(
+            &format!("POST /v1/orders/{order}/refund"),
+            "",
+            json!({"restock": false}),
+        )
+        .await;
+    }
+    api.call(&format!("GET /v1/activities/{id}/ledger"), "", Value::Null)
         .await;
     let refunds = api.call("GET /v1/refunds", "", Value::Null).await;
     api.call(

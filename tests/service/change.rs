@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::shop::{Answer, DATABASES, Shop, eventually, final_answer, text};
 
-async fn patch(shop: &Shop, activity: &str, key: &str, body: &Value) -> Answer {
+pub async fn patch(shop: &Shop, activity: &str, key: &str, body: &Value) -> Answer {
     let path = &format!("/v1/activities/{activity}");
     final_answer(async |attempt| shop.send(Method::PATCH, attempt, path, key, body).await).await
 }

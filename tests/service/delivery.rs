@@ -289,3 +289,26 @@ async fn each_secret_adds_a_signature_and_a_plain_one_logs_a_warning() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refund_is_announced_after_its_payment() {
+    static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+    let mut setup = Setup::new("sqlite", |post| async move {
+        if post.kind == "order.paid" && !HAS_FAILED.swap(true, Ordering::Relaxed) {
+            StatusCode::INTERNAL_SERVER_ERROR
+        } else {
+            StatusCode::OK
+        }
+    })
+    .await;
+    let order = &setup.buy("u", 1).await[0];
+    setup.shop.pay(0, order, "u0", order).await;
+    super::operations::refund(&setup.shop, 0, order, &Value::Null).await;
+
+    setup.start_relay("secret").await;
+    setup.wait_for_outbox("TRUE", 0).await;
+    assert_eq!(
+        setup.kinds("u0"),
+        ["order.created", "order.paid", "order.paid", "order.closed"]
+    );
+}

@@ -49,6 +49,8 @@ async fn check_round_trips(url: String, context: &str) {
         assert_eq!(shop.rest(activity).await, [10, 2], "{context}");
     }
 
+    super::operations::check_unusual_skus(shop, "redis-lua", "sync").await;
+
     let refunds = pages(shop, "/v1/refunds").await;
     sqlx::raw_sql("START TRANSACTION; UPDATE outbox SET next_at = NULL; COMMIT")
         .execute(&shop.pool)

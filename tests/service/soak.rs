@@ -11,7 +11,9 @@ use rand::{RngExt, SeedableRng};
 use serde_json::json;
 use tokio::time::sleep;
 
+use super::change::patch;
 use super::link::{Break, Link};
+use super::operations::{balance, refund, units};
 use super::shop::{Answer, Shop, eventually, strategies};
 use flashlock::lab::{self, Lab};
 use flashlock::server::redis::{CLUSTER, REDIS};
@@ -69,12 +71,14 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
             json!({"pay_window_s": 3, "units_per_user_max": 1000, "booking": "async"}),
         )
     }));
-    let sales = &join_all(sales.map(async |(strategy, terms)| {
-        (
-            strategy,
-            shop.create(strategy, &[("cup", STOCK), ("tea", STOCK)], terms)
-                .await,
-        )
+    let sales = &join_all(sales.map(async |(strategy, mut terms)| {
+        terms["opens_at"] = json!("2999-01-01T00:00:00Z");
+        let activity = shop
+            .create(strategy, &[("C#", STOCK), ("绿茶", STOCK + 1)], terms)
+            .await;
+        let open = json!({"opens_at": jiff::Timestamp::now(), "remove": [units("绿茶", 1)]});
+        assert_eq!(patch(shop, &activity, "open", &open).await.status, 200);
+        (strategy, activity)
     }))
     .await;
 
@@ -90,7 +94,7 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
                     activity,
                     user,
                     "1",
-                    ["cup tea=2", "tea=2 cup", "tea", "cup"][n / 7 % 4],
+                    ["C# 绿茶=2", "绿茶=2 C#", "绿茶", "C#"][n / 7 % 4],
                 )
                 .await;
             if order.status >= 300 {
@@ -99,8 +103,8 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
             }
             // A third pays, a third cancels, a third forgets it.
             let id = order.id();
-            let then = match n % 3 {
-                0 => shop.pay(buyer, &id, user, &id).await,
+            let then = match n / sales.len() % 3 {
+                0 => pay_and_maybe_refund(shop, n / sales.len(), activity, user, &id).await,
                 1 => shop.cancel(buyer, &id, user).await,
                 _ => Answer::default(),
             };
@@ -164,19 +168,21 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
     })
     .await;
     for (strategy, activity) in sales {
-        let left = shop.rest(activity).await;
+        let left = balance(shop, activity).await;
         let units = "SELECT CAST(COALESCE(SUM(CASE kind WHEN 'DEDUCT' THEN quantity ELSE -quantity END), 0) AS BIGINT) \
                      FROM stock_ledger JOIN orders ON id = order_id WHERE activity_id";
+        let total = "SELECT CAST(SUM(total) AS BIGINT) FROM activity_sku WHERE activity_id";
+        let total = shop.number(&format!("{total} = '{activity}'")).await;
         let sold = shop.number(&format!("{units} = '{activity}'")).await;
         assert_eq!(
-            2 * STOCK - sold,
+            total - sold,
             left.iter().sum::<i64>(),
             "{strategy}: what was taken and what came back"
         );
         // What is left can be sold, to the last unit.
-        let rest = format!("cup={} tea={}", left[0], left[1])
-            .replace("cup=0 ", "")
-            .replace(" tea=0", "");
+        let rest = format!("C#={} 绿茶={}", left[0], left[1])
+            .replace("C#=0 ", "")
+            .replace(" 绿茶=0", "");
         if left.iter().sum::<i64>() > 0 {
             let last = shop.buy(0, activity, "last", "1", &rest).await;
             assert!(last.status < 300, "{strategy}: {last:?}");
@@ -206,4 +212,29 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
         0,
         "orders whose last change was not announced"
     );
+}
+
+/// Refunds half of the paid orders. Half of those are written off, and the stock is then changed.
+async fn pay_and_maybe_refund(
+    shop: &Shop,
+    n: usize,
+    activity: &str,
+    user: &str,
+    order: &str,
+) -> Answer {
+    let paid = shop.pay(n, order, user, order).await;
+    if paid != "200 APPLIED" || n % 4 >= 2 {
+        return paid;
+    }
+
+    let restocks = n % 4 == 1;
+    let refunded = refund(shop, n / 4, order, &json!({"restock": restocks})).await;
+    assert_eq!(refunded, "200 CLOSED");
+    if !restocks {
+        let add = json!({"add": [units("C#", 1), units("绿茶", 2)]});
+        assert_eq!(patch(shop, activity, order, &add).await.status, 200);
+        let removal = patch(shop, activity, user, &json!({"remove": [units("绿茶", 1)]})).await;
+        assert!([200, 400].contains(&removal.status), "{removal:?}");
+    }
+    refunded
 }

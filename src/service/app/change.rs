@@ -1,4 +1,4 @@
-//! Changes to a running activity: more stock, and a new closing time.
+//! Changes to an activity's stock and times.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +7,30 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::App;
+use super::open_sale::OpenSale;
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Correction, CorrectionKind};
-use crate::service::store::{ChangeKey, ChangeProgress, Stock};
+use crate::service::store::{ChangeKey, ChangeProgress, NewTimes, Stock};
 
 const CONFLICTS_MAX: u32 = 5;
 
 #[derive(Debug)]
 pub(crate) struct ChangeRequest {
-    pub add: BTreeMap<Sku, i64>,
-    pub closes_at: Option<Timestamp>,
+    /// The units to add to each SKU. A negative number removes units.
+    pub units: BTreeMap<Sku, i64>,
+    pub times: NewTimes,
+}
+
+impl ChangeRequest {
+    /// Returns the text whose hash is stored with the idempotency key. It must stay the same for
+    /// every request that an earlier release accepted.
+    fn canonical_form(&self) -> String {
+        let closes_at = self.times.closes_at.map(Timestamp::as_millisecond);
+        let mut parts = vec![json!(self.units), json!(closes_at)];
+        parts.extend(self.times.opens_at.map(|at| json!(at.as_millisecond())));
+        json!(parts).to_string()
+    }
 }
 
 impl App {
@@ -29,15 +42,11 @@ impl App {
         request: &ChangeRequest,
         key: &str,
     ) -> Result<(), Refusal> {
-        let body = json!([
-            request.add,
-            request.closes_at.map(Timestamp::as_millisecond)
-        ])
-        .to_string();
+        let units = &request.units;
         let change = ChangeKey {
             activity: id,
             id: Uuid::new_v5(&id, key.as_bytes()),
-            fingerprint: Uuid::new_v5(&id, body.as_bytes()),
+            fingerprint: Uuid::new_v5(&id, request.canonical_form().as_bytes()),
         };
 
         // These reads come first: if the change then proves to be new, no concurrent replay has
@@ -49,28 +58,19 @@ impl App {
             ChangeProgress::Started => {}
             ChangeProgress::New if added.is_empty() => {
                 check_request(request, &stock)?;
+                check_unpromised(&*self.sale(id).await?, units, &stock).await?;
                 self.store.start_change(change).await?;
             }
             // Release 222d87d recorded only the added stock under a key.
-            ChangeProgress::New => return self.add_stock(id, &request.add, key).await,
+            ChangeProgress::New => return self.add_stock(id, units, key).await,
         }
 
         let steps = async {
-            self.add_stock(id, &request.add, key).await?;
-            // By the time of a retry, the requested closing time may have passed.
-            check_closes_at(request, &stock)?;
-            self.store.finish_change(change, request.closes_at).await
+            self.add_stock(id, units, key).await?;
+            self.finish_change(change, request.times).await
         };
         match steps.await {
-            Ok(true) => {
-                if request.closes_at.is_some() {
-                    self.refresh_gate(&*self.sale(id).await?).await;
-                }
-                Ok(())
-            }
-            Ok(false) => Err(Refusal::ActivityEnded {
-                closes_at: stock.closes_at,
-            }),
+            Ok(()) => Ok(()),
             // These errors state that nothing was done, but an earlier step may have been
             // committed.
             Err(Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }) => {
@@ -80,8 +80,20 @@ impl App {
         }
     }
 
-    /// Adds units to a running activity, once per key and SKU. All additions are validated before
-    /// the first is made.
+    /// Moves the times, and marks the change as applied.
+    async fn finish_change(&self, change: ChangeKey, times: NewTimes) -> Result<(), Refusal> {
+        if !self.store.finish_change(change, times).await? {
+            check_times(times, &self.store.stock(change.activity).await?)?;
+            return Err(Refusal::Conflict);
+        }
+        if !times.is_empty() {
+            self.refresh_gate(&*self.sale(change.activity).await?).await;
+        }
+        Ok(())
+    }
+
+    /// Adds units to an activity that has not ended, once per key and SKU. A negative number
+    /// removes available units. Either all SKUs change or none does.
     pub async fn add_stock(
         &self,
         id: Uuid,
@@ -99,24 +111,27 @@ impl App {
                 }
             }
 
-            check_additions(&remaining, &stock)?;
-            let Some((sku, units)) = remaining.pop_first() else {
+            if remaining.is_empty() {
                 self.refresh_gate(&sale).await;
                 return Ok(());
-            };
-            check_not_ended(&stock)?;
+            }
+            check_units(&remaining, &stock)?;
+            check_unpromised(&sale, &remaining, &stock).await?;
 
-            let available = stock.left_of(&sku);
-            let addition = Correction {
+            let adjustments = remaining.into_iter().map(|(sku, units)| Correction {
                 id: addition_id(id, &sku, key),
-                kind: CorrectionKind::Added,
+                kind: if units < 0 {
+                    CorrectionKind::Removed
+                } else {
+                    CorrectionKind::Added
+                },
+                was: Some(stock.left_of(&sku)),
+                became: stock.left_of(&sku) + units,
                 sku,
-                was: Some(available),
-                became: available + units,
                 live_orders: None,
                 at: stock.now,
-            };
-            match self.apply_correction(id, addition).await {
+            });
+            match self.apply_corrections(id, adjustments.collect()).await {
                 Err(Refusal::Conflict) => conflicts += 1,
                 applied => applied?,
             }
@@ -125,19 +140,19 @@ impl App {
     }
 
     /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
-    pub(super) async fn apply_correction(
+    pub(super) async fn apply_corrections(
         &self,
         id: Uuid,
-        correction: Correction,
+        corrections: Vec<Correction>,
     ) -> Result<(), Refusal> {
         let sale = self.sale(id).await?;
         let task = self
             .tasks
-            .spawn(async move { sale.apply(&Change::Correct(&correction)).await });
+            .spawn(async move { sale.apply(&Change::CorrectAll(&corrections)).await });
         task.await.unwrap_or(Err(Refusal::OutcomeUnknown)).map(drop)
     }
 
-    /// Returns the units that have been added to each SKU under this idempotency key.
+    /// Returns the units that have been added to or removed from each SKU under this idempotency key.
     async fn added_with_key(
         &self,
         id: Uuid,
@@ -150,11 +165,14 @@ impl App {
             .map(|sku| addition_id(id, sku, key))
             .collect();
         let corrections = self.store.corrections_made(&ids).await?;
-        let additions = corrections
-            .into_iter()
-            .filter(|correction| correction.kind == CorrectionKind::Added);
+        let additions = corrections.into_iter().filter(|correction| {
+            matches!(
+                correction.kind,
+                CorrectionKind::Added | CorrectionKind::Removed
+            )
+        });
         Ok(additions
-            .map(|added| (added.sku, added.became - added.was.unwrap_or_default()))
+            .map(|added| (added.sku.clone(), added.total_effect()))
             .collect())
     }
 }
@@ -164,38 +182,80 @@ fn addition_id(activity: Uuid, sku: &Sku, key: &str) -> Uuid {
 }
 
 fn check_request(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> {
-    check_additions(&request.add, stock)?;
-    if request.closes_at.is_some() || !request.add.is_empty() {
-        check_not_ended(stock)?;
+    if !request.units.is_empty() {
+        check_units(&request.units, stock)?;
     }
-    check_closes_at(request, stock)
+    if !request.times.is_empty() {
+        check_times(request.times, stock)?;
+    }
+    Ok(())
 }
 
-fn check_closes_at(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> {
-    match request.closes_at {
-        Some(closes_at) if closes_at <= stock.now => Err(Refusal::invalid(
+fn check_times(times: NewTimes, stock: &Stock) -> Result<(), Refusal> {
+    check_not_ended(stock)?;
+    if times.opens_at.is_some() && stock.opens_at <= stock.now {
+        return Err(Refusal::invalid(
+            "opens_at cannot change after the opening; to suspend the sale, use POST \
+             /v1/activities/{id}/pause",
+        ));
+    }
+
+    let opens_at = times.opens_at.unwrap_or(stock.opens_at).as_millisecond();
+    let closes_at = times.closes_at.unwrap_or(stock.closes_at).as_millisecond();
+    if closes_at <= stock.now.as_millisecond() {
+        return Err(Refusal::invalid(
             "closes_at must be in the future; to end the sale now, use POST \
              /v1/activities/{id}/close",
-        )),
-        Some(closes_at) if closes_at.as_millisecond() <= stock.opens_at.as_millisecond() => {
-            Err(Refusal::invalid("closes_at must be after opens_at"))
-        }
-        Some(_) | None => Ok(()),
+        ));
     }
+    if closes_at <= opens_at {
+        return Err(Refusal::invalid("closes_at must be after opens_at"));
+    }
+    Ok(())
 }
 
-fn check_additions(units: &BTreeMap<Sku, i64>, stock: &Stock) -> Result<(), Refusal> {
-    for (sku, units) in units {
-        let Some(current) = stock.skus.get(sku) else {
-            return Err(Refusal::invalid(format!(
-                "add: this activity does not sell {sku}"
-            )));
+fn check_units(units: &BTreeMap<Sku, i64>, stock: &Stock) -> Result<(), Refusal> {
+    for (sku, &units) in units {
+        let field = if units < 0 { "remove" } else { "add" };
+        let problem = match stock.skus.get(sku) {
+            None => format!("this activity does not sell {sku}"),
+            Some(current) if current.left.saturating_add(units) < 0 => {
+                format!("{sku} has only {} unsold units", current.left)
+            }
+            Some(current) if units > 0 && !is_units(current.total.saturating_add(units)) => {
+                format!("the total stock of {sku} must not exceed 100,000,000")
+            }
+            Some(_) => continue,
         };
-        if !is_units(current.total.saturating_add(*units)) {
-            return Err(Refusal::invalid(format!(
-                "add: the total stock of {sku} must not exceed 100,000,000"
-            )));
-        }
+        return Err(Refusal::invalid(format!("{field}: {problem}")));
+    }
+    check_not_ended(stock)
+}
+
+/// Refuses to remove units that a queue has promised, or could promise in the meantime.
+async fn check_unpromised(
+    sale: &OpenSale,
+    units: &BTreeMap<Sku, i64>,
+    stock: &Stock,
+) -> Result<(), Refusal> {
+    let removes = units.values().any(|units| *units < 0);
+    let Some(backlog) = sale.backlog().filter(|_| removes) else {
+        return Ok(());
+    };
+    if stock.check_open().is_ok() {
+        return Err(Refusal::invalid(
+            "remove: an activity with async booking must be paused or not yet open",
+        ));
+    }
+
+    // The pause may not have reached Redis.
+    let gate = &backlog.queue.gate;
+    gate.shut().await?;
+    if !gate.picture().await?.holds.is_empty() {
+        return Err(Refusal::invalid(
+            "remove: accepted orders wait to be booked; resume the activity until its backlog is \
+             empty, and then pause it again",
+        ));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use redis::{RedisResult, Script};
 
-use super::{Gate, log_failure};
+use super::{Gate, field, log_failure};
 use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
 
@@ -52,7 +52,7 @@ impl Gate {
         call.key(&self.left).key(&self.holds).key(&self.buyers);
         call.arg(updates.len());
         for update in updates {
-            call.arg(update.sku.as_ref())
+            call.arg(&*field::count(&update.sku))
                 .arg(number_or_empty(update.expected_count))
                 .arg(number_or_empty(update.expected_version))
                 .arg(update.new_count);
@@ -62,7 +62,7 @@ impl Gate {
                 .arg(order.user.as_ref())
                 .arg(order.lines.len());
             for line in &order.lines {
-                call.arg(line.sku.as_ref()).arg(line.quantity);
+                call.arg(&*field::count(&line.sku)).arg(line.quantity);
             }
         }
 

@@ -7,13 +7,10 @@ use jiff::Timestamp;
 use redis::{Cmd, RedisResult, Value, cmd, from_redis_value_ref, pipe};
 use serde::Serialize;
 
-use super::{Gate, QUEUE_INDEX, QUEUE_STATE, key};
+use super::{Gate, QUEUE_INDEX, QUEUE_STATE, field, key};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, OrderId};
-
-/// Appended to a SKU, this names the version field of its count. No SKU contains it.
-const VERSION_SUFFIX: char = '#';
 
 /// A reservation: an order that Redis has admitted and that is not known to be in the database.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
@@ -43,17 +40,16 @@ impl Snapshot {
     pub(crate) fn counts(&self) -> BTreeMap<String, i64> {
         self.left
             .iter()
-            .filter(|(field, _)| !field.ends_with(VERSION_SUFFIX))
-            .map(|(sku, units)| (sku.clone(), *units))
+            .filter_map(|(name, units)| Some((field::sku(name)?.into(), *units)))
             .collect()
     }
 
     pub(super) fn count(&self, sku: &Sku) -> Option<i64> {
-        self.left.get(sku.as_ref()).copied()
+        self.left.get(&*field::count(sku)).copied()
     }
 
     pub(super) fn version(&self, sku: &Sku) -> Option<i64> {
-        self.left.get(&format!("{sku}{VERSION_SUFFIX}")).copied()
+        self.left.get(&field::version(sku)).copied()
     }
 }
 

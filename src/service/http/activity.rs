@@ -17,6 +17,7 @@ use crate::domain::activity::{Activity, ActivityState, Phase, Sku, is_units};
 use crate::domain::error::{ProblemType, Refusal};
 use crate::service::app::{ActivitySnapshot, App, ChangeRequest, Reconciliation};
 use crate::service::legacy;
+use crate::service::store::NewTimes;
 
 /// An activity with its current state and stock.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
@@ -159,15 +160,22 @@ pub(super) async fn list(
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ActivityChange {
+    /// Allowed only before the opening. A time in the past opens the activity immediately.
+    opens_at: Option<Timestamp>,
     /// Must be in the future, and after `opens_at`.
     closes_at: Option<Timestamp>,
     /// Each of the activity's SKUs may appear once. Its total stock must not exceed 100,000,000.
     #[schema(max_items = 100)]
     #[serde(default)]
     add: Vec<AddedStock>,
+    /// Unsold units to withdraw, of SKUs that are not in `add`. An activity with async booking must
+    /// be paused or not yet open, and have no backlog.
+    #[schema(max_items = 100)]
+    #[serde(default)]
+    remove: Vec<AddedStock>,
 }
 
-/// Units to add to the stock of one SKU.
+/// Units to add to or remove from the stock of one SKU.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AddedStock {
@@ -178,7 +186,7 @@ struct AddedStock {
 
 /// Change an activity
 ///
-/// Moves the closing time, adds stock, or both. Each idempotency key takes effect once.
+/// Moves its times, and adds or removes stock. Each idempotency key takes effect once.
 #[utoipa::path(
     patch,
     path = "/v1/activities/{id}",
@@ -199,21 +207,22 @@ pub(super) async fn change(
     Body(change): Body<ActivityChange>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
     let key = IdempotencyKey::require(&headers)?;
-    let units: BTreeMap<Sku, i64> = change
-        .add
-        .iter()
-        .map(|added| (added.sku.clone(), added.units))
-        .collect();
-    if units.len() < change.add.len() || !units.values().all(|units| is_units(*units)) {
-        return Err(Refusal::invalid(
-            "add must name each SKU once, with 1 to 100,000,000 units",
-        ));
+    let mut units = BTreeMap::new();
+    for (lines, sign) in [(change.add, 1), (change.remove, -1)] {
+        for line in lines {
+            if !is_units(line.units) || units.insert(line.sku, sign * line.units).is_some() {
+                return Err(Refusal::invalid(
+                    "add and remove must name each SKU once, with 1 to 100,000,000 units",
+                ));
+            }
+        }
     }
 
-    let request = ChangeRequest {
-        add: units,
+    let times = NewTimes {
+        opens_at: change.opens_at,
         closes_at: change.closes_at,
     };
+    let request = ChangeRequest { units, times };
     app.change_activity(id, &request, key).await?;
     read(State(app), Path(id)).await
 }

@@ -57,7 +57,7 @@ fn describe() {
     );
     describe_counter!(
         "flashlock_orders_closed_total",
-        "Unpaid orders closed by cancellation or timeout."
+        "Orders closed by cancellation, timeout or refund."
     );
     describe_histogram!(
         "flashlock_lock_wait_seconds",

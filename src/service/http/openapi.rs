@@ -16,7 +16,7 @@ use utoipa::OpenApi;
 use super::Routes;
 use crate::domain::error::ProblemType;
 use crate::service::auth::Scope;
-use crate::service::store::{DeadLetter, Refund};
+use crate::service::store::{DeadLetter, LedgerEntry, Refund};
 
 /// The errors of every route.
 const COMMON_PROBLEMS: &[ProblemType] = &[
@@ -51,7 +51,7 @@ const BODY_PROBLEMS: &[ProblemType] = &[
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0"),
     ),
     servers((url = "/")),
-    components(schemas(DeadLetter, Refund)),
+    components(schemas(DeadLetter, LedgerEntry, Refund)),
 )]
 struct BaseDocument;
 

@@ -172,7 +172,7 @@ pub(super) async fn list_by_activity(
         .store
         .orders(
             OrdersOf::Activity(activity),
-            decode_cursor(&query)?,
+            query.position(parse_sort_key)?,
             query.limit()?,
         )
         .await?;
@@ -210,7 +210,7 @@ pub(super) async fn list_by_user(
         .store
         .orders(
             OrdersOf::User(&user_id),
-            decode_cursor(&query)?,
+            query.position(parse_sort_key)?,
             query.limit()?,
         )
         .await?;
@@ -224,16 +224,6 @@ fn encode_cursor(order: &Order) -> String {
         order.created_at.as_millisecond(),
         order.id.purchase
     )
-}
-
-/// Returns the sort key of the last order on the previous page, or `None` for the first page.
-fn decode_cursor(query: &PageQuery<String>) -> Result<Option<(Timestamp, Uuid)>, Refusal> {
-    let Some(cursor) = &query.cursor else {
-        return Ok(None);
-    };
-    parse_sort_key(cursor)
-        .map(Some)
-        .ok_or_else(|| Refusal::invalid("cursor must be the `next` field of an earlier page"))
 }
 
 fn parse_sort_key(cursor: &str) -> Option<(Timestamp, Uuid)> {

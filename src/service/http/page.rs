@@ -46,6 +46,17 @@ impl<C> PageQuery<C> {
     }
 }
 
+impl PageQuery<String> {
+    /// Returns the sort key of the last item on the previous page, or `None` for the first page.
+    pub(super) fn position<T>(&self, parse: fn(&str) -> Option<T>) -> Result<Option<T>, Refusal> {
+        let invalid = || Refusal::invalid("cursor must be the `next` field of an earlier page");
+        self.cursor
+            .as_deref()
+            .map(|cursor| parse(cursor).ok_or_else(invalid))
+            .transpose()
+    }
+}
+
 impl<C> IntoParams for PageQuery<C> {
     fn into_params(_location: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
         let cursor = ObjectBuilder::new().schema_type(Type::String);

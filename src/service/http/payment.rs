@@ -6,12 +6,12 @@ use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::extract::{AppState, Body, Path, Query};
+use super::extract::{AppState, Body, OptionalBody, Path, Query};
 use super::order::OfUser;
 use super::page::{Page, PageQuery};
 use crate::domain::activity::UserId;
 use crate::domain::error::{ProblemType, Refusal};
-use crate::domain::order::{Order, OrderId};
+use crate::domain::order::{Order, OrderId, RefundedUnits};
 use crate::service::auth::Scope;
 use crate::service::store::{Payment, PaymentOutcome, Refund};
 
@@ -81,9 +81,46 @@ fn check_text(field: &str, text: &str, bytes_max: usize) -> Result<(), Refusal> 
     Ok(())
 }
 
+/// The options of a refund.
+#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RefundRequest {
+    /// Whether the units are for sale again. If not, they are removed from the total stock.
+    #[schema(default = true)]
+    restock: Option<bool>,
+}
+
+/// Refund an order
+///
+/// Closes a paid order with the reason `refund`, and makes its payment a due refund. Only the first
+/// request has an effect.
+#[utoipa::path(
+    post,
+    path = "/v1/orders/{id}/refund",
+    operation_id = "refund-order",
+    params(("id" = String, Path)),
+    request_body = Option<RefundRequest>,
+    responses((status = 200, description = "The closed order.", body = Order)),
+    extensions(("x-problems" = json!([
+        ProblemType::OrderNotFound,
+        ProblemType::NotAllowedInState,
+    ]))),
+)]
+pub(super) async fn refund(
+    State(app): AppState,
+    Path(id): Path<OrderId>,
+    OptionalBody(request): OptionalBody<RefundRequest>,
+) -> Result<Json<Order>, Refusal> {
+    let units = match request.and_then(|request| request.restock) {
+        Some(false) => RefundedUnits::WriteOff,
+        Some(true) | None => RefundedUnits::Restock,
+    };
+    app.refund(id, units).await.map(Json)
+}
+
 /// List due refunds
 ///
-/// Returns the payments that could not be applied to their orders and must be refunded.
+/// Returns the payments of refunded orders, and those that could not be applied to their orders.
 #[utoipa::path(
     get,
     path = "/v1/refunds",

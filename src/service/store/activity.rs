@@ -201,11 +201,7 @@ impl Store {
 }
 
 impl Tx {
-    pub(super) async fn set_closes_at(
-        &mut self,
-        id: Uuid,
-        closes_at: Timestamp,
-    ) -> Result<bool, Refusal> {
+    async fn set_closes_at(&mut self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
         let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND \
             closes_at > {now}";
         self.update_activity(
@@ -220,7 +216,11 @@ impl Tx {
 
     /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are
     /// already under way.
-    async fn update_activity(&mut self, id: Uuid, update: Statement) -> Result<bool, Refusal> {
+    pub(super) async fn update_activity(
+        &mut self,
+        id: Uuid,
+        update: Statement,
+    ) -> Result<bool, Refusal> {
         if self.execute(update).await? == 0 {
             return Ok(false);
         }

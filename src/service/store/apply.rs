@@ -71,6 +71,8 @@ impl Tx {
             let count = stock.left_of(sku) + delta;
             let is_written = match write {
                 StockWrite::Conditional => self.add_stock(activity.id, sku, delta).await?,
+                // Buyers have taken units that this change would remove.
+                _ if count < 0 => return Err(Refusal::Conflict),
                 StockWrite::Absolute => self.set_stock(activity.id, sku, count).await?,
                 StockWrite::Fenced { nonce: Some(nonce) } => {
                     self.set_stock_claimed(activity.id, sku, count, stock.fence, nonce)

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use uuid::Uuid;
 
-use super::{Store, Workload, parse, time_or_null};
+use super::{Store, Tx, Workload, parse, time_or_null};
 use crate::domain::error::Refusal;
 
 /// Identifies one change request.
@@ -21,6 +21,19 @@ pub(crate) enum ChangeProgress {
     New,
     Started,
     Applied,
+}
+
+/// The new opening and closing times of an activity. `None` keeps a time.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NewTimes {
+    pub opens_at: Option<Timestamp>,
+    pub closes_at: Option<Timestamp>,
+}
+
+impl NewTimes {
+    pub fn is_empty(self) -> bool {
+        self.opens_at.is_none() && self.closes_at.is_none()
+    }
 }
 
 impl Store {
@@ -66,12 +79,12 @@ impl Store {
         }
     }
 
-    /// Marks the change as applied and moves `closes_at` in one transaction, unless a replay has
-    /// already done so. Returns `false` if `closes_at` cannot move because the activity has ended.
+    /// Marks the change as applied and moves the times in one transaction, unless a replay has
+    /// already done so. Returns `false` if the times can no longer move as requested.
     pub(crate) async fn finish_change(
         &self,
         key: ChangeKey,
-        closes_at: Option<Timestamp>,
+        times: NewTimes,
     ) -> Result<bool, Refusal> {
         let mut tx = self.isolated(Workload::Stock(key.activity)).begin().await?;
         let mark = "UPDATE activity_change SET applied_at = {now} WHERE activity_id = ? AND id = \
@@ -82,12 +95,36 @@ impl Store {
             .bind(key.activity.to_string())
             .bind(key.id.to_string());
         if tx.execute(mark).await? == 1
-            && let Some(closes_at) = closes_at
-            && !tx.set_closes_at(key.activity, closes_at).await?
+            && !times.is_empty()
+            && !tx.set_times(key.activity, times).await?
         {
             return Ok(false);
         }
         tx.commit().await?;
         Ok(true)
+    }
+}
+
+impl Tx {
+    /// Returns `false` if a time that would move has passed, or the new period is empty or over.
+    async fn set_times(&mut self, id: Uuid, times: NewTimes) -> Result<bool, Refusal> {
+        let opens_at = times.opens_at.map(Timestamp::as_millisecond);
+        let closes_at = times.closes_at.map(Timestamp::as_millisecond);
+        let is_scheduled = if opens_at.is_some() {
+            "opens_at > {now}"
+        } else {
+            "TRUE"
+        };
+        let update = self.dialect.sql(&format!(
+            "UPDATE activity SET opens_at = COALESCE(?, opens_at), \
+             closes_at = COALESCE(?, closes_at) \
+             WHERE COALESCE(?, opens_at) < COALESCE(?, closes_at) \
+             AND COALESCE(?, closes_at) > {{now}} \
+             AND id = ? AND state <> 'CLOSED' AND closes_at > {{now}} AND {is_scheduled}"
+        ));
+        let update = [opens_at, closes_at, opens_at, closes_at, closes_at]
+            .into_iter()
+            .fold(update, |update, time| update.bind(time));
+        self.update_activity(id, update.bind(id.to_string())).await
     }
 }

@@ -9,11 +9,11 @@ use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::Correction;
 
-const CORRECTION: Decoder<Correction> = Decoder {
+pub(super) const CORRECTION: Decoder<Correction> = Decoder {
     table: "correction",
     decode: decode_correction,
 };
-const COLUMNS: &str = "id, activity_id, sku, kind, was, became, live_orders, created_at";
+pub(super) const COLUMNS: &str = "id, activity_id, sku, kind, was, became, live_orders, created_at";
 const INSERT: &str = "INSERT INTO correction (id, activity_id, sku, kind, was, became, \
     live_orders, created_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
 

@@ -33,7 +33,7 @@ const QUEUE: Queue = Queue {
     filter: "TRUE",
     lease_ms: 30_000,
 };
-/// An order's first event. At most one of `LATER_EVENTS` follows it.
+/// An order's first event. Any of `LATER_EVENTS` follow it, in their order.
 const CREATED: &str = "order.created";
 const LATER_EVENTS: [&str; 2] = [PAID, CLOSED];
 const PAID: &str = "order.paid";
@@ -57,8 +57,8 @@ pub(crate) struct EventClaim {
 pub(crate) struct ClaimedEvent {
     pub event: Event,
     pub rejections: usize,
-    /// The event of the same order that has to be delivered first.
-    predecessor: Option<Uuid>,
+    /// The events of the same order that have to be delivered first, if they exist.
+    predecessors: Vec<Uuid>,
 }
 
 /// An event to deliver. Its id derives from the transition, so receivers can deduplicate.
@@ -105,14 +105,18 @@ impl Store {
         let claimed = self.decode_readable(&EVENT, &rows);
         let predecessors: Vec<Uuid> = claimed
             .iter()
-            .filter_map(|claimed| claimed.predecessor)
+            .flat_map(|claimed| claimed.predecessors.iter().copied())
             .collect();
         let undelivered = self.recheck_times(&predecessors).await?;
 
         let mut events = Vec::new();
         let mut postponed: BTreeMap<i64, Vec<Uuid>> = BTreeMap::new();
         for claimed in claimed {
-            match claimed.predecessor.and_then(|id| undelivered.get(&id)) {
+            match claimed
+                .predecessors
+                .iter()
+                .find_map(|id| undelivered.get(id))
+            {
                 Some(until) => postponed.entry(*until).or_default().push(claimed.event.id),
                 None => events.push(claimed),
             }
@@ -306,9 +310,12 @@ fn decode_letter(row: &AnyRow) -> Result<DeadLetter, sqlx::Error> {
 fn decode_event(row: &AnyRow) -> Result<ClaimedEvent, sqlx::Error> {
     let id = parse(row, "id")?;
     let attempts = row.try_get::<i64, _>("attempts")? + 1;
-    let first_of_order = parse(row, "order_id")
-        .ok()
-        .map(|order| event_id(order, CREATED));
+    let predecessors = parse(row, "order_id").map_or(Vec::new(), |order| {
+        let sequence = [CREATED, PAID]
+            .into_iter()
+            .map(|kind| event_id(order, kind));
+        sequence.take_while(|earlier| *earlier != id).collect()
+    });
     Ok(ClaimedEvent {
         event: Event {
             id,
@@ -319,7 +326,7 @@ fn decode_event(row: &AnyRow) -> Result<ClaimedEvent, sqlx::Error> {
             .try_get::<i64, _>("refusals")?
             .try_into()
             .unwrap_or_default(),
-        predecessor: first_of_order.filter(|first| *first != id),
+        predecessors,
     })
 }
 

@@ -32,7 +32,7 @@ pub struct Payment {
 pub enum PaymentOutcome {
     /// The payment has paid the order.
     Applied,
-    /// The order was not payable, so the payment has to be refunded.
+    /// The payment has to be refunded: its order was not payable, or an operator has refunded it.
     RefundDue,
     /// An operator has recorded the refund.
     Refunded,

@@ -22,6 +22,8 @@ use crate::domain::strategy::StrategyKind;
 pub(crate) const READER_VERSION: i64 = 2;
 /// An older reconciler would not count the queue, and so would offer its units again.
 pub(super) const QUEUE_READER_VERSION: i64 = 2;
+/// Older versions allow only ASCII letters, digits and `-_.:@` in a SKU.
+const ANY_SKU_READER_VERSION: i64 = 2;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -64,9 +66,17 @@ impl Settings {
     /// it. At its default, the setting must be left out of the JSON, so that older processes can
     /// still serve the activity.
     pub(super) fn min_reader_version(&self) -> i64 {
-        match self.booking {
-            Booking::Sync => 1,
-            Booking::Async => QUEUE_READER_VERSION,
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
+        if !self
+            .skus
+            .iter()
+            .all(|stock| stock.sku.as_ref().chars().all(is_plain))
+        {
+            ANY_SKU_READER_VERSION
+        } else if self.booking == Booking::Async {
+            QUEUE_READER_VERSION
+        } else {
+            1
         }
     }
 }

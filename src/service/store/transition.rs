@@ -1,6 +1,7 @@
 //! Writes the transitions of orders that go through a critical section or end a reservation.
 
 use std::collections::{BTreeMap, HashSet};
+use std::slice::from_ref;
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -15,7 +16,8 @@ use super::{
 use crate::domain::activity::{Activity, Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{
-    Change, CloseReason, Correction, CorrectionKind, NewOrder, Order, OrderState, Transition,
+    Change, Correction, CorrectionKind, NewOrder, Order, OrderState, REFUND_REASON, RefundedUnits,
+    Transition,
 };
 
 /// The orders that a transaction has written, and the resulting change to the stock.
@@ -72,7 +74,7 @@ impl Store {
 
 impl Tx {
     /// Writes a change's orders and events, and leaves the stock counts to the strategy. It books
-    /// only the purchases that `stock` can cover, and closes only unpaid orders.
+    /// only the purchases that `stock` can cover, and skips orders that are in the wrong state.
     pub async fn write(
         &mut self,
         activity: &Activity,
@@ -92,12 +94,12 @@ impl Tx {
                 Ok(Written::new(Transition::Book, batch.into_booked(&rows)?))
             }
             Change::Close(orders, reason) => {
-                let orders = self.close_pending(orders, *reason).await?;
-                let closed: Vec<&Order> = orders.iter().flatten().collect();
-                self.insert_events(&closed, None).await?;
-                Ok(Written::new(Transition::Close, orders))
+                self.close(orders, Transition::Close, &reason.to_string())
+                    .await
             }
-            Change::Correct(correction) => self.correct(activity.id, correction).await,
+            Change::Refund(order, units) => self.refund(order, *units, stock).await,
+            Change::Correct(correction) => self.correct(activity.id, from_ref(correction)).await,
+            Change::CorrectAll(corrections) => self.correct(activity.id, corrections).await,
         }
     }
 
@@ -119,17 +121,62 @@ impl Tx {
     async fn correct(
         &mut self,
         activity: Uuid,
-        correction: &Correction,
+        corrections: &[Correction],
     ) -> Result<Written, Refusal> {
-        let delta = correction.became - correction.was.unwrap_or_default();
-        if correction.kind == CorrectionKind::Added {
-            self.add_total(activity, &correction.sku, delta).await?;
+        let mut units = BTreeMap::new();
+        for correction in corrections {
+            if correction.total_effect() != 0 {
+                self.add_total(activity, &correction.sku, correction.total_effect())
+                    .await?;
+            }
+            self.insert_correction(activity, correction).await?;
+            units.insert(correction.sku.clone(), correction.difference());
         }
-        self.insert_correction(activity, correction).await?;
         Ok(Written {
             orders: Vec::new(),
-            units: BTreeMap::from([(correction.sku.clone(), delta)]),
+            units,
         })
+    }
+
+    async fn refund(
+        &mut self,
+        order: &Order,
+        units: RefundedUnits,
+        stock: &Stock,
+    ) -> Result<Written, Refusal> {
+        let mut written = self
+            .close(from_ref(order), Transition::Refund, REFUND_REASON)
+            .await?;
+        let Some(Some(closed)) = written.orders.first() else {
+            return Ok(written);
+        };
+        let make_due =
+            "UPDATE payment SET outcome = 'REFUND_DUE' WHERE order_id = ? AND outcome = 'APPLIED'";
+        self.execute(
+            self.dialect
+                .sql(make_due)
+                .bind(order.id.purchase.to_string()),
+        )
+        .await?;
+
+        // The units are released and removed together. If the total stayed, reconciliation would
+        // put them back on sale.
+        if units == RefundedUnits::WriteOff {
+            for (sku, released) in &mut written.units {
+                let removal = Correction {
+                    id: Uuid::new_v5(&order.id.purchase, sku.as_ref().as_bytes()),
+                    kind: CorrectionKind::Removed,
+                    sku: sku.clone(),
+                    was: Some(stock.left_of(sku) + *released),
+                    became: stock.left_of(sku),
+                    live_orders: None,
+                    at: closed.closed_at.unwrap_or(stock.now),
+                };
+                self.correct(order.activity_id, &[removal]).await?;
+                *released = 0;
+            }
+        }
+        Ok(written)
     }
 
     /// Inserts the orders in `state`, skipping duplicates, and returns the purchase ids of those
@@ -174,22 +221,24 @@ impl Tx {
         rows.iter().map(|row| Ok(parse(row, "id")?)).collect()
     }
 
-    /// Closes and returns those of the orders that are still unpaid.
-    async fn close_pending(
+    /// Closes those of the orders that are in the transition's source state, with their events.
+    async fn close(
         &mut self,
-        pending: &[Order],
-        reason: CloseReason,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
-        let ids: Vec<&Uuid> = pending.iter().map(|order| &order.id.purchase).collect();
+        orders: &[Order],
+        transition: Transition,
+        reason: &str,
+    ) -> Result<Written, Refusal> {
+        let source = transition.source();
+        let ids: Vec<&Uuid> = orders.iter().map(|order| &order.id.purchase).collect();
         let select = self.dialect.sql(&format!(
             "SELECT {COLUMNS}, {{now}} AS now_ms FROM orders WHERE id IN ({}) AND state = \
-             'PENDING_PAYMENT' ORDER BY id {}",
+             '{source}' ORDER BY id {}",
             placeholders(ids.len()),
             self.dialect.for_update("orders")
         ));
         let rows = self.rows(bind_all(select, &ids)).await?;
         let Some(first) = rows.first() else {
-            return Ok(Vec::new());
+            return Ok(Written::new(transition, Vec::new()));
         };
         let now = time(first, "now_ms")?;
         let mut closed = rows
@@ -208,11 +257,15 @@ impl Tx {
         ))
         .await?;
         for order in &mut closed {
-            order.status = Transition::Close.target();
+            order.status = transition.target();
             order.reason = Some(reason.to_string());
             order.closed_at = Some(now);
         }
-        Ok(closed.into_iter().map(Some).collect())
+        self.insert_events(&Vec::from_iter(&closed), None).await?;
+        Ok(Written::new(
+            transition,
+            closed.into_iter().map(Some).collect(),
+        ))
     }
 }
 

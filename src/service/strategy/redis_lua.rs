@@ -6,9 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use redis::{ErrorKind, RedisResult, ServerErrorKind, cmd};
 
-use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
-use crate::service::gate::{Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, record};
+use crate::service::gate::{Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, field, record};
 
 /// Reserves stock with `lua/admit.lua`.
 #[derive(Debug)]
@@ -61,7 +60,7 @@ async fn run_script(
             .arg(record(order))
             .arg(order.lines.len());
         for line in &order.lines {
-            admit.arg(line.sku.as_ref()).arg(line.quantity);
+            admit.arg(&*field::count(&line.sku)).arg(line.quantity);
         }
     }
 
@@ -79,9 +78,7 @@ fn admission(reply: &[String]) -> Admission {
         ["ADMITTED"] => Admission::Admitted,
         ["REPLAY"] => Admission::Replay,
         ["BUYER", purchase] => Admission::Buyer(purchase.parse().unwrap_or_default()),
-        ["SOLD_OUT", sku] => {
-            Sku::try_from(sku.to_string()).map_or(Admission::Unknown, Admission::SoldOut)
-        }
+        ["SOLD_OUT", sku] => field::sku(sku).map_or(Admission::Unknown, Admission::SoldOut),
         ["FULL"] => Admission::Full,
         _ => Admission::Unknown,
     }

@@ -12,7 +12,7 @@ use redis::{Cmd, Pipeline, RedisResult, pipe};
 use crate::domain::activity::{Sku, UserId};
 use crate::domain::order::NewOrder;
 use crate::service::gate::{
-    Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, Redis, Totals, record, time_ms,
+    Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, Redis, Totals, field, record, time_ms,
 };
 
 /// After this many conflicts, the database decides alone.
@@ -145,7 +145,8 @@ async fn attempt(
     }
 
     for (sku, units) in &state.reserved {
-        transaction.hset(&gate.left, sku.as_ref(), state.counts[sku.as_ref()]);
+        let field = field::count(sku);
+        transaction.hset(&gate.left, &*field, state.counts[&*field]);
         if let Some(queue) = target.queue {
             transaction.hincr(&queue.state, Totals::waiting_field(sku), units);
         }
@@ -229,7 +230,7 @@ impl State {
         }
 
         for line in &order.lines {
-            match self.counts.get(line.sku.as_ref()) {
+            match self.counts.get(&*field::count(&line.sku)) {
                 None => return Admission::Unknown,
                 Some(count) if *count < line.quantity => {
                     return Admission::SoldOut(line.sku.clone());
@@ -242,7 +243,10 @@ impl State {
 
     fn reserve(&mut self, order: &NewOrder, target: &Target, transaction: &mut Pipeline) {
         for line in &order.lines {
-            *self.counts.entry(line.sku.to_string()).or_default() -= line.quantity;
+            *self
+                .counts
+                .entry(field::count(&line.sku).into_owned())
+                .or_default() -= line.quantity;
             *self.reserved.entry(line.sku.clone()).or_default() += line.quantity;
         }
 

@@ -108,7 +108,7 @@ impl Simulation {
         let activity: Activity = serde_json::from_value(json!({
             "strategy": strategy,
             "booking": "async",
-            "skus": [{"sku": "cup", "stock": STOCK}, {"sku": "tea", "stock": STOCK}],
+            "skus": [{"sku": "C", "stock": STOCK}, {"sku": "C#", "stock": STOCK}],
             "opens_at": "2000-01-01T00:00:00Z",
             "closes_at": "3000-01-01T00:00:00Z",
         }))
@@ -275,7 +275,7 @@ impl Simulation {
             );
             if !self.has_lost_data {
                 assert_eq!(
-                    redis.counts[sku.as_ref()],
+                    redis.counts[&*gate::field::count(sku)],
                     book.available - units(&unbooked, sku)
                 );
             }

@@ -112,7 +112,7 @@ impl App {
                 live_orders: Some(book.live_orders),
                 at: self.store.now().await?,
             };
-            match self.apply_correction(id, correction).await {
+            match self.apply_corrections(id, vec![correction]).await {
                 Err(Refusal::Conflict) => continue,
                 applied => applied?,
             };

@@ -1,0 +1,246 @@
+//! The stock ledger of an activity. It is derived from the settings, the orders and the
+//! corrections, and so costs a purchase nothing.
+
+use std::cmp::Ordering;
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::Serialize;
+use sqlx::Row;
+use uuid::Uuid;
+
+use super::correction::{self, CORRECTION};
+use super::order::{self, ORDER};
+use super::{Decoder, Store, text};
+use crate::domain::activity::Sku;
+use crate::domain::error::Refusal;
+use crate::domain::order::{Correction, Order, OrderId};
+
+/// One change to the available stock of a SKU.
+#[derive(Debug, Serialize, utoipa::ToSchema)]
+pub(crate) struct LedgerEntry {
+    kind: LedgerKind,
+    sku: Sku,
+    /// The signed effect on the available stock.
+    units: i64,
+    /// Absent for the initial stock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    order_id: Option<OrderId>,
+    /// Why the order was closed, or the `kind` of the adjustment or correction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    #[serde(skip)]
+    pub position: LedgerPosition,
+}
+
+#[derive(Debug, Serialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum LedgerKind {
+    /// The stock with which the activity was created.
+    Initial,
+    /// An order was booked.
+    Deduction,
+    /// An order was closed.
+    Release,
+    /// An operator added or removed units.
+    Adjustment,
+    /// Reconciliation repaired a count. This has no effect on the sum.
+    Correction,
+}
+
+/// The sort key of the ledger. Its text form is the cursor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LedgerPosition {
+    at_ms: i64,
+    source: Source,
+    row: Uuid,
+    line: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
+enum Source {
+    Settings,
+    BookedOrders,
+    ClosedOrders,
+    Corrections,
+}
+
+impl LedgerPosition {
+    const FIRST: Self = Self {
+        at_ms: 0,
+        source: Source::Settings,
+        row: Uuid::nil(),
+        line: 0,
+    };
+
+    pub fn parse(cursor: &str) -> Option<Self> {
+        let [at_ms, source, row, line] = Vec::from_iter(cursor.split('.')).try_into().ok()?;
+        Some(Self {
+            at_ms: at_ms.parse().ok()?,
+            source: Source::from_repr(source.parse().ok()?)?,
+            row: row.parse().ok()?,
+            line: line.parse().ok()?,
+        })
+    }
+
+    /// Returns the id after which `source` continues within this position's millisecond.
+    fn last_finished_row(self, source: Source) -> Uuid {
+        match source.cmp(&self.source) {
+            Ordering::Less => Uuid::max(),
+            // The position's own row may have further lines.
+            Ordering::Equal => Uuid::from_u128(self.row.as_u128().saturating_sub(1)),
+            Ordering::Greater => Uuid::nil(),
+        }
+    }
+}
+
+impl fmt::Display for LedgerPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let source = self.source as usize;
+        write!(f, "{}.{source}.{}.{}", self.at_ms, self.row, self.line)
+    }
+}
+
+/// Reads one page of each source.
+struct PageReader<'a> {
+    store: &'a Store,
+    activity: Uuid,
+    start: LedgerPosition,
+    limit: i64,
+}
+
+impl Store {
+    /// Returns up to `limit` entries that follow `after`, oldest first.
+    pub(crate) async fn ledger(
+        &self,
+        activity: Uuid,
+        after: Option<LedgerPosition>,
+        limit: i64,
+    ) -> Result<Vec<LedgerEntry>, Refusal> {
+        let (settings, _) = self.activity(activity).await?;
+        let initial = settings
+            .skus
+            .into_iter()
+            .enumerate()
+            .map(|(line, stock)| LedgerEntry {
+                kind: LedgerKind::Initial,
+                sku: stock.sku,
+                units: stock.stock,
+                at: None,
+                order_id: None,
+                reason: None,
+                position: LedgerPosition {
+                    line,
+                    ..LedgerPosition::FIRST
+                },
+            });
+        let mut entries: Vec<LedgerEntry> = initial.collect();
+
+        let reader = PageReader {
+            store: self,
+            activity,
+            start: after.unwrap_or(LedgerPosition::FIRST),
+            limit,
+        };
+        // Releases are read first, so that none appears without its deduction.
+        for source in [Source::ClosedOrders, Source::BookedOrders] {
+            for order in reader.read(source, &ORDER, order::COLUMNS).await? {
+                entries.extend(order_entries(source, &order));
+            }
+        }
+        let corrections = reader.read(Source::Corrections, &CORRECTION, correction::COLUMNS);
+        entries.extend(corrections.await?.into_iter().map(correction_entry));
+
+        entries.retain(|entry| Some(entry.position) > after);
+        entries.sort_unstable_by_key(|entry| entry.position);
+        entries.truncate(limit as usize);
+        Ok(entries)
+    }
+}
+
+impl PageReader<'_> {
+    async fn read<T>(
+        &self,
+        source: Source,
+        decoder: &Decoder<T>,
+        columns: &str,
+    ) -> Result<Vec<T>, Refusal> {
+        let (time, filter) = match source {
+            Source::BookedOrders => ("created_at", "state <> 'REJECTED'"),
+            Source::ClosedOrders => ("closed_at", "state = 'CLOSED'"),
+            Source::Settings | Source::Corrections => ("created_at", "TRUE"),
+        };
+        let select = format!(
+            "SELECT {columns} FROM {} WHERE activity_id = ? AND {filter} AND {time} >= ? \
+             AND ({time} > ? OR id > ?) ORDER BY {time}, id LIMIT ?",
+            decoder.table
+        );
+
+        // The first row may belong entirely to the previous page.
+        let page = self.store.read_page(decoder, self.limit + 1, |last_row| {
+            let (at_ms, id) = match last_row {
+                Some(row) => (row.try_get(time)?, text(row, "id")?),
+                None => (
+                    self.start.at_ms,
+                    self.start.last_finished_row(source).to_string(),
+                ),
+            };
+            let select = self
+                .store
+                .dialect
+                .sql(&select)
+                .bind(self.activity.to_string());
+            Ok(select.bind(at_ms).bind(at_ms).bind(id))
+        });
+        page.await
+    }
+}
+
+fn order_entries(source: Source, order: &Order) -> impl Iterator<Item = LedgerEntry> {
+    let closed_at = order.closed_at.filter(|_| source == Source::ClosedOrders);
+    let at = closed_at.unwrap_or(order.created_at);
+    order.lines.iter().enumerate().map(move |(index, line)| {
+        let (kind, units) = match closed_at {
+            Some(_) => (LedgerKind::Release, line.quantity),
+            None => (LedgerKind::Deduction, -line.quantity),
+        };
+        LedgerEntry {
+            kind,
+            sku: line.sku.clone(),
+            units,
+            at: Some(at),
+            order_id: Some(order.id),
+            reason: closed_at.and(order.reason.clone()),
+            position: LedgerPosition {
+                at_ms: at.as_millisecond(),
+                source,
+                row: order.id.purchase,
+                line: index,
+            },
+        }
+    })
+}
+
+fn correction_entry(correction: Correction) -> LedgerEntry {
+    let units = correction.total_effect();
+    LedgerEntry {
+        kind: if units == 0 {
+            LedgerKind::Correction
+        } else {
+            LedgerKind::Adjustment
+        },
+        sku: correction.sku,
+        units,
+        at: Some(correction.at),
+        order_id: None,
+        reason: Some(correction.kind.to_string()),
+        position: LedgerPosition {
+            at_ms: correction.at.as_millisecond(),
+            source: Source::Corrections,
+            row: correction.id,
+            line: 0,
+        },
+    }
+}
