@@ -2,12 +2,12 @@
 -- The operations on an activity's queue other than appending, which admit.lua does. They also run
 -- when Redis is out of memory, because draining the queue frees memory.
 --
--- KEYS 1 counts  2 index  3 stream  4 queue state
+-- KEYS 1 counts  2 index  3 stream  4 state
 -- ARGV The name of an operation below, and then its arguments.
 --
 -- An entry is waiting until it is delivered, and then pending until it is acknowledged, which
 -- deletes it. The pending entries are therefore always the oldest ones in the stream.
-local COUNTS, INDEX, STREAM, STATE = unpack(KEYS)
+local COUNTS, INDEX, STREAM, STATE = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
 local GROUP = 'booking'
 -- In STATE, these prefix a SKU. They count the units of the waiting entries, and of all entries
 -- that were ever delivered.
@@ -28,6 +28,12 @@ local function pending_entries(first)
   return last and call('XRANGE', STREAM, first, last) or {}
 end
 
+-- Entries are returned as one JSON string. Parsing thousands of nested replies would delay the
+-- admissions that share the connection.
+local function encode(entries)
+  return #entries > 0 and cjson.encode(entries) or '[]'
+end
+
 local function add_units(units, entry)
   local record = cjson.decode(string.match(entry[FIELDS][HOLD], ' (.*)'))
   for _, line in ipairs(record[2]) do units[line.sku] = (units[line.sku] or 0) + line.quantity end
@@ -36,13 +42,13 @@ end
 -- Returns up to `count` entries for `consumer`: those that have been pending for `idle_ms`, or
 -- else waiting ones, unless `pending_max` entries are pending.
 function operations.deliver(consumer, count, idle_ms, pending_max)
-  if call('XLEN', STREAM) == 0 then return {} end
+  if call('XLEN', STREAM) == 0 then return encode({}) end
   local pending_count = pending()
   if not pending_count then
     call('XGROUP', 'CREATE', STREAM, GROUP, '0')
   elseif pending_count > 0 then
     local reclaimed = call('XAUTOCLAIM', STREAM, GROUP, consumer, idle_ms, '0', 'COUNT', count)[2]
-    if #reclaimed > 0 or pending_count >= tonumber(pending_max) then return reclaimed end
+    if #reclaimed > 0 or pending_count >= tonumber(pending_max) then return encode(reclaimed) end
   end
 
   local read = call('XREADGROUP', 'GROUP', GROUP, consumer, 'COUNT', count, 'STREAMS', STREAM, '>')
@@ -54,7 +60,7 @@ function operations.deliver(consumer, count, idle_ms, pending_max)
     call('HINCRBY', STATE, WAITING .. sku, -quantity)
     call('HINCRBY', STATE, DELIVERED .. sku, quantity)
   end
-  return entries
+  return encode(entries)
 end
 
 -- Deletes entries, given oldest first as pairs of entry id and purchase id. If Redis has lost data
@@ -88,7 +94,12 @@ function operations.inspect()
     end
   end
   local counts, state = call('HGETALL', COUNTS), call('HGETALL', STATE)
-  return {counts, state, depth, pending_entries('-'), call('TIME')}
+  return {counts, state, depth, encode(pending_entries('-')), call('TIME')}
+end
+
+-- Returns the oldest `count` entries and the time.
+function operations.oldest(count)
+  return {encode(call('XRANGE', STREAM, '-', '+', 'COUNT', count)), call('TIME')}
 end
 
 -- Stores the closing time, unless that would recreate the state of a settled activity.

@@ -124,7 +124,7 @@ async fn a_worker_books_a_backlog_that_reconciliation_counts_without_a_scan() {
             .await;
         let path = format!("/v1/activities/{activity}/reconciliation");
         let report = fixture.shop.post(0, &path, "", &json!(null)).await.body;
-        assert_eq!(report["gate"]["tea"], 100);
+        assert_eq!(report["gate"]["tea"], 100, "{}", report["gate_error"]);
     }
 
     fixture.start_worker().await;

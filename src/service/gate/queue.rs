@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use redis::{Cmd, FromRedisValue, RedisResult, Script, ToRedisArgs, pipe};
+use redis::{Cmd, FromRedisValue, ParsingError, RedisResult, Script, ToRedisArgs, Value, pipe};
 
 use super::{Gate, HOLDS_MAX, Hold, QUEUE_INDEX, QUEUE_STATE, key, shard, time_ms};
 use crate::domain::activity::Sku;
@@ -20,6 +20,18 @@ static SCRIPT: LazyLock<Script> =
 
 /// An entry's id, and its field names and values.
 type RawEntry = (String, Vec<String>);
+
+/// A list of entries, which the script encodes as JSON.
+struct Entries(Vec<RawEntry>);
+
+impl FromRedisValue for Entries {
+    fn from_redis_value(value: Value) -> Result<Self, ParsingError> {
+        let json = Vec::<u8>::from_redis_value(value)?;
+        serde_json::from_str(&String::from_utf8_lossy(&json))
+            .map(Self)
+            .map_err(|error| error.to_string().into())
+    }
+}
 
 /// The keys of one activity's queue. They are in the same hash slot as its gate.
 #[derive(Debug, Clone)]
@@ -94,11 +106,7 @@ impl Queue {
 
     /// Returns the oldest `count` entries.
     pub async fn oldest(&self, count: i64) -> RedisResult<Vec<Hold>> {
-        let (entries, time): (Vec<RawEntry>, _) = pipe()
-            .xrange_count(&self.stream, "-", "+", count)
-            .cmd("TIME")
-            .query_async(&mut self.gate.redis.clone())
-            .await?;
+        let (Entries(entries), time) = self.run(("oldest", count)).await?;
         Ok(self.parse_all(&entries, time_ms(time)))
     }
 
@@ -111,7 +119,7 @@ impl Queue {
         reclaim_after: Duration,
     ) -> RedisResult<Vec<Delivery>> {
         let arguments = (consumer, count, reclaim_after.as_millis() as u64, HOLDS_MAX);
-        let entries: Vec<RawEntry> = self.run(("deliver", arguments)).await?;
+        let Entries(entries) = self.run(("deliver", arguments)).await?;
         let deliveries = entries.into_iter().map(|(entry, fields)| Delivery {
             entry,
             order: self.parse(&fields, 0).map(|hold| Arc::new(hold.order)),
@@ -133,7 +141,7 @@ impl Queue {
     }
 
     pub async fn inspect(&self) -> RedisResult<Inspection> {
-        let (counts, state, depth, pending, time): (_, _, usize, Vec<RawEntry>, _) =
+        let (counts, state, depth, Entries(pending), time): (_, _, usize, _, _) =
             self.run("inspect").await?;
         Ok(Inspection {
             counts,

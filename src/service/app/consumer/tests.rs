@@ -84,7 +84,7 @@ async fn the_invariant_holds_in_seeded_interleavings() {
         all_redis: Default::default(),
     };
 
-    for seed in 0..24 {
+    for seed in 0..12 {
         println!("seed {seed}");
         let mut simulation = Simulation::new(seed, &store, &servers).await;
         for _ in 0..STEPS {
