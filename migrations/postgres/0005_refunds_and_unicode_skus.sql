@@ -1,2 +1,2 @@
 -- A refund finds the payment of its order.
-CREATE INDEX payment_order ON payment (order_id);
+CREATE INDEX IF NOT EXISTS payment_order ON payment (order_id);

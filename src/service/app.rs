@@ -126,8 +126,7 @@ impl App {
         activity.strategy.open(&self.servers)?;
         self.store.create_activity(&activity).await?;
 
-        // Until the gate is loaded, buyers would bypass the queue and take units that it then
-        // promises to others.
+        // An async activity sells only through its gate.
         if activity.booking == Booking::Async
             && let Ok(sale) = self.sale(activity.id).await
         {

@@ -515,7 +515,14 @@ async fn a_gate_is_lowered_while_it_sells() {
     };
     let file = format!("{}/lua/restock.lua", env!("CARGO_MANIFEST_DIR"));
     // It had 9 when it was read, and has 7 now.
-    for (changes, wanted, left) in [("3", 5, 5), ("3", 8, 7), ("2", 5, 7)] {
+    for (changes, wanted, left) in [
+        ("3", 5, 5),
+        ("3", 8, 7),
+        ("2", 5, 7),
+        ("3", -1, 6),
+        ("3", -8, 0),
+        ("2", -1, 7),
+    ] {
         run("HSET sells:left tea 7 tea# 3").await;
         let keys = "sells:left sells:holds sells:buyers";
         run(&format!(

@@ -234,13 +234,12 @@ async fn redis_checks_the_closing_time_by_its_own_clock() {
     let shop = Shop::open_on("sqlite", 1, "--without-jobs", &[lab::option(&redis)]).await;
     redis[0].sh("echo 600 >ahead_s").await.unwrap();
     for strategy in GATES {
-        // The database still sells what Redis no longer admits.
-        for (minutes, expected) in [(5, "201 PENDING_PAYMENT"), (15, "202 ACCEPTED")] {
+        for (minutes, expected) in [(5, "503 busy"), (15, "202 ACCEPTED")] {
             let closes_at = Timestamp::now() + SignedDuration::from_mins(minutes);
             let settings = json!({"booking": "async", "closes_at": closes_at});
             let activity = shop.create(strategy, &[("tea", 9)], settings).await;
             assert_eq!(
-                shop.buy(0, &activity, "ann", "1", "tea").await,
+                shop.click(0, &activity, "ann", "1", "tea").await,
                 expected,
                 "{strategy}"
             );
@@ -326,6 +325,22 @@ async fn a_damaged_queue_blocks_neither_orders_nor_units() {
             fixture.click(&activity, "u0").await.body["status"],
             "PENDING_PAYMENT"
         );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nobody_bypasses_a_redis_that_lacks_its_counts_or_has_missed_a_cancellation() {
+    let fixture = Fixture::start("sqlite", "").await;
+    for strategy in GATES {
+        let activity = &fixture.create(strategy, 20).await;
+        fixture
+            .redis(&format!("DEL {}", key(activity, "left")))
+            .await;
+        fixture
+            .redis(&format!("HSET {} u0 {activity}", key(activity, "buyers")))
+            .await;
+        fixture.fill(activity, 20).await;
+        assert_eq!(fixture.click(activity, "late").await, "409 sold-out");
     }
 }
 

@@ -72,11 +72,16 @@ impl GateClient {
         }
     }
 
-    /// Tries to reserve the order's units. Returns `Unknown` while the gate is unavailable.
-    pub async fn admit(&self, order: &Arc<NewOrder>) -> Admission {
-        self.call(self.admissions.submit(Arc::clone(order)))
-            .await
-            .unwrap_or(Admission::Unknown)
+    /// Tries to reserve the order's units. Returns `None` while the gate is unavailable.
+    pub async fn admit(&self, order: &Arc<NewOrder>) -> Option<Admission> {
+        let admission = async {
+            match self.admissions.submit(Arc::clone(order)).await {
+                // Overload in this process says nothing about Redis.
+                Err(Refusal::Busy) if self.backlog.is_some() => Ok(Admission::Full),
+                result => result,
+            }
+        };
+        self.call(admission).await
     }
 
     /// Returns whether each order has a reservation, or nothing while the gate is unavailable.
@@ -102,7 +107,11 @@ impl GateClient {
         if self.bypass.is_pending() {
             return None;
         }
-        let limit = if self.has_failed.load(Ordering::Relaxed) {
+        let can_bypass = self
+            .backlog
+            .as_ref()
+            .is_none_or(|backlog| !backlog.was_seen());
+        let limit = if can_bypass && self.has_failed.load(Ordering::Relaxed) {
             GATE_TIMEOUT
         } else {
             self.timeout
@@ -120,10 +129,16 @@ impl Admitter {
     async fn admit(self: Arc<Self>, orders: Vec<Arc<NewOrder>>) -> Result<Vec<Admission>, Refusal> {
         let started = Instant::now();
         for _ in 0..RECONCILIATIONS_MAX {
-            if let Some(admissions) = self.try_admit(&orders).await? {
-                return Ok(admissions);
+            match self.try_admit(&orders).await? {
+                None => self.reconcile_shard().await?,
+                // An async activity cannot sell without its counts, so it does not wait for the job.
+                Some(admissions) if self.backlog.is_some() && are_unknown(&admissions) => {
+                    if !gate::reconcile_one(&self.store, &self.gate).await?.sells {
+                        break;
+                    }
+                }
+                Some(admissions) => return Ok(admissions),
             }
-            self.reconcile_shard().await?;
             // After the timeout, the callers are already buying from the database.
             if started.elapsed() >= self.timeout {
                 break;
@@ -161,4 +176,10 @@ impl Admitter {
             .collect();
         gate::reconcile_shard(&self.store, &shard).await.map(drop)
     }
+}
+
+fn are_unknown(admissions: &[Admission]) -> bool {
+    admissions
+        .iter()
+        .all(|admission| *admission == Admission::Unknown)
 }

@@ -96,7 +96,11 @@ impl Precheck {
     /// proceeds even without stock: if it were refused here, it could still be booked once units
     /// are returned. Likewise, a queued purchase outlasts a pause and the closing time.
     pub async fn check_on_arrival(&self, order: &Arc<NewOrder>) -> Verdict {
-        let finding = self.find(order).await?;
+        let mut finding = self.find(order).await?;
+        // A concurrent duplicate may have been queued between the read of Redis and the closing.
+        if self.backlog.is_some() && matches!(finding.verdict, Err(Refusal::ActivityEnded { .. })) {
+            finding = self.find(order).await?;
+        }
         let may_be_booked_later = match finding.verdict {
             Err(Refusal::SoldOut { .. }) => true,
             Err(Refusal::ActivityEnded { .. } | Refusal::ActivityPaused) => self.backlog.is_some(),
@@ -150,6 +154,12 @@ impl Reader {
         purchases: &[Arc<NewOrder>],
         stock: &Stock,
     ) -> Result<Vec<Order>, Refusal> {
+        // The index cannot catch up while a backlog drains, and trying would slow the consumers.
+        let backlog = self.gate.as_ref().and_then(|gate| gate.backlog.as_ref());
+        if backlog.is_some_and(|backlog| backlog.was_seen()) {
+            return self.store.orders_of(self.activity, purchases).await;
+        }
+
         let mut buyers = self.buyers.lock().await;
         let unavailable: Vec<&Sku> = purchases
             .iter()

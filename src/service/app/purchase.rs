@@ -108,7 +108,10 @@ impl OpenSale {
             .transpose()?;
         let admission = match &self.gate_client {
             Some(gate) => gate.admit(&order).await,
-            None => Admission::Unknown,
+            None => None,
+        };
+        let Some(admission) = admission else {
+            return self.bypass_gate(order).await;
         };
 
         match admission {
@@ -117,6 +120,8 @@ impl OpenSale {
                 self.accept(&order, accepted).await
             }
             Admission::Admitted => self.book(order, Reservation::Held).await,
+            // Redis is about to promise these units, so a bypass would get accepted orders rejected.
+            Admission::Unknown if self.is_async() => self.replay_or(&order, Refusal::Busy).await,
             Admission::Unknown => self.bypass_gate(order).await,
             Admission::Full => Err(Refusal::Busy),
             Admission::Replay => self.replay(order).await,
@@ -153,13 +158,16 @@ impl OpenSale {
         match &self.gate_client {
             Some(gate) if gate.has_backlog().await? => {
                 // The purchase itself may be in the backlog, so its outcome is unknown.
-                let original = self.precheck.check_on_arrival(&order).await?;
-                original
-                    .map(Outcome::Replayed)
-                    .ok_or(Refusal::OutcomeUnknown)
+                self.replay_or(&order, Refusal::OutcomeUnknown).await
             }
             _ => self.book(order, Reservation::Unconfirmed).await,
         }
+    }
+
+    /// Returns the database's verdict on a purchase that cannot proceed now, or else `refusal`.
+    async fn replay_or(&self, order: &Arc<NewOrder>, refusal: Refusal) -> Result<Outcome, Refusal> {
+        let original = self.precheck.check_on_arrival(order).await?;
+        original.map(Outcome::Replayed).ok_or(refusal)
     }
 
     /// Handles a purchase that Redis has seen before. Redis is read before the database, so that an
@@ -179,8 +187,22 @@ impl OpenSale {
     /// Handles a purchase by a user for whom Redis has recorded a different, `earlier` one.
     async fn buy_again(&self, order: Arc<NewOrder>, earlier: OrderId) -> Result<Outcome, Refusal> {
         let is_reserved = self.accepted(earlier).await?.is_some();
-        if !(is_reserved && self.is_async()) {
+        let Some(backlog) = self.backlog() else {
             return self.buy_from_database(order).await;
+        };
+        if !is_reserved {
+            if let Some(original) = self.precheck.check(&order).await? {
+                return Ok(Outcome::Replayed(original));
+            }
+            // Redis has missed the end of the earlier order. Reconciliation returns its units, and
+            // the buyer's retry is admitted.
+            let ended = NewOrder {
+                id: earlier,
+                user: order.user.clone(),
+                lines: Vec::new(),
+            };
+            backlog.queue.gate.ended(&[ended]).await;
+            return Err(Refusal::Busy);
         }
 
         // After a data loss in Redis, only the database knows whether this is a replay.

@@ -12,10 +12,10 @@ use futures::future::join_all;
 use redis::{cmd, pipe};
 use uuid::Uuid;
 
-use super::restock::{self, CountUpdate, UpdateResult};
+use super::restock::{self, CountUpdate, NewCount, UpdateResult};
 use super::snapshot::{self, Contents, Hold, Snapshot};
 use super::{Gate, Queue, Totals, is_out_of_memory, shard};
-use crate::domain::activity::Sku;
+use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind, NewOrder};
 use crate::service::store::{GateView, READER_VERSION, Store};
@@ -77,6 +77,19 @@ impl Reading {
             reading.totals = Some(queue.totals);
         }
         Ok(reading)
+    }
+
+    /// Only a queue's totals prove that an excess is not caused by admissions after this reading.
+    /// It can therefore be removed even during a spike, when the count keeps changing.
+    fn correction(&self, sku: &Sku, expected: i64) -> NewCount {
+        match self
+            .snapshot
+            .count(sku)
+            .map(|count| count.saturating_sub(expected))
+        {
+            Some(excess) if self.totals.is_some() && is_units(excess) => NewCount::LowerBy(excess),
+            _ => NewCount::Exactly(expected),
+        }
     }
 
     /// Returns the purchases that have to be looked up in the database.
@@ -218,11 +231,11 @@ impl Gate {
         // them again.
         let updates: Vec<CountUpdate> = counts
             .into_iter()
-            .map(|(sku, new_count)| CountUpdate {
+            .map(|(sku, units)| CountUpdate {
                 expected_count: redis.count(&sku),
                 expected_version: redis.version(&sku),
+                new_count: reading.correction(&sku, units),
                 sku,
-                new_count,
             })
             .collect();
         let results = self.restock(&updates, &ended).await?;
@@ -230,13 +243,14 @@ impl Gate {
         for (update, result) in updates.into_iter().zip(results) {
             match result {
                 UpdateResult::Skipped => reconciled.is_right = false,
-                UpdateResult::Applied { previous } if previous == Some(update.new_count) => {}
+                UpdateResult::Applied { previous }
+                    if previous == Some(update.new_count.applied_to(previous)) => {}
                 UpdateResult::Applied { previous } => reconciled.corrections.push(Correction {
                     id: Uuid::now_v7(),
                     kind: CorrectionKind::Gate,
                     sku: update.sku,
                     was: previous,
-                    became: update.new_count,
+                    became: update.new_count.applied_to(previous),
                     live_orders: None,
                     at: database.now,
                 }),

@@ -19,7 +19,23 @@ pub(super) struct CountUpdate {
     pub sku: Sku,
     pub expected_count: Option<i64>,
     pub expected_version: Option<i64>,
-    pub new_count: i64,
+    pub new_count: NewCount,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum NewCount {
+    Exactly(i64),
+    /// This keeps the reservations that were made since the count was read.
+    LowerBy(i64),
+}
+
+impl NewCount {
+    pub fn applied_to(self, previous: Option<i64>) -> i64 {
+        match self {
+            Self::Exactly(count) => count,
+            Self::LowerBy(excess) => (previous.unwrap_or_default() - excess).max(0),
+        }
+    }
 }
 
 pub(super) enum UpdateResult {
@@ -55,7 +71,10 @@ impl Gate {
             call.arg(&*field::count(&update.sku))
                 .arg(number_or_empty(update.expected_count))
                 .arg(number_or_empty(update.expected_version))
-                .arg(update.new_count);
+                .arg(match update.new_count {
+                    NewCount::Exactly(count) => count,
+                    NewCount::LowerBy(excess) => -excess,
+                });
         }
         for order in ended {
             call.arg(order.id.purchase.to_string())
