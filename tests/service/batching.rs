@@ -122,6 +122,11 @@ async fn duplicates_deduct_nothing_and_leave_their_batch_intact() {
                 "{context}"
             );
 
+            for duplicate in ["ann 1 tea", "ann 2 cup"] {
+                let booked = batches.book(strategy, &[duplicate]).await.unwrap();
+                assert_eq!(booked, [false], "{context}");
+            }
+
             let mixed = [
                 "NULL 1 tea tea",
                 "ann 1 tea",
@@ -167,7 +172,11 @@ async fn every_user_may_send_twice() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sku_that_runs_short_during_a_booking_aborts_all_of_it() {
     let shop = &Shop::open("postgres", 1, "--without-jobs").await;
-    for purchases in [["ann 1 tea", "bob 1 tea"], ["ann 1 cup", "bob 1 tea tea"]] {
+    for purchases in [
+        vec!["ann 1 tea tea"],
+        vec!["ann 1 tea", "bob 1 tea"],
+        vec!["ann 1 cup", "bob 1 tea tea"],
+    ] {
         let activity = &shop
             .create(CONDITIONAL, &[("cup", 9), ("tea", 9)], json!({}))
             .await;

@@ -37,7 +37,7 @@ const IS_BOOKED: &str = "(purchase IN (SELECT id FROM booked)) IS TRUE";
 const SELLS: &str = "sells_until > CASE WHEN $17 THEN 0 ELSE {now} END";
 /// The purchase ids of the new orders, or NULL if all were new.
 const BOOKED_IDS: &str =
-    "(SELECT COALESCE(string_agg(id, ' '), '') FROM booked HAVING COUNT(*) < $4) AS booked_ids";
+    "(SELECT COALESCE(string_agg(id, ' '), '') FROM booked HAVING COUNT(*) < $4)";
 
 /// The orders that the stock covers, before they are written.
 pub(super) struct BookingBatch<'a> {
@@ -53,7 +53,7 @@ pub(super) struct BookingBatch<'a> {
 struct Variant {
     write: Discriminant<StockWrite>,
     commit: Commit,
-    skus: Skus,
+    shape: Shape,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, EnumIter)]
@@ -64,9 +64,12 @@ pub(super) enum Commit {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, EnumIter)]
-enum Skus {
-    One,
-    Several,
+enum Shape {
+    /// One order with one line. Each list is then a plain value, which makes the statement much
+    /// cheaper to start, and to recheck after a wait for the stock row.
+    OneLine,
+    OneSku,
+    SeveralSkus,
 }
 
 impl<'a> BookingBatch<'a> {
@@ -123,8 +126,18 @@ impl<'a> BookingBatch<'a> {
 
     /// Returns the statement that writes orders and events, and leaves the stock to the caller.
     pub fn insert_statement(&self) -> Statement {
-        static INSERT: Template = Template::new(|_| format!("{} SELECT {BOOKED_IDS}", inserts()));
-        self.bind_orders(INSERT.sql(Dialect::Postgres))
+        fn sql(shape: Shape) -> String {
+            format!("{} SELECT {BOOKED_IDS} AS booked_ids", shape.inserts())
+        }
+        static ONE: Template = Template::new(|_| sql(Shape::OneLine));
+        static MANY: Template = Template::new(|_| sql(Shape::SeveralSkus));
+
+        let insert = if self.orders.iter().flatten().count() == 1 {
+            &ONE
+        } else {
+            &MANY
+        };
+        self.bind_orders(insert.sql(Dialect::Postgres))
     }
 
     /// Returns the statement that writes orders, events and stock.
@@ -140,16 +153,18 @@ impl<'a> BookingBatch<'a> {
         let lines = || orders().flat_map(|order| &order.lines);
         let purchases = orders().flat_map(|order| order.lines.iter().map(|_| order.id.purchase));
         let first_sku = lines().next().map(|line| &line.sku);
-        let skus = if lines().all(|line| Some(&line.sku) == first_sku) {
-            Skus::One
+        let shape = if lines().count() == 1 {
+            Shape::OneLine
+        } else if lines().all(|line| Some(&line.sku) == first_sku) {
+            Shape::OneSku
         } else {
-            Skus::Several
+            Shape::SeveralSkus
         };
 
         let variant = Variant {
             write: discriminant(&write),
             commit,
-            skus,
+            shape,
         };
         let nonce = match write {
             StockWrite::Fenced { nonce } => nonce,
@@ -210,11 +225,11 @@ impl Variant {
         let mut all = HashMap::new();
         for write in StockWrite::iter() {
             for commit in Commit::iter() {
-                for skus in Skus::iter() {
+                for shape in Shape::iter() {
                     let variant = Self {
                         write: discriminant(&write),
                         commit,
-                        skus,
+                        shape,
                     };
                     all.insert(variant, Dialect::Postgres.render(&variant.sql(write)));
                 }
@@ -225,7 +240,7 @@ impl Variant {
 
     /// A `WHERE` clause could only skip a stock row, and would leave the orders inserted. A failed
     /// condition therefore makes the count negative, so that `CHECK (available >= 0)` aborts the
-    /// whole statement. Counting the events makes their insert run before any stock row is locked.
+    /// whole statement.
     fn sql(self, write: StockWrite) -> String {
         // No idle transaction timeout stops a process that pauses just before an autocommit
         // statement, so the statement checks its own age.
@@ -241,14 +256,6 @@ impl Variant {
                 format!("(fence_generation, fence, fence_nonce) = ($14, $15, $16) AND {is_recent}"),
             ),
         };
-        // An UPDATE locks its rows in no particular order, which could deadlock.
-        let lock_in_order = match self.skus {
-            Skus::One => "",
-            Skus::Several => {
-                "AND (SELECT COUNT(*) FROM (SELECT 1 FROM activity_sku WHERE activity_id = $1 \
-                 AND sku IN (SELECT sku FROM sold) ORDER BY sku FOR UPDATE) AS locked) > 0"
-            }
-        };
         let commit = match self.commit {
             Commit::Auto => AUTOCOMMIT,
             Commit::Explicit => "",
@@ -256,38 +263,76 @@ impl Variant {
 
         // `pg_stat_activity` shows only the start of a long statement, so that names the tables.
         format!(
-            "/* orders, outbox, activity_sku */ {inserts}, sold AS (
-               SELECT sku, SUM(quantity::int) AS units, MIN(was::bigint) AS was
-               FROM {lines} AS line (purchase, sku, quantity, was)
-               WHERE {IS_BOOKED} AND (SELECT COUNT(*) FROM events) > 0 GROUP BY sku
-             )
+            "/* orders, outbox, activity_sku */ {inserts}, sold AS ({sold})
              {WRITE_STOCK} UPDATE activity_sku s SET version = version + 1,
                available = CASE WHEN {condition} AND {SELLS} THEN {count} ELSE -1 END
              FROM sold WHERE s.activity_id = $1 AND s.sku = sold.sku {lock_in_order}
-             RETURNING {BOOKED_IDS} {commit}",
-            inserts = inserts(),
-            lines = unnest(&[10, 11, 12, 13]),
+             RETURNING {booked_ids} AS booked_ids {commit}",
+            inserts = self.shape.inserts(),
+            sold = self.shape.sold(),
+            lock_in_order = self.shape.lock_in_order(),
+            booked_ids = if self.shape == Shape::OneLine {
+                "$5"
+            } else {
+                BOOKED_IDS
+            },
         )
     }
 }
 
-/// Returns the `WITH` clause that inserts the new orders and their events.
-fn inserts() -> String {
-    format!(
-        "{INSERT_ORDERS} WITH booked AS (
-           INSERT INTO orders
-             (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)
-           SELECT purchase, $1, buyer, buyer, '{state}', cart, $2, $3, $3
-           FROM {orders} AS r (purchase, buyer, cart) ON CONFLICT DO NOTHING RETURNING id
-         ), events AS (
-           INSERT INTO outbox (id, order_id, payload, next_at)
-           SELECT event, $1 || '.' || purchase, payload, $2
-           FROM {events} AS r (purchase, event, payload) WHERE {IS_BOOKED} RETURNING 1
-         )",
-        state = Transition::Book.target(),
-        orders = unnest(&[5, 6, 7]),
-        events = unnest(&[5, 8, 9]),
-    )
+impl Shape {
+    /// Returns the `WITH` clause that inserts the new orders and their events.
+    fn inserts(self) -> String {
+        let (orders, events, only_booked) = match self {
+            Self::OneLine => (
+                "(SELECT $5, $6, $7)".to_string(),
+                "(SELECT id, $8, $9 FROM booked)".to_string(),
+                "TRUE",
+            ),
+            Self::OneSku | Self::SeveralSkus => (unnest(&[5, 6, 7]), unnest(&[5, 8, 9]), IS_BOOKED),
+        };
+        format!(
+            "{INSERT_ORDERS} WITH booked AS (
+               INSERT INTO orders
+                 (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)
+               SELECT purchase, $1, buyer, buyer, '{state}', cart, $2, $3, $3
+               FROM {orders} AS r (purchase, buyer, cart) ON CONFLICT DO NOTHING RETURNING id
+             ), events AS (
+               INSERT INTO outbox (id, order_id, payload, next_at)
+               SELECT event, $1 || '.' || purchase, payload, $2
+               FROM {events} AS r (purchase, event, payload) WHERE {only_booked} RETURNING 1
+             )",
+            state = Transition::Book.target(),
+        )
+    }
+
+    /// Returns the query for the units of the new orders, by SKU. It reads `events`, so that they
+    /// are inserted before any stock row is locked.
+    fn sold(self) -> String {
+        match self {
+            Self::OneLine => "SELECT $11 AS sku, $12::int AS units, $13::bigint AS was \
+                              WHERE EXISTS (SELECT 1 FROM events)"
+                .to_string(),
+            Self::OneSku | Self::SeveralSkus => format!(
+                "SELECT sku, SUM(quantity::int) AS units, MIN(was::bigint) AS was
+                 FROM {} AS line (purchase, sku, quantity, was)
+                 WHERE {IS_BOOKED} AND (SELECT COUNT(*) FROM events) > 0 GROUP BY sku",
+                unnest(&[10, 11, 12, 13])
+            ),
+        }
+    }
+
+    /// Returns a condition that locks the stock rows in order of SKU. An UPDATE alone locks them in
+    /// no particular order, which could deadlock.
+    fn lock_in_order(self) -> &'static str {
+        match self {
+            Self::OneLine | Self::OneSku => "",
+            Self::SeveralSkus => {
+                "AND (SELECT COUNT(*) FROM (SELECT 1 FROM activity_sku WHERE activity_id = $1 \
+                 AND sku IN (SELECT sku FROM sold) ORDER BY sku FOR UPDATE) AS locked) > 0"
+            }
+        }
+    }
 }
 
 /// Returns a table expression with one column for each of these [`list`] parameters.
