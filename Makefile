@@ -5,16 +5,21 @@ CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
 RELEASED ?= 222d87d
+# The run directories behind docs/results.
+COMPARE_RUN ?= run/results/compare
+FAULTS_RUN ?= run/results/faults
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
-.PHONY: servers test-topologies
+.PHONY: servers test-topologies release results results-compare results-faults results-publish test-page
 
 help:
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=refuse, book, grow or locks)'
+	@echo 'make results   Regenerate docs/results (its parts: results-compare, results-faults, results-publish)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, refuse, book, grow, locks or backlog)'
 	@echo 'make peers     Fetch the Python, Node and Java lock libraries for "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
+	@echo 'make test-page Test the HTML report in Chromium (ARGS=DIR tests the report of that run)'
 	@echo 'make test-topologies'
 	@echo '               Test MySQL, Galera, RabbitMQ and other production set-ups'
 	@echo 'make semver    Check the public Rust API against the last release'
@@ -30,9 +35,33 @@ deps:
 servers:
 	@bash compose/deps.sh --servers || echo 'Continuing with the servers that are installed.' >&2
 
-compare faults: servers
+release:
 	$(CARGO) build --release --locked
+
+compare faults: servers release
 	./target/release/flashlock $@ $(ARGS)
+
+# The parts run one after another even with -j, because each needs the whole machine.
+results:
+	$(MAKE) results-compare
+	$(MAKE) results-faults
+	$(MAKE) results-publish
+
+# A run replaces the previous one only in the default directory.
+results-compare: servers release
+	$(RM) -r $(filter run/results/compare,$(COMPARE_RUN))
+	./target/release/flashlock compare --profile standard --out $(COMPARE_RUN) $(ARGS)
+
+results-faults: servers release
+	$(RM) -r $(filter run/results/faults,$(FAULTS_RUN))
+	./target/release/flashlock faults --profile full --out $(FAULTS_RUN) $(ARGS)
+
+results-publish: release
+	bash docs/results/publish.sh target/release/flashlock $(COMPARE_RUN) $(FAULTS_RUN)
+
+test-page: release
+	npm install --silent --no-save --prefix target/page playwright-core@1
+	NODE_PATH=target/page/node_modules node tests/compare/page.cjs target/release/flashlock $(ARGS)
 
 bench: deps
 	$(CARGO) bench --locked --bench speed -- $(ARGS)
@@ -44,8 +73,7 @@ peers:
 	[ -e /usr/share/java/curator-recipes.jar ] || \
 		apt-get install --yes --quiet --no-install-recommends libcurator-recipes-java default-jdk-headless
 
-lab: deps
-	$(CARGO) build --release --locked
+lab: deps release
 	./target/release/flashlock lab $(ARGS)
 
 # Compiling with Clippy lints and builds in one pass.

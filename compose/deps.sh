@@ -52,6 +52,7 @@ missing() {
     has etcd || echo etcd-server
     has curl || echo curl
     [ "$servers_only" = no ] || return 0
+    has jq || echo jq
     has wrk || echo wrk
     has promtool || echo prometheus
     has haproxy || echo haproxy

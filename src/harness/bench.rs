@@ -27,6 +27,12 @@ pub mod shop;
 pub mod stage;
 pub mod stats;
 
+mod installed;
 mod metric;
+mod progress;
 mod run_directory;
 mod testbed;
+
+pub(crate) use self::run_directory::{
+    DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION,
+};

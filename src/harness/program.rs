@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
 
 /// Declares that the current executable is the `flashlock` program, whatever its file name.
-#[allow(dead_code)]
 pub(crate) fn register() {
     IS_REGISTERED.store(true, Ordering::Relaxed);
 }

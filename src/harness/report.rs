@@ -19,8 +19,8 @@ pub use self::check::check;
 use self::document::{CHARTS_DIRECTORY, Document};
 use self::export::{csv, html, json, markdown, svg, terminal};
 pub use self::limit::Limit;
-use crate::harness::run::file_error;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
+use crate::harness::run::{file_error, load_without_slices};
 pub use crate::harness::text::Language;
 use crate::harness::text::text;
 
@@ -106,16 +106,23 @@ pub fn compare(
     limits: &[Limit],
     options: &Options,
 ) -> io::Result<Outcome> {
-    let run = load(dir)?;
-    let baseline = baseline.map(load).transpose()?;
+    let baseline_dir = baseline;
+    let mut run = load(dir)?;
+    let mut baseline = baseline_dir.map(load).transpose()?;
+    let mut outcome = run.outcome;
 
-    if let Some(baseline) = &baseline {
+    if let Some((baseline, baseline_dir)) = baseline.as_mut().zip(baseline_dir) {
         baseline::ensure_comparable(&run, baseline).map_err(io::Error::other)?;
+        // Slices give higher rates than sell-out trials, so both sides must use the same kind.
+        if run.has_slices() != baseline.has_slices() {
+            run = load_without_slices(dir)?;
+            *baseline = load_without_slices(baseline_dir)?;
+            println!("{}\n", text!("baseline-no-slices").render(options.lang));
+        }
         let section = baseline::section(&run, baseline);
         println!("{}", terminal::section(&section, options.lang));
     }
 
-    let mut outcome = run.outcome;
     for limit in limits {
         let breaches = limit
             .breaches(&run, baseline.as_ref())

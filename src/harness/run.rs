@@ -2,12 +2,14 @@
 //!
 //! A *configuration* is a strategy with a guard, a booking mode and a batch size. A *trial* is one
 //! sale with one configuration and one load. A *block* runs every trial once, in random order, and
-//! a [`Row`] aggregates a trial's repetitions across blocks.
+//! a [`Row`] aggregates a trial's repetitions across blocks. Throughput comes from *slices*, short
+//! timed trials that belong to the row of their configuration's sell-out trials.
 
 mod coverage;
 mod fault;
 mod files;
 mod label;
+mod metrics;
 mod outcome;
 mod row;
 mod significance;
@@ -23,6 +25,7 @@ use serde_json::Value as Json;
 
 pub(crate) use self::fault::{Expectation, FaultVerdict};
 pub(crate) use self::files::{StoredJournal, file_error};
+pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
 pub use self::outcome::Outcome;
 pub use self::row::Row;
 pub(crate) use self::row::{NO_OVERSELLING, Point, TYPICAL_LOAD_PERCENT};
@@ -31,12 +34,10 @@ pub(crate) use self::stall::Stall;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
 use crate::domain::activity::{Booking, Guard};
+pub(crate) use crate::harness::bench::DURABILITY_FIELD;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::plan::Database;
 use crate::harness::server::{Durability, Facts};
-
-/// The field of `environment.json` that holds a server's durability class.
-pub(crate) const DURABILITY_FIELD: &str = "an answer survives";
 
 /// The checked and aggregated results of one `compare` or `faults` command.
 #[derive(Debug)]
@@ -49,7 +50,8 @@ pub struct Run {
     pub environment: BTreeMap<String, Facts>,
     /// The sell-out trials of every configuration, including the control and the A/A run.
     pub results: Vec<Row>,
-    /// The capacity ramps, the trials at a fraction of capacity, and the order expiry trials.
+    /// The capacity ramps, the trials at a fraction of capacity, and the whole-flow and order
+    /// expiry trials.
     pub loads: Vec<Row>,
     /// The trials of the parameter sweep (`--vary`).
     pub curves: Vec<Row>,
@@ -61,7 +63,18 @@ pub struct Run {
 ///
 /// Fails if a journal, `plan.json` or `environment.json` cannot be read.
 pub fn load(dir: &Path) -> io::Result<Run> {
-    let rows = Row::aggregate(&StoredJournal::read_all(dir)?);
+    assemble(dir, Row::read_all(dir, |_| true)?)
+}
+
+/// Like [`load`], but takes every metric from the sell-out trials.
+pub(crate) fn load_without_slices(dir: &Path) -> io::Result<Run> {
+    assemble(
+        dir,
+        Row::read_all(dir, |journal| !journal.trial.is_slice())?,
+    )
+}
+
+fn assemble(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
     let mut run = Run {
         outcome: Outcome::of(&rows),
         plan: files::read_json(&dir.join("plan.json"))?,
@@ -77,7 +90,10 @@ pub fn load(dir: &Path) -> io::Result<Run> {
             run.faults.push(row);
         } else if row.trial.varied.is_some() {
             run.curves.push(row);
-        } else if row.trial.lasts_ms.is_some() || row.trial.pay_window_s.is_some() {
+        } else if row.trial.lasts_ms.is_some()
+            || row.trial.pay_window_s.is_some()
+            || row.trial.is_whole_flow
+        {
             run.loads.push(row);
         } else {
             run.results.push(row);
@@ -195,12 +211,9 @@ impl Run {
         }
     }
 
-    /// Returns the factor by which noise alone may change throughput, in either direction: the
-    /// farther end of the A/A confidence interval.
-    pub(crate) fn noise_factor(&self) -> Option<f64> {
-        let (_, ratio) = self.band()?;
-        let [low, high] = ratio.interval?;
-        Some(high.max(1.0 / low))
+    /// Returns whether slices measured the throughput.
+    pub(crate) fn has_slices(&self) -> bool {
+        self.results.iter().any(|row| row.slices > 0)
     }
 
     /// Returns every row except the fault scenarios.

@@ -1,6 +1,7 @@
 //! End-to-end tests of the harness commands on real servers: their output and exit codes.
 
 mod recorded;
+mod stages;
 mod synthetic;
 
 use std::path::Path;
@@ -18,10 +19,11 @@ struct Finished {
 }
 
 fn flashlock(arguments: &[&str]) -> Finished {
-    let process = Command::new(env!("CARGO_BIN_EXE_flashlock"))
-        .args(arguments)
-        .output()
-        .unwrap();
+    finish(Command::new(env!("CARGO_BIN_EXE_flashlock")).args(arguments))
+}
+
+fn finish(command: &mut Command) -> Finished {
+    let process = command.output().unwrap();
     Finished {
         code: process.status.code(),
         output: String::from_utf8_lossy(&[process.stdout, process.stderr].concat()).into(),
@@ -98,6 +100,13 @@ fn only_the_control_and_unguarded_locks_oversell() {
             "{row}"
         );
     }
+    let queued = results
+        .iter()
+        .find(|row| row["booking"] == "async")
+        .unwrap();
+    let rate = |name: &str| queued["figures"][name]["value"].as_f64().unwrap();
+    assert_eq!(queued["slices"], 1);
+    assert!(rate("accepted_per_s") > 0.0 && rate("cpu_us") > 0.0);
     for file in ["report.md", "report.html", "plan.json", "environment.json"] {
         assert!(out.path().join(file).exists(), "{file}");
     }
@@ -135,7 +144,7 @@ fn only_the_control_and_unguarded_locks_oversell() {
 fn a_parameter_sweep_runs_on_sqlite() {
     let out = tempfile::tempdir().unwrap();
     let run = "compare --database sqlite --strategies db-version --vary crowd=1,8 \
-        --blocks 1 --stock 20 --out";
+        --batch-max 1 --blocks 1 --stock 20 --out";
     let run: Vec<_> = run.split(' ').chain(out.path().to_str()).collect();
     let Finished { code, output } = flashlock(&run);
     assert_eq!(code, Some(0), "{output}");

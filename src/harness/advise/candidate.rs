@@ -14,6 +14,9 @@ use crate::harness::text::{Text, by_id, text};
 const WAIT_MAX_S: f64 = 5.0;
 /// The assumed round-trip time between two availability zones of one region.
 const CROSS_ZONE_RTT_MS: f64 = 1.0;
+/// The largest share of the concurrent clients that a fair configuration lets later buyers
+/// overtake. It is not zero, because each service process has a queue of its own.
+const OVERTAKEN_SHARE_MAX: f64 = 0.1;
 /// The faults that keep one server down while sales continue without it.
 const FAILOVER_FAULTS: [&str; 3] = ["redis_down", "redlock_minority", "zk_leader_kill"];
 
@@ -60,7 +63,9 @@ impl Candidate<'_, '_> {
             .survived_faults(self.row)
             .filter_map(Row::fault_label)
             .collect();
-        if !survived.is_empty() {
+        if survived.is_empty() {
+            reasons.push(text!("reason-no-fault"));
+        } else {
             reasons.push(text!("reason-survived", faults = Text::List(survived)));
         }
         if let Some(rate) = self.rate() {
@@ -76,7 +81,13 @@ impl Candidate<'_, '_> {
             reasons.push(text!("reason-unknown-durability"));
         }
 
-        reasons.extend(self.scaling_estimate());
+        if self.requirements.fairness
+            && let Some(count) = self.row.figure("overtaken_buyers")
+        {
+            reasons.push(text!("reason-overtaken", count = format_number(count)));
+        }
+
+        reasons.extend(self.bottlenecks());
 
         let servers = self.extra_servers();
         if servers.is_empty() {
@@ -125,6 +136,38 @@ impl Candidate<'_, '_> {
         self.extra_servers().len() == other.extra_servers().len() && difference == Ok(None)
     }
 
+    /// Names what limits the sale at the required peak, if the requirements state one.
+    fn bottlenecks(&self) -> Vec<Text> {
+        let Requirements {
+            stock,
+            peak_rate_per_s,
+            ..
+        } = *self.requirements;
+        let Some(rate) = self.rate().filter(|_| peak_rate_per_s > 0.0) else {
+            return Vec::new();
+        };
+
+        let mut bottlenecks = Vec::new();
+        if peak_rate_per_s > rate.value {
+            let mut sentences = vec![text!("reason-booking-bound")];
+            if stock > 0.0 {
+                sentences.push(text!(
+                    "reason-sell-out",
+                    seconds = format_number(stock / rate.value)
+                ));
+            }
+            bottlenecks.push(Text::Sentences(sentences));
+        }
+        bottlenecks.extend(self.scaling_estimate());
+        if bottlenecks.is_empty() {
+            bottlenecks.push(text!(
+                "reason-no-bottleneck",
+                processes = self.row.processes
+            ));
+        }
+        bottlenecks
+    }
+
     /// Estimates the processes needed if buyers arrive faster than the run could reject them.
     ///
     /// Most buyers of a flash sale receive a sold-out response. Unlike orders, those do not contend
@@ -164,6 +207,9 @@ impl Candidate<'_, '_> {
         }
         if let Some(scenario) = self.row.known_oversell() {
             return Some(text!("objection-known-oversell", scenario = scenario));
+        }
+        if self.row.can_oversell() {
+            return Some(text!("objection-unfenced"));
         }
 
         // Load alone never makes a holder outlive its lease, so it does not test a lock's guard.
@@ -209,10 +255,14 @@ impl Candidate<'_, '_> {
     }
 
     fn durability_objection(&self) -> Option<Text> {
-        let possible_loss = match self.run.purchase_durability(self.row)? {
-            Durability::Memory => Loss::All,
-            Durability::Second => Loss::Second,
-            Durability::Fsync => Loss::Nothing,
+        let possible_loss = match self.run.purchase_durability(self.row) {
+            Some(Durability::Memory) => Loss::All,
+            Some(Durability::Second) => Loss::Second,
+            Some(Durability::Fsync) => Loss::Nothing,
+            // Redis is not durable unless it is configured to be.
+            None if self.row.trial.booking == Booking::Async => Loss::All,
+            // Every configuration shares the database, so this is a caveat and not an objection.
+            None => return None,
         };
         let class = by_id::durability(self.run.class(self.row));
         (possible_loss > self.requirements.tolerated_loss)
@@ -220,13 +270,22 @@ impl Candidate<'_, '_> {
     }
 
     fn fairness_objection(&self) -> Option<Text> {
-        if !self.requirements.fairness || self.row.kind().spec().ordering == Ordering::Fifo {
+        if !self.requirements.fairness {
             return None;
         }
-        Some(match self.row.figure("fairness") {
-            Some(index) => text!("objection-unfair-measured", index = format!("{index:.2}")),
-            None => text!("objection-unfair"),
-        })
+        let tolerated = OVERTAKEN_SHARE_MAX * f64::from(self.row.trial.crowd);
+        if let Some(count) = self
+            .row
+            .figure("overtaken_buyers")
+            .filter(|count| *count > tolerated)
+        {
+            return Some(text!(
+                "objection-unfair-measured",
+                count = format_number(count)
+            ));
+        }
+        // A strategy that does not queue its buyers can keep their order in a few sales by chance.
+        (self.row.kind().spec().ordering != Ordering::Fifo).then(|| text!("objection-unfair"))
     }
 
     fn failover_objection(&self) -> Option<Text> {
@@ -244,17 +303,17 @@ impl Candidate<'_, '_> {
         (!is_shown).then(|| text!("objection-no-failover"))
     }
 
-    /// Returns orders per second: the capacity if it was measured, and otherwise the throughput.
+    /// Returns orders per second: the capacity or the throughput of [`Self::rate_source`].
     fn rate(&self) -> Option<Value> {
         let source = self.rate_source();
         source.capacity().or(source.throughput())
     }
 
     /// Returns the measurement that best matches the deployment: one with cross-zone latency if
-    /// that is required, then the capacity ramp, then the sell-out trial.
+    /// that is required, then the slices, the capacity ramp and the sell-out trial.
     fn rate_source(&self) -> &Row {
         self.cross_zone_row()
-            .or(self.run.stairs(self.row))
+            .or(self.run.stairs(self.row).filter(|_| self.row.slices == 0))
             .unwrap_or(self.row)
     }
 

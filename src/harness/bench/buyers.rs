@@ -15,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 
 use crate::harness::bench::journal::{Answer, Change, Phase, What, now};
 use crate::harness::bench::plan::{Arrivals, CONTROL, Trial};
-use crate::harness::bench::shop::{SALE_MAX, Sale, Shop};
+use crate::harness::bench::shop::{Counters, SALE_MAX, Sale, Shop};
 use crate::harness::lab::Node;
 
 /// The most purchases in flight in an open loop. More would measure the machine's limits instead of
@@ -34,8 +34,10 @@ const POLLS_MAX: usize = 8;
 const PAGE_VIEW_INTERVAL: Duration = Duration::from_millis(5);
 /// The time limit of the control. By then it has oversold or, with fencing, is in a livelock.
 const CONTROL_MAX: Duration = Duration::from_secs(3);
+/// The load stops once this multiple of the stock is sold, which bounds the reported oversell.
+pub(crate) const RUNAWAY_FACTOR: u32 = 2;
 /// A ramp stops once a purchase takes longer than this, wherever the bottleneck is.
-const OVERLOAD_LATENCY: Duration = Duration::from_secs(1);
+const OVERLOAD_LATENCY: Duration = Duration::from_millis(500);
 /// The duration of one step of a ramp ([`Arrivals::Stairs`]).
 pub const STAIR: Duration = Duration::from_secs(1);
 /// The factor by which each step of a ramp raises the rate.
@@ -81,12 +83,13 @@ impl<'a> Buyers<'a> {
     /// Runs the workload through each [`Phase`], and records the resource counters of `servers`
     /// between phases.
     ///
-    /// If the stock does not sell out, the phases that depend on that are skipped.
+    /// If the stock does not sell out, the phases that depend on that are skipped. A whole-flow
+    /// trial skips them too, because its orders are all paid.
     pub async fn sell_out(&self, servers: &[&Node]) {
         self.begin_phase(Phase::Selling, servers).await;
         self.sell_initial_stock().await;
 
-        if self.is_sold_out() {
+        if self.is_sold_out() && !self.trial.is_whole_flow {
             self.begin_phase(Phase::Refusing, servers).await;
             let started = now();
             self.generate_load(|| elapsed(started) < SOLD_OUT_DURATION)
@@ -100,7 +103,12 @@ impl<'a> Buyers<'a> {
     }
 
     async fn begin_phase(&self, phase: Phase, servers: &[&Node]) {
-        self.shop.count_work(self.sale.journal, servers).await;
+        // Apart from CPU time, the work of the servers is reported only up to a sell-out.
+        let counters = match phase {
+            Phase::Selling | Phase::Refusing => Counters::All,
+            Phase::Returning | Phase::Over => Counters::CpuOnly,
+        };
+        self.shop.count(self.sale.journal, servers, counters).await;
         self.sale.journal.add("buyers", What::Phase(phase));
     }
 
@@ -130,7 +138,7 @@ impl<'a> Buyers<'a> {
 
     fn should_stop_selling(&self) -> bool {
         // A strategy that has sold twice its stock might never report that it is sold out.
-        let is_runaway = self.sold.load(Ordering::Relaxed) >= 2 * self.trial.stock;
+        let is_runaway = self.sold.load(Ordering::Relaxed) >= RUNAWAY_FACTOR * self.trial.stock;
         let is_ramp_over =
             self.trial.arrivals == Arrivals::Stairs && self.is_overloaded.load(Ordering::Relaxed);
         self.is_sold_out() || is_runaway || is_ramp_over
@@ -209,7 +217,7 @@ impl<'a> Buyers<'a> {
             .is_booked(self.sale, &user, key, due, &order)
             .await
         {
-            self.add_booked(user, order);
+            self.add_booked(user, order).await;
         }
     }
 
@@ -252,7 +260,7 @@ impl<'a> Buyers<'a> {
             .buy_sku(self.sale, via, &user, key, due, sku)
             .await
         {
-            (Answer::Booked | Answer::Replayed, Some(order)) => self.add_booked(user, order),
+            (Answer::Booked | Answer::Replayed, Some(order)) => self.add_booked(user, order).await,
             (Answer::Accepted, Some(order)) => {
                 // Sending cannot fail, because the receiver outlives all purchases.
                 let _ = accepted.unbounded_send(Accepted {
@@ -269,8 +277,13 @@ impl<'a> Buyers<'a> {
         }
     }
 
-    fn add_booked(&self, user: String, order: String) {
-        self.sold.fetch_add(1, Ordering::Relaxed);
+    async fn add_booked(&self, user: String, order: String) {
+        let number = self.sold.fetch_add(1, Ordering::Relaxed);
+        if self.trial.is_whole_flow {
+            self.shop
+                .change(self.sale, number as usize, Change::PAYMENT, &user, &order)
+                .await;
+        }
         self.booked
             .lock()
             .expect("the mutex is not poisoned")

@@ -117,11 +117,14 @@ pub const CHECKS: &[Check] = &[
         evaluate: lock::missed_deadlines,
     },
     Check {
-        id: "A1",
+        id: API_CONTRACT,
         promise: "Responses follow the API contract",
         evaluate: orders::unexpected_responses,
     },
 ];
+
+/// The only invariant that applies to a slice, which does not record the final orders.
+const API_CONTRACT: &str = "A1";
 
 /// The most events or names that a finding lists.
 const SHOWN_MAX: usize = 6;
@@ -135,6 +138,9 @@ impl Check {
     fn evaluation(&self, history: &Seen) -> Evaluation {
         if !history.is_whole() {
             return Evaluation::new(Verdict::Unknown, text!("finding-incomplete"));
+        }
+        if history.trial.is_slice() && self.id != API_CONTRACT {
+            return Evaluation::new(Verdict::NotTried, Text::EMPTY);
         }
 
         match (self.evaluate)(history) {

@@ -1,329 +1,253 @@
-//! Runs the trials of a comparison.
+//! Runs the stages of a comparison.
 //!
-//! All strategies share the same service processes. These stop at the end of each block, so that
-//! the final state can be read while nothing changes it.
+//! Sell-out trials check safety, and slices measure throughput. Depending on the profile, capacity
+//! and whole-flow trials follow. Faults and expiry trials come last, which is how a report knows
+//! that a run is complete. Within a stage, all strategies share the same service processes.
 
+mod capacity;
 mod deployment;
+mod expiry;
+mod external;
+mod flow;
+mod pause;
+mod record;
+mod slice;
+mod tables;
 
 use std::collections::HashMap;
 use std::path::Path;
 use std::time::Duration;
 
-use futures::future::{join_all, try_join, try_join_all};
+use futures::future::{try_join, try_join_all};
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use self::deployment::Deployment;
-use crate::harness::bench::buyers::Buyers;
+use self::record::Record;
+use crate::domain::strategy::Family;
 use crate::harness::bench::fault::{self, FaultPlan};
-use crate::harness::bench::journal::{Event, Journal};
-use crate::harness::bench::plan::{Arrivals, Database, Plan, Servers, Trial};
-use crate::harness::bench::seen::Seen;
-use crate::harness::bench::shop::{Sale, Shop};
-use crate::harness::bench::{figure, rest, stats};
+use crate::harness::bench::installed::Selection;
+use crate::harness::bench::plan::{Database, Plan, Servers};
+use crate::harness::bench::progress::Progress;
+use crate::harness::bench::{figure, stats};
 use crate::harness::lab::{Lab, LabError};
 
+pub(crate) use self::pause::PAUSE_UNDER_LOAD;
 pub use crate::harness::bench::run_directory::{begin, describe};
 pub use crate::harness::bench::testbed::replace_ip;
 
-/// The stock of a timed trial, which is large enough never to sell out.
-const UNLIMITED_STOCK: u32 = 1_000_000;
-/// The stock of an expiry trial. It sells out before the first order expires, even on a busy
-/// machine.
-const EXPIRY_STOCK: u32 = 12;
-const PAY_WINDOW_S: u32 = 5;
-/// The longest duration of the ramp that finds a strategy's capacity.
-const RAMP_MAX_MS: u64 = 20_000;
-/// The ramp's first rate, as a fraction of closed-loop throughput. The ramp can reach several times
-/// that throughput, because a closed loop does not fill the batches.
-const RAMP_START: f64 = 0.25;
-
-/// An open-loop load at a percentage of a strategy's capacity.
-struct Load {
-    percent: u8,
-    duration_ms: u64,
-}
-/// The loads at which latency is measured. Recommendations use 70%, so that trial runs longest.
-const LOADS: [Load; 4] = [
-    Load {
-        percent: 25,
-        duration_ms: 1500,
-    },
-    Load {
-        percent: 50,
-        duration_ms: 1500,
-    },
-    Load {
-        percent: 70,
-        duration_ms: 5000,
-    },
-    Load {
-        percent: 90,
-        duration_ms: 1500,
-    },
-];
+/// The share of the time budget after which throughput measurements give way to capacity trials.
+const THROUGHPUT_SHARE: f64 = 0.67;
+/// The share of the throughput's budget after which sell-out trials give way to slices.
+const SELL_OUT_SHARE: f64 = 0.33;
+/// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
+/// larger database.
+const BLOCKS_PER_RESET: u16 = 25;
 
 /// Runs the plan and writes one journal per trial to `out`, which must be empty or absent.
+///
+/// A plan that names no strategies skips the servers that are not installed.
 pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
+    let mut selection = Selection::new()?;
+    let plan = &selection.plan(plan);
     begin(out, plan)?;
     let lab = Lab::new()?;
-    let mut comparison = Comparison::open(&lab, plan, out).await?;
 
-    let time_max = Duration::from_secs(plan.time_max_s);
-    let throughput_time_max = if plan.capacity_blocks > 0 {
-        time_max / 2
+    let progress = Progress::start("Starting servers", 1);
+    let deployment = Deployment::start(&lab, plan, out, selection.skipped).await?;
+    progress.advance();
+    progress.finish();
+
+    let mut comparison = Comparison {
+        plan,
+        out,
+        deployment,
+        rates: HashMap::new(),
+        started: Instant::now(),
+    };
+    let share = if plan.capacity_blocks > 0 {
+        THROUGHPUT_SHARE
     } else {
-        time_max
+        1.0
     };
-    for block in 0..plan.blocks {
-        let trials = plan.trials(block);
-        // This extra trial warms up the shared processes. Its journal is discarded.
-        comparison.run_trial(trials[0].clone()).await?;
-        for trial in trials {
-            comparison.run_trial(trial).await?;
-        }
-        comparison.end_block(&format!("{block:03}"), 1).await?;
-        comparison.deployment.shop.revive().await?;
-        if !comparison.has_time(throughput_time_max) {
-            break;
-        }
+    if plan.has_slices() {
+        comparison.run_sell_outs(share * SELL_OUT_SHARE).await?;
+        comparison.run_slices(share).await?;
+    } else {
+        comparison.run_sell_outs(share).await?;
     }
 
-    for block in 0..plan.capacity_blocks {
-        if !comparison.has_time(time_max) {
-            break;
-        }
-        for trial in plan.defaults(block) {
-            comparison.measure_capacity(trial).await?;
-        }
-        comparison.end_block(&format!("load-{block:03}"), 0).await?;
-        comparison.deployment.shop.revive().await?;
+    let flows = plan.flows();
+    if !flows.is_empty() && comparison.has_time() {
+        flow::run(&lab, &comparison.deployment, flows, out).await?;
+    }
+    if plan.capacity_blocks > 0 && comparison.has_time() {
+        comparison.run_capacity_trials().await?;
     }
 
-    let faults = async {
-        if plan.database != Database::Postgres
-            || plan.vary.is_some()
-            || plan.servers == Servers::Config
-        {
-            return Ok(());
-        }
+    if plan.database == Database::Postgres && plan.vary.is_none() && plan.servers == Servers::Lab {
         // Load alone never pauses a lock holder, so it cannot show whether a lock is safe.
-        fault::play(&lab, &FaultPlan::holder_pause(plan.subjects()), out).await
-    };
-    // Expiry trials and faults mostly wait, so they can run concurrently.
-    try_join(comparison.run_expiry_trials(), faults)
-        .await
-        .map(drop)
+        let faults = FaultPlan::holder_pause(plan.subjects());
+        // Expiry trials and faults mostly wait, so they can run concurrently.
+        try_join(
+            comparison.run_expiry_trials(),
+            fault::play(&lab, &faults, out),
+        )
+        .await?;
+        Ok(())
+    } else {
+        comparison.run_pauses().await?;
+        comparison.run_expiry_trials().await
+    }
 }
 
-/// The state of a comparison in progress.
+/// The state of a comparison in progress. Each stage starts the services and leaves them stopped.
 struct Comparison<'a> {
     plan: &'a Plan,
     out: &'a Path,
     deployment: Deployment,
-    /// The trials of the current block, whose journals still lack the final state.
-    finished: Vec<FinishedTrial>,
     /// The measurements so far in orders per second, by trial name.
     rates: HashMap<String, Vec<f64>>,
     started: Instant,
-    block_started: Instant,
-    longest_block: Duration,
 }
 
-struct FinishedTrial {
-    trial: Trial,
-    activity: Uuid,
-    journal: Journal,
-}
+impl Comparison<'_> {
+    async fn run_sell_outs(&mut self, share: f64) -> Result<(), LabError> {
+        let blocks = 0..self.plan.sell_out_blocks();
+        let steps = blocks.clone().map(|block| self.plan.trials(block).len());
+        let progress = Progress::start("Sell-out trials", steps.sum());
 
-impl FinishedTrial {
-    fn sale(&self) -> Sale<'_> {
-        Sale {
-            activity: self.activity,
-            journal: &self.journal,
+        for block in blocks {
+            let started = Instant::now();
+            let trials = self.plan.trials(block);
+            self.deployment.shop.revive().await?;
+            let _warm_up = self.deployment.sell(trials[0].clone()).await?;
+
+            let mut records = Vec::new();
+            for trial in trials {
+                let record = self.deployment.sell(trial).await?;
+                self.note_rate(&record);
+                records.push(record);
+                progress.advance_within(self.time_left(share));
+            }
+            self.end_block(&records, &format!("{block:03}")).await?;
+            if started.elapsed() > self.time_left(share) {
+                break;
+            }
         }
-    }
-}
-
-impl<'a> Comparison<'a> {
-    async fn open(lab: &Lab, plan: &'a Plan, out: &'a Path) -> Result<Self, LabError> {
-        let deployment = Deployment::start(lab, plan, out).await?;
-        let started = Instant::now();
-        Ok(Self {
-            plan,
-            out,
-            deployment,
-            finished: Vec::new(),
-            rates: HashMap::new(),
-            started,
-            block_started: started,
-            longest_block: Duration::ZERO,
-        })
-    }
-
-    async fn run_trial(&mut self, trial: Trial) -> Result<(), LabError> {
-        let deployment = &self.deployment;
-        let shop = match trial.processes {
-            Some(count) => &Shop::of(deployment.shop.services[..usize::from(count)].to_vec())?,
-            None => &deployment.shop,
-        };
-
-        deployment.distance.set_round_trip(0.0);
-        let activity = shop.open(&trial).await?;
-        if trial.hold_ms > 0.0 {
-            deployment.delay_writes(activity, trial.hold_ms).await?;
-        }
-        deployment.distance.set_round_trip(trial.rtt_ms);
-
-        let journal = Journal::default();
-        let sale = Sale {
-            activity,
-            journal: &journal,
-        };
-        Buyers::new(shop, &sale, &trial)
-            .sell_out(&deployment.nodes_of(&trial))
-            .await;
-        deployment.shop.revive().await?;
-
-        if let Some(rate) = measured_rate(&Seen::new(&trial, &journal.events())) {
-            self.rates.entry(trial.name()).or_default().push(rate);
-        }
-        self.finished.push(FinishedTrial {
-            trial,
-            activity,
-            journal,
-        });
+        progress.finish();
         Ok(())
     }
 
-    /// Finds a configuration's capacity with a ramp, then measures latency at fractions of it.
-    async fn measure_capacity(&mut self, trial: Trial) -> Result<(), LabError> {
-        let mean = |rates: Option<&Vec<f64>>| rates.map(|rates| stats::mean(rates));
-        let Some(rate) = mean(self.rates.get(&trial.way())) else {
-            return Ok(());
-        };
+    async fn run_slices(&mut self, share: f64) -> Result<(), LabError> {
+        let progress = Progress::start("Throughput blocks", self.plan.blocks.into());
+        self.rates.clear();
 
-        let trial = Trial {
-            stock: UNLIMITED_STOCK,
-            lasts_ms: Some(RAMP_MAX_MS),
-            rate: Some(rate * RAMP_START),
-            ..trial
-        };
-        let ramp = Trial {
-            arrivals: Arrivals::Stairs,
-            ..trial.clone()
-        };
-        let name = ramp.name();
-        self.run_trial(ramp).await?;
+        for block in 0..self.plan.blocks {
+            if block.is_multiple_of(BLOCKS_PER_RESET) {
+                self.deployment.reset().await?;
+                self.warm_up().await?;
+            }
 
-        let Some(capacity) = mean(self.rates.get(&name)).filter(|rate| *rate > 0.0) else {
-            return Ok(());
-        };
-        for Load {
-            percent,
-            duration_ms,
-        } in LOADS
-        {
-            let rate = Some(capacity * f64::from(percent) / 100.0);
-            let load = Trial {
-                load_percent: Some(percent),
-                lasts_ms: Some(duration_ms),
-                rate,
-                ..trial.clone()
-            };
-            self.run_trial(load).await?;
+            let started = Instant::now();
+            for (index, trial) in self.plan.slices(block).into_iter().enumerate() {
+                let record = slice::run(&self.deployment, trial).await?;
+                self.note_rate(&record);
+                record.write(self.out, &format!("slice-{block:03}"), index)?;
+            }
+            progress.advance_within(self.time_left(share));
+            if started.elapsed() > self.time_left(share) {
+                break;
+            }
+        }
+        self.deployment.stop(&self.deployment.shop, &[]).await;
+        progress.finish();
+        Ok(())
+    }
+
+    /// Opens connections and fills caches with slices that are not recorded.
+    async fn warm_up(&self) -> Result<(), LabError> {
+        for trial in self.plan.slices(1) {
+            if trial.varied.is_none() {
+                slice::run(&self.deployment, trial).await?;
+            }
         }
         Ok(())
+    }
+
+    async fn run_capacity_trials(&self) -> Result<(), LabError> {
+        let steps = usize::from(self.plan.capacity_blocks) * self.plan.defaults(0).len();
+        let progress = Progress::start("Capacity, latency", steps);
+
+        for block in 0..self.plan.capacity_blocks {
+            let started = Instant::now();
+            for trial in self.plan.defaults(block) {
+                if let Some(rates) = self.rates.get(&trial.name()) {
+                    let name = format!("load-{block:03}-{}", trial.strategy);
+                    self.deployment.reset().await?;
+                    let records =
+                        capacity::run(&self.deployment, trial, stats::mean(rates)).await?;
+                    self.end_block(&records, &name).await?;
+                }
+                progress.advance();
+            }
+            if started.elapsed() > self.time_left(1.0) {
+                break;
+            }
+        }
+        progress.finish();
+        Ok(())
+    }
+
+    async fn run_pauses(&self) -> Result<(), LabError> {
+        let mut trials = self.plan.defaults(0);
+        trials.retain(|trial| trial.kind().spec().family == Family::Database);
+        let progress = Progress::start("Process pauses", trials.len());
+        self.deployment.reset().await?;
+
+        let mut records = Vec::new();
+        for trial in trials {
+            records.push(pause::run(&self.deployment, trial).await?);
+            progress.advance();
+        }
+        progress.finish();
+        self.end_block(&records, "pause").await
     }
 
     /// Runs one expiry trial per strategy, all concurrently.
-    async fn run_expiry_trials(&mut self) -> Result<(), LabError> {
+    async fn run_expiry_trials(&self) -> Result<(), LabError> {
+        self.deployment.reset().await?;
         let shop = &self.deployment.shop;
         let trials = self.plan.defaults(0).into_iter();
-        self.finished = try_join_all(trials.map(|trial| run_expiry_trial(shop, trial))).await?;
-        self.end_block("unpaid", 0).await
+        let records = try_join_all(trials.map(|trial| expiry::run(shop, trial))).await?;
+        self.end_block(&records, "unpaid").await
     }
 
-    /// Stops the services, reads the final state and writes the block's journals, except for those
-    /// of the first `warm_ups` trials.
-    async fn end_block(&mut self, name: &str, warm_ups: usize) -> Result<(), LabError> {
-        let deployment = &self.deployment;
-        deployment.distance.set_round_trip(0.0);
+    async fn end_block(&self, records: &[Record], name: &str) -> Result<(), LabError> {
+        self.deployment.stop(&self.deployment.shop, records).await;
+        self.deployment
+            .write_journals(records, self.out, name)
+            .await
+    }
 
-        // A gate can be briefly out of date, and only a running service reconciles it.
-        let gated = self
-            .finished
-            .iter()
-            .filter(|run| run.trial.kind().has_gate());
-        join_all(gated.map(|run| deployment.shop.settle(run.activity, usize::MAX))).await;
-        deployment.shop.rest().await;
-
-        let sales: Vec<_> = self.finished.iter().map(FinishedTrial::sale).collect();
-        rest::read(&deployment.database_url, &sales).await?;
-        for (index, run) in self.finished.drain(..).enumerate().skip(warm_ups) {
-            if run.trial.kind().has_gate() {
-                rest::read_gate(&deployment.redis_url, &run.sale()).await?;
-            }
-            let file = self.out.join(format!("{name}-{index:02}.jsonl"));
-            run.journal.write(&file, &run.trial)?;
+    fn note_rate(&mut self, record: &Record) {
+        if let Some(rate) = record
+            .measure(figure::throughput)
+            .filter(|rate| *rate > 0.0)
+        {
+            self.rates
+                .entry(record.trial.name())
+                .or_default()
+                .push(rate);
         }
-
-        self.longest_block = self.longest_block.max(self.block_started.elapsed());
-        self.block_started = Instant::now();
-        crate::service::logging::print_notice(format_args!(
-            "{:.0} s: finished block {name}",
-            self.started.elapsed().as_secs_f64()
-        ));
-        Ok(())
     }
 
-    /// Returns whether another block as long as the longest so far would end within `time_max`.
-    fn has_time(&self, time_max: Duration) -> bool {
-        self.started.elapsed() + self.longest_block <= time_max
+    fn has_time(&self) -> bool {
+        !self.time_left(1.0).is_zero()
     }
-}
 
-/// Returns the capacity that a ramp found, or the throughput of any other trial.
-fn measured_rate(history: &Seen) -> Option<f64> {
-    if history.is_void() {
-        None
-    } else if history.trial.arrivals == Arrivals::Stairs {
-        figure::capacity(history)
-    } else {
-        figure::throughput(history)
+    /// Returns the time until `share` of the budget is spent.
+    fn time_left(&self, share: f64) -> Duration {
+        Duration::from_secs((self.plan.time_max_s as f64 * share) as u64)
+            .saturating_sub(self.started.elapsed())
     }
-}
-
-/// Sells a small stock, waits for the unpaid orders to expire, and sells the returned units.
-async fn run_expiry_trial(shop: &Shop, base: Trial) -> Result<FinishedTrial, LabError> {
-    let trial = Trial {
-        stock: EXPIRY_STOCK,
-        crowd: 2,
-        rate: None,
-        pay_window_s: Some(PAY_WINDOW_S),
-        ..base
-    };
-    let activity = shop.open(&trial).await?;
-    let journal = Journal::default();
-    let sale = Sale {
-        activity,
-        journal: &journal,
-    };
-    let buyers = Buyers::new(shop, &sale, &trial);
-    buyers.sell_out(&[]).await;
-
-    let paid = journal
-        .events()
-        .iter()
-        .filter_map(|Event(_, _, what)| what.try_as_change_ref())
-        .filter(|change| change.is_payment() && change.is_done)
-        .count();
-    shop.settle(activity, paid).await;
-    buyers.buy_rest().await;
-
-    Ok(FinishedTrial {
-        trial,
-        activity,
-        journal,
-    })
 }

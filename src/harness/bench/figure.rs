@@ -1,6 +1,8 @@
 //! The metrics ("figures") of a report, and how each is computed from the history of a trial.
 
 mod cost;
+mod flow;
+pub(crate) mod slice;
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -15,6 +17,7 @@ use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
 
 pub use self::cost::COST;
+pub(crate) use self::flow::FLOW;
 pub use crate::harness::bench::metric::{Figure, Part, row};
 
 /// A rate is sustained only if the `SLO_QUANTILE` of latency is within this limit.
@@ -22,6 +25,9 @@ const SLO_LATENCY_MS: f64 = 250.0;
 const SLO_QUANTILE: f64 = 0.99;
 /// The fraction of a step's arrivals that must complete during it. Below this, the queue grows.
 const COMPLETED_MIN: f64 = 0.95;
+/// Purchases that start within this time count as simultaneous, because scheduling in the load
+/// generator and the service processes can reorder them.
+const SIMULTANEOUS_NS: u64 = 5_000_000;
 
 /// The throughput metrics of closed-loop trials.
 pub const SPEED: &[Figure] = &[
@@ -36,6 +42,9 @@ pub const SPEED: &[Figure] = &[
     }),
     row("answers_per_s_after", "Sold-out responses/s", |history| {
         Mean(history.refused_per_s())
+    }),
+    row("overtaken_buyers", "Overtaken buyers per sale", |history| {
+        Mean(overtaken_buyers(history))
     }),
     row("fairness", "Jain's index of waits", |history| {
         Mean(fairness(&history.waits()))
@@ -100,18 +109,33 @@ pub const ANSWERS: &[Figure] = &[
 
 /// Returns all metrics.
 pub fn all() -> impl Iterator<Item = &'static Figure> {
-    [SPEED, LATENCY, &[CAPACITY], COST, ANSWERS, IMPACT, HOLDS]
-        .into_iter()
-        .flatten()
+    [
+        SPEED,
+        LATENCY,
+        &[CAPACITY],
+        COST,
+        ANSWERS,
+        IMPACT,
+        HOLDS,
+        FLOW,
+    ]
+    .into_iter()
+    .flatten()
 }
 
-/// Returns the orders per second until the stock sold out.
+/// Returns the orders per second in a slice, or until the stock sold out.
 pub(super) fn throughput(history: &Seen) -> Option<f64> {
+    if history.trial.is_slice() {
+        return slice::throughput(history);
+    }
     Some(history.booked() / history.selling_s()?)
 }
 
 /// Returns the average number of cores that the load generator used. It can use at most one.
 fn generator_cores(history: &Seen) -> Option<f64> {
+    if history.trial.is_slice() {
+        return slice::generator_cores(history);
+    }
     let cores = history.work(Phase::Selling, &["buyers"], "cpu_us")?
         / 1e6
         / history.lasts_s(Phase::Selling)?;
@@ -148,6 +172,24 @@ fn accepted_per_s(history: &Seen) -> Option<f64> {
     let time_ns =
         accepted().map(|(at, _)| at).max()? - accepted().map(|(_, call)| call.due).min()?;
     Some(accepted().count() as f64 / time_ns as f64 * 1e9)
+}
+
+/// Counts the buyers who were told "sold out" although a buyer who arrived later got a unit.
+fn overtaken_buyers(history: &Seen) -> Option<f64> {
+    // With several SKUs, the later buyer may have wanted another one.
+    if !history.is_sold_out() || history.trial.skus > 1 {
+        return None;
+    }
+
+    let calls = || history.calls_in(Phase::Selling).map(|(_, call)| call);
+    let confirmed = || calls().filter(|call| matches!(call.answer, Booked | Answer::Replayed));
+    let winners: HashSet<_> = confirmed().map(|call| &call.user).collect();
+    let last_arrival = confirmed().map(|call| call.due).max()?;
+    let overtaken: HashSet<_> = calls()
+        .filter(|call| call.answer == SoldOut && call.due + SIMULTANEOUS_NS < last_arrival)
+        .map(|call| &call.user)
+        .collect();
+    Some(overtaken.difference(&winners).count() as f64)
 }
 
 /// Returns Jain's fairness index: 1 if all latencies are equal, and 1/n if only one of n buyers
@@ -285,6 +327,45 @@ mod tests {
         let events = sale(&buyers.collect::<Vec<_>>());
         let capacity = capacity(&Seen::new(&trial, &events)).unwrap();
         assert!((capacity - 144.0).abs() < 1e-9, "{capacity}");
+    }
+
+    #[test]
+    fn only_a_rejected_buyer_who_clearly_came_first_is_overtaken() {
+        let events = sale(&[
+            (0, 0, 90, Booked),
+            (0, 0, 90, SoldOut),
+            (1, 10, 90, SoldOut),
+            (2, 48, 90, SoldOut),
+            (3, 50, 60, Booked),
+            (4, 70, 90, SoldOut),
+        ]);
+        assert_eq!(
+            overtaken_buyers(&Seen::new(&Trial::default(), &events)),
+            Some(1.0)
+        );
+    }
+
+    #[test]
+    fn an_async_slice_lasts_until_its_orders_are_booked() {
+        let trial = Trial {
+            lasts_ms: Some(100),
+            ..Trial::default()
+        };
+        let mut events = sale(&[(0, 0, 50, Accepted), (1, 50, 100, Accepted)]);
+        let stock = |ms: u64, available| {
+            Event(
+                ms * 1_000_000,
+                "database".into(),
+                What::Stock {
+                    total: 9,
+                    available,
+                },
+            )
+        };
+        events.push(stock(500, 7));
+        let history = Seen::new(&trial, &events);
+        assert_eq!(accepted_per_s(&history).map(f64::round), Some(20.0));
+        assert_eq!(throughput(&history), Some(4.0));
     }
 
     #[test]

@@ -35,7 +35,8 @@ pub enum What {
     Phase(Phase),
     /// A purchase request has completed.
     Call(Call),
-    /// A payment or cancellation request has completed, or an order has expired.
+    /// A payment or cancellation request has completed, an order has expired, or one of its events
+    /// has been delivered.
     Change(Change),
     /// A product page request, sent at `sent`, has succeeded.
     Look { sent: u64 },
@@ -120,9 +121,9 @@ pub struct Call {
 /// An attempted state transition of an order.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Change {
-    /// When the request was first sent, or when the order expired.
+    /// When the request was first sent, the order expired, or the event occurred.
     pub sent: u64,
-    /// `cancel`, `payments` or `expiry`.
+    /// `cancel`, `payments`, `expiry` or `delivery`.
     pub kind: Text,
     /// The order's id.
     pub order: String,
@@ -135,6 +136,11 @@ impl Change {
     pub(super) const CANCEL: &str = "cancel";
     pub(super) const PAYMENT: &str = "payments";
     pub(super) const EXPIRY: &str = "expiry";
+    pub(super) const DELIVERY: &str = "delivery";
+
+    pub(super) fn is_delivery(&self) -> bool {
+        self.kind == Self::DELIVERY
+    }
 
     pub(super) fn is_payment(&self) -> bool {
         self.kind == Self::PAYMENT
@@ -261,15 +267,21 @@ pub fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 ///
 /// Fails if a file cannot be opened, or if its first line is not a trial with a known strategy.
 pub fn read(dir: &Path) -> io::Result<Vec<(Trial, Vec<Event>)>> {
-    let read_or_name = |path: &PathBuf| {
-        read_file(path)
-            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
-    };
-    files(dir)?.iter().map(read_or_name).collect()
+    files(dir)?
+        .iter()
+        .map(|path| open(path).map(|(trial, events)| (trial, events.collect())))
+        .collect()
 }
 
-fn read_file(path: &Path) -> io::Result<(Trial, Vec<Event>)> {
-    let mut lines = BufReader::new(File::open(path)?).lines();
+/// Reads the trial of one journal, and returns it with an iterator that reads the events.
+pub(crate) fn open(path: &Path) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
+    File::open(path)
+        .and_then(parse)
+        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+}
+
+fn parse(file: File) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
+    let mut lines = BufReader::new(file).lines();
     let header = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
     let trial: Trial = serde_json::from_str(&header)?;
     if trial.strategy.parse::<StrategyKind>().is_err() {
@@ -278,7 +290,7 @@ fn read_file(path: &Path) -> io::Result<(Trial, Vec<Event>)> {
     }
 
     let events = lines.map_while(|line| serde_json::from_str(&line.ok()?).ok());
-    Ok((trial, events.collect()))
+    Ok((trial, events))
 }
 
 #[cfg(test)]

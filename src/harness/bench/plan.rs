@@ -1,5 +1,6 @@
 //! The options of a comparison, and the trials that they expand to.
 
+mod stages;
 mod trial;
 mod vary;
 
@@ -16,6 +17,7 @@ use crate::harness::server::etcd::ETCD;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
+pub(super) use self::stages::UNLIMITED_STOCK;
 pub use self::trial::Trial;
 pub(super) use self::vary::Parameter;
 pub use self::vary::Vary;
@@ -50,10 +52,10 @@ pub(super) fn guard_name(guard: Guard) -> &'static str {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Safety and closed-loop throughput, in under 3 minutes
+    /// Safety, and throughput with and without batching; takes 3 minutes
     #[default]
     Quick,
-    /// Adds batching, async booking, capacity and latency; takes 15 minutes
+    /// Adds capacity, latency and the whole flow with payments and events; takes 12 minutes
     Standard,
     /// Like standard, with narrower confidence intervals; takes an hour
     Thorough,
@@ -67,7 +69,7 @@ pub enum Servers {
     #[default]
     Lab,
     /// Use the servers named by FLASHLOCK_DATABASE_URL and related variables. The database must be
-    /// empty and disposable
+    /// empty, or hold only the data of earlier comparisons, which is deleted
     Config,
 }
 
@@ -114,8 +116,8 @@ pub struct Plan {
     /// Set of defaults for the other options
     #[arg(long, value_enum, default_value_t)]
     pub profile: Profile,
-    /// Strategies to compare (default: all). The first is the baseline, and the control no-lock is
-    /// always included
+    /// Strategies to compare (default: all that are installed). The first is the baseline, and the
+    /// control no-lock is always included
     #[arg(long, value_delimiter = ',')]
     pub strategies: Vec<StrategyKind>,
     /// Protections against a holder that writes after its lease has expired (lock strategies only)
@@ -125,15 +127,11 @@ pub struct Plan {
     /// When to respond: after the database commit (sync), or after Redis has reserved the stock
     /// (async, gate strategies only)
     #[arg(long, value_delimiter = ',')]
-    #[arg(default_value = "sync")]
-    #[arg(default_value_if("profile", "standard", "sync,async"))]
-    #[arg(default_value_if("profile", "thorough", "sync,async"))]
+    #[arg(default_value = "sync,async")]
     pub booking: Vec<Booking>,
     /// Maximum number of purchases per critical section; 1 disables batching
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=256))]
-    #[arg(default_value = "1")]
-    #[arg(default_value_if("profile", "standard", "1,64"))]
-    #[arg(default_value_if("profile", "thorough", "1,64"))]
+    #[arg(default_value = "1,64")]
     pub batch_max: Vec<u16>,
     /// Database that stores the orders
     #[arg(long, value_enum, default_value_t)]
@@ -151,22 +149,24 @@ pub struct Plan {
     /// processes
     #[arg(long, value_name = "NAME=VALUE,…")]
     pub vary: Option<Vary>,
-    /// Number of repetitions. Each block runs every strategy in a new random order
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=100))]
-    #[arg(default_value = "8", default_value_if("profile", "thorough", "20"))]
+    /// Number of repetitions. Each block measures every configuration in a new random order
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(default_value = "25")]
+    #[arg(default_value_if("profile", "standard", "75"))]
+    #[arg(default_value_if("profile", "thorough", "300"))]
     pub blocks: u16,
     /// Number of additional blocks that measure capacity and latency
     #[arg(long, value_parser = clap::value_parser!(u16).range(0..=100))]
     #[arg(default_value = "0")]
-    #[arg(default_value_if("profile", "standard", "4"))]
-    #[arg(default_value_if("profile", "thorough", "16"))]
+    #[arg(default_value_if("profile", "standard", "1"))]
+    #[arg(default_value_if("profile", "thorough", "8"))]
     pub capacity_blocks: u16,
     /// Time budget in seconds. Blocks that would exceed it are skipped, but the first always runs
-    #[arg(long, default_value = "125")]
-    #[arg(default_value_if("profile", "standard", "840"))]
+    #[arg(long, default_value = "145")]
+    #[arg(default_value_if("profile", "standard", "660"))]
     #[arg(default_value_if("profile", "thorough", "3500"))]
     pub time_max_s: u64,
-    /// Units of stock per sale (at most 200 for the control)
+    /// Units of stock per sell-out trial (at most 200 for the control)
     #[arg(long, value_parser = clap::value_parser!(u32).range(20..=1_000_000))]
     #[arg(default_value = "100")]
     #[arg(default_value_if("profile", "standard", "200"))]
@@ -224,7 +224,7 @@ impl Plan {
         varied.map(|count| *count as usize).max().unwrap_or(default)
     }
 
-    /// Returns the trials of a block, including those of a sweep, in random order.
+    /// Returns the sell-out trials of a block, including those of a sweep, in random order.
     ///
     /// A fixed order would confound a strategy with its position, and an alternating order could
     /// align with periodic noise on the machine.
@@ -234,9 +234,10 @@ impl Plan {
             .into_iter()
             .flat_map(|strategy| self.configurations(strategy, block))
             .collect();
+        let baseline = trials.iter().find(|trial| !self.is_secondary(trial));
         trials.push(Trial {
             is_twin: true,
-            ..trials[0].clone()
+            ..baseline.unwrap_or(&trials[0]).clone()
         });
 
         if let Some(vary) = &self.vary {
@@ -248,8 +249,13 @@ impl Plan {
             trials.extend(swept);
         }
 
-        trials.shuffle(&mut StdRng::seed_from_u64(self.seed + u64::from(block)));
+        trials.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));
         trials
+    }
+
+    /// Returns the seed of `block`. Runs with adjacent seeds share none.
+    fn seed_of(&self, block: u16) -> u64 {
+        self.seed ^ (u64::from(block) << 32)
     }
 
     /// Returns a trial for each selected combination of settings that `strategy` supports.
@@ -275,6 +281,10 @@ impl Plan {
         let mut trials = Vec::new();
         for &booking in bookings {
             for &batch_max in batches {
+                // The batch size does not apply to async booking, so one trial covers all sizes.
+                if booking == Booking::Async && batches.iter().any(|other| *other > batch_max) {
+                    continue;
+                }
                 for guard in self.guards_of(strategy, block) {
                     trials.push(Trial {
                         block,
@@ -288,7 +298,7 @@ impl Plan {
                         crowd: self.crowd,
                         rate: self.rate,
                         arrivals: self.arrivals,
-                        seed: self.seed + u64::from(block),
+                        seed: self.seed_of(block),
                         ..Trial::default()
                     });
                 }
@@ -310,8 +320,9 @@ impl Plan {
             return vec![unguarded];
         }
 
-        // The quick profile only checks the safety of unguarded locks, which takes one block.
-        if self.profile == Profile::Quick && block > 0 && guards.len() > 1 {
+        // One sell-out trial is enough for a lock that also runs with a guard.
+        let is_brief = self.profile == Profile::Quick || self.has_slices();
+        if is_brief && block > 0 && guards.iter().any(|guard| *guard != unguarded) {
             guards.retain(|guard| *guard != unguarded);
         }
         guards
@@ -321,7 +332,7 @@ impl Plan {
     /// expiry trials.
     ///
     /// Each uses the strongest selected guard, the largest batch size, and synchronous booking if
-    /// selected. With the standard profile, these are the service's defaults.
+    /// selected. Unless options change them, these are the service's defaults.
     pub fn defaults(&self, block: u16) -> Vec<Trial> {
         let subjects = self
             .subjects()
@@ -344,18 +355,18 @@ impl Plan {
                     })
             })
             .collect();
-        trials.shuffle(&mut StdRng::seed_from_u64(self.seed + u64::from(block)));
+        trials.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));
         trials
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use clap::{Args, FromArgMatches};
 
     use super::*;
 
-    fn plan(options: &[&str]) -> Result<Plan, clap::Error> {
+    pub(crate) fn plan(options: &[&str]) -> Result<Plan, clap::Error> {
         let command = Plan::augment_args(clap::Command::new("compare").no_binary_name(true));
         Plan::from_arg_matches(&command.try_get_matches_from(options)?)
     }
@@ -368,6 +379,7 @@ mod tests {
             "redis-set-nx,db-version",
             "--guards",
             "fence",
+            "--batch-max=1",
         ])
         .unwrap();
         let trials = plan.trials(0);

@@ -94,11 +94,24 @@ impl<'a> Seen<'a> {
 
     /// Returns the cancellations and expiries with their completion times.
     pub fn returns(&self) -> impl Iterator<Item = (u64, &'a Change)> {
-        let changes = self
-            .events
+        self.changes()
+            .filter(|(_, change)| !change.is_payment() && !change.is_delivery())
+    }
+
+    /// Returns the payments, cancellations, expiries and deliveries with their completion times.
+    pub(super) fn changes(&self) -> impl Iterator<Item = (u64, &'a Change)> {
+        self.events
             .iter()
-            .filter_map(|Event(at, _, what)| Some((*at, what.try_as_change_ref()?)));
-        changes.filter(|(_, change)| !change.is_payment())
+            .filter_map(|Event(at, _, what)| Some((*at, what.try_as_change_ref()?)))
+    }
+
+    /// Returns the seconds from the first purchase of the selling phase until `end`.
+    pub(super) fn seconds_until(&self, end: u64) -> Option<f64> {
+        let start = self
+            .calls_in(Phase::Selling)
+            .map(|(_, call)| call.due)
+            .min()?;
+        Some(end.checked_sub(start)? as f64 / 1e9)
     }
 
     /// Returns the committed stock writes in order, with their event indices.

@@ -1,18 +1,18 @@
 //! Service processes under test, and an HTTP client that records its requests in a journal.
 
+mod counters;
 mod response;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use rustix::time::{ClockId, clock_gettime};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use self::response::{Body, Failure, is_settled, send, send_purchase};
+pub(super) use self::counters::{Counters, count_own_cpu};
+use self::response::{Body, Failure, Limits, is_settled, send, send_purchase};
 use crate::harness::bench::journal::{Answer, Call, Change, Event, Journal, What, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
@@ -23,6 +23,10 @@ pub const SALE_MAX: Duration = Duration::from_secs(15);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// A payment window that outlasts any run, so that expiring orders do not disturb later trials.
+const PAY_WINDOW_S: u32 = 86_400;
+/// The last group of an activity's id starts with these digits if the harness created it.
+pub(super) const ID_MARKER: u32 = 0xf1a5_410c;
 
 /// A group of service processes and a client for them.
 #[derive(Debug)]
@@ -30,6 +34,7 @@ pub struct Shop {
     /// The processes that receive requests.
     pub services: Vec<Arc<Node>>,
     http: reqwest::Client,
+    limits: Limits,
 }
 
 impl Shop {
@@ -55,16 +60,69 @@ impl Shop {
         let http = crate::service::tls::http_client()
             .timeout(REQUEST_TIMEOUT)
             .build()?;
-        Ok(Self { services, http })
+        Ok(Self {
+            services,
+            http,
+            limits: Limits::Off,
+        })
+    }
+
+    /// Switches on the rate limits of the activities that this client creates.
+    pub(super) fn with_limits(self) -> Self {
+        Self {
+            limits: Limits::On,
+            ..self
+        }
+    }
+
+    /// Returns a client for the processes that `trial` uses. It shares this client's connections.
+    pub(super) fn for_trial(&self, trial: &Trial) -> Self {
+        let count = trial.processes.map_or(self.services.len(), usize::from);
+        Self {
+            services: self.services[..count].to_vec(),
+            http: self.http.clone(),
+            limits: self.limits,
+        }
     }
 
     /// Creates the activity for `trial` and returns its id.
     ///
     /// If the strategy has a gate, waits until it is loaded, as it would be for a scheduled sale.
     pub async fn open(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
+        let id = self.create(trial).await?;
+        if trial.kind().has_gate() {
+            self.settle(id, usize::MAX).await;
+        }
+        Ok(id)
+    }
+
+    /// Like [`Self::open`], but loads the gate instead of waiting for the job that does so.
+    pub(super) async fn open_now(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
+        let id = self.create(trial).await?;
+        if trial.kind().has_gate() {
+            let _left_to_the_job = self.operate(id, "reconciliation").await;
+            self.settle(id, usize::MAX).await;
+        }
+        Ok(id)
+    }
+
+    /// Ends an activity, so that background jobs stop maintaining it.
+    pub(super) async fn close(&self, activity: Uuid) {
+        let _stays_open = self.operate(activity, "close").await;
+    }
+
+    async fn operate(&self, activity: Uuid, action: &str) -> reqwest::Result<()> {
+        let url = format!(
+            "{}/v1/activities/{activity}/{action}",
+            self.services[0].url()
+        );
+        send(self.http.post(url).json(&json!({}))).await
+    }
+
+    async fn create(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
         // A client-chosen id makes it safe to retry after a lost response.
-        let id = Uuid::now_v7();
-        let terms = activity_terms(id, trial);
+        let id = marked_id();
+        let terms = activity_terms(id, trial, self.limits);
         let url = format!("{}/v1/activities", self.services[0].url());
 
         let started = now();
@@ -75,10 +133,6 @@ impl Shop {
                 Failure::Transient if has_timed_out(started) => return Err(error),
                 Failure::Transient => tokio::time::sleep(RETRY_DELAY).await,
             }
-        }
-
-        if trial.kind().has_gate() {
-            self.settle(id, usize::MAX).await;
         }
         Ok(id)
     }
@@ -141,6 +195,7 @@ impl Shop {
                     .post(url)
                     .header("idempotency-key", u16::from(key))
                     .json(&body),
+                self.limits,
             )
             .await;
 
@@ -250,35 +305,6 @@ impl Shop {
         }
     }
 
-    /// Records the resource counters of the load generator, the services and `servers`, and any
-    /// process that has exited.
-    pub async fn count_work(&self, journal: &Journal, servers: &[&Node]) {
-        let nodes: Vec<&Node> = self
-            .services
-            .iter()
-            .map(Arc::as_ref)
-            .chain(servers.iter().copied())
-            .collect();
-
-        // Sample CPU time first, because querying the other counters consumes some.
-        let own = clock_gettime(ClockId::ProcessCPUTime);
-        let own_us = own.tv_sec as u64 * 1_000_000 + own.tv_nsec as u64 / 1000;
-        let cpu: Vec<u64> = nodes.iter().map(|node| node.process.cpu_us()).collect();
-        journal.add(
-            "buyers",
-            What::Work(BTreeMap::from([("cpu_us".into(), own_us)])),
-        );
-
-        let counters = join_all(nodes.iter().map(|node| node.work())).await;
-        for ((node, cpu_us), mut work) in nodes.into_iter().zip(cpu).zip(counters) {
-            if node.process.ended().is_some() {
-                journal.add(node.kind.name, What::Died);
-            }
-            work.insert("cpu_us".into(), cpu_us);
-            journal.add(node.kind.name, What::Work(work));
-        }
-    }
-
     /// Stops all service processes, so that the final state can be read.
     pub async fn rest(&self) {
         join_all(self.services.iter().map(|node| node.process.stop())).await;
@@ -302,6 +328,13 @@ pub struct Sale<'a> {
     pub journal: &'a Journal,
 }
 
+/// Returns a random activity id that contains [`ID_MARKER`].
+fn marked_id() -> Uuid {
+    let mut bytes = Uuid::new_v4().into_bytes();
+    bytes[10..14].copy_from_slice(&ID_MARKER.to_be_bytes());
+    Uuid::from_bytes(bytes)
+}
+
 /// Divides the trial's stock evenly among its SKUs.
 fn skus(trial: &Trial) -> Vec<Value> {
     let count = u32::from(trial.skus.max(1));
@@ -312,12 +345,13 @@ fn skus(trial: &Trial) -> Vec<Value> {
 }
 
 /// Returns the request body that creates the activity for `trial`.
-fn activity_terms(id: Uuid, trial: &Trial) -> Value {
+fn activity_terms(id: Uuid, trial: &Trial, limits: Limits) -> Value {
     let mut terms = json!({
         "id": id,
         "strategy": trial.strategy,
         "batch_max": trial.batch_max,
-        "limits": false,
+        "limits": limits == Limits::On,
+        "pay_window_s": trial.pay_window_s.unwrap_or(PAY_WINDOW_S),
         "booking": trial.booking,
         "skus": skus(trial),
     });
@@ -326,9 +360,6 @@ fn activity_terms(id: Uuid, trial: &Trial) -> Value {
         if let Some(ttl_ms) = trial.lease_ms {
             terms["lock"] = json!({"ttl_ms": ttl_ms, "watchdog": !trial.is_unrenewed});
         }
-    }
-    if let Some(pay_window_s) = trial.pay_window_s {
-        terms["pay_window_s"] = json!(pay_window_s);
     }
     terms
 }

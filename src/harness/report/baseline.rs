@@ -1,7 +1,12 @@
 //! Compares a run with an earlier one (`--against`).
+//!
+//! Blocks of separate runs cannot be paired, and the machine's speed drifts between runs by more
+//! than either run's intervals show. The median change of all configurations estimates that drift,
+//! and each configuration is tested against it with Welch's t-test and a Bonferroni correction.
 
 use super::document::{Cell, Section, Table};
-use crate::harness::run::{Difference, Outcome, Row, Run};
+use crate::harness::bench::stats::{self, LogMean};
+use crate::harness::run::{Difference, Outcome, Row, Run, THROUGHPUT, Value};
 use crate::harness::server;
 use crate::harness::text::{Text, text};
 
@@ -9,6 +14,15 @@ use crate::harness::text::{Text, text};
 const MATCHING_OPTIONS: &[&str] = &["stock", "crowd", "rate", "arrivals", "database", "vary"];
 /// The properties of the machine that must be equal in both runs.
 const MATCHING_HARDWARE: &[&str] = &["cpu", "cores"];
+/// The largest factor that is attributed to drift. Without a bound, a regression in code that all
+/// strategies share would pass as drift.
+const DRIFT_MAX: f64 = 1.1;
+
+/// A row of this run and the same row of the baseline.
+struct Pair<'a> {
+    new: &'a Row,
+    old: &'a Row,
+}
 
 /// A metric that is compared, and the direction in which it improves.
 struct Metric {
@@ -18,11 +32,15 @@ struct Metric {
 
 const METRICS: &[Metric] = &[
     Metric {
-        name: "selling_rate_per_s",
+        name: THROUGHPUT,
         better: Difference::Higher,
     },
     Metric {
         name: "capacity_per_s",
+        better: Difference::Higher,
+    },
+    Metric {
+        name: "paid_per_s",
         better: Difference::Higher,
     },
     Metric {
@@ -76,20 +94,36 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
 
 /// Tabulates the ratio of each metric to its baseline value, and whether it changed significantly.
 pub(super) fn section(run: &Run, baseline: &Run) -> Section {
-    // A change must exceed the noise of the noisier run.
-    let noise_factor = run
-        .noise_factor()
-        .zip(baseline.noise_factor())
-        .map(|(new, old)| new.max(old));
+    let pairs: Vec<_> = run
+        .rows_without_faults()
+        .filter(|row| !row.trial.is_twin)
+        .filter_map(|new| {
+            Some(Pair {
+                new,
+                old: counterpart(new, baseline)?,
+            })
+        })
+        .collect();
+    let tests = METRICS
+        .iter()
+        .flat_map(|metric| pairs.iter().filter_map(|pair| pair.estimate(metric.name)));
+    let alpha = stats::bonferroni(tests.count());
 
     let mut rows = Vec::new();
-    for row in run.rows_without_faults().filter(|row| !row.trial.is_twin) {
-        if let Some(old) = counterpart(row, baseline) {
-            rows.extend(
-                METRICS
-                    .iter()
-                    .filter_map(|metric| metric.compare(row, old, noise_factor)),
-            );
+    for metric in METRICS {
+        let drift = median_ratio(&pairs, metric.name).map_or(1.0, bounded);
+        rows.extend(
+            pairs
+                .iter()
+                .filter_map(|pair| metric.compare(pair, drift, alpha)),
+        );
+    }
+
+    let mut note = vec![text!("baseline-note")];
+    if let Some(median) = median_ratio(&pairs, THROUGHPUT) {
+        note.push(text!("baseline-median", ratio = format!("{median:.2}")));
+        if median != bounded(median) {
+            note.push(text!("baseline-shifted"));
         }
     }
 
@@ -100,7 +134,7 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
     ];
     Section::new(
         text!("baseline-title"),
-        text!("baseline-note"),
+        Text::Sentences(note),
         Table::new(headings, rows),
     )
 }
@@ -120,25 +154,54 @@ fn machine_property<'a>(run: &'a Run, name: &str) -> Option<&'a str> {
     Some(server::says(run.environment.get("machine")?, name))
 }
 
+fn median_ratio(pairs: &[Pair], metric: &str) -> Option<f64> {
+    let ratios: Vec<_> = pairs.iter().filter_map(|pair| pair.ratio(metric)).collect();
+    (!ratios.is_empty()).then(|| stats::quantile(ratios, 0.5))
+}
+
+/// Limits a ratio to what drift can explain.
+fn bounded(ratio: f64) -> f64 {
+    ratio.clamp(1.0 / DRIFT_MAX, DRIFT_MAX)
+}
+
+impl Pair<'_> {
+    fn ratio(&self, metric: &str) -> Option<f64> {
+        Some(self.new.figure(metric)? / self.old.figure(metric)?)
+    }
+
+    /// Returns the ratio with its sampling error, if both runs measured `metric` repeatedly.
+    fn estimate(&self, metric: &str) -> Option<LogMean> {
+        let mean = |row: &Row| LogMean::of(&row.samples(metric));
+        Some(mean(self.new)?.ratio_to(mean(self.old)?))
+    }
+}
+
 impl Metric {
     /// Returns a table row for this metric, or `None` if the baseline lacks it.
-    fn compare(&self, new: &Row, old: &Row, noise_factor: Option<f64>) -> Option<Vec<Cell>> {
-        let old_value = old.metric(self.name)?;
-        let ratio = new.metric(self.name).map(|value| value.ratio_to(old_value));
+    fn compare(&self, pair: &Pair, drift: f64, alpha: f64) -> Option<Vec<Cell>> {
+        pair.old.metric(self.name)?;
+        let interval = |alpha| pair.estimate(self.name)?.interval(alpha);
+        let ratio = pair.ratio(self.name);
 
-        let change = match ratio {
+        let change = match (ratio, interval(alpha)) {
             // A metric disappears when a trial fails to sell out or requests get no response.
-            None => text!("baseline-worse"),
-            Some(ratio) => match ratio.significant_difference(noise_factor) {
-                None => text!("not-significant"),
-                Some(difference) if difference == self.better => text!("baseline-improved"),
-                Some(_) => text!("baseline-worse"),
-            },
+            (None, _) => text!("baseline-worse"),
+            (Some(_), None) => text!("ranking-too-few-blocks"),
+            (Some(ratio), Some(interval)) => {
+                match Difference::of(interval, drift).filter(|_| ratio != bounded(ratio)) {
+                    None => text!("not-significant"),
+                    Some(difference) if difference == self.better => text!("baseline-improved"),
+                    Some(_) => text!("baseline-worse"),
+                }
+            }
         };
         Some(vec![
-            Cell::Text(new.label()),
+            Cell::Text(pair.new.label()),
             Cell::text(self.name),
-            Cell::value(ratio),
+            Cell::value(ratio.map(|value| Value {
+                value,
+                interval: interval(stats::ALPHA),
+            })),
             Cell::Text(change),
         ])
     }

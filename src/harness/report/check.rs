@@ -14,16 +14,19 @@ use crate::harness::text::{Text, by_id, text};
 /// scenarios are expected to oversell. If it is a single journal, any violation in it gives
 /// [`Outcome::Violated`].
 pub fn check(dir: &Path) -> io::Result<Outcome> {
-    let journals = StoredJournal::read_all(dir)?;
-    journals.iter().for_each(print_problems);
-
-    let events: usize = journals.iter().map(|journal| journal.events.len()).sum();
+    let mut journals = 0_usize;
+    let mut events = 0_usize;
+    let rows = Row::read_all(dir, |journal| {
+        print_problems(journal);
+        journals += 1;
+        events += journal.events.len();
+        true
+    })?;
     println!(
         "{}",
-        text!("check-count", journals = journals.len(), events = events)
+        text!("check-count", journals = journals, events = events)
     );
 
-    let rows = Row::aggregate(&journals);
     if let [row] = rows.as_slice()
         && dir.is_file()
     {

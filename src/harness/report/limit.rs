@@ -80,6 +80,12 @@ impl Limit {
             let name = &row.name;
             let new = row.figure(self.metric);
             let old = baseline.and_then(|run| counterpart(row, run)?.figure(self.metric));
+            // A configuration that only this run has cannot have regressed.
+            if matches!(self.threshold, Threshold::TimesBaseline(_))
+                && baseline.is_some_and(|run| counterpart(row, run).is_none())
+            {
+                continue;
+            }
             is_measured |= new.or(old).is_some();
 
             if let Some(new) = new {
@@ -97,7 +103,12 @@ impl Limit {
         }
 
         if !is_measured {
-            return Err(format!("{source}: this run did not measure that metric"));
+            let runs = if baseline.is_some() {
+                "this run or the baseline"
+            } else {
+                "this run"
+            };
+            return Err(format!("{source}: {runs} did not measure that metric"));
         }
         Ok(breaches)
     }
@@ -105,6 +116,7 @@ impl Limit {
     fn applies_to(&self, row: &Row) -> bool {
         let trial = &row.trial;
         let is_representative = match trial.lasts_ms {
+            None if trial.is_whole_flow => figure::FLOW.iter().any(|flow| flow.name == self.metric),
             None => trial.pay_window_s.is_none(),
             // A capacity ramp ends in overload, so its other metrics are not representative.
             Some(_) => {

@@ -3,6 +3,7 @@
 mod decision;
 mod faults;
 mod method;
+mod notes;
 mod overview;
 mod performance;
 mod safety;
@@ -74,9 +75,13 @@ fn performance_sections(run: &Run) -> Vec<Section> {
 
     let mut sections = vec![match first.trial.rate {
         Some(rate) => performance::latency(&strategies, rate),
-        None => performance::throughput(&strategies),
+        None => Section {
+            chart: overview::batched_chart(run),
+            ..performance::throughput(&strategies)
+        },
     }];
     sections.extend(performance::capacity(run));
+    sections.extend(performance::whole_flow(run));
     sections.extend(performance::sweep(run));
 
     if first.trial.rate.is_none() {

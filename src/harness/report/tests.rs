@@ -23,6 +23,7 @@ fn every_id_has_a_message_that_matches_its_definition() {
         figure::SPEED,
         figure::LATENCY,
         figure::COST,
+        figure::FLOW,
         figure::ANSWERS,
     ]
     .concat()

@@ -5,8 +5,11 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 
 use super::{Row, Run};
+use crate::domain::activity::Guard;
 use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
 use crate::harness::bench::plan::{Database, Servers};
+use crate::harness::bench::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
+use crate::harness::server::Facts;
 
 /// Every fault scenario. Related faults are adjacent, and seeded bugs come last.
 static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| {
@@ -30,11 +33,11 @@ struct ComparisonPlan {
 impl Run {
     /// Returns whether the run stopped before it had written all planned journals.
     ///
-    /// Missing blocks do not show this, because the time limit may skip them. A comparison always
-    /// ends with its expiry trials and fault scenarios, so those are checked instead.
+    /// Missing blocks or stages do not show this, because the time limit may skip them. A
+    /// comparison ends with its expiry trials and fault scenarios, so those are checked instead.
     pub(crate) fn is_partial(&self) -> bool {
         if let Ok(plan) = FaultPlan::deserialize(&self.plan) {
-            return self.faults.len() < plan.cells().len();
+            return self.faults.len() < self.planned_scenarios(&plan);
         }
         let Ok(plan) = ComparisonPlan::deserialize(&self.plan) else {
             return false;
@@ -55,6 +58,21 @@ impl Run {
         self.results.is_empty() || lacks_expiry_trials || lacks_faults
     }
 
+    /// Returns how many scenarios `plan` selected when it ran. The matrix may have grown since.
+    fn planned_scenarios(&self, plan: &FaultPlan) -> usize {
+        let matrix = self.environment.get(MATRIX_SECTION);
+        let recorded = matrix.and_then(|matrix| matrix.get(SCENARIOS_FIELD)?.parse().ok());
+        // Releases that did not record the number had no queue faults.
+        let existed = |cell: &&Cell| !cell.fault.name.starts_with("queue_");
+        recorded.unwrap_or_else(|| plan.cells().iter().filter(existed).count())
+    }
+
+    /// Returns the servers that were skipped because they are not installed, with their packages.
+    /// The stored plan already leaves them out, so they do not make the run partial.
+    pub(crate) fn skipped_servers(&self) -> Option<&Facts> {
+        self.environment.get(SKIPPED_SECTION)
+    }
+
     /// Returns the file names of the journals that are truncated or have an unreadable line.
     pub(crate) fn damaged_journals(&self) -> Vec<&str> {
         self.rows_without_faults()
@@ -66,6 +84,12 @@ impl Run {
 }
 
 impl Row {
+    /// Returns whether a paused holder can oversell. That is so for every lock without fencing,
+    /// even if no scenario can show it reliably: a lease can expire after its last check.
+    pub(crate) fn can_oversell(&self) -> bool {
+        (self.kind().has_lock() && !self.has_guard(Guard::Fence)) || self.known_oversell().is_some()
+    }
+
     /// Returns the name of a scenario in which this strategy and guard are known to oversell,
     /// whether or not the run includes it. Seeded bugs do not count.
     pub(crate) fn known_oversell(&self) -> Option<String> {

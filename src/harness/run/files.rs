@@ -1,5 +1,6 @@
 //! Reads the files of a run directory. Every error names its file.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -17,17 +18,24 @@ pub(crate) struct StoredJournal {
 }
 
 impl StoredJournal {
-    /// Reads all journals in the directory `path`, or the single journal that `path` names.
-    pub(crate) fn read_all(path: &Path) -> io::Result<Vec<Self>> {
-        let paths = journal::files(path).map_err(|error| file_error(path, error))?;
-        let journals = std::iter::zip(paths, journal::read(path)?);
-        Ok(journals
-            .map(|(path, (trial, events))| Self {
-                path,
-                trial,
-                events,
-            })
-            .collect())
+    /// Lists the journals in the directory `path`, or the single journal that `path` names, by the
+    /// name of their trial.
+    pub(crate) fn list(path: &Path) -> io::Result<BTreeMap<String, Vec<PathBuf>>> {
+        let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for file in journal::files(path).map_err(|error| file_error(path, error))? {
+            let (trial, _) = journal::open(&file)?;
+            by_name.entry(trial.name()).or_default().push(file);
+        }
+        Ok(by_name)
+    }
+
+    pub(crate) fn read(path: &Path) -> io::Result<Self> {
+        let (trial, events) = journal::open(path)?;
+        Ok(Self {
+            path: path.to_path_buf(),
+            trial,
+            events: events.collect(),
+        })
     }
 
     pub(crate) fn history(&self) -> Seen<'_> {

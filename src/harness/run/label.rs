@@ -16,7 +16,9 @@ impl Row {
         }
         if let Some(percent) = trial.load_percent {
             label = Text::list([label, format!("{percent} %").into()]);
-        } else if trial.lasts_ms.is_some() {
+        } else if trial.is_whole_flow {
+            label = text!("row-flow", row = label);
+        } else if trial.lasts_ms.is_some() && !trial.is_slice() {
             label = text!("row-ramp", row = label);
         }
         if let Some((parameter, value)) = &trial.varied {

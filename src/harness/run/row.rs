@@ -1,19 +1,23 @@
 //! Aggregates the repetitions of a trial into one row of results.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
 
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
 use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId};
 use super::files::StoredJournal;
+use super::metrics::{Metrics, Samples, THROUGHPUT};
 use super::timeline::Timeline;
 use super::value::Value;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
-use crate::harness::bench::figure::{self, Figure};
-use crate::harness::bench::journal::{self, Event, What};
+use crate::harness::bench::compare::PAUSE_UNDER_LOAD;
+use crate::harness::bench::figure;
+use crate::harness::bench::journal::{self, Answer, Event, What};
 use crate::harness::bench::plan::{CONTROL, Trial};
 use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
@@ -24,7 +28,6 @@ pub(crate) const NO_OVERSELLING: &str = "S1";
 /// The fraction of capacity at which headline latencies are reported: busy, but not saturated.
 pub(crate) const TYPICAL_LOAD_PERCENT: u8 = 70;
 
-const THROUGHPUT: &str = "selling_rate_per_s";
 /// The load generator runs on one core. Above this utilization, it is the bottleneck.
 const CLIENT_CORES_MAX: f64 = 0.85;
 /// If the load generator sends requests later than this at p99, its delay distorts latencies.
@@ -41,7 +44,7 @@ pub struct Row {
     pub figures: BTreeMap<&'static str, Value>,
     /// The worst finding of any trial, by invariant id.
     pub checks: BTreeMap<&'static str, Finding>,
-    /// The number of trials.
+    /// The number of trials, without throughput slices.
     pub trials: usize,
     /// The number of trials that oversold.
     pub oversold_in: usize,
@@ -49,6 +52,11 @@ pub struct Row {
     pub sold_out_in: usize,
     /// The number of trials in which a server died unexpectedly. Metrics exclude these.
     pub void: usize,
+    /// The number of throughput slices.
+    pub(crate) slices: usize,
+    /// Whether a server died unexpectedly during a trial or a slice.
+    #[serde(skip)]
+    pub(crate) is_disturbed: bool,
     #[serde(rename = "landed")]
     confirmation: Option<Confirmation>,
     /// The response to the request that a fault interrupted, followed by the scenario's reason.
@@ -67,7 +75,7 @@ pub struct Row {
     #[serde(skip)]
     pub(crate) processes: usize,
     #[serde(skip)]
-    throughput_by_block: BTreeMap<u16, f64>,
+    samples: BTreeMap<&'static str, Samples>,
     /// Units sold (y) by elapsed seconds (x), in the middle block.
     #[serde(skip)]
     pub(crate) sales_curve: Vec<Point>,
@@ -132,51 +140,57 @@ impl Row {
             .unwrap_or(Verdict::Unknown)
     }
 
-    /// Groups trials into rows, sorted by fault, then strategy, then name.
-    pub(crate) fn aggregate(journals: &[StoredJournal]) -> Vec<Self> {
-        let mut by_name: BTreeMap<String, Vec<&StoredJournal>> = BTreeMap::new();
-        for journal in journals {
-            by_name
-                .entry(journal.trial.name())
-                .or_default()
-                .push(journal);
+    /// Aggregates the journals in `dir` that `select` accepts into rows, sorted by fault, then
+    /// strategy, then name. Only one row's journals are in memory at a time.
+    pub(crate) fn read_all(
+        dir: &Path,
+        mut select: impl FnMut(&StoredJournal) -> bool,
+    ) -> io::Result<Vec<Self>> {
+        let mut rows = Vec::new();
+        for (name, paths) in StoredJournal::list(dir)? {
+            let journals = paths.iter().map(|path| StoredJournal::read(path));
+            let mut journals = journals.collect::<io::Result<Vec<_>>>()?;
+            journals.retain(&mut select);
+            if !journals.is_empty() {
+                rows.push(Self::new(name, journals));
+            }
         }
 
-        let mut rows: Vec<_> = by_name
-            .into_iter()
-            .map(|(name, journals)| Self::new(name, &journals))
-            .collect();
         let position = |row: &Self| StrategyKind::iter().position(|kind| kind == row.kind());
         rows.sort_by_key(|row| (row.trial.fault.clone(), position(row)));
-        rows
+        Ok(rows)
     }
 
     /// Builds a row from at least one journal.
-    fn new(name: String, journals: &[&StoredJournal]) -> Self {
-        let histories: Vec<_> = journals.iter().map(|journal| journal.history()).collect();
+    fn new(name: String, mut journals: Vec<StoredJournal>) -> Self {
+        journals.sort_by_key(|journal| journal.trial.is_slice());
+        let all: Vec<_> = journals.iter().map(StoredJournal::history).collect();
+        let (trials, slices) =
+            all.split_at(all.partition_point(|history| !history.trial.is_slice()));
+        let histories = if trials.is_empty() { slices } else { trials };
         let first = &histories[0];
         let middle = &histories[histories.len() / 2];
         let valid = || histories.iter().filter(|history| !history.is_void());
 
-        let metrics = figure::all()
-            .filter(|metric| is_meaningful(metric, first.trial))
-            .filter_map(|metric| Some((metric.name, Value::aggregate(valid().map(metric.of))?)));
-        let throughputs = valid().filter_map(|history| {
-            Some((history.trial.block, history.booked() / history.selling_s()?))
-        });
+        let metrics = Metrics::of(histories, slices);
 
-        let (checks, descriptions) = check::worst_evaluations(histories.iter())
-            .into_iter()
-            .map(|(id, worst)| ((id, worst.finding), (id, worst.description)))
-            .unzip();
-        let damaged_journals = std::iter::zip(journals, &histories)
+        // Most invariants do not apply to a slice, so it counts only if something is wrong with it.
+        let faulty_slices = slices
+            .iter()
+            .filter(|slice| !slice.is_whole() || slice.answers(Answer::Unexpected) > 0);
+        let (checks, descriptions) =
+            check::worst_evaluations(histories.iter().chain(faulty_slices))
+                .into_iter()
+                .map(|(id, worst)| ((id, worst.finding), (id, worst.description)))
+                .unzip();
+        let damaged_journals = std::iter::zip(&journals, &all)
             .filter(|(_, history)| !history.is_whole())
             .filter_map(|(journal, _)| Some(journal.path.file_name()?.display().to_string()));
 
         Self {
             name,
             trial: first.trial.clone(),
-            figures: metrics.collect(),
+            figures: metrics.values,
             checks,
             descriptions,
             damaged_journals: damaged_journals.collect(),
@@ -187,12 +201,14 @@ impl Row {
                 .count(),
             sold_out_in: valid().filter(|history| history.is_sold_out()).count(),
             void: histories.len() - valid().count(),
+            slices: slices.len(),
+            is_disturbed: all.iter().any(Seen::is_void),
             confirmation: Confirmation::of(first),
             fault_note: first.fault().map(String::from),
             scenario: first.cell().cloned(),
-            timeline: Timeline::of(first),
+            timeline: Timeline::of(first).filter(|_| has_injection_point(first)),
             processes: count_processes(first),
-            throughput_by_block: throughputs.collect(),
+            samples: metrics.samples,
             sales_curve: middle
                 .sold_over_time()
                 .into_iter()
@@ -207,7 +223,7 @@ impl Row {
         self.figures.get(name).copied()
     }
 
-    /// Returns the orders per second until sell-out, under closed-loop load.
+    /// Returns the orders per second under closed-loop load.
     pub(crate) fn throughput(&self) -> Option<Value> {
         self.metric(THROUGHPUT)
     }
@@ -219,14 +235,24 @@ impl Row {
 
     /// Returns the ratio of this row's throughput to `other`'s, paired by block.
     pub(crate) fn throughput_ratio(&self, other: &Self) -> Option<Value> {
-        let ratios: Vec<f64> = self
-            .throughput_by_block
-            .iter()
-            .filter_map(|(block, throughput)| {
-                Some(throughput / other.throughput_by_block.get(block)?)
-            })
-            .collect();
-        Value::mean_of(&ratios)
+        Value::mean_of(&self.paired_ratios(THROUGHPUT, other))
+    }
+
+    /// Divides this row's metric `rate` by the throughput of `other`, in each block that has both.
+    pub(super) fn paired_ratios(&self, rate: &str, other: &Self) -> Vec<f64> {
+        let own = self.samples.get(rate).into_iter().flatten();
+        own.filter_map(|(block, value)| Some(value / other.samples.get(THROUGHPUT)?.get(block)?))
+            .collect()
+    }
+
+    /// Returns the value of the metric `name` in each block that measured it.
+    pub(crate) fn samples(&self, name: &str) -> Vec<f64> {
+        self.samples
+            .get(name)
+            .into_iter()
+            .flat_map(Samples::values)
+            .copied()
+            .collect()
     }
 
     /// Returns the number of units oversold in the worst trial.
@@ -341,16 +367,11 @@ impl Row {
     }
 }
 
-/// Returns whether the load of `trial` can measure `metric`.
-fn is_meaningful(metric: &Figure, trial: &Trial) -> bool {
-    match trial.rate {
-        // Under open-loop load, throughput only reflects the arrival rate.
-        Some(_) => metric.name != THROUGHPUT,
-        // Under closed-loop load, coordinated omission would hide stalls from the latencies.
-        None => figure::LATENCY
-            .iter()
-            .all(|latency| latency.name != metric.name),
-    }
+/// Returns whether the fault interrupted a known step of one request, as a timeline requires.
+fn has_injection_point(history: &Seen) -> bool {
+    history
+        .cell()
+        .is_none_or(|scenario| !scenario.name.starts_with(PAUSE_UNDER_LOAD))
 }
 
 /// Counts the service processes, each of which is sampled once before the first phase.

@@ -46,7 +46,8 @@ impl Row {
     }
 
     /// Returns the stall if a process pauses between its write and COMMIT. Every strategy then
-    /// holds the stock's row lock, which outlasts any default lease.
+    /// holds the stock's row lock, which outlasts any default lease. Strategies that book in one
+    /// statement still need a transaction to cancel or expire an order.
     pub(crate) fn worst_stall(&self) -> Stall {
         let setting = match self.trial.database {
             Database::Postgres => "idle_in_transaction_session_timeout",

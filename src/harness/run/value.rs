@@ -88,30 +88,15 @@ impl Value {
             None => Self::mean_of(&per_block),
         }
     }
+}
 
-    /// Returns the ratio of two independent means. The half-widths of their intervals are added
-    /// in quadrature on the log scale.
-    pub(crate) fn ratio_to(self, other: Self) -> Self {
-        let value = self.value / other.value;
-        let log_half_width = |[low, high]: [f64; 2]| (high / low).ln() / 2.0;
-        let interval = self.interval.zip(other.interval).map(|(own, other)| {
-            let factor = log_half_width(own).hypot(log_half_width(other)).exp();
-            [value / factor, value * factor]
-        });
-        Self {
-            value,
-            interval: interval.filter(|ends| ends.iter().all(|end| end.is_finite())),
-        }
-    }
-
-    /// Returns how this ratio differs from 1, if its whole interval lies beyond `noise_factor`.
-    pub(crate) fn significant_difference(self, noise_factor: Option<f64>) -> Option<Difference> {
-        let noise_factor = noise_factor?;
-        let [low, high] = self.interval?;
-        if low > noise_factor {
-            Some(Difference::Higher)
-        } else if high < 1.0 / noise_factor {
-            Some(Difference::Lower)
+impl Difference {
+    /// Returns on which side of `reference` a confidence interval lies, unless it contains it.
+    pub(crate) fn of([low, high]: [f64; 2], reference: f64) -> Option<Self> {
+        if low > reference {
+            Some(Self::Higher)
+        } else if high < reference {
+            Some(Self::Lower)
         } else {
             None
         }
@@ -133,7 +118,8 @@ pub(crate) fn format_number(value: f64) -> String {
     match value {
         f64::INFINITY => "∞".to_string(),
         100.0.. => group_thousands(format!("{value:.0}")),
-        _ if value.fract() == 0.0 => format!("{value:.0}"),
+        // The geometric mean of equal integers has a rounding error.
+        _ if (value - value.round()).abs() < 1e-9 => format!("{value:.0}"),
         10.0.. => format!("{value:.1}"),
 
         _ => format!("{value:.2}"),

@@ -74,13 +74,11 @@ pub(crate) enum Replication {
 }
 
 /// Returns the settings of the database at `url`.
-#[allow(dead_code)]
 pub(crate) async fn of_database(url: &str) -> Settings {
     query_database(url).await.unwrap_or_default()
 }
 
 /// Returns the settings of a Redis server. Reading `appendfsync` needs `CONFIG GET`.
-#[allow(dead_code)]
 pub(crate) async fn of_redis(server: &Master) -> Settings {
     let query = async {
         let mut connection = connect_redis(server).await?;

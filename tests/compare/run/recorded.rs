@@ -267,6 +267,7 @@ fn advice_says_when_the_requirements_exceed_what_was_measured() {
 
     assert!(!advice("peak_rate_per_s = 10").contains("extrapolation"));
     assert!(advice("peak_rate_per_s = 1000000").contains("extrapolation"));
+    assert!(advice("peak_rate_per_s = 5000").contains("Booking is a bottleneck"));
     assert!(advice("stock = 100000").contains("--batch-max"));
 }
 
@@ -301,4 +302,17 @@ fn late_database_timestamps_do_not_reorder_a_timeline() {
         steps.map(|step| svg.find(step).unwrap()).is_sorted(),
         "{svg}"
     );
+}
+
+#[test]
+fn a_fault_run_stays_complete_when_the_matrix_grows() {
+    let run = Recorded::new();
+    let plan = json!({"only": [], "strategies": [], "profile": "full", "spare": false});
+    fs::write(run.path("plan.json"), plan.to_string()).unwrap();
+
+    for (planned, is_partial) in [("3", false), ("4", true)] {
+        let environment = json!({"matrix": {"scenarios": planned}});
+        fs::write(run.path("environment.json"), environment.to_string()).unwrap();
+        assert_eq!(run.json()["validity"]["is_partial"], is_partial);
+    }
 }

@@ -1,5 +1,7 @@
 //! Tests of `report` and `advise` on synthetic journals, which need no servers.
 
+mod slices;
+
 use std::path::Path;
 
 use flashlock::bench::journal::{Answer, Call, Cell, Event, Phase, What};
@@ -26,6 +28,8 @@ struct Sale {
     last_response: Answer,
     ms_per_order: f64,
     is_a_a_run: bool,
+    /// The duration of a throughput slice.
+    lasts_ms: Option<u64>,
     pay_window_s: Option<u32>,
     batch_max: u16,
     /// The value of a sweep over `rtt_ms`.
@@ -44,6 +48,7 @@ impl Sale {
             last_response: Answer::SoldOut,
             ms_per_order: 5.0,
             is_a_a_run: false,
+            lasts_ms: None,
             pay_window_s: None,
             batch_max: 1,
             rtt_ms: None,
@@ -91,6 +96,7 @@ impl Sale {
             guard: self.guard.to_string(),
             block: self.block,
             pay_window_s: self.pay_window_s,
+            lasts_ms: self.lasts_ms,
             is_twin: self.is_a_a_run,
             batch_max: self.batch_max,
             varied: self.rtt_ms.map(|ms| ("rtt_ms".to_string(), ms)),
@@ -102,7 +108,8 @@ impl Sale {
             lines.push(serde_json::to_string(&event).unwrap());
         }
 
-        let file = dir.join(format!("{}-{}.jsonl", trial.name(), self.block));
+        let kind = self.lasts_ms.map_or("sale", |_| "slice");
+        let file = dir.join(format!("{}-{kind}-{}.jsonl", trial.name(), self.block));
         std::fs::write(file, lines.join("\n")).unwrap();
     }
 

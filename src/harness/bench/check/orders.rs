@@ -112,9 +112,21 @@ pub(super) fn phantoms(history: &Seen) -> Result<Violations, Verdict> {
     })
 }
 
-/// S6: the outbox has exactly one event per state transition of each order.
+/// S6: each state transition of an order has exactly one event, delivered or in the outbox.
 pub(super) fn event_mismatch(history: &Seen) -> Result<Violations, Verdict> {
-    let has_wrong_count = |order: &Order| order.events != transition_count(order);
+    let mut deliveries: HashMap<&str, i64> = HashMap::new();
+    for (_, change) in history.changes().filter(|(_, change)| change.is_delivery()) {
+        if let Some((_, purchase)) = change.order.split_once('.') {
+            *deliveries.entry(purchase).or_default() += 1;
+        }
+    }
+
+    // A delivered event stays in the outbox until the service has recorded its delivery.
+    let has_wrong_count = |order: &Order| {
+        let delivered = deliveries.get(order.id).copied().unwrap_or_default();
+        let distinct = delivered.max(order.events)..=delivered + order.events;
+        !distinct.contains(&transition_count(order))
+    };
     let mismatched: Vec<_> = history.orders().filter(has_wrong_count).collect();
     let summary = text!(
         "finding-events",

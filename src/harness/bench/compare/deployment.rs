@@ -6,13 +6,17 @@ use std::path::Path;
 use futures::future::try_join_all;
 use uuid::Uuid;
 
+use super::external;
+use super::tables::Tables;
 use crate::harness::bench::plan::{Database, Parameter, Plan, Servers, Trial, servers_of};
-use crate::harness::bench::run_directory::describe;
+use crate::harness::bench::run_directory::{Environment, SKIPPED_SECTION, describe_with};
 use crate::harness::bench::shop::Shop;
 use crate::harness::bench::testbed::replace_ip;
 use crate::harness::lab::distance::Distance;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
-use crate::harness::server::{ServerKind, mariadb::MARIADB, postgres::POSTGRES, redis::REDIS};
+use crate::harness::server::{
+    Facts, ServerKind, mariadb::MARIADB, postgres::POSTGRES, redis::REDIS,
+};
 
 /// The default number of service processes.
 const SERVICES: usize = 2;
@@ -43,10 +47,19 @@ pub(super) struct Deployment {
     /// The proxies that add network latency.
     pub(super) distance: Distance,
     pub(super) shop: Shop,
+    pub(super) tables: Tables,
+    /// The environment of the service processes.
+    pub(super) env: Vec<Variable>,
 }
 
 impl Deployment {
-    pub(super) async fn start(lab: &Lab, plan: &Plan, out: &Path) -> Result<Self, LabError> {
+    /// Starts everything, and describes it in `out` together with the `skipped` servers.
+    pub(super) async fn start(
+        lab: &Lab,
+        plan: &Plan,
+        out: &Path,
+        skipped: Facts,
+    ) -> Result<Self, LabError> {
         let varied = plan.varied_parameter();
         let needs_lab = matches!(varied, Some(Parameter::RttMs | Parameter::HoldMs));
         if needs_lab && plan.servers == Servers::Config {
@@ -62,7 +75,6 @@ impl Deployment {
                 servers.iter().map(|nodes| lab::option(nodes)).collect()
             }
         };
-        describe(out, &servers).await?;
 
         let distance = Distance::default();
         if varied == Some(Parameter::RttMs) {
@@ -77,6 +89,18 @@ impl Deployment {
         }
         let database_url = value_of(&env, DATABASE_URL);
         check_scheme(plan.database, &database_url)?;
+        let tables = Tables::new(plan.database, &database_url)?;
+        // This comes before the services start, because they create tables and run jobs.
+        tables.ensure_disposable().await?;
+
+        let mut environment = Environment::from([(SKIPPED_SECTION, skipped)]);
+        if plan.servers == Servers::Config {
+            for kind in required_servers(plan) {
+                let facts = external::describe(kind, &value_of(&env, kind.option)).await;
+                environment.insert(kind.name, facts);
+            }
+        }
+        describe_with(out, &servers, environment).await?;
         let shop = Shop::start(lab, plan.services_max(SERVICES), &env).await?;
 
         // The trigger needs the tables, which the services create at startup.
@@ -93,11 +117,32 @@ impl Deployment {
             servers,
             distance,
             shop,
+            tables,
+            env,
         })
     }
 
+    /// Restarts the services on empty tables, so that results do not depend on earlier stages.
+    pub(super) async fn reset(&self) -> Result<(), LabError> {
+        self.distance.set_round_trip(0.0);
+        self.shop.rest().await;
+        self.tables.clear().await?;
+        self.shop.revive().await
+    }
+
+    /// Creates the activity of `trial`, and applies the trial's delays.
+    pub(super) async fn open(&self, trial: &Trial) -> Result<Uuid, LabError> {
+        self.distance.set_round_trip(0.0);
+        let activity = self.shop.open_now(trial).await?;
+        if trial.hold_ms > 0.0 {
+            self.delay_writes(activity, trial.hold_ms).await?;
+        }
+        self.distance.set_round_trip(trial.rtt_ms);
+        Ok(activity)
+    }
+
     /// Delays every stock write of `activity` by `hold_ms`.
-    pub(super) async fn delay_writes(&self, activity: Uuid, hold_ms: f64) -> Result<(), LabError> {
+    async fn delay_writes(&self, activity: Uuid, hold_ms: f64) -> Result<(), LabError> {
         let env = [
             ("ACTIVITY", activity.to_string()),
             ("S", (hold_ms / 1e3).to_string()),

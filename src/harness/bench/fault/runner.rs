@@ -8,7 +8,11 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::queue::QueueFault;
 use super::scenario::{Injection, give_up};
 use super::{Cell, FaultPlan};
-use crate::harness::bench::run_directory::{begin, describe};
+use crate::harness::bench::installed::Selection;
+use crate::harness::bench::progress::Progress;
+use crate::harness::bench::run_directory::{
+    MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, begin, describe_with,
+};
 use crate::harness::bench::testbed::{Setup, Stage};
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::postgres::POSTGRES;
@@ -32,15 +36,34 @@ struct Job {
 }
 
 /// Runs the plan in a new lab and writes the results to `out`, which must be empty or absent.
+///
+/// A plan that names no scenario or strategy skips the lock servers that are not installed.
 pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
     if plan.cells().is_empty() {
         return Err(
             std::io::Error::other("no scenario matches the selected names and strategies").into(),
         );
     }
+
+    let mut selection = Selection::new()?;
+    let plan = &FaultPlan {
+        only: plan.only.clone(),
+        strategies: if plan.only.is_empty() && plan.strategies.is_empty() {
+            selection.strategies()
+        } else {
+            plan.strategies.clone()
+        },
+        ..*plan
+    };
+
     begin(out, plan)?;
     let lab = Lab::new()?;
-    describe(out, &[lab.start(&POSTGRES, &[]).await?]).await?;
+    let planned = [(SCENARIOS_FIELD.to_string(), plan.cells().len().to_string())];
+    let environment = [
+        (SKIPPED_SECTION, selection.skipped),
+        (MATRIX_SECTION, planned.into()),
+    ];
+    describe_with(out, &[lab.start(&POSTGRES, &[]).await?], environment.into()).await?;
     play(&lab, plan, out).await
 }
 
@@ -52,11 +75,14 @@ pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabErro
     // Start the largest groups first, so that none of them runs alone at the end.
     groups.sort_by_key(|group| Reverse(group.jobs.len()));
 
+    let progress = Progress::start("Fault scenarios", plan.cells().len());
     stream::iter(groups)
-        .map(|group| run_group(lab, plan, group))
+        .map(|group| run_group(lab, plan, group, &progress))
         .buffer_unordered(TESTBEDS_MAX)
-        .try_collect()
-        .await
+        .try_collect::<()>()
+        .await?;
+    progress.finish();
+    Ok(())
 }
 
 fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
@@ -90,7 +116,12 @@ fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
     groups
 }
 
-async fn run_group(lab: &Lab, plan: &FaultPlan, group: Group) -> Result<(), LabError> {
+async fn run_group(
+    lab: &Lab,
+    plan: &FaultPlan,
+    group: Group,
+    progress: &Progress,
+) -> Result<(), LabError> {
     if let [Job { cell, journal }] = &group.jobs[..]
         && let Some(fault) = QueueFault::of(cell)
     {
@@ -99,7 +130,9 @@ async fn run_group(lab: &Lab, plan: &FaultPlan, group: Group) -> Result<(), LabE
         } else {
             Injection::Enabled
         };
-        return fault.run(lab, cell, injection, journal).await;
+        fault.run(lab, cell, injection, journal).await?;
+        progress.advance();
+        return Ok(());
     }
 
     let mut testbed = match Stage::open(lab, group.strategy, group.setup).await {
@@ -108,6 +141,7 @@ async fn run_group(lab: &Lab, plan: &FaultPlan, group: Group) -> Result<(), LabE
             // These cells get the verdict "unknown", and the other groups still run.
             for job in &group.jobs {
                 give_up(&job.cell, &error, &job.journal)?;
+                progress.advance();
             }
             return Ok(());
         }
@@ -119,6 +153,7 @@ async fn run_group(lab: &Lab, plan: &FaultPlan, group: Group) -> Result<(), LabE
         if !is_confirmed && !plan.spare {
             testbed.play_to_file(cell, plan.spare, journal).await?;
         }
+        progress.advance();
     }
 
     testbed.close().await;

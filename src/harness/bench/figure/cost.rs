@@ -2,6 +2,7 @@
 
 use strum::IntoEnumIterator;
 
+use super::slice;
 use crate::domain::strategy::Server;
 use crate::harness::bench::journal::{Answer, Phase};
 use crate::harness::bench::metric::Part::{self, Mean};
@@ -44,12 +45,15 @@ fn has_all_cpu_counters(history: &Seen) -> bool {
         && (!has_lock_server || has_cpu(&lock_servers()))
 }
 
-/// Divides a resource counter by the number of orders, if the trial sold out.
+/// Divides a resource counter by the number of orders, if the trial is a slice or sold out.
 fn per_order(history: &Seen, names: &[&str], unit: &str) -> Part {
-    let work = history
-        .work(Phase::Selling, names, unit)
-        .filter(|_| history.is_sold_out());
-    Mean(work.map(|work| work / history.booked()))
+    let orders = if history.trial.is_slice() {
+        slice::orders(history)
+    } else {
+        history.is_sold_out().then(|| history.booked())
+    };
+    let work = history.work(Phase::Selling, names, unit);
+    Mean(work.zip(orders).map(|(work, orders)| work / orders))
 }
 
 /// Returns the names under which the servers of locks and gates appear in journals.

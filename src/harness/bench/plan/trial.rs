@@ -56,6 +56,8 @@ pub struct Trial {
     pub varied: Option<(String, f64)>,
     /// A description of the injected fault and its injection point.
     pub fault: Option<String>,
+    /// Whether rate limits and event delivery are on, and every buyer pays.
+    pub is_whole_flow: bool,
 }
 
 impl Trial {
@@ -93,7 +95,8 @@ impl Trial {
         let repeat = if self.is_twin { " (again)" } else { "" };
         let load = match self.load_percent {
             Some(percent) => format!(", {percent} %"),
-            None if self.lasts_ms.is_some() => ", stairs".to_string(),
+            None if self.is_whole_flow => ", whole flow".to_string(),
+            None if self.lasts_ms.is_some() && !self.is_slice() => ", stairs".to_string(),
             None => String::new(),
         };
         let varied = self
@@ -112,6 +115,12 @@ impl Trial {
             ""
         };
         format!("{}{repeat}{load}{varied}{fault}{unpaid}", self.way())
+    }
+
+    /// Returns whether this is a *slice*: a short, timed closed loop that measures the throughput
+    /// of the sell-out trial with the same name.
+    pub(crate) fn is_slice(&self) -> bool {
+        self.lasts_ms.is_some() && self.rate.is_none()
     }
 
     pub(crate) fn has_guard(&self, guard: Guard) -> bool {

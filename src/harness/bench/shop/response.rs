@@ -31,6 +31,13 @@ impl Failure {
     }
 }
 
+/// Whether activities have rate limits. Without them, a 429 response violates the API contract.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Limits {
+    On,
+    Off,
+}
+
 /// The problem types that a valid purchase may receive.
 #[derive(strum::EnumString)]
 #[strum(serialize_all = "kebab-case")]
@@ -41,6 +48,7 @@ enum Problem {
     Conflict,
     Unavailable,
     OutcomeUnknown,
+    Limited,
 }
 
 /// The progress of an asynchronous booking, according to the order's status.
@@ -75,7 +83,7 @@ impl Body {
             .ok()
     }
 
-    fn purchase_outcome(&self, status: StatusCode) -> Answer {
+    fn purchase_outcome(&self, status: StatusCode, limits: Limits) -> Answer {
         match status {
             StatusCode::CREATED => Answer::Booked,
             StatusCode::ACCEPTED => Answer::Accepted,
@@ -85,7 +93,8 @@ impl Body {
                 Some(Problem::AlreadyPurchased) => Answer::AlreadyBought,
                 Some(Problem::Busy | Problem::Conflict | Problem::Unavailable) => Answer::Busy,
                 Some(Problem::OutcomeUnknown) => Answer::Open,
-                None => Answer::Unexpected,
+                Some(Problem::Limited) if limits == Limits::On => Answer::Busy,
+                Some(Problem::Limited) | None => Answer::Unexpected,
             },
         }
     }
@@ -110,13 +119,16 @@ pub(super) async fn send(request: RequestBuilder) -> reqwest::Result<()> {
 }
 
 /// Sends a purchase and returns its outcome and order id.
-pub(super) async fn send_purchase(request: RequestBuilder) -> (Answer, Option<String>) {
+pub(super) async fn send_purchase(
+    request: RequestBuilder,
+    limits: Limits,
+) -> (Answer, Option<String>) {
     let Ok(response) = request.send().await else {
         return (Answer::Open, None);
     };
     let status = response.status();
     match response.json::<Body>().await {
-        Ok(body) => (body.purchase_outcome(status), body.id),
+        Ok(body) => (body.purchase_outcome(status, limits), body.id),
         Err(_) => (Answer::Open, None),
     }
 }
@@ -148,12 +160,13 @@ mod tests {
             ("already-purchased", false),
             ("internal", false),
             ("busy", true),
+            ("limited", true),
             ("conflict", true),
             ("unavailable", true),
             ("outcome-unknown", true),
         ] {
             let body = Body::deserialize(json!({"type": format!("/problems/{problem}")})).unwrap();
-            let outcome = body.purchase_outcome(StatusCode::CONFLICT);
+            let outcome = body.purchase_outcome(StatusCode::CONFLICT, Limits::On);
             assert_eq!(outcome.is_retryable(), is_retryable, "{problem}");
         }
     }

@@ -45,8 +45,11 @@ fn validity(run: &Run) -> Json {
         "damaged_journals": run.damaged_journals(),
         "control_oversold": control.map(|row| [row.oversold_in, row.trials]),
         "a_a_band": run.band().and_then(|(_, ratio)| ratio.interval),
+        "a_a_ratio": run.band().map(|(_, ratio)| ratio.value),
+        "passes_a_a_check": run.passes_a_a_check(),
+        "detectable_difference": run.detectable_difference(),
         "client_bound": names_where(run, Row::is_client_bound),
-        "disturbed": names_where(run, |row| row.void > 0),
+        "disturbed": names_where(run, |row| row.is_disturbed),
     })
 }
 
@@ -87,6 +90,7 @@ fn result(run: &Run, row: &Row) -> Json {
             "verdict": run.verdict(row),
             "invariants": applied_invariants(run, row),
             "confirmed_faults": run.confirmed_faults(row).count(),
+            "can_oversell": row.can_oversell(),
             "known_to_oversell_in": row.known_oversell(),
             "oversold": worst_count(NO_OVERSELLING),
             "duplicate_orders": worst_count("S3"),

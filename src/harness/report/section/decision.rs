@@ -27,13 +27,18 @@ fn decision_table(run: &Run) -> Section {
     let headings = [
         text!("decision-consistency"),
         text!("decision-throughput"),
+        by_id::metric("overtaken_buyers"),
         text!("decision-reliability"),
         text!("durability"),
         text!("decision-servers"),
         text!("decision-cpu"),
         text!("decision-use-case"),
     ];
-    let rows = shortlist(run).map(|row| decision_row(run, row));
+    // The service batches by default, so the largest batch size is the one to decide from.
+    let batch_max = shortlist(run).map(|row| row.trial.batch_max).max();
+    let rows = shortlist(run)
+        .filter(|row| Some(row.trial.batch_max) == batch_max)
+        .map(|row| decision_row(run, row));
     Section::new(
         Text::EMPTY,
         text!("decision-note"),
@@ -48,6 +53,7 @@ fn decision_row(run: &Run, row: &Row) -> Vec<Cell> {
         Cell::Text(row.label()),
         consistency,
         rate_cell(Some(row), None),
+        Cell::number(row.figure("overtaken_buyers").map(f64::round)),
         Cell::Text(stall_label(row.stall_before_write())),
         Cell::Text(by_id::durability(run.class(row))),
         servers_cell(row),
@@ -74,7 +80,7 @@ fn stalls(run: &Run) -> Section {
 /// Returns why `row` cannot be called safe under load and faults, or `None` if it can.
 pub(super) fn safety_problem(run: &Run, row: &Row) -> Option<Cell> {
     let verdict = run.verdict(row);
-    if row.known_oversell().is_some() {
+    if row.can_oversell() {
         Some(Cell::status(Status::Bad, text!("verdict-can-oversell")))
     } else if verdict == Verdict::Violated {
         Some(Cell::status(Status::Bad, text!("verdict-violated")))

@@ -35,11 +35,15 @@ pub(super) fn method(run: &Run) -> Section {
     let a_a_ratio = Cell::value(run.band().map(|(_, ratio)| ratio));
 
     let planned = run.plan["blocks"].as_u64().unwrap_or(0);
-    let completed = run.choices().map(|row| row.trials).max().unwrap_or(0);
+    let completed = run
+        .choices()
+        .map(|row| row.trials.max(row.slices))
+        .max()
+        .unwrap_or(0);
     let blocks = Cell::Text(text!("count-of-total", count = completed, total = planned));
 
     let client_bound = results_where(run, Row::is_client_bound);
-    let disturbed = results_where(run, |row| row.void > 0);
+    let disturbed = results_where(run, |row| row.is_disturbed);
 
     let rows = [
         vec![Cell::Text(text!("validity-control")), oversold],
@@ -50,7 +54,10 @@ pub(super) fn method(run: &Run) -> Section {
     ];
     let table = Table::new([Text::EMPTY], rows);
     let mut note = vec![text!("validity-note")];
-    if !run.faults.is_empty() {
+    if run.has_slices() {
+        note.insert(0, text!("method-slices"));
+    }
+    if run.faults.iter().any(|row| row.timeline.is_some()) {
         note.push(text!("method-faults"));
     }
     Section::new(text!("validity-title"), Text::Sentences(note), table)

@@ -28,7 +28,8 @@ pub(super) fn table(run: &Run) -> Table {
     let entries = entries(run);
     let full_bar = entries
         .iter()
-        .map(|entry| rate(entry.smallest))
+        .filter_map(Entry::unbatched)
+        .map(rate)
         .reduce(f64::max)
         .filter(|_| !run.is_partial());
 
@@ -52,24 +53,46 @@ pub(super) fn table(run: &Run) -> Table {
     Table::new(headings, rows)
 }
 
-/// Charts throughput at the smallest batch size. A partial run has no chart, which would rank it.
+/// Charts unbatched throughput, or batched throughput if the run has no other.
 pub(super) fn chart(run: &Run) -> Option<Chart> {
-    let entries = entries(run);
+    unbatched_chart(run)
+        .or_else(|| bar_chart(run, "throughput", text!("summary-batched"), Entry::batched))
+}
+
+/// Charts batched throughput, unless [`chart`] already shows it.
+pub(super) fn batched_chart(run: &Run) -> Option<Chart> {
+    unbatched_chart(run)?;
+    bar_chart(run, "batched", text!("summary-batched"), Entry::batched)
+}
+
+fn unbatched_chart(run: &Run) -> Option<Chart> {
+    bar_chart(
+        run,
+        "throughput",
+        text!("summary-unbatched"),
+        Entry::unbatched,
+    )
+}
+
+/// Charts one row of each entry, fastest first. A partial run has no chart, which would rank it.
+fn bar_chart<'a>(
+    run: &'a Run,
+    id: &str,
+    metric: Text,
+    select: fn(&Entry<'a>) -> Option<&'a Row>,
+) -> Option<Chart> {
     let recommended = recommend(run).map(label);
-    let bars: Vec<_> = entries
+    let mut bars: Vec<_> = entries(run)
         .iter()
-        .filter_map(|entry| bar(run, entry.smallest, recommended.as_ref()))
+        .filter_map(|entry| bar(run, select(entry)?, recommended.as_ref()))
         .collect();
     if bars.is_empty() || run.is_partial() {
         return None;
     }
 
-    let metric = match entries[0].unbatched() {
-        Some(_) => text!("summary-unbatched"),
-        None => text!("summary-batched"),
-    };
+    bars.sort_by(|a, b| b.value.value.total_cmp(&a.value.value));
     Some(Chart {
-        id: "throughput".to_string(),
+        id: id.to_string(),
         title: text!("summary-chart", metric = metric),
         plot: Plot::Bars(bars),
     })
@@ -107,6 +130,7 @@ fn entries(run: &Run) -> Vec<Entry<'_>> {
 
     if !run.is_partial() {
         entries.sort_by(|a, b| rate(b.smallest).total_cmp(&rate(a.smallest)));
+        entries.sort_by_key(|entry| entry.unbatched().is_none());
     }
     entries
 }

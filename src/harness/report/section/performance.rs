@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::harness::bench::figure::{ANSWERS, COST, Figure, LATENCY, SPEED};
+use crate::harness::bench::figure::{ANSWERS, COST, FLOW, Figure, LATENCY, SPEED};
 use crate::harness::report::document::{Cell, LineChart, MISSING, Plot, Section, Series, Table};
 use crate::harness::run::{
     Difference, Incomparable, Point, Row, Run, TYPICAL_LOAD_PERCENT, format_number,
@@ -23,9 +23,11 @@ pub(super) fn throughput(rows: &[&Row]) -> Section {
 
 /// Charts the units sold over time.
 pub(super) fn sales(rows: &[&Row]) -> Section {
+    let batch_min = rows.iter().map(|row| row.trial.batch_max).min();
     let series = rows
         .iter()
         .filter(|row| !row.trial.is_twin && !row.is_unguarded_lock())
+        .filter(|row| Some(row.trial.batch_max) == batch_min)
         .take(SERIES_MAX)
         .map(|row| Series {
             name: row.label(),
@@ -58,6 +60,17 @@ pub(super) fn cost(rows: &[&Row]) -> Section {
     Section::new(text!("cost-title"), text!("cost-note"), table)
 }
 
+/// Reports the trials with rate limits, payments and event delivery, if the run has any.
+pub(super) fn whole_flow(run: &Run) -> Option<Section> {
+    let rows: Vec<_> = run
+        .loads
+        .iter()
+        .filter(|row| row.trial.is_whole_flow)
+        .collect();
+    let table = metrics_table(FLOW, &rows);
+    (!rows.is_empty()).then(|| Section::new(text!("flow-title"), text!("flow-note"), table))
+}
+
 /// Reports the throughput of the `no-lock` control.
 pub(super) fn controls(rows: &[&Row]) -> Section {
     let table = metrics_table(SPEED, rows);
@@ -65,7 +78,7 @@ pub(super) fn controls(rows: &[&Row]) -> Section {
 }
 
 /// Compares each row's throughput with that of the first configuration. Returns `None` without an
-/// A/A run, because the noise is then unknown, and for a partial run.
+/// A/A run, which names that configuration, and for a partial run.
 pub(super) fn ranking(run: &Run, rows: &[&Row]) -> Option<Section> {
     let (reference, _) = run.band().filter(|_| !run.is_partial())?;
     let rows = rows
@@ -102,6 +115,7 @@ fn interpret_ratio(run: &Run, row: &Row, reference: &Row) -> Text {
         Ok(None) => text!("not-significant"),
         Err(Incomparable::NotMeasured) => text!("ranking-not-sold-out"),
         Err(Incomparable::ClientBound) => text!("client-bound"),
+        Err(Incomparable::Biased) => text!("ranking-biased"),
         Err(Incomparable::TooFewBlocks) => text!("ranking-too-few-blocks"),
     }
 }

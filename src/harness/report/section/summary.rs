@@ -1,17 +1,20 @@
-//! The summary: the recommendation, when to choose otherwise, and how far to trust the run.
+//! The summary: the recommendation, and when to choose otherwise.
 
-use super::decision::{shortlist, stall_with_setting};
+use super::decision::shortlist;
+use super::faults;
+use super::notes::notes;
 use super::overview::{self, rate};
-use super::{distinct, faults};
-use crate::domain::activity::{Booking, Guard};
+use crate::domain::activity::Booking;
 use crate::harness::advise::{Requirements, rank, recommend};
 use crate::harness::bench::check::Verdict;
 use crate::harness::report::document::Summary;
-use crate::harness::run::{Expectation, Outcome, Row, Run, format_number};
+use crate::harness::run::{ACCEPTANCE, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::text::{Text, by_id, text};
 
 /// The most names or objections that the summary lists at once.
 const LISTED_MAX: usize = 3;
+/// The batch size of an activity that does not set one.
+const DEFAULT_BATCH_MAX: u16 = 64;
 
 pub(super) fn summary(run: &Run) -> Summary {
     let has_only_faults = run.results.is_empty() && !run.faults.is_empty();
@@ -35,7 +38,7 @@ pub(super) fn summary(run: &Run) -> Summary {
         summary.headline = faults::predictions(run);
         summary.reasons = vec![run.outcome.summary(), text!("summary-faults")];
     } else if let Some(best) = recommend(run) {
-        summary.headline = text!("summary-recommendation", row = best.label());
+        summary.headline = text!("summary-recommendation", row = short_label(best));
         summary.reasons = reasons_for(run, best);
     } else if run.outcome == Outcome::Held {
         summary.reasons = objections(run);
@@ -80,9 +83,7 @@ fn setup(run: &Run) -> Text {
 fn reasons_for(run: &Run, best: &Row) -> Vec<Text> {
     let ranking = rank(run, &Requirements::default());
     let safe = || ranking.ranked.iter().map(|assessment| assessment.row);
-    let faster = safe()
-        .filter(|row| run.is_faster(row, best))
-        .max_by(|a, b| rate(a).total_cmp(&rate(b)));
+    let faster = safe().find(|row| run.is_faster(row, best));
 
     let is_settled =
         |row: &Row| rate(row) < rate(best) || run.throughput_difference(row, best).is_ok();
@@ -94,12 +95,18 @@ fn reasons_for(run: &Run, best: &Row) -> Vec<Text> {
         text!("summary-not-compared")
     };
     let mut reasons = vec![Text::Sentences(vec![speed, servers(best)])];
+    if run.confirmed_faults(best).next().is_none() {
+        reasons.push(text!("reason-no-fault"));
+    }
+    if run.purchase_durability(best).is_none() {
+        reasons.push(text!("reason-unknown-durability"));
+    }
 
     if let Some(faster) = faster {
         let advice = text!(
             "summary-faster",
             limit = format_number(rate(best)),
-            row = faster.label(),
+            row = short_label(faster),
             rate = format_number(rate(faster))
         );
         reasons.push(Text::Sentences(vec![advice, servers(faster)]));
@@ -110,9 +117,18 @@ fn reasons_for(run: &Run, best: &Row) -> Vec<Text> {
             .filter(|row| row.kind().has_lock())
             .find(|row| !row.servers().is_empty())
     {
-        reasons.push(text!("summary-lock", row = lock.label()));
+        reasons.push(text!("summary-lock", row = short_label(lock)));
     }
     reasons
+}
+
+/// Names a configuration, without its batch size if that is the service's default.
+fn short_label(row: &Row) -> Text {
+    if row.trial.batch_max == DEFAULT_BATCH_MAX {
+        row.with_booking(row.strategy_label())
+    } else {
+        row.label()
+    }
 }
 
 fn servers(row: &Row) -> Text {
@@ -124,25 +140,19 @@ fn servers(row: &Row) -> Text {
 
 /// Suggests async booking if the run shows that it accepts purchases faster than `best` sells.
 fn spike_advice(run: &Run, best: &Row) -> Option<Text> {
-    let limit = best.throughput()?;
-    let (row, accepted) = run
-        .choices()
-        .filter(|row| {
-            row.trial.booking == Booking::Async
-                && run.verdict(row) == Verdict::Ok
-                && row.name != best.name
-        })
-        .filter_map(|row| Some((row, row.metric("accepted_per_s")?)))
-        .max_by(|(_, a), (_, b)| a.value.total_cmp(&b.value))?;
-
-    (accepted.value > limit.value && accepted.is_apart(limit)).then(|| {
-        text!(
-            "summary-spikes",
-            limit = format_number(limit.value),
-            row = row.strategy_label(),
-            rate = format_number(accepted.value)
-        )
-    })
+    // Rows are in the order of the strategies, so this finds the simplest.
+    let row = run.choices().find(|row| {
+        row.trial.booking == Booking::Async
+            && run.verdict(row) == Verdict::Ok
+            && row.name != best.name
+            && run.accepts_faster(row, best)
+    })?;
+    Some(text!(
+        "summary-spikes",
+        limit = format_number(rate(best)),
+        row = row.strategy_label(),
+        rate = format_number(row.figure(ACCEPTANCE)?)
+    ))
 }
 
 /// Explains why no configuration qualifies although the run passed.
@@ -190,75 +200,4 @@ fn problems(run: &Run) -> Vec<Text> {
         ));
     }
     problems
-}
-
-fn notes(run: &Run) -> Vec<Text> {
-    let stall = run.choices().next().map(|row| {
-        text!(
-            "summary-stall",
-            stall = stall_with_setting(row.worst_stall())
-        )
-    });
-    [
-        fencing_note(run),
-        control_note(run),
-        precision_note(run),
-        stall,
-    ]
-    .into_iter()
-    .flatten()
-    .collect()
-}
-
-fn fencing_note(run: &Run) -> Option<Text> {
-    let paused = || {
-        run.faults
-            .iter()
-            .filter(|row| row.is_unguarded_lock() && row.is_fault_confirmed())
-            .filter(|row| {
-                row.scenario_id()
-                    .is_some_and(|id| id.fault == "holder_pause")
-            })
-    };
-    let total = distinct(paused().map(Row::kind)).len();
-    let oversold = distinct(
-        paused()
-            .filter(|row| row.oversold_units() > 0)
-            .map(Row::kind),
-    );
-    (total > 0).then(|| text!("summary-fencing", count = oversold.len(), total = total))
-}
-
-fn control_note(run: &Run) -> Option<Text> {
-    let control = run
-        .results
-        .iter()
-        .find(|row| row.is_control() && row.has_guard(Guard::None))?;
-    if !control.validates_load() {
-        return Some(text!(
-            "summary-weak-control",
-            count = control.oversold_in,
-            total = control.trials
-        ));
-    }
-    let stock = i64::from(control.trial.stock);
-    Some(text!(
-        "summary-control",
-        sold = stock + control.oversold_units(),
-        stock = stock
-    ))
-}
-
-fn precision_note(run: &Run) -> Option<Text> {
-    let (_, ratio) = run
-        .band()
-        .filter(|(row, _)| row.throughput().is_some() && !run.is_partial())?;
-    Some(match run.detectable_difference() {
-        Some(fraction) => text!(
-            "summary-precision",
-            percent = (fraction * 100.0).ceil(),
-            ratio = ratio.to_string()
-        ),
-        None => text!("summary-no-precision"),
-    })
 }

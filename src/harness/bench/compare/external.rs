@@ -1,0 +1,43 @@
+//! Reads the versions and durability of the servers that `--servers config` names.
+
+use futures::future::join_all;
+
+use crate::harness::bench::run_directory::DURABILITY_FIELD;
+use crate::harness::server::postgres::POSTGRES;
+use crate::harness::server::redis::{REDIS, REDLOCK};
+use crate::harness::server::{Facts, ServerKind};
+use crate::service::diagnosis::durability::{self, Durability, Settings};
+use crate::service::tls;
+
+/// Returns what the server at the comma-separated `urls` reports, for `environment.json`. The
+/// durability is `unknown` if it cannot be read, as for ZooKeeper and etcd.
+pub(super) async fn describe(kind: &ServerKind, urls: &str) -> Facts {
+    let settings = if kind.option == POSTGRES.option {
+        durability::of_database(urls).await
+    } else if [REDIS.option, REDLOCK.option].contains(&kind.option) {
+        least_durable_redis(urls).await.unwrap_or_default()
+    } else {
+        Settings::default()
+    };
+
+    let mut facts = settings.values;
+    facts.retain(|name, _| kind.shows.contains(&name.as_str()));
+    facts.insert(
+        DURABILITY_FIELD.to_string(),
+        settings.durability.to_string(),
+    );
+    facts
+}
+
+async fn least_durable_redis(urls: &str) -> Option<Settings> {
+    let urls: Vec<_> = urls.split(',').map(String::from).collect();
+    let servers = tls::redis_servers(&urls).ok()?;
+    let all = join_all(servers.iter().map(durability::of_redis)).await;
+    all.into_iter()
+        .min_by_key(|settings| match settings.durability {
+            Durability::Memory => 0,
+            Durability::Unknown => 1,
+            Durability::Second => 2,
+            Durability::Fsync => 3,
+        })
+}

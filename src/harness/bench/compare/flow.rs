@@ -1,0 +1,141 @@
+//! Runs whole-flow trials: rate limits are on, every buyer pays, and a webhook receives the events.
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue};
+use axum::routing::post;
+use axum::{Json, Router};
+use jiff::Timestamp;
+use serde::Deserialize;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+use uuid::Uuid;
+
+use super::deployment::Deployment;
+use super::record::Record;
+use crate::harness::bench::buyers::Buyers;
+use crate::harness::bench::journal::{Change, Event, What, now, then};
+use crate::harness::bench::plan::Trial;
+use crate::harness::bench::progress::Progress;
+use crate::harness::bench::shop::{SALE_MAX, Shop};
+use crate::harness::lab::{Lab, LabError};
+
+/// A paid order has the events `order.created` and `order.paid`.
+const EVENTS_PER_ORDER: usize = 2;
+
+/// The first delivery of each event, by activity and `webhook-id`.
+type Deliveries = HashMap<String, HashMap<Option<HeaderValue>, Event>>;
+
+/// The relevant fields of an event.
+#[derive(Deserialize)]
+struct Payload {
+    timestamp: Timestamp,
+    data: Order,
+}
+
+#[derive(Deserialize)]
+struct Order {
+    id: String,
+}
+
+/// Runs `trials` on service processes of their own. The deployment's must have stopped.
+pub(super) async fn run(
+    lab: &Lab,
+    deployment: &Deployment,
+    trials: Vec<Trial>,
+    out: &Path,
+) -> Result<(), LabError> {
+    let progress = Progress::start("Whole flow", trials.len());
+    // Earlier stages had no receiver, and their events must not be delivered now.
+    deployment.tables.clear().await?;
+
+    let listener = TcpListener::bind((lab.address()?, 0)).await?;
+    let mut env = deployment.env.clone();
+    env.push((
+        "FLASHLOCK_WEBHOOK_URL",
+        format!("http://{}/", listener.local_addr()?),
+    ));
+    env.push((
+        "FLASHLOCK_WEBHOOK_SECRET",
+        format!("whsec_{}", Uuid::new_v4().simple()),
+    ));
+
+    let (sender, mut deliveries) = watch::channel(Deliveries::new());
+    let routes = Router::new().route("/", post(receive)).with_state(sender);
+    let _receiver =
+        AbortOnDropHandle::new(tokio::spawn(axum::serve(listener, routes).into_future()));
+    let shop = Shop::start(lab, deployment.shop.services.len(), &env)
+        .await?
+        .with_limits();
+
+    let _warm_up = sell(&shop, trials[0].clone(), &mut deliveries).await?;
+    let mut records = Vec::new();
+    for trial in trials {
+        records.push(sell(&shop, trial, &mut deliveries).await?);
+        progress.advance();
+    }
+
+    // Events can arrive until the services have stopped.
+    deployment.stop(&shop, &records).await;
+    for record in &records {
+        if let Some(events) = deliveries.borrow().get(&record.activity.to_string()) {
+            events
+                .values()
+                .for_each(|event| record.journal.add_event(event.clone()));
+        }
+    }
+    deployment.write_journals(&records, out, "flow").await?;
+    progress.finish();
+    Ok(())
+}
+
+/// Sells out, and waits for the events so that their delivery does not slow the next trial.
+async fn sell(
+    shop: &Shop,
+    trial: Trial,
+    deliveries: &mut watch::Receiver<Deliveries>,
+) -> Result<Record, LabError> {
+    let record = Record::new(shop.open_now(&trial).await?, trial);
+    Buyers::new(shop, &record.sale(), &record.trial)
+        .sell_out(&[])
+        .await;
+    shop.revive().await?;
+
+    let activity = record.activity.to_string();
+    let expected = EVENTS_PER_ORDER * record.payments();
+    let delivered =
+        deliveries.wait_for(|all| all.get(&activity).map_or(0, HashMap::len) >= expected);
+    // After a timeout, the journal shows the events that are left in the outbox.
+    drop(timeout(SALE_MAX, delivered).await);
+    Ok(record)
+}
+
+async fn receive(
+    State(deliveries): State<watch::Sender<Deliveries>>,
+    headers: HeaderMap,
+    Json(payload): Json<Payload>,
+) {
+    let activity = payload
+        .data
+        .id
+        .split('.')
+        .next()
+        .unwrap_or_default()
+        .to_string();
+    let delivery = Change {
+        sent: then(payload.timestamp.as_millisecond()),
+        kind: Change::DELIVERY.into(),
+        order: payload.data.id,
+        is_done: true,
+    };
+    deliveries.send_modify(|all| {
+        all.entry(activity)
+            .or_default()
+            .entry(headers.get("webhook-id").cloned())
+            .or_insert(Event(now(), "receiver".into(), What::Change(delivery)));
+    });
+}

@@ -1,0 +1,101 @@
+//! Measures throughput in a *slice*: a short closed loop of purchases on warm services, with more
+//! stock than it can sell.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::ready;
+use futures::{StreamExt, stream};
+use tokio::time::{Instant, sleep};
+
+use super::deployment::Deployment;
+use super::record::Record;
+use crate::harness::bench::journal::{Phase, What, now};
+use crate::harness::bench::plan::Trial;
+use crate::harness::bench::shop::{SALE_MAX, Shop, count_own_cpu};
+use crate::harness::lab::{LabError, Node};
+
+/// Reading the servers' CPU time is slow, so only one in this many blocks does it.
+const CPU_EVERY: u16 = 4;
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Runs a slice, and returns once all its orders are in the database.
+pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record, LabError> {
+    let shop = deployment.shop.for_trial(&trial);
+    let mut nodes = deployment.nodes_of(&trial);
+    nodes.extend(shop.services.iter().map(AsRef::as_ref));
+    let duration = Duration::from_millis(trial.lasts_ms.unwrap_or_default());
+    let record = Record::new(deployment.open(&trial).await?, trial);
+    let journal = &record.journal;
+
+    // One purchase through each process makes it load the activity before the clock starts.
+    let warm_up = shop.services.len();
+    let mut sold = buy(&shop, &record, 0..warm_up).await;
+    drain(deployment, &record, sold).await?;
+
+    sample_cpu(&record, &nodes);
+    count_own_cpu(journal);
+    journal.add("buyers", What::Phase(Phase::Selling));
+    let started = Instant::now();
+    // Every client buys at least once, however long it takes to start them all.
+    let first_wave = warm_up + usize::from(record.trial.crowd);
+    let buyers =
+        (warm_up..).take_while(|buyer| *buyer < first_wave || started.elapsed() < duration);
+    sold += buy(&shop, &record, buyers).await;
+    count_own_cpu(journal);
+
+    let stock = drain(deployment, &record, sold).await?;
+    journal.add("database", stock);
+    sample_cpu(&record, &nodes);
+    for node in nodes.iter().filter(|node| node.process.ended().is_some()) {
+        journal.add(node.kind.name, What::Died);
+    }
+    journal.add("buyers", What::Phase(Phase::Over));
+
+    shop.revive().await?;
+    shop.close(record.activity).await;
+    Ok(record)
+}
+
+/// Lets the numbered `buyers` buy one unit each, and returns how many were given an order.
+async fn buy(shop: &Shop, record: &Record, buyers: impl Iterator<Item = usize>) -> usize {
+    stream::iter(buyers)
+        .map(|buyer| buy_one(shop, record, buyer))
+        .buffer_unordered(record.trial.crowd.into())
+        .filter_map(ready)
+        .count()
+        .await
+}
+
+/// Returns the id of the order, if the purchase was booked or accepted.
+async fn buy_one(shop: &Shop, record: &Record, buyer: usize) -> Option<String> {
+    let user = format!("u{buyer}");
+    let sku = buyer % usize::from(record.trial.skus.max(1));
+    let (_, order) = shop
+        .buy_sku(&record.sale(), buyer, &user, 0, now(), sku)
+        .await;
+    order
+}
+
+/// Waits until the database has deducted `sold` units, and returns its stock. Otherwise the backlog
+/// of async booking would slow the next slice. Gives up after [`SALE_MAX`].
+async fn drain(deployment: &Deployment, record: &Record, sold: usize) -> Result<What, LabError> {
+    let total = i64::from(record.trial.stock);
+    let started = Instant::now();
+    loop {
+        let available = deployment.tables.available(record.activity).await?;
+        if total - available >= sold as i64 || started.elapsed() > SALE_MAX {
+            return Ok(What::Stock { total, available });
+        }
+        sleep(DRAIN_POLL_INTERVAL).await;
+    }
+}
+
+fn sample_cpu(record: &Record, nodes: &[&Node]) {
+    if record.trial.block.is_multiple_of(CPU_EVERY) {
+        for node in nodes {
+            let counters = BTreeMap::from([("cpu_us".into(), node.process.cpu_us())]);
+            record.journal.add(node.kind.name, What::Work(counters));
+        }
+    }
+}

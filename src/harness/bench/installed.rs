@@ -1,0 +1,139 @@
+//! Limits a run to the servers that are installed.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use strum::IntoEnumIterator;
+
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::plan::{Database, Plan, Servers, servers_of};
+use crate::harness::server::etcd::ETCD;
+use crate::harness::server::mariadb::MARIADB;
+use crate::harness::server::postgres::POSTGRES;
+use crate::harness::server::redis::{REDIS, REDLOCK};
+use crate::harness::server::zookeeper::ZOOKEEPER;
+use crate::harness::server::{Facts, ServerKind};
+use crate::service::logging::print_notice;
+
+/// The programs and files that each server needs.
+const REQUIREMENTS: [(&ServerKind, &[&str]); 6] = [
+    (&POSTGRES, &["postgres", "initdb", "psql"]),
+    (&MARIADB, &["mariadbd", "mariadb-install-db"]),
+    (&REDIS, &["redis-server", "redis-cli"]),
+    (&REDLOCK, &["redis-server", "redis-cli"]),
+    (&ZOOKEEPER, &["java", "/usr/share/java/zookeeper.jar"]),
+    (&ETCD, &["etcd"]),
+];
+
+/// Chooses among the installed servers, and remembers those that it had to skip.
+pub(super) struct Selection {
+    missing: Vec<&'static str>,
+    /// The packages that would install each skipped server, by the server's name.
+    pub(super) skipped: Facts,
+}
+
+impl Selection {
+    /// Inspects this machine. Fails without curl, with which the lab queries the service.
+    pub(super) fn new() -> io::Result<Self> {
+        if !exists("curl") {
+            return Err(io::Error::other("curl is not installed: apt install curl"));
+        }
+        let missing = REQUIREMENTS
+            .iter()
+            .filter(|(_, files)| !files.iter().all(|file| exists(file)))
+            .map(|(kind, _)| kind.name);
+        Ok(Self {
+            missing: missing.collect(),
+            skipped: Facts::new(),
+        })
+    }
+
+    /// Returns the part of `plan` that can run. A plan that names its strategies is not changed, so
+    /// that it fails if a server is missing.
+    pub(super) fn plan(&mut self, plan: &Plan) -> Plan {
+        let mut plan = plan.clone();
+        if plan.servers == Servers::Config || !plan.strategies.is_empty() {
+            return plan;
+        }
+
+        if plan.database == Database::Postgres && !self.admits(&POSTGRES) {
+            plan.database = if self.missing.contains(&MARIADB.name) {
+                Database::Sqlite
+            } else {
+                Database::Mariadb
+            };
+        }
+        plan.strategies = self.strategies();
+        plan
+    }
+
+    /// Returns the strategies that can run, as a value of `--strategies`: empty means all.
+    pub(super) fn strategies(&mut self) -> Vec<StrategyKind> {
+        let (runnable, skipped): (Vec<_>, Vec<_>) = StrategyKind::iter()
+            .partition(|strategy| servers_of(*strategy).iter().all(|kind| self.admits(kind)));
+        if skipped.is_empty() {
+            Vec::new()
+        } else {
+            runnable
+        }
+    }
+
+    fn admits(&mut self, kind: &ServerKind) -> bool {
+        let &ServerKind { name, packages, .. } = kind;
+        let is_missing = self.missing.contains(&name);
+        if is_missing && self.skipped.insert(name.into(), packages.into()).is_none() {
+            print_notice(format_args!(
+                "Skipping {name}, which is not installed: apt install {packages}"
+            ));
+        }
+        !is_missing
+    }
+}
+
+/// Returns whether an absolute path exists, or a program is in a directory that the lab searches.
+fn exists(file: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let postgres = Path::new("/usr/lib/postgresql")
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten();
+    std::env::split_paths(&path)
+        .chain([PathBuf::from("/usr/sbin")])
+        .chain(postgres.map(|version| version.path().join("bin")))
+        .any(|dir| dir.join(file).is_file())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::harness::bench::plan::tests::plan;
+
+    fn without_servers() -> Selection {
+        Selection {
+            missing: REQUIREMENTS.iter().map(|(kind, _)| kind.name).collect(),
+            skipped: Facts::new(),
+        }
+    }
+
+    #[test]
+    fn without_any_server_the_default_plan_runs_on_sqlite() {
+        let mut selection = without_servers();
+        let plan = selection.plan(&plan(&[]).unwrap());
+        assert_eq!(plan.database, Database::Sqlite);
+        assert!(plan.subjects().contains(&StrategyKind::DbVersion));
+        assert!(
+            plan.subjects()
+                .iter()
+                .all(|kind| kind.spec().server.is_none())
+        );
+        assert_eq!(selection.skipped["postgres"], "postgresql");
+    }
+
+    #[test]
+    fn a_named_strategy_is_not_skipped() {
+        let plan = without_servers().plan(&plan(&["--strategies=etcd"]).unwrap());
+        assert_eq!(plan.database, Database::Postgres);
+        assert_eq!(plan.strategies, [StrategyKind::Etcd]);
+    }
+}

@@ -1,0 +1,136 @@
+//! Divides a comparison into sell-out trials, throughput slices and whole-flow trials.
+
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+
+use super::{Parameter, Plan, Profile, Trial};
+use crate::domain::activity::Guard;
+use crate::domain::strategy::StrategyKind;
+
+/// The stock of a timed trial, which is large enough never to sell out.
+pub(crate) const UNLIMITED_STOCK: u32 = 1_000_000;
+/// How long the clients of a slice start new purchases. Short slices keep a block short, so that
+/// all its configurations meet the machine in a similar state.
+const SLICE_MS: u64 = 100;
+/// A secondary configuration runs in one of this many blocks.
+const SECONDARY_EVERY: u16 = 10;
+/// With at least this many blocks, half of them are enough for the slowest configurations.
+const MANY_BLOCKS: u16 = 20;
+/// The stock of a whole-flow trial, which is enough to keep every step busy at the same time.
+const FLOW_STOCK: u32 = 500;
+
+impl Plan {
+    /// Returns whether slices measure throughput. An open loop has none to measure, and a sweep
+    /// over the stock needs trials that sell out.
+    pub(crate) fn has_slices(&self) -> bool {
+        self.rate.is_none() && self.varied_parameter() != Some(Parameter::Stock)
+    }
+
+    /// Returns the number of blocks of sell-out trials.
+    pub(crate) fn sell_out_blocks(&self) -> u16 {
+        if self.has_slices() {
+            self.repetitions()
+        } else {
+            self.blocks
+        }
+    }
+
+    /// Returns how often the trials run that do not decide the ranking.
+    fn repetitions(&self) -> u16 {
+        self.blocks.min(match self.profile {
+            Profile::Quick => 1,
+            Profile::Standard => 3,
+            Profile::Thorough => 8,
+        })
+    }
+
+    /// Returns whether `trial` is an unguarded lock that also runs with a guard. It shows the cost
+    /// of the guard, and is never recommended.
+    pub(super) fn is_secondary(&self, trial: &Trial) -> bool {
+        trial.kind().has_lock()
+            && trial.has_guard(Guard::None)
+            && self.guards.iter().any(|guard| *guard != trial.guard)
+    }
+
+    /// Returns in one of how many blocks `trial` has a slice.
+    ///
+    /// An unbatched lock needs several slice lengths to serve each client once. Unless it is the
+    /// baseline or nothing is batched, that time is better spent on more blocks.
+    fn blocks_per_slice(&self, trial: &Trial) -> u16 {
+        let is_slow = trial.kind().has_lock()
+            && trial.kind() != self.subjects()[0]
+            && trial.batch_max == 1
+            && self.batch_max.len() > 1;
+        if self.is_secondary(trial) {
+            SECONDARY_EVERY
+        } else if is_slow && self.blocks >= MANY_BLOCKS {
+            2
+        } else {
+            1
+        }
+    }
+
+    /// Returns the slices of a block in random order.
+    pub(crate) fn slices(&self, block: u16) -> Vec<Trial> {
+        let mut slices: Vec<_> = self
+            .trials(0)
+            .into_iter()
+            .filter(|trial| trial.kind() != StrategyKind::NoLock)
+            .filter(|trial| block.is_multiple_of(self.blocks_per_slice(trial)))
+            .map(|trial| Trial {
+                block,
+                stock: UNLIMITED_STOCK,
+                lasts_ms: Some(SLICE_MS),
+                ..trial
+            })
+            .collect();
+        slices.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));
+        slices
+    }
+
+    /// Returns the whole-flow trials of all blocks. The quick profile has none.
+    pub(crate) fn flows(&self) -> Vec<Trial> {
+        if self.profile == Profile::Quick {
+            return Vec::new();
+        }
+        (0..self.repetitions())
+            .flat_map(|block| self.defaults(block))
+            .map(|trial| Trial {
+                is_whole_flow: true,
+                stock: FLOW_STOCK,
+                rate: None,
+                ..trial
+            })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::plan;
+    use super::*;
+
+    #[test]
+    fn the_quick_profile_measures_batching_and_async_booking() {
+        let plan = plan(&["--strategies=etcd,redis-lua"]).unwrap();
+        let mut names: Vec<_> = plan.slices(2).iter().map(Trial::name).collect();
+        names.sort();
+        let expected = [
+            "etcd + fence",
+            "etcd + fence (again)",
+            "etcd + fence, batch 64",
+            "redis-lua",
+            "redis-lua, batch 64",
+            "redis-lua, batch 64, async",
+        ];
+        assert_eq!(names, expected);
+    }
+
+    #[test]
+    fn loads_that_slices_cannot_measure_sell_out_in_every_block() {
+        for option in ["--rate=100", "--vary=stock=20,40"] {
+            assert_eq!(plan(&[option, "--blocks=7"]).unwrap().sell_out_blocks(), 7);
+        }
+    }
+}

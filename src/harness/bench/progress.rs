@@ -1,0 +1,81 @@
+//! Shows the progress of a stage on standard error: a bar on a terminal, and plain lines otherwise.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use crate::service::logging::print_notice;
+
+const TEMPLATE: &str = "{prefix:<18} [{bar:30}] {pos}/{len}  {elapsed}  {msg}";
+const LINE_INTERVAL_S: u64 = 15;
+
+pub(super) struct Progress {
+    bar: ProgressBar,
+    /// When the last plain line was printed, in seconds since the start.
+    printed_s: AtomicU64,
+}
+
+impl Progress {
+    pub(super) fn start(stage: &'static str, steps: usize) -> Self {
+        let style = ProgressStyle::with_template(TEMPLATE).expect("the template is valid");
+        let bar = ProgressBar::new(steps as u64)
+            .with_style(style.progress_chars("=> "))
+            .with_prefix(stage)
+            .with_finish(ProgressFinish::Abandon);
+        bar.tick();
+        Self {
+            bar,
+            printed_s: AtomicU64::new(0),
+        }
+    }
+
+    /// Counts one finished step.
+    pub(super) fn advance(&self) {
+        self.advance_within(Duration::MAX);
+    }
+
+    /// Counts one finished step of a stage that will stop after `time_left` at the latest.
+    pub(super) fn advance_within(&self, time_left: Duration) {
+        self.bar.inc(1);
+        let done = self.bar.position();
+        let remaining = self.bar.length().unwrap_or(done).saturating_sub(done);
+        let elapsed = self.bar.elapsed();
+        let estimate = elapsed
+            .mul_f64(remaining as f64 / done as f64)
+            .min(time_left);
+        self.bar
+            .set_message(format!("about {} s left", estimate.as_secs()));
+
+        let next_line_s = self.printed_s.load(Ordering::Relaxed) + LINE_INTERVAL_S;
+        if remaining > 0 && elapsed.as_secs() >= next_line_s {
+            self.printed_s.store(elapsed.as_secs(), Ordering::Relaxed);
+            self.print_line();
+        }
+    }
+
+    /// Ends the stage. Any remaining steps were skipped because of the time limit.
+    pub(super) fn finish(self) {
+        let is_complete = Some(self.bar.position()) >= self.bar.length();
+        self.bar.abandon_with_message(if is_complete {
+            "done"
+        } else {
+            "time limit reached"
+        });
+        self.print_line();
+    }
+
+    fn print_line(&self) {
+        let bar = &self.bar;
+        if bar.is_hidden() {
+            print_notice(format_args!(
+                "{}: {} of {} in {} s, {}",
+                bar.prefix(),
+                bar.position(),
+                bar.length().unwrap_or_default(),
+                bar.elapsed().as_secs(),
+                bar.message()
+            ));
+        }
+    }
+}

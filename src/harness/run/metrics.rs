@@ -1,0 +1,76 @@
+//! Computes the metrics of a row, each from the trials that measure it.
+
+use std::collections::BTreeMap;
+
+use super::value::Value;
+use crate::harness::bench::figure::{self, Figure, Part, slice};
+use crate::harness::bench::plan::Trial;
+use crate::harness::bench::seen::Seen;
+use crate::harness::bench::stats;
+
+/// The name of the metric for orders per second under closed-loop load.
+pub(crate) const THROUGHPUT: &str = "selling_rate_per_s";
+/// The name of the metric for purchases per second that async booking accepts.
+pub(crate) const ACCEPTANCE: &str = "accepted_per_s";
+
+/// The measurements of one metric, by block.
+pub(super) type Samples = BTreeMap<u16, f64>;
+
+#[derive(Default)]
+pub(super) struct Metrics {
+    pub values: BTreeMap<&'static str, Value>,
+    pub samples: BTreeMap<&'static str, Samples>,
+}
+
+impl Metrics {
+    /// Takes each metric from the `slices` that measure it, or else from the other `trials`.
+    pub(super) fn of(trials: &[Seen], slices: &[Seen]) -> Self {
+        let mut metrics = Self::default();
+        for metric in figure::all().filter(|metric| is_meaningful(metric, trials[0].trial)) {
+            let mut sources: Vec<_> = slices
+                .iter()
+                .filter(|history| history.is_whole() && slice::measures(history, metric))
+                .collect();
+            if sources.is_empty() {
+                sources.extend(trials);
+            }
+            sources.retain(|history| !history.is_void());
+            metrics.add(metric, &sources);
+        }
+        metrics
+    }
+
+    fn add(&mut self, metric: &Figure, sources: &[&Seen]) {
+        let parts: Vec<_> = sources.iter().map(|history| (metric.of)(history)).collect();
+        let samples = std::iter::zip(sources, &parts)
+            .filter_map(|(history, part)| Some((history.trial.block, sample(part)?)))
+            .collect();
+
+        self.samples.insert(metric.name, samples);
+        if let Some(value) = Value::aggregate(parts.into_iter()) {
+            self.values.insert(metric.name, value);
+        }
+    }
+}
+
+fn sample(part: &Part) -> Option<f64> {
+    match part {
+        Part::Mean(mean) => *mean,
+        Part::Quantile(q, values) if !values.is_empty() => {
+            Some(stats::quantile(values.clone(), *q))
+        }
+        Part::Quantile(..) | Part::Count(_) => None,
+    }
+}
+
+/// Returns whether the load of `trial` can measure `metric`.
+fn is_meaningful(metric: &Figure, trial: &Trial) -> bool {
+    match trial.rate {
+        // Under open-loop load, throughput only reflects the arrival rate.
+        Some(_) => metric.name != THROUGHPUT,
+        // Under closed-loop load, coordinated omission would hide stalls from the latencies.
+        None => figure::LATENCY
+            .iter()
+            .all(|latency| latency.name != metric.name),
+    }
+}

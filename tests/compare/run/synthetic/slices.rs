@@ -1,0 +1,166 @@
+//! Tests of the statistics on synthetic slices that are about as noisy as real ones.
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use tempfile::TempDir;
+
+use super::{Language, Report, Sale, advise, flashlock, ranked_names, replace, run_of, ten_blocks};
+
+const STRATEGIES: [&str; 5] = [
+    "db-conditional-update",
+    "db-for-update",
+    "db-version",
+    "db-advisory",
+    "redis-lua",
+];
+
+/// Creates a run of 25 blocks, in which `speed` gives each configuration's true relative speed.
+fn sliced_run(seed: u64, speed: impl Fn(&Sale) -> f64) -> TempDir {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut configurations = STRATEGIES.map(Sale::sold_out).to_vec();
+    configurations.push(Sale {
+        is_a_a_run: true,
+        ..configurations[0]
+    });
+    let dir = run_of(&configurations);
+    Sale::oversold("no-lock").write(dir.path());
+
+    for block in 0..25 {
+        let machine = rng.random_range(0.9..1.1);
+        for sale in &configurations {
+            let slice = Sale {
+                block,
+                lasts_ms: Some(100),
+                ms_per_order: machine * rng.random_range(0.85..1.15) / speed(sale),
+                ..*sale
+            };
+            slice.write(dir.path());
+        }
+    }
+    dir
+}
+
+fn speed_of(strategy: &str, speed: f64) -> impl Fn(&Sale) -> f64 {
+    move |sale| {
+        if sale.strategy == strategy {
+            speed
+        } else {
+            1.0
+        }
+    }
+}
+
+fn report(run: &TempDir) -> Report {
+    Report::new(run.path(), Language::En)
+}
+
+/// Returns the rows that `--against` reports as changed, each with its verdict.
+fn changes(run: &TempDir, baseline: &TempDir) -> Vec<String> {
+    let [run, baseline] = [run, baseline].map(|dir| dir.path().to_str().unwrap());
+    let finished = flashlock(&["report", run, "--against", baseline]);
+    assert_eq!(finished.code, Some(0), "{}", finished.output);
+    finished
+        .output
+        .lines()
+        .filter_map(|line| Some([line.split_once(' ')?.0, line.rsplit_once(' ')?.1]))
+        .filter(|[_, verdict]| ["worse", "improved"].contains(verdict))
+        .map(|words| words.join(" "))
+        .collect()
+}
+
+#[test]
+fn noise_does_not_choose_the_recommendation_but_speed_does() {
+    for seed in 1..=5 {
+        for (speed, expected) in [(1.0, "db-conditional-update"), (1.3, "db-advisory")] {
+            let run = sliced_run(seed, speed_of("db-advisory", speed));
+            assert_eq!(report(&run).json["recommendation"], expected, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn no_difference_counts_if_the_a_a_check_fails() {
+    let run = sliced_run(1, |sale| {
+        if sale.is_a_a_run {
+            1.3
+        } else {
+            speed_of("db-advisory", 2.0)(sale)
+        }
+    });
+    let Report { json, markdown, .. } = report(&run);
+    assert_eq!(json["validity"]["passes_a_a_check"], false);
+    assert_eq!(json["recommendation"], "db-conditional-update");
+    assert!(markdown.contains("identical configurations differed"));
+}
+
+#[test]
+fn a_slowdown_of_a_fifth_is_found_although_the_machine_drifts() {
+    let baseline = sliced_run(0, |_| 1.0);
+    for (seed, drift) in (1..).zip([0.92, 0.96, 1.0, 1.04, 1.08]) {
+        let unchanged = changes(&sliced_run(seed, |_| drift), &baseline);
+        assert!(unchanged.is_empty(), "{drift}: {unchanged:?}");
+
+        let slower = sliced_run(seed, |sale| drift * speed_of("redis-lua", 0.8)(sale));
+        assert_eq!(changes(&slower, &baseline), ["redis-lua worse"], "{drift}");
+    }
+
+    let all_slower = changes(&sliced_run(6, |_| 0.8), &baseline);
+    assert!(all_slower.len() > STRATEGIES.len() / 2, "{all_slower:?}");
+}
+
+#[test]
+fn slices_are_not_compared_with_a_baseline_of_sell_out_trials() {
+    assert!(changes(&sliced_run(1, |_| 1.0), &ten_blocks(5.0, 1)).is_empty());
+}
+
+#[test]
+fn a_truncated_slice_is_named() {
+    let run = sliced_run(1, |_| 1.0);
+    let file = "db-version-slice-3.jsonl";
+    replace(run.path(), file, &[(r#""end"]"#, "")]);
+    let json = report(&run).json;
+    assert_eq!(json["validity"]["damaged_journals"][0], file);
+    assert_eq!(json["outcome"], "unknown");
+}
+
+#[test]
+fn async_booking_is_advised_only_if_it_accepted_faster() {
+    for (speed, is_advised) in [(0.5, false), (2.0, true)] {
+        let run = sliced_run(1, speed_of("redis-lua", speed));
+        replace(run.path(), "redis-lua", &[(r#""sync""#, r#""async""#)]);
+        replace(run.path(), "redis-lua-slice", &[("booked", "accepted")]);
+        let markdown = report(&run).markdown;
+        assert_eq!(
+            markdown.contains("use redis-lua with async"),
+            is_advised,
+            "{markdown}"
+        );
+    }
+}
+
+#[test]
+fn measured_overtaking_rules_out_a_strategy_that_queues() {
+    let run = sliced_run(1, |_| 1.0);
+    let best = || ranked_names(&advise(run.path(), "fairness = true")).remove(0);
+    assert_eq!(best(), "db-conditional-update");
+
+    let late_winner = (
+        r#""due":0,"sent":0,"user":"u1""#,
+        r#""due":9000000,"sent":9000000,"user":"u1""#,
+    );
+    replace(run.path(), "db-conditional-update-sale", &[late_winner]);
+    assert_eq!(best(), "db-for-update");
+}
+
+#[test]
+fn a_lease_check_is_unsafe_even_without_a_scenario_that_shows_it() {
+    let lease = Sale::sold_out("rslock").with_guard("lease");
+    let run = run_of(&[
+        lease,
+        lease.with_fault("holder_pause"),
+        Sale::oversold("no-lock"),
+    ]);
+    let json = report(&run).json;
+    assert_eq!(json["outcome"], "held");
+    assert!(json["recommendation"].is_null());
+}
