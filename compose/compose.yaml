@@ -52,8 +52,9 @@ services:
     restart: unless-stopped
     environment: {POSTGRES_USER: flashlock, POSTGRES_PASSWORD: flashlock}
     healthcheck: {test: pg_isready -h 127.0.0.1 -U flashlock, interval: 2s, retries: 30}
+    ports: ["127.0.0.1:5432:5432"]
     volumes: [postgres:/var/lib/postgresql/data]
-  redis: {<<: *redis, volumes: [redis:/data]}
+  redis: {<<: *redis, ports: ["127.0.0.1:6379:6379"], volumes: [redis:/data]}
 
   redlock-1: {<<: *redis, profiles: [redlock], volumes: [redlock-1:/data]}
   redlock-2: {<<: *redis, profiles: [redlock], volumes: [redlock-2:/data]}

@@ -59,6 +59,8 @@ install_mysql_as_mariadb
 PATH=$tools/bin:$PATH run_tests --include-ignored service::topology::
 
 echo "Running the service and lock tests with MySQL in place of MariaDB."
-# The upgrade and legacy tests restore MariaDB dumps.
-PATH=$tools/as-mariadb:$PATH run_tests service:: locks::mariadb \
-    --skip service::upgrade:: --skip service::legacy:: --skip service::soak::
+# These are the modules that use MariaDB, except those that need its own dumps or SQL modes
+# (upgrade, legacy and server_defaults). MySQL never ends the transaction of a frozen process.
+PATH=$tools/as-mariadb:$PATH run_tests locks::mariadb --skip a_frozen_process_does_not_block \
+    service::{batching,books,change,delivery,event,fault,input,isolation,life,migration}:: \
+    service::{operations,queue,sale,tls,topology::credentials,topology::doctor}::
