@@ -140,7 +140,12 @@ impl Check {
             return Evaluation::new(Verdict::Unknown, text!("finding-incomplete"));
         }
         if history.trial.is_slice() && self.id != API_CONTRACT {
-            return Evaluation::new(Verdict::NotTried, Text::EMPTY);
+            // Without the final orders, a slice cannot tell a lost order from a late one.
+            return if history.is_slice_balanced() {
+                Evaluation::new(Verdict::NotTried, Text::EMPTY)
+            } else {
+                Evaluation::new(Verdict::Unknown, text!("finding-unbalanced"))
+            };
         }
 
         match (self.evaluate)(history) {

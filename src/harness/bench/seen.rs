@@ -92,6 +92,18 @@ impl<'a> Seen<'a> {
             .count()
     }
 
+    /// Returns whether a slice deducted one unit for each order that it acknowledged, and no others
+    /// except for requests with an unknown outcome.
+    pub(crate) fn is_slice_balanced(&self) -> bool {
+        let acknowledged = self
+            .finals()
+            .filter(|(_, call)| call.order.is_some())
+            .count() as i64;
+        let possible = acknowledged..=acknowledged + self.answers(Answer::Open) as i64;
+        self.stock()
+            .is_some_and(|(total, available)| possible.contains(&(total - available)))
+    }
+
     /// Returns the cancellations and expiries with their completion times.
     pub fn returns(&self) -> impl Iterator<Item = (u64, &'a Change)> {
         self.changes()

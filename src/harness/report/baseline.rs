@@ -4,6 +4,8 @@
 //! than either run's intervals show. The median change of all configurations estimates that drift,
 //! and each configuration is tested against it with Welch's t-test and a Bonferroni correction.
 
+use std::collections::HashSet;
+
 use super::document::{Cell, Section, Table};
 use crate::harness::bench::stats::{self, LogMean};
 use crate::harness::run::{Difference, Outcome, Row, Run, THROUGHPUT, Value};
@@ -17,6 +19,8 @@ const MATCHING_HARDWARE: &[&str] = &["cpu", "cores"];
 /// The largest factor that is attributed to drift. Without a bound, a regression in code that all
 /// strategies share would pass as drift.
 const DRIFT_MAX: f64 = 1.1;
+/// With fewer strategies, a change in one of them would move the median and pass as drift.
+const DRIFT_STRATEGIES_MIN: usize = 3;
 
 /// A row of this run and the same row of the baseline.
 struct Pair<'a> {
@@ -109,9 +113,12 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
         .flat_map(|metric| pairs.iter().filter_map(|pair| pair.estimate(metric.name)));
     let alpha = stats::bonferroni(tests.count());
 
+    let strategies: HashSet<_> = pairs.iter().map(|pair| &pair.new.trial.strategy).collect();
     let mut rows = Vec::new();
     for metric in METRICS {
-        let drift = median_ratio(&pairs, metric.name).map_or(1.0, bounded);
+        let drift = median_ratio(&pairs, metric.name)
+            .filter(|_| strategies.len() >= DRIFT_STRATEGIES_MIN)
+            .map_or(1.0, bounded);
         rows.extend(
             pairs
                 .iter()

@@ -175,9 +175,9 @@ impl Row {
         let metrics = Metrics::of(histories, slices);
 
         // Most invariants do not apply to a slice, so it counts only if something is wrong with it.
-        let faulty_slices = slices
-            .iter()
-            .filter(|slice| !slice.is_whole() || slice.answers(Answer::Unexpected) > 0);
+        let faulty_slices = slices.iter().filter(|slice| {
+            !slice.is_whole() || !slice.is_slice_balanced() || slice.answers(Answer::Unexpected) > 0
+        });
         let (checks, descriptions) =
             check::worst_evaluations(histories.iter().chain(faulty_slices))
                 .into_iter()

@@ -111,6 +111,7 @@ fn reasons_for(run: &Run, best: &Row) -> Vec<Text> {
         );
         reasons.push(Text::Sentences(vec![advice, servers(faster)]));
     }
+    reasons.extend(faster_but_untested(run, best));
     reasons.extend(spike_advice(run, best));
     if !best.kind().has_lock()
         && let Some(lock) = safe()
@@ -120,6 +121,14 @@ fn reasons_for(run: &Run, best: &Row) -> Vec<Text> {
         reasons.push(text!("summary-lock", row = short_label(lock)));
     }
     reasons
+}
+
+/// Names a fenced lock that beat `best`, but was ruled out because no fault tested it.
+fn faster_but_untested(run: &Run, best: &Row) -> Option<Text> {
+    run.choices()
+        .filter(|row| row.kind().has_lock() && !row.can_oversell())
+        .find(|row| run.confirmed_faults(row).next().is_none() && run.is_faster(row, best))
+        .map(|row| text!("summary-untested", row = short_label(row)))
 }
 
 /// Names a configuration, without its batch size if that is the service's default.

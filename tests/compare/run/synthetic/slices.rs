@@ -164,3 +164,14 @@ fn a_lease_check_is_unsafe_even_without_a_scenario_that_shows_it() {
     assert_eq!(json["outcome"], "held");
     assert!(json["recommendation"].is_null());
 }
+
+#[test]
+fn a_slice_that_booked_less_than_it_acknowledged_is_inconclusive() {
+    let run = sliced_run(1, |_| 1.0);
+    replace(
+        run.path(),
+        "redis-lua-slice-3",
+        &[(r#""available":0"#, r#""available":1"#)],
+    );
+    assert_eq!(report(&run).json["outcome"], "unknown");
+}
