@@ -172,7 +172,7 @@ pub(crate) async fn lock_wait_is_no_outage(bed: Testbed) {
         .release()
         .await
         .unwrap();
-    sqlx::query("DROP TRIGGER waits")
+    sqlx::raw_sql("DROP TRIGGER waits")
         .execute(&pool(&bed.servers.urls[0]))
         .await
         .unwrap();
@@ -186,7 +186,7 @@ pub(crate) async fn reconnects_after_primary_is_demoted(bed: Testbed) {
         .await
         .unwrap();
     let client = LockClient::new(Database::new(one.clone()));
-    sqlx::query("SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY")
+    sqlx::raw_sql("SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY")
         .execute(&one)
         .await
         .unwrap();

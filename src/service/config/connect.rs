@@ -32,7 +32,7 @@ const ZOOKEEPER_ROOT: &str = "/flashlock";
 
 impl Servers {
     /// Creates the clients. They connect on first use, so an unavailable server affects only the
-    /// strategies that need it.
+    /// strategies that need it. Unlike `serve`, this does not query the database to detect Galera.
     pub async fn new(config: &Config) -> Result<Self, Box<dyn Error>> {
         Self::with_options(&config.clone().into()).await
     }

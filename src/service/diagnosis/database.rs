@@ -49,6 +49,20 @@ pub(crate) async fn check_schema(url: &str, report: &mut Report) {
     let pending = async {
         let mut migrator = Migrator::connect(url).await?;
         let pending = migrator.count_pending().await?;
+        if pending > 0 && migrator.dialect == Dialect::Postgres {
+            let may_create = "SELECT 1 WHERE has_schema_privilege(current_schema(), 'CREATE')";
+            if migrator
+                .rows(Dialect::Postgres.sql(may_create))
+                .await?
+                .is_empty()
+            {
+                report.fail(
+                    Check::Permissions,
+                    "this role may not create tables, so the service cannot start",
+                    "run `flashlock migrate` as the owner of the schema",
+                );
+            }
+        }
         migrator.close().await.map(|()| pending)
     };
     match pending.await {
@@ -89,7 +103,7 @@ impl Probe for DatabaseProbe {
         if self.dialect == Dialect::Sqlite {
             check_sqlite_access(&mut connection, report).await;
         } else {
-            check_privileges(&mut connection, &settings, report).await;
+            check_privileges(&mut connection, self.dialect, &settings, report).await;
         }
         connection.close().await?;
 
@@ -215,6 +229,7 @@ async fn check_sqlite_access(connection: &mut AnyConnection, report: &mut Report
 /// `EXPLAIN` checks a statement's privileges without running it.
 async fn check_privileges(
     connection: &mut AnyConnection,
+    dialect: Dialect,
     settings: &Settings,
     report: &mut Report,
 ) {
@@ -234,7 +249,12 @@ async fn check_privileges(
              EXPLAIN DELETE FROM {table} WHERE FALSE"
         )
     });
-    let explain = sqlx::raw_sql(AssertSqlSafe(statements.join("; ")));
+    let mut batch = statements.join("; ");
+    if dialect == Dialect::Postgres {
+        // Behind a pooler, the session has no timeout. The batch is one implicit transaction.
+        batch.insert_str(0, "SET LOCAL lock_timeout = '3s'; ");
+    }
+    let explain = sqlx::raw_sql(AssertSqlSafe(batch));
     match connection.execute(explain).await {
         Ok(_) => report.pass(Check::Permissions, "the tables are readable and writable"),
         Err(error) if is_one_of(&error, DENIED) => report.fail(

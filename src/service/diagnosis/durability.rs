@@ -25,7 +25,7 @@ const POSTGRES: &str = r#"
     WHERE application_name <> 'pg_basebackup' AND NOT EXISTS
         (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"#;
 const MYSQL: &str = "
-    SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'innodb_flush_log_at_trx_commit',
+    SHOW VARIABLES WHERE Variable_name IN ('version', 'innodb_flush_log_at_trx_commit',
         'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'wsrep_on');
     SHOW GLOBAL STATUS WHERE Variable_name IN ('Slaves_connected', 'wsrep_ready',
         'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status')";

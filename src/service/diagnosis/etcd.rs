@@ -21,7 +21,7 @@ pub(crate) struct EtcdProbe {
 
 struct Member {
     cluster_id: u64,
-    version: String,
+    version: Option<String>,
 }
 
 #[async_trait]
@@ -48,7 +48,7 @@ impl Probe for EtcdProbe {
 
         let first = members.first().ok_or_else(|| failures.join(", "))?;
         report.pass(Check::Connectivity, "connected");
-        report.version("etcd", Some(&first.version), "3.4");
+        report.version("etcd", first.version.as_deref(), "3.4");
         report.pass(Check::Permissions, "lock keys are readable and writable");
         for failure in failures {
             report.warn(Check::Topology, failure, "restore this member");
@@ -79,12 +79,13 @@ impl EtcdProbe {
             TxnOp::get(self.prefix, Some(GetOptions::new().with_prefix())),
             TxnOp::put(self.prefix, PROBE_TAG, None),
         ];
-        client.txn(Txn::new().or_else(unused)).await?;
+        let response = client.txn(Txn::new().or_else(unused)).await?;
 
-        let status = client.status().await?;
+        // A server may reserve its status for administrators.
+        let status = client.status().await.ok();
         Ok(Member {
-            cluster_id: status.header().map_or(0, |header| header.cluster_id()),
-            version: status.version().to_string(),
+            cluster_id: response.header().map_or(0, |header| header.cluster_id()),
+            version: status.map(|status| status.version().to_string()),
         })
     }
 

@@ -2,9 +2,9 @@
 
 mod transport;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use lapin::options::{BasicPublishOptions, ExchangeDeclareOptions};
@@ -22,6 +22,8 @@ use transport::Transport;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an unroutable key is reported. Another process may deliver the event meanwhile.
+const UNROUTABLE_MEMORY: Duration = Duration::from_mins(15);
 /// The delivery mode of messages that durable queues write to disk.
 const PERSISTENT: u8 = 2;
 
@@ -30,8 +32,8 @@ const PERSISTENT: u8 = 2;
 pub(crate) struct Amqp {
     exchange: ShortString,
     connection: Connection<Arc<Channels>>,
-    /// The routing keys whose most recent message reached no queue.
-    unroutable: Mutex<BTreeSet<String>>,
+    /// The routing keys whose most recent message reached no queue, and when.
+    unroutable: Mutex<BTreeMap<String, Instant>>,
 }
 
 /// A connection and its idle channels.
@@ -92,8 +94,10 @@ impl Amqp {
         with_timeout(&session, rehearsal).await
     }
 
-    pub(crate) fn unroutable_keys(&self) -> BTreeSet<String> {
-        lock(&self.unroutable).clone()
+    pub(crate) fn unroutable_keys(&self) -> Vec<String> {
+        let mut unroutable = lock(&self.unroutable);
+        unroutable.retain(|_, since| since.elapsed() < UNROUTABLE_MEMORY);
+        unroutable.keys().cloned().collect()
     }
 
     async fn session(&self) -> Result<Session<Arc<Channels>>, AmqpError> {
@@ -199,7 +203,7 @@ impl Sink for Amqp {
             }
             Confirmation::Ack(Some(_returned)) => {
                 let message = format!("unroutable: no queue is bound for {kind}");
-                lock(&self.unroutable).insert(kind);
+                lock(&self.unroutable).insert(kind, Instant::now());
                 Err(failure(Failure::Rejected, message))
             }
             Confirmation::Nack(_) | Confirmation::NotRequested => Err(failure(

@@ -35,6 +35,12 @@ async fn invalid_options_are_named_without_their_secrets() {
         ),
         ("--database-url postgres://HOST,/db", "empty host"),
         ("--database-url mysql://HOST,b/db", "only PostgreSQL"),
+        ("--amqp-url amqp://shop:12?HOST", "percent-encode"),
+        ("--amqp-url amqp://HOST/rest@mq", "percent-encode"),
+        (
+            "--database-url postgres://HOST/rest@db/db",
+            "percent-encode",
+        ),
         ("--amqp-url http://HOST", "write amqp://"),
         (
             "--amqp-url amqp://HOST?sslrootcert=ca.pem",

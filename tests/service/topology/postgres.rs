@@ -150,3 +150,13 @@ async fn pgbouncer_in_transaction_mode_keeps_no_session_state() {
             AND name NOT IN ('application_name', 'client_encoding', 'DateStyle', 'TimeZone');";
     assert_eq!(sql(&pooler, &state.repeat(12)).await, "");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_fails_if_the_role_cannot_apply_pending_migrations() {
+    let shop = Shop::open("postgres", 0, "").await;
+    shop.execute("CREATE USER visitor").await;
+    shop.execute("REVOKE CREATE ON SCHEMA public FROM PUBLIC")
+        .await;
+    let url = shop.database_url().replace("flashlock@", "visitor@");
+    assert_unhealthy(&format!("--database-url {url}"), "may not create tables").await;
+}
