@@ -281,8 +281,8 @@ impl Plan {
         let mut trials = Vec::new();
         for &booking in bookings {
             for &batch_max in batches {
-                // The batch size does not apply to async booking, so one trial covers all sizes.
-                if booking == Booking::Async && batches.iter().any(|other| *other > batch_max) {
+                // The batch size does not apply to async booking, so `quick` runs only one size.
+                if self.profile == Profile::Quick && self.repeats_async(booking, batch_max) {
                     continue;
                 }
                 for guard in self.guards_of(strategy, block) {
@@ -305,6 +305,11 @@ impl Plan {
             }
         }
         trials
+    }
+
+    /// Returns whether async booking also runs with a larger batch size, which behaves the same.
+    fn repeats_async(&self, booking: Booking, batch_max: u16) -> bool {
+        booking == Booking::Async && self.batch_max.iter().any(|other| *other > batch_max)
     }
 
     /// Returns the names of the guards with which `strategy` runs in `block`.

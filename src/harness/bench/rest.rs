@@ -78,9 +78,20 @@ pub async fn read_gate(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
     Ok(())
 }
 
+/// Translates the options that only the service understands.
+pub(super) fn driver_url(url: &str) -> io::Result<String> {
+    let parsed = tls::DatabaseUrl::parse(url).map_err(io::Error::other)?;
+    match &parsed.hosts[..] {
+        [host] => Ok(host.url.clone()),
+        _ => Err(io::Error::other(
+            "a comparison needs a database URL with one host, the primary",
+        )),
+    }
+}
+
 async fn read_database(url: &str, sales: &[Sale<'_>]) -> Result<(), sqlx::Error> {
     sqlx::any::install_default_drivers();
-    let database = AnyPool::connect(url).await?;
+    let database = AnyPool::connect(&driver_url(url)?).await?;
     let journals: HashMap<_, _> = sales
         .iter()
         .map(|sale| (sale.activity.to_string(), sale.journal))

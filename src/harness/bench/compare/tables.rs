@@ -7,6 +7,7 @@ use sqlx::{AnyPool, AssertSqlSafe, Row};
 use uuid::Uuid;
 
 use crate::harness::bench::plan::Database;
+use crate::harness::bench::rest::driver_url;
 use crate::harness::bench::shop::ID_MARKER;
 use crate::service::store::text;
 
@@ -34,7 +35,9 @@ impl Tables {
     /// Connects on first use, because a SQLite file exists only once the service has started.
     pub(super) fn new(database: Database, url: &str) -> io::Result<Self> {
         sqlx::any::install_default_drivers();
-        let pool = AnyPoolOptions::new().max_connections(1).connect_lazy(url);
+        let pool = AnyPoolOptions::new()
+            .max_connections(1)
+            .connect_lazy(&driver_url(url)?);
         Ok(Self {
             pool: pool.map_err(database_error)?,
             database,

@@ -62,7 +62,7 @@ impl Plan {
             && trial.kind() != self.subjects()[0]
             && trial.batch_max == 1
             && self.batch_max.len() > 1;
-        if self.is_secondary(trial) {
+        if self.is_secondary(trial) || self.repeats_async(trial.booking, trial.batch_max) {
             SECONDARY_EVERY
         } else if is_slow && self.blocks >= MANY_BLOCKS {
             2
