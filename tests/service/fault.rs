@@ -9,7 +9,7 @@ use futures::future::{join_all, try_join_all};
 use serde_json::json;
 
 use super::link::{Break, Link};
-use super::shop::{Answer, Shop, eventually, strategies};
+use super::shop::{Answer, Shop, eventually, final_answer, strategies};
 use flashlock::bench::journal::{Event, Step, What};
 use flashlock::gate::share;
 use flashlock::lab::tap::{Point, Tap};
@@ -570,7 +570,11 @@ async fn a_sale_goes_on_when_servers_come_back() {
             let bought = sell_out(shop, activity, answered, &context).await;
             assert_eq!(shop.rest(activity).await, [0], "{context}");
             for order in &bought {
-                let state = shop.state(order).await;
+                // A server may still be restarting for the slower sales.
+                let path = format!("/v1/orders/{order}");
+                let state = final_answer(async |_| shop.get(0, &path).await)
+                    .await
+                    .brief();
                 // What was accepted when Redis lost its memory may be gone: the answer says to send
                 // it again.
                 let is_kept = state == "200 PENDING_PAYMENT"

@@ -8,10 +8,12 @@
 mod plan;
 mod runner;
 pub(super) mod scenario;
+mod standalone;
 mod strategies;
 
 // Each of these modules defines faults that are listed in `ALL`.
 mod clock_step;
+mod db_failover;
 mod db_restart;
 mod db_slow;
 mod evict;
@@ -89,6 +91,8 @@ const ALL: &[&Fault] = &[
     &clock_step::CLOCK_STEP_SERVICE,
     &db_restart::DB_RESTART,
     &db_slow::DB_SLOW,
+    &db_failover::DB_FAILOVER,
+    &db_failover::DB_FAILOVER_SYNC,
     QueueFault::ConsumerKill.definition(),
     QueueFault::AckLost.definition(),
     QueueFault::Duplicate.definition(),
@@ -294,6 +298,11 @@ fn all() -> impl Iterator<Item = Cell> {
         }
     }
     cells.into_iter()
+}
+
+/// Returns whether the named cell disturbs a whole topology, instead of holding one request.
+pub(crate) fn is_standalone(name: &str) -> bool {
+    all().any(|cell| standalone::includes(&cell) && cell.name() == name)
 }
 
 /// Returns the names of the quick cells in which `strategy`, with its default guard, must not

@@ -16,6 +16,7 @@ use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
 use crate::harness::bench::compare::PAUSE_UNDER_LOAD;
+use crate::harness::bench::fault::is_standalone;
 use crate::harness::bench::figure;
 use crate::harness::bench::journal::{self, Answer, Event, What};
 use crate::harness::bench::plan::{CONTROL, Trial};
@@ -369,9 +370,9 @@ impl Row {
 
 /// Returns whether the fault interrupted a known step of one request, as a timeline requires.
 fn has_injection_point(history: &Seen) -> bool {
-    history
-        .cell()
-        .is_none_or(|scenario| !scenario.name.starts_with(PAUSE_UNDER_LOAD))
+    history.cell().is_none_or(|scenario| {
+        !scenario.name.starts_with(PAUSE_UNDER_LOAD) && !is_standalone(&scenario.name)
+    })
 }
 
 /// Counts the service processes, each of which is sampled once before the first phase.

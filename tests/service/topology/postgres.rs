@@ -121,6 +121,17 @@ async fn promoting_a_synchronous_standby_loses_no_confirmed_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow; make test-topologies runs it"]
+async fn the_failover_scenarios_go_as_predicted() {
+    let out = tempfile::tempdir().unwrap();
+    let faults = format!(
+        "faults db_failover db_failover_sync --out {}",
+        out.path().display()
+    );
+    assert_run(&faults, 0, &["4 of 4"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pgbouncer_in_transaction_mode_keeps_no_session_state() {
     let server = start(&POSTGRES).await;
     let env = [

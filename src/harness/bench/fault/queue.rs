@@ -6,17 +6,14 @@
 mod testbed;
 
 use std::collections::HashSet;
-use std::path::Path;
 
 use futures::future::join_all;
 use futures::join;
 use strum::IntoEnumIterator;
-use tokio::time::timeout;
 
 use self::testbed::{Testbed, Topology};
-use super::scenario::{CELL_TIMEOUT, Injection, begin, record_failure};
+use super::scenario::Injection;
 use super::*;
-use crate::domain::activity::Booking;
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::journal::{Answer, Event, Journal, What, now};
 use crate::harness::bench::plan::Trial;
@@ -112,30 +109,7 @@ impl QueueFault {
         }
     }
 
-    /// Runs the cell on servers of its own, and writes its journal to `file`.
-    pub(super) async fn run(
-        self,
-        lab: &Lab,
-        cell: &Cell,
-        injection: Injection,
-        file: &Path,
-    ) -> Result<(), LabError> {
-        let (mut trial, journal) = begin(cell);
-        trial.booking = Booking::Async;
-        match timeout(
-            CELL_TIMEOUT,
-            self.sell(lab, cell, injection, &trial, &journal),
-        )
-        .await
-        {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => record_failure(cell, &journal, &error.to_string()),
-            Err(elapsed) => record_failure(cell, &journal, &elapsed.to_string()),
-        }
-        Ok(journal.write(file, &trial)?)
-    }
-
-    async fn sell(
+    pub(super) async fn sell(
         self,
         lab: &Lab,
         cell: &Cell,

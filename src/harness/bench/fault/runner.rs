@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::queue::QueueFault;
 use super::scenario::{Injection, give_up};
-use super::{Cell, FaultPlan};
+use super::{Cell, FaultPlan, standalone};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::run_directory::{
@@ -98,10 +97,8 @@ fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
 
         let existing = groups.iter_mut().find(|group| {
             let has_room = !plan.spare || group.jobs.len() < DRY_RUN_CELLS_MAX;
-            // A queue fault starts its own servers.
-            let can_share = QueueFault::of(&cell)
-                .or(QueueFault::of(&group.jobs[0].cell))
-                .is_none();
+            let can_share =
+                !standalone::includes(&cell) && !standalone::includes(&group.jobs[0].cell);
             can_share && group.setup == setup && group.strategy == cell.strategy && has_room
         });
         match existing {
@@ -123,14 +120,14 @@ async fn run_group(
     progress: &Progress,
 ) -> Result<(), LabError> {
     if let [Job { cell, journal }] = &group.jobs[..]
-        && let Some(fault) = QueueFault::of(cell)
+        && standalone::includes(cell)
     {
         let injection = if plan.spare {
             Injection::DryRun
         } else {
             Injection::Enabled
         };
-        fault.run(lab, cell, injection, journal).await?;
+        standalone::run(lab, cell, injection, journal).await?;
         progress.advance();
         return Ok(());
     }

@@ -91,6 +91,8 @@ scenario-clock_step_minority = Four of five nodes still hold the lock.
 
 scenario-clock_step_service = The service times leases with a monotonic clock.
 
+scenario-db_failover = Confirmed orders are lost and their units are sold again, with any strategy.
+scenario-db_failover_sync = No order is confirmed before the standby has it.
 scenario-db_restart = The interrupted transaction rolls back.
 scenario-db_restart-none-write-redis-lua = Redis keeps the reservation until the order is written.
 scenario-db_restart-none-write-redis-watch = Redis keeps the reservation until the order is written.
@@ -244,6 +246,8 @@ fault-clock_step = Lock server clock jumps
 fault-clock_step_minority = One node's clock jumps
 fault-clock_step_service = Service clock jumps
 fault-constant_token = Seeded bug (constant token), paused
+fault-db_failover = Asynchronous standby is promoted
+fault-db_failover_sync = Synchronous standby is promoted
 fault-db_restart = Database restarts
 fault-db_slow = Database slows down
 fault-evict = Redis evicts keys
@@ -288,6 +292,7 @@ point-commit = before COMMIT
 point-committed = after COMMIT
 point-grant = during the lock grant
 point-grant_of_three = during three nodes' grants
+point-lag = after an outage
 point-look = during the pre-check
 point-read = after the read
 point-release = during the release

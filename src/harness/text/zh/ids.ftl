@@ -91,6 +91,8 @@ scenario-clock_step_minority = 五个节点中仍有四个保留该锁。
 
 scenario-clock_step_service = 服务使用单调时钟计算租约。
 
+scenario-db_failover = 已确认的订单丢失，其库存被再次售出；任何策略都是如此。
+scenario-db_failover_sync = 备库收到订单之前，不会向买家确认。
 scenario-db_restart = 被中断的事务已回滚。
 scenario-db_restart-none-write-redis-lua = Redis 保留预扣，直到订单落库。
 scenario-db_restart-none-write-redis-watch = Redis 保留预扣，直到订单落库。
@@ -244,6 +246,8 @@ fault-clock_step = 锁服务器时钟跳变
 fault-clock_step_minority = 单个节点时钟跳变
 fault-clock_step_service = 服务时钟跳变
 fault-constant_token = 植入缺陷：令牌不变
+fault-db_failover = 异步备库被提升
+fault-db_failover_sync = 同步备库被提升
 fault-db_restart = 数据库重启
 fault-db_slow = 数据库变慢
 fault-evict = Redis 淘汰键
@@ -288,6 +292,7 @@ point-commit = COMMIT 前
 point-committed = COMMIT 后
 point-grant = 加锁时
 point-grant_of_three = 三个节点加锁时
+point-lag = 备库宕机之后
 point-look = 预检查时
 point-read = 读库存后
 point-release = 释放锁时
