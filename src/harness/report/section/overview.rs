@@ -2,6 +2,7 @@
 
 use super::decision::{rate_cell, safety_problem, servers_cell, shortlist, stall_label};
 use super::distinct;
+use crate::domain::activity::Booking;
 use crate::harness::advise::recommend;
 use crate::harness::report::document::{Bar, Cell, Chart, Plot, Status, Table};
 use crate::harness::run::{Row, Run};
@@ -15,12 +16,17 @@ struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     fn unbatched(&self) -> Option<&'a Row> {
-        (self.smallest.trial.batch_max <= 1).then_some(self.smallest)
+        (!is_batched(self.smallest)).then_some(self.smallest)
     }
 
     fn batched(&self) -> Option<&'a Row> {
-        (self.largest.trial.batch_max > 1).then_some(self.largest)
+        is_batched(self.largest).then_some(self.largest)
     }
+}
+
+/// The queue batches whatever `batch_max` is. Runs without slices may predate the queue.
+fn is_batched(row: &Row) -> bool {
+    row.trial.batch_max > 1 || (row.trial.booking == Booking::Async && row.slices > 0)
 }
 
 /// Lists the shortlisted configurations. Columns that the run did not measure are omitted.
