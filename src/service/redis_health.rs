@@ -16,6 +16,10 @@ pub struct AllRedis {
     pub(crate) monitor: Monitor,
 }
 
+// These traits are part of the released API, but the monitor's trait objects do not imply them.
+impl std::panic::UnwindSafe for AllRedis {}
+impl std::panic::RefUnwindSafe for AllRedis {}
+
 impl AllRedis {
     /// Adds a standalone server, with the option that configured it.
     pub fn add(&mut self, option: &str, server: Master) {
