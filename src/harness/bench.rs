@@ -27,9 +27,9 @@ pub mod shop;
 pub mod stage;
 pub mod stats;
 
-mod installed;
+pub(crate) mod installed;
 mod metric;
-mod progress;
+pub(crate) mod progress;
 mod run_directory;
 mod testbed;
 

@@ -2,11 +2,11 @@
 //!
 //! A [`Text`] names a message and its arguments, and is rendered in a [`Language`] only when it is
 //! exported. The messages are in [Fluent](https://projectfluent.org) catalogues, which are embedded
-//! in the binary. Each language has two files:
+//! in the binary. Each language has the same files:
 //!
-//! - `report.ftl` holds the messages that the code names with [`text!`].
 //! - `ids.ftl` holds the messages that are looked up by the id of a strategy, invariant, metric or
 //!   fault scenario. See [`by_id`].
+//! - The others hold the messages that the code names with [`text!`].
 
 pub(crate) mod by_id;
 #[cfg(test)]
@@ -20,7 +20,28 @@ use fluent_bundle::{FluentArgs, FluentResource};
 
 type Catalogue = FluentBundle<FluentResource>;
 
-/// Builds a [`Text`] from a key in `report.ftl`, followed by its arguments as `name = value`.
+/// The content of one catalogue file in each language.
+struct Translations {
+    en: &'static str,
+    zh: &'static str,
+}
+
+macro_rules! translations {
+    ($name:literal) => {
+        Translations {
+            en: include_str!(concat!("text/en/", $name)),
+            zh: include_str!(concat!("text/zh/", $name)),
+        }
+    };
+}
+
+const FILES: &[Translations] = &[
+    translations!("ids.ftl"),
+    // The code names every message of the remaining files.
+    translations!("report.ftl"),
+];
+
+/// Builds a [`Text`] from a message's key, followed by its arguments as `name = value`.
 macro_rules! text {
     ($key:literal $(, $name:ident = $value:expr)* $(,)?) => {
         $crate::harness::text::Text::Message {
@@ -65,17 +86,11 @@ impl Language {
         }
     }
 
-    fn sources(self) -> [&'static str; 2] {
-        match self {
-            Self::En => [
-                include_str!("text/en/report.ftl"),
-                include_str!("text/en/ids.ftl"),
-            ],
-            Self::Zh => [
-                include_str!("text/zh/report.ftl"),
-                include_str!("text/zh/ids.ftl"),
-            ],
-        }
+    fn sources(self) -> impl Iterator<Item = &'static str> {
+        FILES.iter().map(move |file| match self {
+            Self::En => file.en,
+            Self::Zh => file.zh,
+        })
     }
 
     fn catalogue(self) -> &'static Catalogue {

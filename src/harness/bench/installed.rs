@@ -26,15 +26,15 @@ const REQUIREMENTS: [(&ServerKind, &[&str]); 6] = [
 ];
 
 /// Chooses among the installed servers, and remembers those that it had to skip.
-pub(super) struct Selection {
+pub(crate) struct Selection {
     missing: Vec<&'static str>,
     /// The packages that would install each skipped server, by the server's name.
-    pub(super) skipped: Facts,
+    pub(crate) skipped: Facts,
 }
 
 impl Selection {
     /// Inspects this machine. Fails without curl, with which the lab queries the service.
-    pub(super) fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         if !exists("curl") {
             return Err(io::Error::other("curl is not installed: apt install curl"));
         }
@@ -50,7 +50,7 @@ impl Selection {
 
     /// Returns the part of `plan` that can run. A plan that names its strategies is not changed, so
     /// that it fails if a server is missing.
-    pub(super) fn plan(&mut self, plan: &Plan) -> Plan {
+    pub(crate) fn plan(&mut self, plan: &Plan) -> Plan {
         let mut plan = plan.clone();
         if plan.servers == Servers::Config || !plan.strategies.is_empty() {
             return plan;
@@ -68,7 +68,7 @@ impl Selection {
     }
 
     /// Returns the strategies that can run, as a value of `--strategies`: empty means all.
-    pub(super) fn strategies(&mut self) -> Vec<StrategyKind> {
+    pub(crate) fn strategies(&mut self) -> Vec<StrategyKind> {
         let (runnable, skipped): (Vec<_>, Vec<_>) = StrategyKind::iter()
             .partition(|strategy| servers_of(*strategy).iter().all(|kind| self.admits(kind)));
         if skipped.is_empty() {

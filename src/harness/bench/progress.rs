@@ -10,14 +10,14 @@ use crate::service::logging::print_notice;
 const TEMPLATE: &str = "{prefix:<18} [{bar:30}] {pos}/{len}  {elapsed}  {msg}";
 const LINE_INTERVAL_S: u64 = 15;
 
-pub(super) struct Progress {
+pub(crate) struct Progress {
     bar: ProgressBar,
     /// When the last plain line was printed, in seconds since the start.
     printed_s: AtomicU64,
 }
 
 impl Progress {
-    pub(super) fn start(stage: &'static str, steps: usize) -> Self {
+    pub(crate) fn start(stage: &'static str, steps: usize) -> Self {
         let style = ProgressStyle::with_template(TEMPLATE).expect("the template is valid");
         let bar = ProgressBar::new(steps as u64)
             .with_style(style.progress_chars("=> "))
@@ -31,12 +31,12 @@ impl Progress {
     }
 
     /// Counts one finished step.
-    pub(super) fn advance(&self) {
+    pub(crate) fn advance(&self) {
         self.advance_within(Duration::MAX);
     }
 
     /// Counts one finished step of a stage that will stop after `time_left` at the latest.
-    pub(super) fn advance_within(&self, time_left: Duration) {
+    pub(crate) fn advance_within(&self, time_left: Duration) {
         self.bar.inc(1);
         let done = self.bar.position();
         let remaining = self.bar.length().unwrap_or(done).saturating_sub(done);
@@ -55,7 +55,7 @@ impl Progress {
     }
 
     /// Ends the stage. Any remaining steps were skipped because of the time limit.
-    pub(super) fn finish(self) {
+    pub(crate) fn finish(self) {
         let is_complete = Some(self.bar.position()) >= self.bar.length();
         self.bar.abandon_with_message(if is_complete {
             "done"

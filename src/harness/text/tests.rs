@@ -96,9 +96,9 @@ fn both_languages_have_the_same_keys_and_arguments() {
 
 #[test]
 fn the_catalogue_has_exactly_the_messages_that_the_code_uses() {
-    let [report, _] = Language::En.sources();
+    let named: String = Language::En.sources().skip(1).collect();
     assert_same(
-        &defined(Language::En, report),
+        &defined(Language::En, &named),
         &used(Path::new("src/harness")),
     );
 }
