@@ -9,6 +9,7 @@ use clap::builder::PossibleValuesParser;
 use super::doctor::Doctor;
 use crate::harness::advise::{Requirements, advise_and_vary};
 use crate::harness::bench;
+use crate::harness::incident;
 use crate::harness::lab;
 use crate::harness::report;
 use crate::harness::server;
@@ -66,6 +67,19 @@ enum Command {
         out: PathBuf,
         #[command(flatten)]
         presentation: report::Presentation,
+    },
+    /// Reproduce a well-known failure on real servers, then run the same load with its fix
+    ///
+    /// Each incident takes less than a minute. Exits with status 5 if a failure did not reproduce,
+    /// 3 if a result is inconclusive, and 1 if a fix failed.
+    Incident {
+        #[command(flatten)]
+        plan: incident::IncidentPlan,
+        /// A new directory for the journals and the report
+        #[arg(long, default_value_os_t = report::new_folder("incident"))]
+        out: PathBuf,
+        #[command(flatten)]
+        options: report::Options,
     },
     /// Start local database and lock servers
     ///
@@ -166,6 +180,10 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         } => {
             bench::fault::run(&plan, &out).await?;
             report::present(&out, &presentation)?.exit();
+        }
+        Command::Incident { plan, out, options } => {
+            incident::run(&plan, &out).await?;
+            report::report(&out, &options)?.exit();
         }
         Command::Lab { only, command } => lab::serve(&only, &command).await?,
         Command::Report {

@@ -7,6 +7,7 @@ mod baseline;
 mod check;
 mod document;
 mod export;
+mod incident;
 mod limit;
 mod section;
 #[cfg(test)]
@@ -19,6 +20,7 @@ pub use self::check::check;
 use self::document::{CHARTS_DIRECTORY, Document};
 use self::export::{csv, html, json, markdown, svg, terminal};
 pub use self::limit::Limit;
+use crate::harness::incident::Results;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
 use crate::harness::run::{file_error, load_without_slices};
 pub use crate::harness::text::Language;
@@ -57,41 +59,64 @@ pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
 /// Reports like [`report`], optionally with the full tables.
 pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
     let language = presentation.options.lang;
-    let run = load(dir)?;
-    let document = section::document(&run, dir);
-
+    let incidents = Results::load(dir)?;
     // The files come first, so that they exist even if standard output is closed early.
-    write_files(dir, &run, &document, language)?;
+    let (document, outcome) = match &incidents {
+        Some(results) => {
+            write(dir, "report.json", &serde_json::to_vec_pretty(results)?)?;
+            (incident::document(results, dir), results.outcome)
+        }
+        None => {
+            let run = load(dir)?;
+            write_data(dir, &run)?;
+            (section::document(&run, dir), run.outcome)
+        }
+    };
+    write_pages(dir, &document, language)?;
 
-    if presentation.verbose {
+    if presentation.verbose || incidents.is_some() {
         print!("{}", terminal::details(&document, language));
     }
     println!("{}", terminal::summary(&document.summary, language));
     let path = dir.join("report.html").display().to_string();
     println!("{}", text!("summary-path", path = path).render(language));
-    Ok(run.outcome)
+    Ok(outcome)
 }
 
-fn write_files(dir: &Path, run: &Run, document: &Document, language: Language) -> io::Result<()> {
-    let write = |name: &str, content: &[u8]| {
-        let path = dir.join(name);
-        fs::write(&path, content).map_err(|error| file_error(&path, error))
-    };
+fn write(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+    let path = dir.join(name);
+    fs::write(&path, content).map_err(|error| file_error(&path, error))
+}
+
+fn write_data(dir: &Path, run: &Run) -> io::Result<()> {
     write(
+        dir,
         "report.json",
         &serde_json::to_vec_pretty(&json::report(run))?,
     )?;
     write(
+        dir,
         "faults.json",
         &serde_json::to_vec_pretty(&json::faults(run))?,
     )?;
-    write("report.csv", &csv::render(run)?)?;
-    write("report.md", markdown::render(document, language).as_bytes())?;
-    write("report.html", html::render(document, language).as_bytes())?;
+    write(dir, "report.csv", &csv::render(run)?)
+}
+
+fn write_pages(dir: &Path, document: &Document, language: Language) -> io::Result<()> {
+    write(
+        dir,
+        "report.md",
+        markdown::render(document, language).as_bytes(),
+    )?;
+    write(
+        dir,
+        "report.html",
+        html::render(document, language).as_bytes(),
+    )?;
 
     fs::create_dir_all(dir.join(CHARTS_DIRECTORY))?;
     for chart in document.charts() {
-        write(&chart.path(), svg::file(chart, language).as_bytes())?;
+        write(dir, &chart.path(), svg::file(chart, language).as_bytes())?;
     }
     Ok(())
 }

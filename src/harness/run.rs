@@ -24,7 +24,7 @@ use std::path::Path;
 use serde_json::Value as Json;
 
 pub(crate) use self::fault::{Expectation, FaultVerdict};
-pub(crate) use self::files::{StoredJournal, file_error};
+pub(crate) use self::files::{StoredJournal, file_error, read_json};
 pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
 pub use self::outcome::Outcome;
 pub use self::row::Row;

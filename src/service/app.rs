@@ -9,6 +9,7 @@ mod close;
 mod consumer;
 mod deadline;
 mod events;
+mod flawed;
 mod jobs;
 mod limit;
 mod open_sale;
@@ -32,6 +33,7 @@ use uuid::Uuid;
 use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
+use crate::service::control::Flaw;
 use crate::service::gate;
 pub use crate::service::sink::Receiver;
 use crate::service::store::{Payment, PaymentOutcome, Store};
@@ -78,6 +80,7 @@ pub struct App {
     consumer_name: Option<String>,
     /// The current activities with async booking.
     queued_sales: Mutex<Vec<Arc<OpenSale>>>,
+    flaw: Option<Flaw>,
 }
 
 impl App {
@@ -106,6 +109,7 @@ impl App {
             consumer_name: Some(Uuid::now_v7().to_string()),
             queued_sales: Mutex::default(),
             relay: None,
+            flaw: None,
         }
         .with_relay(&[])
     }

@@ -12,6 +12,7 @@ use clap::{Args, ValueEnum};
 
 use crate::service::app::QueueOptions;
 use crate::service::auth::{Scope, Tokens};
+use crate::service::control::Flaw;
 pub use crate::service::redis_health::AllRedis;
 use crate::service::sink::{Receiver, signing_keys};
 pub use crate::service::strategy::Servers;
@@ -39,6 +40,10 @@ pub(crate) struct Options {
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
     #[arg(value_name = "NAME", default_value = DEFAULT_AMQP_EXCHANGE)]
     pub amqp_exchange: String,
+
+    /// Handle purchases with the design flaw behind an incident. Requires --allow-control.
+    #[arg(long, env = "FLASHLOCK_FLAW", hide = true, value_enum)]
+    pub flaw: Option<Flaw>,
     #[command(flatten)]
     pub queue: QueueOptions,
 }
@@ -49,6 +54,7 @@ impl From<Config> for Options {
             config,
             zookeeper_auth: None,
             amqp_url: None,
+            flaw: None,
             amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
             queue: QueueOptions::default(),
         }

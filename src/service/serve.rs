@@ -69,6 +69,7 @@ pub(crate) async fn run_with(
     tokio::spawn(servers.all_redis.clone().watch());
     servers.monitor.start();
     let app = App::new(store, servers, receiver, retention)
+        .with_flaw(options.flaw)
         .with_queues(options.queue, config.without_jobs);
     let app = Arc::new(match app.servers.amqp.clone() {
         Some(broker) => app.with_sink(Some(broker)),

@@ -1,5 +1,6 @@
 //! End-to-end tests of the harness commands on real servers: their output and exit codes.
 
+mod incident;
 mod recorded;
 mod stages;
 mod synthetic;

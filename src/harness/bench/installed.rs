@@ -7,6 +7,7 @@ use strum::IntoEnumIterator;
 
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{Database, Plan, Servers, servers_of};
+use crate::harness::lab::LabError;
 use crate::harness::server::etcd::ETCD;
 use crate::harness::server::mariadb::MARIADB;
 use crate::harness::server::postgres::POSTGRES;
@@ -46,6 +47,14 @@ impl Selection {
             missing: missing.collect(),
             skipped: Facts::new(),
         })
+    }
+
+    /// Fails unless all of `kinds` are installed.
+    pub(crate) fn require(&self, kinds: &[&'static ServerKind]) -> Result<(), LabError> {
+        match kinds.iter().find(|kind| self.missing.contains(&kind.name)) {
+            Some(kind) => Err(LabError::NotInstalled(kind)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the part of `plan` that can run. A plan that names its strategies is not changed, so

@@ -17,7 +17,7 @@ use crate::harness::server::etcd::ETCD;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
-pub(super) use self::stages::UNLIMITED_STOCK;
+pub(crate) use self::stages::UNLIMITED_STOCK;
 pub use self::trial::Trial;
 pub(super) use self::vary::Parameter;
 pub use self::vary::Vary;

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 pub(super) use self::counters::{Counters, count_own_cpu};
-use self::response::{Body, Failure, Limits, is_settled, send, send_purchase};
+pub(crate) use self::response::Limits;
+use self::response::{Body, Failure, is_settled, send, send_purchase};
 use crate::harness::bench::journal::{Answer, Call, Change, Event, Journal, What, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
@@ -67,12 +68,20 @@ impl Shop {
         })
     }
 
-    /// Switches on the rate limits of the activities that this client creates.
-    pub(super) fn with_limits(self) -> Self {
-        Self {
-            limits: Limits::On,
-            ..self
-        }
+    /// Sets the rate limits of the activities that this client creates.
+    pub(crate) fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Returns a client with connections of its own, which abandons a request after `timeout`.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> reqwest::Result<Self> {
+        Ok(Self {
+            services: self.services.clone(),
+            http: crate::service::tls::http_client()
+                .timeout(timeout)
+                .build()?,
+            limits: self.limits,
+        })
     }
 
     /// Returns a client for the processes that `trial` uses. It shares this client's connections.
@@ -97,7 +106,7 @@ impl Shop {
     }
 
     /// Like [`Self::open`], but loads the gate instead of waiting for the job that does so.
-    pub(super) async fn open_now(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
+    pub(crate) async fn open_now(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
         let id = self.create(trial).await?;
         if trial.kind().has_gate() {
             let _left_to_the_job = self.operate(id, "reconciliation").await;
@@ -185,36 +194,58 @@ impl Shop {
         due: u64,
         sku: usize,
     ) -> (Answer, Option<String>) {
-        let body = json!({"user_id": user, "lines": [{"sku": format!("tea{sku}"), "quantity": 1}]});
+        let purchase = Purchase {
+            user,
+            key,
+            due,
+            sku,
+        };
         for attempt in 0.. {
-            let service = &self.services[(via + attempt) % self.services.len()];
-            let url = format!("{}/v1/activities/{}/orders", service.url(), sale.activity);
-            let sent = now();
-            let (answer, order) = send_purchase(
-                self.http
-                    .post(url)
-                    .header("idempotency-key", u16::from(key))
-                    .json(&body),
-                self.limits,
-            )
-            .await;
-
-            let call = Call {
-                due,
-                sent,
-                user: user.to_string(),
-                key,
-                answer,
-                order: order.clone(),
-            };
-            sale.journal.add("buyer", What::Call(call));
-
+            let (answer, order) = self.attempt(sale, via + attempt, &purchase).await;
             if !answer.is_retryable() || has_timed_out(due) {
                 return (answer, order);
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
         unreachable!("the retry loop ends only by returning")
+    }
+
+    /// Sends a purchase to service number `via` once, and records the outcome.
+    pub(crate) async fn attempt(
+        &self,
+        sale: &Sale<'_>,
+        via: usize,
+        purchase: &Purchase<'_>,
+    ) -> (Answer, Option<String>) {
+        let &Purchase {
+            user,
+            key,
+            due,
+            sku,
+        } = purchase;
+        let body = json!({"user_id": user, "lines": [{"sku": format!("tea{sku}"), "quantity": 1}]});
+        let url = format!("{}/v1/activities/{}/orders", self.url(via), sale.activity);
+        let sent = now();
+        let request = self
+            .http
+            .post(url)
+            .header("idempotency-key", u16::from(key));
+        let (answer, order) = send_purchase(request.json(&body), self.limits).await;
+
+        let call = Call {
+            due,
+            sent,
+            user: user.to_string(),
+            key,
+            answer,
+            order: order.clone(),
+        };
+        sale.journal.add("buyer", What::Call(call));
+        (answer, order)
+    }
+
+    fn url(&self, via: usize) -> String {
+        self.services[via % self.services.len()].url()
     }
 
     /// Polls an asynchronously accepted order until it is decided, records the outcome, and returns
@@ -263,10 +294,18 @@ impl Shop {
     /// Requests the product page and records the latency if the request succeeds.
     pub async fn look(&self, sale: &Sale<'_>) {
         let sent = now();
-        let url = format!("{}/v1/activities/{}", self.services[0].url(), sale.activity);
-        if send(self.http.get(url)).await.is_ok() {
+        if self.load_page(sale.activity, 0).await.is_ok() {
             sale.journal.add("buyer", What::Look { sent });
         }
+    }
+
+    /// Requests the product page from service number `via`.
+    pub(crate) async fn load_page(&self, activity: Uuid, via: usize) -> reqwest::Result<()> {
+        send(
+            self.http
+                .get(format!("{}/v1/activities/{activity}", self.url(via))),
+        )
+        .await
     }
 
     /// Pays for an order (`kind` is `payments`) or cancels it (`cancel`), and records the outcome.
@@ -286,8 +325,7 @@ impl Shop {
         }
         let sent = now();
         for attempt in 0.. {
-            let service = &self.services[(via + attempt) % self.services.len()];
-            let url = format!("{}/v1/orders/{order}/{kind}", service.url());
+            let url = format!("{}/v1/orders/{order}/{kind}", self.url(via + attempt));
             let result = send(self.http.post(url).json(&terms)).await;
             let failure = result.as_ref().err().map(Failure::of);
 
@@ -328,6 +366,15 @@ pub struct Sale<'a> {
     pub journal: &'a Journal,
 }
 
+/// A purchase of one unit, which all its attempts share. See [`Call`] for the fields.
+pub(crate) struct Purchase<'a> {
+    pub user: &'a str,
+    pub key: u8,
+    pub due: u64,
+    /// The number of the SKU.
+    pub sku: usize,
+}
+
 /// Returns a random activity id that contains [`ID_MARKER`].
 fn marked_id() -> Uuid {
     let mut bytes = Uuid::new_v4().into_bytes();
@@ -350,7 +397,7 @@ fn activity_terms(id: Uuid, trial: &Trial, limits: Limits) -> Value {
         "id": id,
         "strategy": trial.strategy,
         "batch_max": trial.batch_max,
-        "limits": limits == Limits::On,
+        "limits": limits != Limits::Off,
         "pay_window_s": trial.pay_window_s.unwrap_or(PAY_WINDOW_S),
         "booking": trial.booking,
         "skus": skus(trial),

@@ -3,10 +3,13 @@
 use std::io;
 use std::path::Path;
 
+use super::export::terminal;
+use super::incident;
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::explain::explain;
+use crate::harness::incident::Results;
 use crate::harness::run::{Outcome, Row, StoredJournal};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::text::{Language, Text, by_id, text};
 
 /// Checks the invariants and prints each violation with the events that show it.
 ///
@@ -31,6 +34,13 @@ pub fn check(dir: &Path) -> io::Result<Outcome> {
         && dir.is_file()
     {
         return Ok(print_journal_verdict(row));
+    }
+    if let Some(results) = Results::load(dir)? {
+        print!(
+            "{}",
+            terminal::summary(&incident::summary(&results), Language::En)
+        );
+        return Ok(results.outcome);
     }
     let outcome = Outcome::of(&rows);
     println!("{}", outcome.says());

@@ -96,7 +96,7 @@ fn performance_sections(run: &Run) -> Vec<Section> {
 }
 
 /// Quotes `word` for a POSIX shell, unless it needs no quoting.
-fn shell_word(word: &str) -> String {
+pub(super) fn shell_word(word: &str) -> String {
     if word
         .chars()
         .all(|c| c.is_alphanumeric() || "-_./,=".contains(c))

@@ -43,7 +43,7 @@ impl StoredJournal {
     }
 }
 
-pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
     let bytes = std::fs::read(path).map_err(|error| file_error(path, error))?;
     serde_json::from_slice(&bytes).map_err(|error| file_error(path, error.into()))
 }

@@ -47,6 +47,10 @@ impl App {
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
     ) -> Result<Outcome, Refusal> {
+        if let Some(flaw) = self.flaw {
+            check_cart(&sale.activity, &order)?;
+            return Box::pin(self.buy_with_flaw(flaw, sale, order)).await;
+        }
         if sale.activity.is_control() {
             check_control(&self.servers)?;
         }

@@ -12,6 +12,7 @@ impl Options {
     /// Does the same as [`Config::check`], for all options.
     pub(crate) fn check(&self) -> Result<(), String> {
         self.config.check()?;
+        self.check_unsafe_variants()?;
         self.check_zookeeper_auth()?;
         self.check_amqp()
     }
@@ -22,8 +23,17 @@ impl Options {
             return Err("--without-jobs would leave a worker with nothing to do".to_string());
         }
         self.config.check_servers()?;
+        self.check_unsafe_variants()?;
         self.check_zookeeper_auth()?;
         self.check_amqp()
+    }
+
+    /// The argument parser cannot check this: it counts `FLASHLOCK_ALLOW_CONTROL=false` as present.
+    fn check_unsafe_variants(&self) -> Result<(), &'static str> {
+        if (self.flaw.is_some() || self.config.plant.is_some()) && !self.config.allow_control {
+            return Err("--flaw and --plant can oversell, and need the option --allow-control");
+        }
+        Ok(())
     }
 
     fn check_zookeeper_auth(&self) -> Result<(), &'static str> {

@@ -21,7 +21,7 @@ use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::journal::{Change, Event, What, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::shop::{SALE_MAX, Shop};
+use crate::harness::bench::shop::{Limits, SALE_MAX, Shop};
 use crate::harness::lab::{Lab, LabError};
 
 /// A paid order has the events `order.created` and `order.paid`.
@@ -70,7 +70,7 @@ pub(super) async fn run(
         AbortOnDropHandle::new(tokio::spawn(axum::serve(listener, routes).into_future()));
     let shop = Shop::start(lab, deployment.shop.services.len(), &env)
         .await?
-        .with_limits();
+        .with_limits(Limits::On);
 
     let _warm_up = sell(&shop, trials[0].clone(), &mut deliveries).await?;
     let mut records = Vec::new();

@@ -96,7 +96,7 @@ impl Trial {
         let load = match self.load_percent {
             Some(percent) => format!(", {percent} %"),
             None if self.is_whole_flow => ", whole flow".to_string(),
-            None if self.lasts_ms.is_some() && !self.is_slice() => ", stairs".to_string(),
+            None if self.lasts_ms.is_some() && self.rate.is_some() => ", stairs".to_string(),
             None => String::new(),
         };
         let varied = self
@@ -120,7 +120,7 @@ impl Trial {
     /// Returns whether this is a *slice*: a short, timed closed loop that measures the throughput
     /// of the sell-out trial with the same name.
     pub(crate) fn is_slice(&self) -> bool {
-        self.lasts_ms.is_some() && self.rate.is_none()
+        self.lasts_ms.is_some() && self.rate.is_none() && self.fault.is_none()
     }
 
     pub(crate) fn has_guard(&self, guard: Guard) -> bool {

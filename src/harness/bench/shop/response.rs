@@ -33,8 +33,13 @@ impl Failure {
 
 /// Whether activities have rate limits. Without them, a 429 response violates the API contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Limits {
+pub(crate) enum Limits {
+    /// The service's default limits.
     On,
+    /// The defaults, and a rate for each SKU in each process.
+    PerSku {
+        rate_per_s: u32,
+    },
     Off,
 }
 
@@ -93,7 +98,7 @@ impl Body {
                 Some(Problem::AlreadyPurchased) => Answer::AlreadyBought,
                 Some(Problem::Busy | Problem::Conflict | Problem::Unavailable) => Answer::Busy,
                 Some(Problem::OutcomeUnknown) => Answer::Open,
-                Some(Problem::Limited) if limits == Limits::On => Answer::Busy,
+                Some(Problem::Limited) if limits != Limits::Off => Answer::Busy,
                 Some(Problem::Limited) | None => Answer::Unexpected,
             },
         }

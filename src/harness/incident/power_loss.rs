@@ -1,0 +1,60 @@
+//! Simulates a power loss of Redis with `appendfsync everysec`.
+//!
+//! Killing the process loses nothing, because the kernel still writes its cache to the disk. The
+//! append-only file is therefore cut back to its length of a second before.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::harness::bench::journal::{Answer, Event, Journal, What};
+use crate::harness::bench::shop::SALE_MAX;
+use crate::harness::lab::{LabError, Node};
+
+const FSYNC_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Sets `$log` to the file that Redis appends to. It has been in a directory since version 7.
+const FIND_LOG: &str =
+    "log=$(ls -v appendonly.aof appendonlydir/*.incr.aof 2>/dev/null | tail -n 1)";
+
+/// Strikes a second after the first order. The fault is confirmed if the file got shorter, and
+/// orders were booked in the second that it lost.
+pub(super) async fn inject(redis: &Node, journal: &Journal) -> Result<(), LabError> {
+    let started = Instant::now();
+    while orders(journal) == 0 && started.elapsed() < SALE_MAX {
+        sleep(POLL_INTERVAL).await;
+    }
+    let print_length = format!("{FIND_LOG}; stat --printf %s $log");
+    let synced = redis.sh(&print_length).await?;
+    let orders_before = orders(journal);
+    sleep(FSYNC_INTERVAL).await;
+
+    redis.process.kill();
+    journal.add("stage", What::Struck);
+    let sold = orders(journal) - orders_before;
+    let truncate = format!("{print_length} && truncate -s $SYNCED $log");
+    let written = redis
+        .sh_at_rest(&truncate, &[("SYNCED", synced.clone())])
+        .await?;
+    redis.restart().await?;
+    journal.add("stage", What::Healed);
+
+    let note = format!("append-only file: {written} → {synced} bytes");
+    journal.add("witness", What::Fault(note.into()));
+    if written != synced && sold > 0 {
+        let confirmation = What::Landed {
+            sold,
+            waiting: 0,
+            oversold: 0,
+            is_answer_right: true,
+        };
+        journal.add("stage", confirmation);
+    }
+    Ok(())
+}
+
+fn orders(journal: &Journal) -> i64 {
+    let is_order = |Event(_, _, what): &Event| matches!(what, What::Call(call) if call.answer == Answer::Booked);
+    journal.events().into_iter().filter(is_order).count() as i64
+}

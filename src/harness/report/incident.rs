@@ -1,0 +1,159 @@
+//! Lays out the report on a run of incidents.
+
+use std::path::Path;
+
+use super::document::{Cell, Chapter, Document, Section, Status, Summary, Table};
+use super::section::shell_word;
+use crate::harness::bench::check::Verdict;
+use crate::harness::incident::{Conclusion, IncidentResult, Measurement, Results, Version};
+use crate::harness::run::format_number;
+use crate::harness::text::{Text, by_id, text};
+
+pub(super) fn document(results: &Results, dir: &Path) -> Document {
+    let sections = results.incidents.iter().map(|result| section(result, dir));
+    Document {
+        title: text!("incident-title"),
+        summary: summary(results),
+        chapters: vec![Chapter {
+            anchor: "incidents",
+            title: text!("incident-chapter"),
+            sections: sections.collect(),
+        }],
+    }
+}
+
+pub(super) fn summary(results: &Results) -> Summary {
+    let incidents = &results.incidents;
+    let fixed = incidents
+        .iter()
+        .filter(|result| result.conclusion == Conclusion::ReproducedAndFixed);
+    let headings = [
+        text!("incident-symptom"),
+        text!("incident-before"),
+        text!("incident-after"),
+        text!("result"),
+    ];
+    Summary {
+        setup: setup(results),
+        headline: text!(
+            "incident-headline",
+            count = fixed.count(),
+            total = incidents.len()
+        ),
+        reasons: Vec::new(),
+        chart: None,
+        table: Table::new(headings, incidents.iter().map(summary_row)),
+        notes: incidents.iter().filter_map(problem).collect(),
+    }
+}
+
+fn setup(results: &Results) -> Text {
+    let fact = |server: &str, name: &str| results.environment.get(server)?.get(name);
+    let mut facts = Vec::new();
+    for (server, field) in [("postgres", "server_version"), ("redis", "redis_version")] {
+        if let Some(major) = fact(server, field).and_then(|version| version.split('.').next()) {
+            facts.push(format!("{} {major}", by_id::server(server)).into());
+        }
+    }
+    facts.extend(fact("machine", "cpu").map(|cpu| cpu.as_str().into()));
+    facts
+        .extend(fact("machine", "cores").map(|cores| text!("setup-cores", count = cores.as_str())));
+    text!(
+        "labelled",
+        label = "flashlock incident",
+        content = Text::List(facts)
+    )
+}
+
+fn summary_row(result: &IncidentResult) -> Vec<Cell> {
+    let [before, after] = result.values(result.symptom).map(Cell::number);
+    let status = match result.conclusion {
+        Conclusion::ReproducedAndFixed => Status::Good,
+        Conclusion::NotReproduced | Conclusion::Inconclusive => Status::Unknown,
+        Conclusion::FixFailed => Status::Bad,
+    };
+    vec![
+        Cell::text(result.name.to_string()),
+        Cell::Text(result.symptom.label()),
+        before,
+        after,
+        Cell::status(status, result.conclusion.label()),
+    ]
+}
+
+fn problem(result: &IncidentResult) -> Option<Text> {
+    let threshold = format_number(result.threshold);
+    let content = match result.conclusion {
+        Conclusion::ReproducedAndFixed => return None,
+        Conclusion::NotReproduced => text!("incident-not-reproduced-note", threshold = threshold),
+        Conclusion::Inconclusive => text!("incident-inconclusive-note"),
+        Conclusion::FixFailed => text!("incident-fix-failed-note", threshold = threshold),
+    };
+    Some(text!(
+        "labelled",
+        label = result.name.to_string(),
+        content = content
+    ))
+}
+
+fn section(result: &IncidentResult, dir: &Path) -> Section {
+    let mut note = vec![result.name.failure(), result.name.fix()];
+    note.extend(result.failure.as_ref().map(load));
+
+    let mut rows = Vec::new();
+    for metric in result.metrics() {
+        let [before, after] = result.values(metric).map(Cell::number);
+        rows.push(vec![Cell::Text(metric.label()), before, after]);
+    }
+    let [before, after] = [&result.failure, &result.fix]
+        .map(|trial| trial.as_ref().map_or(Cell::Missing, invariants));
+    rows.push(vec![
+        Cell::Text(text!("incident-invariants")),
+        before,
+        after,
+    ]);
+
+    let table = Table::new([text!("incident-before"), text!("incident-after")], rows);
+    let mut section = Section::new(result.name.to_string().into(), Text::Sentences(note), table);
+    let trials = [
+        (Version::Fix, &result.fix),
+        (Version::Failure, &result.failure),
+    ];
+    section.command = trials.into_iter().find_map(|(version, trial)| {
+        trial.as_ref()?.invariants(Verdict::Violated).first()?;
+        let journal = result.name.journal(version, dir).display().to_string();
+        Some(format!("flashlock check {}", shell_word(&journal)).into())
+    });
+    section
+}
+
+fn load(Measurement { trial, .. }: &Measurement) -> Text {
+    let mut facts = vec![text!(
+        "setup-clients",
+        count = format_number(trial.crowd.into())
+    )];
+    facts.extend(trial.rate.map(|rate| text!("setup-rate", rate = rate)));
+    facts.push(match trial.lasts_ms {
+        Some(ms) => text!("incident-duration", seconds = ms / 1000),
+        None => text!("incident-stock", units = u64::from(trial.stock)),
+    });
+    if trial.hold_ms > 0.0 {
+        facts.push(text!("incident-work", ms = trial.hold_ms));
+    }
+    facts.extend(trial.lease_ms.map(|ms| text!("incident-lease", ms = ms)));
+    text!("incident-load", facts = Text::List(facts))
+}
+
+fn invariants(trial: &Measurement) -> Cell {
+    let violated = trial.invariants(Verdict::Violated);
+    if !violated.is_empty() {
+        Cell::status(
+            Status::Bad,
+            text!("incident-violated", ids = Text::list(violated)),
+        )
+    } else if trial.invariants(Verdict::Unknown).is_empty() {
+        Cell::status(Status::Good, text!("verdict-ok"))
+    } else {
+        Cell::status(Status::Unknown, text!("verdict-unknown"))
+    }
+}

@@ -1,0 +1,26 @@
+//! Optimistic locking as it is usually first written: read the version, write if it is unchanged,
+//! and otherwise tell the client to try again. Nothing limits the number of contenders.
+
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::Change;
+use crate::service::store::Store;
+use crate::service::strategy::Applied;
+
+pub(super) async fn book(store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+    let stock = store.stock(activity.id).await?;
+
+    let mut tx = store.begin().await?;
+    let written = tx.write(activity, change, &stock).await?;
+    for (sku, delta) in &written.units {
+        let read = stock.skus.get(sku).ok_or(Refusal::Internal)?;
+        if !tx
+            .set_stock_at(activity.id, sku, read.left + delta, read.version)
+            .await?
+        {
+            return Err(Refusal::Conflict);
+        }
+    }
+    tx.commit().await?;
+    Ok(written.orders)
+}
