@@ -1,17 +1,20 @@
 //! An activity is one flash sale: what is sold, when, and with which strategy.
 
-use std::collections::HashSet;
+mod rate_limit;
+mod validate;
+
 use std::ops::Range;
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use strum::IntoEnumIterator;
 use uuid::Uuid;
 
 pub use super::id::{Sku, UserId};
+pub use super::order_state::Deduct;
 use crate::domain::error::Refusal;
-use crate::domain::strategy::{Family, Feature, StrategyKind};
+use crate::domain::strategy::{Family, StrategyKind};
+pub use rate_limit::{Rate, RateLimits};
 
 /// The settings of a flash sale. Only its times and its stock can change after creation.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
@@ -50,10 +53,22 @@ pub struct Activity {
     pub batch_max: i64,
     #[serde(default)]
     pub booking: Booking,
-    /// Enables the per-user rate limit and the activity's concurrency limit.
+    /// Enables the default per-user rate limit and the activity's concurrency limit.
     #[serde(default = "yes")]
     #[schema(default = true)]
     pub limits: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate_limits: Option<RateLimits>,
+    /// Allowed only for `db-version` and strategies with a distributed lock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<GateKind>,
+    /// The number of stock rows per SKU. Allowed only for `db-buckets`, where it defaults to 16.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 2, maximum = 64)]
+    pub buckets: Option<i64>,
+    /// `on-payment` is allowed only for `db-conditional-update`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deduct: Deduct,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
@@ -145,6 +160,32 @@ pub struct LockTerms {
     #[serde(default = "yes")]
     #[schema(default = true)]
     pub watchdog: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub scope: LockScope,
+}
+
+/// What one distributed lock protects.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum LockScope {
+    /// All SKUs of the activity share one lock.
+    #[default]
+    Activity,
+    /// Each SKU has its own lock. A cart acquires its locks in order of SKU.
+    Sku,
+}
+
+/// A reservation of stock in Redis that precedes the strategy's own concurrency control.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+#[non_exhaustive]
+pub enum GateKind {
+    /// The Lua script of the strategy `redis-lua`.
+    RedisLua,
 }
 
 /// Whether the response to a purchase waits for the database.
@@ -173,6 +214,10 @@ fn number<const N: i64>() -> i64 {
     N
 }
 
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 fn yes() -> bool {
     true
 }
@@ -193,92 +238,31 @@ impl Default for LockTerms {
             ttl_ms: number::<10_000>(),
             wait_ms: number::<5_000>(),
             watchdog: yes(),
+            scope: LockScope::default(),
         }
     }
 }
 
 impl Activity {
-    /// Validates a new activity's settings, and fills in the defaults of its strategy.
-    pub fn complete(mut self) -> Result<Self, Refusal> {
-        // Times are stored in whole milliseconds.
-        for time in [&mut self.opens_at, &mut self.closes_at] {
-            *time = Timestamp::from_duration(SignedDuration::from_millis(time.as_millisecond()))
-                .map_err(Refusal::invalid)?;
+    /// Returns the strategy whose method reserves this activity's stock in Redis, if any does.
+    pub(crate) fn gate_strategy(&self) -> Option<StrategyKind> {
+        match self.gate {
+            Some(GateKind::RedisLua) => Some(StrategyKind::RedisLua),
+            None => self.strategy.has_gate().then_some(self.strategy),
         }
-        if self.strategy.has_lock() {
-            self.guard.get_or_insert_default();
-            self.lock.get_or_insert_default();
-        }
-        self.check_stock()?;
-        self.check_settings()?;
-        Ok(self)
     }
 
-    fn check_stock(&self) -> Result<(), Refusal> {
-        let distinct: HashSet<&Sku> = self.skus.iter().map(|line| &line.sku).collect();
-        require(
-            (1..=100).contains(&self.skus.len()),
-            "skus must have 1 to 100 entries",
-        )?;
-        require(
-            distinct.len() == self.skus.len(),
-            "skus must not repeat a SKU",
-        )?;
-        require(
-            self.skus.iter().all(|line| is_units(line.stock)),
-            "skus[].stock must be 1 to 100,000,000",
-        )
+    pub(crate) fn lock_scope(&self) -> LockScope {
+        self.lock.unwrap_or_default().scope
     }
 
-    fn check_settings(&self) -> Result<(), Refusal> {
-        require(
-            self.opens_at < self.closes_at,
-            "closes_at must be after opens_at",
-        )?;
-        require(
-            (1..=2_592_000).contains(&self.pay_window_s),
-            "pay_window_s must be 1 to 2,592,000 (30 days)",
-        )?;
-        require(
-            is_units(self.units_per_user_max),
-            "units_per_user_max must be 1 to 100,000,000",
-        )?;
-        require(
-            (1..=256).contains(&self.batch_max),
-            "batch_max must be 1 to 256",
-        )?;
-
-        if self.booking == Booking::Async {
-            self.require_feature(Feature::AsyncBooking, "booking async")?;
+    /// Returns the rate limits in effect, including the default one.
+    pub(crate) fn effective_rate_limits(&self) -> RateLimits {
+        let mut limits = self.rate_limits.unwrap_or_default();
+        if self.limits {
+            limits.per_user.get_or_insert(Rate::USER_DEFAULT);
         }
-        if self.guard.is_some() || self.lock.is_some() {
-            self.require_feature(Feature::LockSettings, "guard or lock")?;
-        }
-
-        let lock = self.lock.unwrap_or_default();
-        require(
-            (100..=600_000).contains(&lock.ttl_ms),
-            "lock.ttl_ms must be 100 to 600,000",
-        )?;
-        require(
-            (0..=30_000).contains(&lock.wait_ms),
-            "lock.wait_ms must be 0 to 30,000",
-        )
-    }
-
-    fn require_feature(&self, feature: Feature, setting: &str) -> Result<(), Refusal> {
-        if self.strategy.spec().supports(feature) {
-            return Ok(());
-        }
-        let alternatives: Vec<&str> = StrategyKind::iter()
-            .filter(|kind| kind.spec().supports(feature) && kind.spec().family != Family::Control)
-            .map(Into::into)
-            .collect();
-        Err(Refusal::invalid(format!(
-            "{} does not support {setting}; these strategies do: {}",
-            self.strategy,
-            alternatives.join(", ")
-        )))
+        limits
     }
 
     /// Returns whether the activity is an experimental control, which is allowed to oversell.
@@ -298,4 +282,9 @@ fn require(condition: bool, message: &str) -> Result<(), Refusal> {
 /// Returns whether `number` is a valid quantity. The Lua scripts accept at most nine digits.
 pub fn is_units(number: i64) -> bool {
     (1..=100_000_000).contains(&number)
+}
+
+/// Returns the name of a SKU's lock. The lock of a whole activity is named by the activity's id.
+pub(crate) fn sku_lock_id(activity: Uuid, sku: &Sku) -> Uuid {
+    Uuid::new_v5(&activity, sku.as_ref().as_bytes())
 }

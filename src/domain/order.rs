@@ -1,6 +1,6 @@
 //! Orders, and the changes that move stock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -63,6 +63,36 @@ pub enum Change<'a> {
     CorrectAll(&'a [Correction]),
     /// Closes the order if it is paid, and makes its payment a due refund.
     Refund(&'a Order, RefundedUnits),
+    /// Pays unpaid orders in sequence, with `deduct: on-payment`. An order that the stock cannot
+    /// cover is closed, and its payment becomes a due refund.
+    Pay(&'a [(Order, Payment)]),
+}
+
+impl Change<'_> {
+    /// Returns the SKUs whose stock the change may move.
+    pub(crate) fn skus(&self) -> BTreeSet<&Sku> {
+        fn of(lines: &[Line]) -> impl Iterator<Item = &Sku> {
+            lines.iter().map(|line| &line.sku)
+        }
+        match self {
+            Self::Book(purchases) => purchases.iter().flat_map(|new| of(&new.lines)).collect(),
+            Self::Close(orders, _) => orders.iter().flat_map(|order| of(&order.lines)).collect(),
+            Self::Correct(correction) => BTreeSet::from([&correction.sku]),
+            Self::CorrectAll(all) => all.iter().map(|correction| &correction.sku).collect(),
+            Self::Refund(order, _) => of(&order.lines).collect(),
+            Self::Pay(payments) => payments
+                .iter()
+                .flat_map(|(order, _)| of(&order.lines))
+                .collect(),
+        }
+    }
+}
+
+/// A transaction of a payment provider.
+#[derive(Debug, Clone, Deserialize)]
+pub struct Payment {
+    pub provider: String,
+    pub provider_txn: String,
 }
 
 /// What happens to the units of a refunded order.
@@ -77,6 +107,8 @@ pub enum RefundedUnits {
 
 /// The `reason` of an order that was closed by a refund.
 pub(crate) const REFUND_REASON: &str = "refund";
+/// The `reason` of an order whose payment found no stock.
+pub(crate) const SOLD_OUT_REASON: &str = "sold-out";
 
 #[derive(Debug, Clone, Copy, strum::Display)]
 #[strum(serialize_all = "lowercase")]
@@ -190,7 +222,13 @@ impl From<&Order> for NewOrder {
 }
 
 impl Order {
-    /// Returns whether the order reserves units and prevents its user from buying again.
+    pub(crate) fn close(&mut self, reason: &str, at: Timestamp) {
+        self.status = OrderState::Closed;
+        self.reason = Some(reason.to_string());
+        self.closed_at = Some(at);
+    }
+
+    /// Returns whether the order prevents its user from buying again.
     pub fn is_live(&self) -> bool {
         match self.status {
             OrderState::Accepted | OrderState::PendingPayment | OrderState::Paid => true,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum OrderState {
     /// Reserved in Redis, and not yet written to the database.
     Accepted,
-    /// Written to the database, with its units deducted.
+    /// Written to the database, and waiting for its payment.
     PendingPayment,
     /// Paid. Only a refund can close it.
     Paid,
@@ -19,6 +19,30 @@ pub enum OrderState {
     Closed,
     /// Accepted with 202, and then refused by the database.
     Rejected,
+}
+
+/// When an order's units are deducted from the stock.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    Default,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    utoipa::ToSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Deduct {
+    /// An unpaid order holds its units until it is cancelled or expires.
+    #[default]
+    OnOrder,
+    /// An unpaid order holds nothing. A payment that finds no stock has to be refunded.
+    OnPayment,
 }
 
 /// A change of an order's state.
@@ -33,9 +57,10 @@ pub(crate) enum Transition {
 
 impl OrderState {
     /// Returns whether an order's units are deducted from the database's available stock.
-    const fn holds_stock(self) -> bool {
+    const fn holds_stock(self, deduct: Deduct) -> bool {
         match self {
-            Self::PendingPayment | Self::Paid => true,
+            Self::PendingPayment => matches!(deduct, Deduct::OnOrder),
+            Self::Paid => true,
             Self::Accepted | Self::Closed | Self::Rejected => false,
         }
     }
@@ -61,8 +86,11 @@ impl Transition {
     }
 
     /// Returns the change to the available stock for an order line of `quantity` units.
-    pub(crate) const fn stock_effect(self, quantity: i64) -> i64 {
-        match (self.source().holds_stock(), self.target().holds_stock()) {
+    pub(crate) const fn stock_effect(self, quantity: i64, deduct: Deduct) -> i64 {
+        match (
+            self.source().holds_stock(deduct),
+            self.target().holds_stock(deduct),
+        ) {
             (false, true) => -quantity,
             (true, false) => quantity,
             (true, true) | (false, false) => 0,
@@ -75,10 +103,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_booking_and_closing_move_stock() {
-        assert_eq!(Transition::Book.stock_effect(3), -3);
-        assert_eq!(Transition::Close.stock_effect(3), 3);
-        assert_eq!(Transition::Pay.stock_effect(3), 0);
-        assert_eq!(Transition::Reject.stock_effect(3), 0);
+    fn units_move_at_the_order_or_at_the_payment() {
+        for (transition, on_order, on_payment) in [
+            (Transition::Book, -3, 0),
+            (Transition::Close, 3, 0),
+            (Transition::Pay, 0, -3),
+            (Transition::Refund, 3, 3),
+            (Transition::Reject, 0, 0),
+        ] {
+            assert_eq!(transition.stock_effect(3, Deduct::OnOrder), on_order);
+            assert_eq!(transition.stock_effect(3, Deduct::OnPayment), on_payment);
+        }
     }
 }

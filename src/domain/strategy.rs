@@ -36,6 +36,7 @@ pub enum StrategyKind {
     Etcd,
     DbUniqueInsert,
     NoLock,
+    DbBuckets,
 }
 
 /// The properties of a strategy.
@@ -124,6 +125,14 @@ pub enum Feature {
     LockSettings,
     /// SQLite as the database.
     Sqlite,
+    /// The setting `lock.scope: sku`.
+    SkuLocks,
+    /// The setting `gate`.
+    Gate,
+    /// The setting `buckets`.
+    Buckets,
+    /// The setting `deduct: on-payment`.
+    DeductOnPayment,
 }
 
 /// A description of a strategy for people. Its wording may change.

@@ -17,6 +17,7 @@ mod payments;
 mod precheck;
 mod purchase;
 mod queues;
+mod rate_limit;
 mod reads;
 mod reconcile;
 mod refund;
@@ -128,6 +129,14 @@ impl App {
             check_control(&self.servers)?;
         }
         activity.strategy.open(&self.servers)?;
+        if let Some(gate) = activity.gate_strategy() {
+            self.servers.redis(gate)?;
+        }
+        if activity.effective_rate_limits().shared && self.servers.redis.is_none() {
+            return Err(Refusal::invalid(
+                "rate_limits.shared needs the option --redis-url of flashlock serve",
+            ));
+        }
         self.store.create_activity(&activity).await?;
 
         // An async activity sells only through its gate.
@@ -210,13 +219,19 @@ impl App {
         user: Option<&UserId>,
         payment: &Payment,
     ) -> Result<(PaymentOutcome, Order), Refusal> {
-        match self.order(id, user).await?.status {
-            OrderState::Accepted => Err(Refusal::Busy),
-            OrderState::PendingPayment
-            | OrderState::Paid
-            | OrderState::Closed
-            | OrderState::Rejected => self.payments.pay(id, payment).await,
+        let order = self.order(id, user).await?;
+        if order.status == OrderState::Accepted {
+            return Err(Refusal::Busy);
         }
+        // A process that cannot run an activity's strategy still takes payments that move no stock.
+        if order.status == OrderState::PendingPayment
+            && let Ok(sale) = self.sale(id.activity).await
+            && let Some(deductions) = &sale.deductions
+            && let Some(paid) = payments::deduct(deductions, order, payment).await?
+        {
+            return Ok(paid);
+        }
+        self.payments.pay(id, payment).await
     }
 
     /// Returns whether the database has responded recently.

@@ -1,6 +1,7 @@
 //! The concurrency control strategies, one critical section per file.
 
 pub mod db_advisory;
+mod db_buckets;
 pub mod db_conditional_update;
 pub mod db_for_update;
 pub mod db_version;
@@ -68,6 +69,7 @@ impl StrategyKind {
             Self::DbConditionalUpdate | Self::RedisLua | Self::RedisWatch => {
                 Arc::new(db_conditional_update::ConditionalUpdate)
             }
+            Self::DbBuckets => Arc::new(db_buckets::Buckets),
             Self::DbForUpdate => Arc::new(db_for_update::ForUpdate),
             Self::DbVersion => Arc::new(db_version::Version),
             Self::DbAdvisory => Arc::new(db_advisory::Advisory),

@@ -25,7 +25,12 @@ const LOCK: Spec = Spec {
     family: Family::Lock,
     renewal: Renewal::Watchdog,
     fencing: Fencing::Lock,
-    features: &[Feature::Sqlite, Feature::LockSettings],
+    features: &[
+        Feature::Sqlite,
+        Feature::LockSettings,
+        Feature::SkuLocks,
+        Feature::Gate,
+    ],
     ..DATABASE
 };
 
@@ -34,6 +39,7 @@ impl StrategyKind {
     pub const fn spec(self) -> Spec {
         match self {
             Self::DbConditionalUpdate => Spec {
+                features: &[Feature::Sqlite, Feature::DeductOnPayment],
                 method: "UPDATE … SET available = available - n WHERE available >= n",
                 on_failure: "sales stop while the database is unavailable",
                 use_case: "most sales, because it is simple and needs no extra server",
@@ -47,6 +53,7 @@ impl StrategyKind {
                 ..DATABASE
             },
             Self::DbVersion => Spec {
+                features: &[Feature::Sqlite, Feature::Gate],
                 ordering: Ordering::Optimistic,
                 method: "optimistic locking with a version column",
                 on_failure: "sales stop while the database is unavailable",
@@ -58,6 +65,14 @@ impl StrategyKind {
                 method: "an advisory lock: pg_advisory_xact_lock or GET_LOCK",
                 on_failure: "the lock is released when its database connection closes",
                 use_case: "locking across several tables without an extra server",
+                ..DATABASE
+            },
+            Self::DbBuckets => Spec {
+                features: &[Feature::Buckets],
+                ordering: Ordering::Random,
+                method: "several stock rows per SKU, of which SKIP LOCKED picks a free one",
+                on_failure: "sales stop while the database is unavailable",
+                use_case: "one hot SKU, when orders cannot be batched",
                 ..DATABASE
             },
             Self::RedisLua => Spec {

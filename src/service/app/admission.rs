@@ -167,10 +167,9 @@ impl Admitter {
     async fn reconcile_shard(&self) -> Result<(), Refusal> {
         let shard: Vec<Gate> = self
             .store
-            .watched()
+            .watched_with_gate()
             .await?
             .iter()
-            .filter(|other| other.strategy.has_gate())
             .filter(|other| gate::shard(other.id) == gate::shard(self.gate.activity))
             .map(|other| self.gate.of(other.id))
             .collect();

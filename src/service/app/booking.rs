@@ -82,7 +82,7 @@ impl OpenSale {
 
     async fn write_with_retries(&self, order: &Arc<NewOrder>) -> Result<Outcome, Refusal> {
         for _ in 0..ATTEMPTS_MAX {
-            if let Some(booked) = self.bookings.submit(Arc::clone(order)).await? {
+            if let Some(booked) = self.bookings(order).submit(Arc::clone(order)).await? {
                 return Ok(Outcome::Booked(booked));
             }
             if let Some(original) = self.precheck.check(order).await? {

@@ -7,8 +7,9 @@ use futures::StreamExt;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use super::open_sale::OpenSale;
 use super::{App, lock};
-use crate::domain::activity::UserId;
+use crate::domain::activity::{Activity, LockScope, Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
 
@@ -16,6 +17,8 @@ use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderS
 const BATCH_SIZE: i64 = 500;
 /// How many activities have their orders closed concurrently.
 const CONCURRENCY: usize = 64;
+/// How many SKUs of one activity have their orders closed concurrently, if each has its own lock.
+const SKU_CONCURRENCY: usize = 8;
 /// The job waits this long for a batch, which then continues in the background.
 const BATCH_WAIT: Duration = Duration::from_secs(3);
 const CANCEL_ATTEMPTS: u32 = 3;
@@ -97,15 +100,39 @@ impl App {
     ) -> Result<(), Refusal> {
         let sale = self.sale(activity).await?;
         let closing = self.tasks.spawn(async move {
-            let closed = sale.apply(&Change::Close(&orders, reason)).await?;
-            let closed: Vec<NewOrder> = closed.iter().flatten().map(Into::into).collect();
-            metrics::counter!("flashlock_orders_closed_total", "reason" => reason.to_string())
-                .increment(closed.len() as u64);
-            if let Some(gate) = sale.gate() {
-                gate.ended(&closed).await;
-            }
-            Ok(())
+            let results: Vec<_> = futures::stream::iter(batches(&sale.activity, orders))
+                .map(|batch| sale.close_batch(batch, reason))
+                .buffer_unordered(SKU_CONCURRENCY)
+                .collect()
+                .await;
+            results.into_iter().collect()
         });
         closing.await.map_err(|_panicked| Refusal::OutcomeUnknown)?
     }
+}
+
+impl OpenSale {
+    async fn close_batch(&self, orders: Vec<Order>, reason: CloseReason) -> Result<(), Refusal> {
+        let closed = self.apply(&Change::Close(&orders, reason)).await?;
+        let closed: Vec<NewOrder> = closed.iter().flatten().map(Into::into).collect();
+        metrics::counter!("flashlock_orders_closed_total", "reason" => reason.to_string())
+            .increment(closed.len() as u64);
+        if let Some(gate) = self.gate() {
+            gate.ended(&closed).await;
+        }
+        Ok(())
+    }
+}
+
+/// Groups orders by their lock. Orders that need several locks form one batch.
+fn batches(activity: &Activity, orders: Vec<Order>) -> Vec<Vec<Order>> {
+    let mut batches: BTreeMap<Option<Sku>, Vec<Order>> = BTreeMap::new();
+    for order in orders {
+        let sku = match (activity.lock_scope(), &order.lines[..]) {
+            (LockScope::Sku, [line]) => Some(line.sku.clone()),
+            _ => None,
+        };
+        batches.entry(sku).or_default().push(order);
+    }
+    batches.into_values().collect()
 }

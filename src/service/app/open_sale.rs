@@ -1,15 +1,20 @@
 //! The state that one process keeps for an activity: its settings, its strategy and its queues.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
 
 use super::admission::GateClient;
 use super::backlog::{Backlog, QueueOptions};
 use super::batch::Batcher;
 use super::limit::Limits;
+use super::payments::Deductions;
 use super::precheck::Precheck;
-use crate::domain::activity::{Activity, Booking};
+use super::rate_limit::RateLimiter;
+use crate::domain::activity::{Activity, Booking, Deduct, LockScope, Sku};
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder, Order, OrderId, OrderState};
+use crate::domain::order::{
+    Change, NewOrder, Order, OrderId, OrderState, Payment, SOLD_OUT_REASON,
+};
 use crate::service::gate::{Gate, Queue};
 use crate::service::store::{Store, Workload};
 use crate::service::strategy::{Applied, Servers, Strategy};
@@ -18,16 +23,23 @@ use crate::service::strategy::{Applied, Servers, Strategy};
 const BATCHED_WORKERS: usize = 2;
 const UNBATCHED_WORKERS: usize = 16;
 
+/// Writes orders. A result of `None` means that the order was not written; a pre-check tells why.
+type Bookings = Batcher<Arc<NewOrder>, Option<Order>>;
+
 #[derive(Debug)]
 pub(super) struct OpenSale {
     pub activity: Arc<Activity>,
     pub store: Store,
     pub limits: Arc<Limits>,
+    pub rate_limiter: RateLimiter,
     pub precheck: Precheck,
     pub gate_client: Option<Arc<GateClient>>,
-    /// Writes orders. A result of `None` means that the order was not written; a pre-check tells
-    /// why.
-    pub bookings: Batcher<Arc<NewOrder>, Option<Order>>,
+    /// Present with `deduct: on-payment`.
+    pub deductions: Option<Deductions>,
+    /// Books the carts that have no queue in `bookings_by_sku`.
+    bookings: Bookings,
+    /// With a lock per SKU, the queue for carts of only that SKU. It starts on first use.
+    bookings_by_sku: HashMap<Sku, OnceLock<Bookings>>,
     /// Held while this process books reservations that other processes have abandoned.
     pub orphan_recovery: tokio::sync::Mutex<()>,
     writer: Arc<StockWriter>,
@@ -61,6 +73,16 @@ impl OpenSale {
             gate_client: gate_client.clone(),
         });
         let bookings = Arc::clone(&writer).start_booking();
+        let bookings_by_sku = match activity.lock_scope() {
+            LockScope::Activity => HashMap::new(),
+            LockScope::Sku => activity
+                .skus
+                .iter()
+                .map(|line| (line.sku.clone(), OnceLock::new()))
+                .collect(),
+        };
+        let deductions =
+            (activity.deduct == Deduct::OnPayment).then(|| Arc::clone(&writer).start_deducting());
         let precheck = Precheck::new(
             activity.id,
             store.clone(),
@@ -69,15 +91,28 @@ impl OpenSale {
         );
 
         Ok(Self {
+            rate_limiter: RateLimiter::new(&activity, servers.redis.as_ref()),
             activity,
             store,
             limits,
             precheck,
             gate_client,
+            deductions,
             bookings,
+            bookings_by_sku,
             orphan_recovery: tokio::sync::Mutex::default(),
             writer,
         })
+    }
+
+    /// Returns the queue that books `order`.
+    pub fn bookings(&self, order: &NewOrder) -> &Bookings {
+        if let [line] = &order.lines[..]
+            && let Some(queue) = self.bookings_by_sku.get(&line.sku)
+        {
+            return queue.get_or_init(|| Arc::clone(&self.writer).start_booking());
+        }
+        &self.bookings
     }
 
     /// Returns the stock reservations in Redis, if the strategy uses them.
@@ -123,10 +158,11 @@ fn open_gate(
     servers: &Servers,
     options: QueueOptions,
 ) -> Result<Option<Arc<GateClient>>, Refusal> {
-    let Some(method) = activity.strategy.gate_method() else {
+    let Some(strategy) = activity.gate_strategy() else {
         return Ok(None);
     };
-    let gate = Gate::new(activity.id, servers.redis(activity.strategy)?);
+    let method = strategy.gate_method().ok_or(Refusal::Internal)?;
+    let gate = Gate::new(activity.id, servers.redis(strategy)?);
     let backlog = (activity.booking == Booking::Async)
         .then(|| Arc::new(Backlog::new(Queue::of(&gate), store.clone(), options)));
     let client = GateClient::new(gate, backlog, method, store.clone());
@@ -140,16 +176,42 @@ impl StockWriter {
             .await
     }
 
-    fn start_booking(self: Arc<Self>) -> Batcher<Arc<NewOrder>, Option<Order>> {
-        let size = usize::try_from(self.activity.batch_max).unwrap_or(1).max(1);
-        let workers = if size > 1 {
+    fn start_booking(self: Arc<Self>) -> Bookings {
+        Batcher::new(
+            "booking",
+            self.batch_size(),
+            self.workers(),
+            move |orders| Arc::clone(&self).book_batch(orders),
+        )
+    }
+
+    fn start_deducting(self: Arc<Self>) -> Deductions {
+        Batcher::new(
+            "payment",
+            self.batch_size(),
+            self.workers(),
+            move |payments| Arc::clone(&self).pay_batch(payments),
+        )
+    }
+
+    fn batch_size(&self) -> usize {
+        usize::try_from(self.activity.batch_max).unwrap_or(1).max(1)
+    }
+
+    fn workers(&self) -> usize {
+        if self.batch_size() > 1 {
             BATCHED_WORKERS
         } else {
             UNBATCHED_WORKERS
-        };
-        Batcher::new("booking", size, workers, move |orders| {
-            Arc::clone(&self).book_batch(orders)
-        })
+        }
+    }
+
+    async fn pay_batch(self: Arc<Self>, payments: Vec<(Order, Payment)>) -> Applied {
+        let decided = self.apply(&Change::Pay(&payments)).await?;
+        let closed = decided.iter().flatten().filter(|order| !order.is_live());
+        metrics::counter!("flashlock_orders_closed_total", "reason" => SOLD_OUT_REASON)
+            .increment(closed.count() as u64);
+        Ok(decided)
     }
 
     async fn book_batch(self: Arc<Self>, orders: Vec<Arc<NewOrder>>) -> Applied {

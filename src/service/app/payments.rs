@@ -6,14 +6,19 @@ use tokio::time::timeout;
 
 use super::batch::{Batcher, PerActivity};
 use crate::domain::error::Refusal;
-use crate::domain::order::OrderId;
-use crate::service::store::{LockedOrders, OrderPayment, Paid, Payment, Store};
+use crate::domain::order::{Order, OrderId};
+use crate::service::store::{LockedOrders, OrderPayment, Paid, Payment, PaymentOutcome, Store};
 
 const BATCH_SIZE: usize = 256;
 /// One transaction writes while the other commits.
 const WORKERS: usize = 2;
 /// After this time the caller receives `outcome-unknown`.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a payment is attempted while other payments take the units that it has read.
+const DEDUCT_ATTEMPTS: u32 = 5;
+
+/// Runs payments through an activity's critical section.
+pub(super) type Deductions = Batcher<(Order, Payment), Option<Order>>;
 
 #[derive(Debug)]
 pub(super) struct Payments {
@@ -60,4 +65,32 @@ impl Payments {
             paid => paid,
         }
     }
+}
+
+/// Pays an order and deducts its units, or closes it if they are gone. Returns `None` if the payment
+/// moves no stock after all, because it is a replay or the order is no longer payable.
+pub(super) async fn deduct(
+    deductions: &Deductions,
+    order: Order,
+    payment: &Payment,
+) -> Result<Option<(PaymentOutcome, Order)>, Refusal> {
+    let attempts = async {
+        for _ in 0..DEDUCT_ATTEMPTS {
+            match deductions.submit((order.clone(), payment.clone())).await {
+                Err(Refusal::Conflict) => {}
+                decided => return decided,
+            }
+        }
+        Err(Refusal::Conflict)
+    };
+    let decided = timeout(BATCH_TIMEOUT, attempts)
+        .await
+        .unwrap_or(Err(Refusal::OutcomeUnknown))?;
+    Ok(decided.map(|order| {
+        if order.is_live() {
+            (PaymentOutcome::Applied, order)
+        } else {
+            (PaymentOutcome::RefundDue, order)
+        }
+    }))
 }

@@ -55,16 +55,17 @@ impl App {
             check_control(&self.servers)?;
         }
         check_cart(&sale.activity, &order)?;
-        if sale.activity.limits {
-            sale.limits.check_user(&order.user)?;
-        }
+        sale.rate_limiter.check_user(&order.user).await?;
 
         // The pre-check also refuses an id that the database cannot store, before Redis could
-        // accept it.
-        let can_skip = sale.precheck.can_skip() && self.store.can_encode(order.user.as_ref());
+        // accept it. It keeps replays and refusals from using up a SKU's rate limit, too.
+        let can_skip = sale.precheck.can_skip()
+            && !sale.rate_limiter.limits_skus()
+            && self.store.can_encode(order.user.as_ref());
         if !can_skip && let Some(original) = sale.precheck.check_on_arrival(&order).await? {
             return Ok(Outcome::Replayed(original));
         }
+        sale.rate_limiter.check_skus(&order.lines).await?;
 
         let result = self.spawn_purchase(Arc::clone(&sale), order).await;
         if let Ok(Ok(Outcome::Accepted(_))) = result {

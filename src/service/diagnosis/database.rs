@@ -14,10 +14,12 @@ use crate::lock::database::is_one_of;
 use crate::service::store::{Connector, Dialect, Migrator};
 
 /// The tables that the service writes, each with one of its columns.
-const TABLES: [(&str, &str); 8] = [
+const TABLES: [(&str, &str); 10] = [
     ("activity", "id"),
     ("activity_change", "id"),
     ("activity_sku", "sku"),
+    ("stock_bucket", "sku"),
+    ("deduction", "order_id"),
     ("correction", "id"),
     ("lock_lease", "name"),
     ("orders", "id"),

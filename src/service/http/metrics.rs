@@ -75,6 +75,10 @@ fn describe() {
         "flashlock_fence_generations_total",
         "Fencing generations started because a lock server lost its token counter."
     );
+    describe_counter!(
+        "flashlock_rate_limit_fallbacks_total",
+        "Checks of shared rate limits that used local buckets because Redis was unavailable."
+    );
     describe_histogram!(
         "flashlock_batch_orders",
         "Orders per batched transaction, pre-check or Redis gate call."
@@ -127,6 +131,7 @@ fn set_initial_values() {
     // PromQL's `increase` misses the first increment unless the series was exported as 0 before.
     counter!("flashlock_stock_corrections_total").absolute(0);
     counter!("flashlock_fence_generations_total").absolute(0);
+    counter!("flashlock_rate_limit_fallbacks_total").absolute(0);
     let _registered = histogram!("flashlock_gate_drift_units");
 }
 

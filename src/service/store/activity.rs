@@ -6,8 +6,10 @@ use jiff::Timestamp;
 use serde_json::json;
 use sqlx::Row;
 use sqlx::any::AnyRow;
+use strum::IntoEnumIterator;
 use uuid::Uuid;
 
+use super::bucket::{AVAILABLE, VERSION};
 use super::settings::{READER_VERSION, Settings, check_reader_version};
 use super::{Decoder, Statement, Store, Tx, Workload, json, parse, text, time};
 use crate::domain::activity::{Activity, ActivityState};
@@ -53,7 +55,7 @@ impl Store {
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
         let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, \
-            min_reader_version, terms) VALUES (?, ?, ?, ?, ?, ?, ?)";
+            min_reader_version, gate, deduct, terms) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
         let insert = self
             .dialect
             .sql(insert)
@@ -64,15 +66,26 @@ impl Store {
             .bind(activity.opens_at.as_millisecond());
         let insert = insert
             .bind(activity.closes_at.as_millisecond())
-            .bind(settings.min_reader_version());
+            .bind(settings.min_reader_version())
+            .bind(activity.gate.map(|gate| gate.to_string()))
+            .bind(activity.deduct.to_string());
         let inserted = tx.execute(insert.bind(json!(settings).to_string())).await;
         inserted.map_err(|refusal| match refusal {
             Refusal::Conflict => Refusal::ActivityExists,
             refusal => refusal,
         })?;
+
+        if let Some(buckets) = activity.buckets {
+            tx.insert_buckets(activity, buckets).await?;
+        }
+        let available = if activity.buckets.is_some() {
+            "0"
+        } else {
+            "stock"
+        };
         let insert = format!(
             "INSERT INTO activity_sku (activity_id, sku, total, available, sells_until) \
-             SELECT ?, sku, stock, stock, ? FROM {}",
+             SELECT ?, sku, stock, {available}, ? FROM {}",
             self.dialect.json_table("sku text, stock bigint")
         );
         let insert = self
@@ -134,13 +147,29 @@ impl Store {
 
     /// Returns the activities that background jobs currently maintain.
     pub async fn watched(&self) -> Result<Vec<Watched>, Refusal> {
-        let select = self.dialect.sql(
-            "SELECT id, strategy, CASE WHEN state = 'CLOSED' OR closes_at <= {now} THEN 1 ELSE 0 \
-             END AS is_over, CAST(SUM(version) AS {bigint}) AS version, CAST(SUM(available) AS \
-             {bigint}) AS available FROM activity JOIN activity_sku ON activity_id = id WHERE \
-             settled_at IS NULL AND opens_at < (SELECT {now}) + 60000 AND min_reader_version <= \
-             ? GROUP BY id, strategy, state, closes_at",
-        );
+        self.watched_where("TRUE").await
+    }
+
+    /// Returns those of the [`Self::watched`] activities that reserve stock in Redis.
+    pub(crate) async fn watched_with_gate(&self) -> Result<Vec<Watched>, Refusal> {
+        let strategies: String = StrategyKind::iter()
+            .filter(|kind| kind.has_gate())
+            .map(|kind| format!(" OR strategy = '{kind}'"))
+            .collect();
+        self.watched_where(&format!("gate IS NOT NULL{strategies}"))
+            .await
+    }
+
+    async fn watched_where(&self, condition: &str) -> Result<Vec<Watched>, Refusal> {
+        let select = self.dialect.sql(&format!(
+            "SELECT id, strategy, \
+             CASE WHEN state = 'CLOSED' OR closes_at <= {{now}} THEN 1 ELSE 0 END AS is_over, \
+             CAST(SUM({VERSION}) AS {{bigint}}) AS version, \
+             CAST(SUM({AVAILABLE}) AS {{bigint}}) AS available \
+             FROM activity JOIN activity_sku s ON activity_id = id \
+             WHERE settled_at IS NULL AND opens_at < (SELECT {{now}}) + 60000 \
+             AND min_reader_version <= ? AND ({condition}) GROUP BY id, strategy, state, closes_at"
+        ));
         Ok(self.decode_readable(&WATCHED, &self.rows(select.bind(READER_VERSION)).await?))
     }
 
@@ -186,6 +215,8 @@ impl Store {
                 ("payment", "activity_id"),
                 ("activity_change", "activity_id"),
                 ("correction", "activity_id"),
+                ("deduction", "activity_id"),
+                ("stock_bucket", "activity_id"),
                 ("activity_sku", "activity_id"),
                 ("activity", "id"),
             ] {
@@ -224,15 +255,21 @@ impl Tx {
         if self.execute(update).await? == 0 {
             return Ok(false);
         }
-        let copy = "UPDATE activity_sku SET sells_until = (SELECT CASE state WHEN 'OPEN' THEN \
-            closes_at ELSE 0 END FROM activity WHERE id = ?) WHERE activity_id = ?";
-        self.execute(
-            self.dialect
-                .sql(copy)
-                .bind(id.to_string())
-                .bind(id.to_string()),
-        )
-        .await?;
+        for (table, key) in [("activity_sku", "sku"), ("stock_bucket", "sku, bucket")] {
+            // An UPDATE alone locks the rows in no particular order, which could deadlock.
+            let lock = self.dialect.sql(&format!(
+                "SELECT version FROM {table} WHERE activity_id = ? ORDER BY {key} {}",
+                self.dialect.for_update(table)
+            ));
+            self.rows(lock.bind(id.to_string())).await?;
+
+            let copy = self.dialect.sql(&format!(
+                "UPDATE {table} SET sells_until = (SELECT CASE state WHEN 'OPEN' THEN closes_at \
+                 ELSE 0 END FROM activity WHERE id = ?) WHERE activity_id = ?"
+            ));
+            self.execute(copy.bind(id.to_string()).bind(id.to_string()))
+                .await?;
+        }
         Ok(true)
     }
 }

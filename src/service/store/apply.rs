@@ -1,11 +1,13 @@
 //! The write step of a critical section: a change's orders, events and stock counts together.
 
+use std::sync::Arc;
+
 use super::booking::{BookingBatch, Commit};
 use super::stock::StockWrite;
 use super::{Dialect, Stock, Store, TRANSACTION_MAX, Tx};
-use crate::domain::activity::Activity;
+use crate::domain::activity::{Activity, Sku};
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, Order};
+use crate::domain::order::{Change, NewOrder, Order};
 
 impl Store {
     /// Does what [`Tx::apply`] does, and commits.
@@ -19,7 +21,7 @@ impl Store {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        let (Dialect::Postgres, Change::Book(purchases)) = (self.dialect, change) else {
+        let Some(purchases) = as_one_statement(self.dialect, change, write) else {
             let mut tx = self.begin().await?;
             let orders = tx.apply(activity, change, stock, write).await?;
             tx.commit().await?;
@@ -59,7 +61,7 @@ impl Tx {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        if let (Dialect::Postgres, Change::Book(purchases)) = (self.dialect, change) {
+        if let Some(purchases) = as_one_statement(self.dialect, change, write) {
             self.begun = self.begun.min(stock.asked_at);
             let batch = BookingBatch::allocate(activity, purchases, stock)?;
             let statement = batch.statement(write, Commit::Explicit, self.ignores_closing_time);
@@ -68,25 +70,57 @@ impl Tx {
 
         let written = self.write(activity, change, stock).await?;
         for (sku, &delta) in &written.units {
-            let count = stock.left_of(sku) + delta;
-            let is_written = match write {
-                StockWrite::Conditional => self.add_stock(activity.id, sku, delta).await?,
-                // Buyers have taken units that this change would remove.
-                _ if count < 0 => return Err(Refusal::Conflict),
-                StockWrite::Absolute => self.set_stock(activity.id, sku, count).await?,
-                StockWrite::Fenced { nonce: Some(nonce) } => {
-                    self.set_stock_claimed(activity.id, sku, count, stock.fence, nonce)
-                        .await?
-                }
-                StockWrite::Fenced { nonce: None } => {
-                    self.set_stock_fenced(activity.id, sku, count, stock.fence)
-                        .await?
-                }
-            };
-            if !is_written {
-                return Err(write.rejected());
-            }
+            self.write_count(activity, sku, delta, stock, write).await?;
         }
         Ok(written.orders)
     }
+
+    /// Changes one SKU's count by `delta`, or returns `Conflict` if the condition of `write` fails.
+    pub(crate) async fn write_count(
+        &mut self,
+        activity: &Activity,
+        sku: &Sku,
+        delta: i64,
+        stock: &Stock,
+        write: StockWrite,
+    ) -> Result<(), Refusal> {
+        let count = stock.left_of(sku) + delta;
+        let is_written = match write {
+            StockWrite::Conditional => self.add_stock(activity.id, sku, delta).await?,
+            StockWrite::OneBucket => self.add_to_one_bucket(activity, sku, delta).await?,
+            StockWrite::AllBuckets => self.add_to_all_buckets(activity.id, sku, delta).await?,
+            // Buyers have taken units that this change would remove.
+            _ if count < 0 => return Err(Refusal::Conflict),
+            StockWrite::Absolute => self.set_stock(activity.id, sku, count).await?,
+            StockWrite::Fenced { nonce: Some(nonce) } => {
+                self.set_stock_claimed(activity.id, sku, count, stock.fence, nonce)
+                    .await?
+            }
+            StockWrite::Fenced { nonce: None } => {
+                self.set_stock_fenced(activity.id, sku, count, stock.fence)
+                    .await?
+            }
+        };
+        if !is_written {
+            return Err(write.rejected());
+        }
+        Ok(())
+    }
+}
+
+/// Returns the purchases of a change that a single statement can write.
+fn as_one_statement<'a>(
+    dialect: Dialect,
+    change: &Change<'a>,
+    write: StockWrite,
+) -> Option<&'a [Arc<NewOrder>]> {
+    let (Dialect::Postgres, Change::Book(purchases)) = (dialect, change) else {
+        return None;
+    };
+    let fits = match write {
+        StockWrite::Conditional | StockWrite::Absolute | StockWrite::Fenced { .. } => true,
+        StockWrite::OneBucket => change.skus().len() == 1,
+        StockWrite::AllBuckets => false,
+    };
+    fits.then_some(purchases)
 }

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `$1` to `$4` | The activity, creation time, payment deadline and number of orders |
 //! | `$5` to `$9` | Lists by order: purchase id, user, cart, event id and event payload |
-//! | `$10` to `$13` | Lists by order line: purchase id, SKU, quantity and the count that was read |
+//! | `$10` to `$13` | Lists by order line: purchase id, SKU, units to deduct and the count that was read |
 //! | `$14` to `$16` | The fence's generation, token and nonce |
 //! | `$17` | Whether the closing time is ignored |
 
@@ -26,7 +26,7 @@ use super::outbox::EventRow;
 use super::stock::StockWrite;
 use super::tag::{AUTOCOMMIT, INSERT_ORDERS, WRITE_STOCK};
 use super::{Dialect, Statement, Stock, TRANSACTION_MAX, Template};
-use crate::domain::activity::Activity;
+use crate::domain::activity::{Activity, Deduct};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, Transition};
 
@@ -38,10 +38,17 @@ const SELLS: &str = "sells_until > CASE WHEN $17 THEN 0 ELSE {now} END";
 /// The purchase ids of the new orders, or NULL if all were new.
 const BOOKED_IDS: &str =
     "(SELECT COALESCE(string_agg(id, ' '), '') FROM booked HAVING COUNT(*) < $4)";
+/// Selects the fullest free bucket of the batch's only SKU, or else a random one to wait for.
+const ONE_BUCKET: &str = "AND s.bucket = COALESCE(
+    (SELECT bucket FROM stock_bucket WHERE activity_id = $1 AND sku = (SELECT sku FROM sold)
+     ORDER BY available DESC LIMIT 1 FOR UPDATE SKIP LOCKED),
+    (SELECT bucket FROM stock_bucket WHERE activity_id = $1 AND sku = (SELECT sku FROM sold)
+     ORDER BY random() LIMIT 1))";
 
 /// The orders that the stock covers, before they are written.
 pub(super) struct BookingBatch<'a> {
     activity: Uuid,
+    deduct: Deduct,
     stock: &'a Stock,
     pay_deadline: Timestamp,
     /// One entry per purchase, with `None` if it was left out.
@@ -91,11 +98,7 @@ impl<'a> BookingBatch<'a> {
                 orders.push(None);
                 continue;
             }
-            for line in &purchase.lines {
-                if let Some(units) = remaining.skus.get_mut(&line.sku) {
-                    units.left += Transition::Book.stock_effect(line.quantity);
-                }
-            }
+            remaining.record(Transition::Book, activity.deduct, &purchase.lines);
             orders.push(Some(Order {
                 pay_deadline: Some(pay_deadline),
                 ..purchase.into_order(Transition::Book.target(), stock.now)
@@ -103,6 +106,7 @@ impl<'a> BookingBatch<'a> {
         }
         Ok(Self {
             activity: activity.id,
+            deduct: activity.deduct,
             stock,
             pay_deadline,
             orders,
@@ -168,13 +172,15 @@ impl<'a> BookingBatch<'a> {
         };
         let nonce = match write {
             StockWrite::Fenced { nonce } => nonce,
-            StockWrite::Conditional | StockWrite::Absolute => None,
+            _ => None,
         };
 
         self.bind_orders(statement(SQL[&variant].as_str()))
             .bind(list(purchases))
             .bind(list(lines().map(|line| &line.sku)))
-            .bind(list(lines().map(|line| line.quantity)))
+            .bind(list(lines().map(|line| {
+                -Transition::Book.stock_effect(line.quantity, self.deduct)
+            })))
             .bind(list(lines().map(|line| self.stock.left_of(&line.sku))))
             .bind(self.stock.fence.generation)
             .bind(self.stock.fence.token)
@@ -231,7 +237,9 @@ impl Variant {
                         commit,
                         shape,
                     };
-                    all.insert(variant, Dialect::Postgres.render(&variant.sql(write)));
+                    if let Some(sql) = variant.sql(write) {
+                        all.insert(variant, Dialect::Postgres.render(&sql));
+                    }
                 }
             }
         }
@@ -241,12 +249,13 @@ impl Variant {
     /// A `WHERE` clause could only skip a stock row, and would leave the orders inserted. A failed
     /// condition therefore makes the count negative, so that `CHECK (available >= 0)` aborts the
     /// whole statement.
-    fn sql(self, write: StockWrite) -> String {
+    fn sql(self, write: StockWrite) -> Option<String> {
         // No idle transaction timeout stops a process that pauses just before an autocommit
         // statement, so the statement checks its own age.
         let is_recent = format!("{{now}} < $2 + {}", 2 * TRANSACTION_MAX.as_millis());
         let (count, condition) = match write {
-            StockWrite::Conditional => (
+            StockWrite::AllBuckets => return None,
+            StockWrite::Conditional | StockWrite::OneBucket => (
                 "available - units",
                 format!("available >= units AND {is_recent}"),
             ),
@@ -256,27 +265,30 @@ impl Variant {
                 format!("(fence_generation, fence, fence_nonce) = ($14, $15, $16) AND {is_recent}"),
             ),
         };
+        let (table, rows) = match write {
+            StockWrite::OneBucket => ("stock_bucket", ONE_BUCKET),
+            _ => ("activity_sku", self.shape.lock_in_order()),
+        };
         let commit = match self.commit {
             Commit::Auto => AUTOCOMMIT,
             Commit::Explicit => "",
         };
 
         // `pg_stat_activity` shows only the start of a long statement, so that names the tables.
-        format!(
-            "/* orders, outbox, activity_sku */ {inserts}, sold AS ({sold})
-             {WRITE_STOCK} UPDATE activity_sku s SET version = version + 1,
+        Some(format!(
+            "/* orders, outbox, {table} */ {inserts}, sold AS ({sold})
+             {WRITE_STOCK} UPDATE {table} s SET version = version + 1,
                available = CASE WHEN {condition} AND {SELLS} THEN {count} ELSE -1 END
-             FROM sold WHERE s.activity_id = $1 AND s.sku = sold.sku {lock_in_order}
+             FROM sold WHERE s.activity_id = $1 AND s.sku = sold.sku {rows}
              RETURNING {booked_ids} AS booked_ids {commit}",
             inserts = self.shape.inserts(),
             sold = self.shape.sold(),
-            lock_in_order = self.shape.lock_in_order(),
             booked_ids = if self.shape == Shape::OneLine {
                 "$5"
             } else {
                 BOOKED_IDS
             },
-        )
+        ))
     }
 }
 

@@ -6,8 +6,9 @@ use uuid::Uuid;
 
 use super::settings::READER_VERSION;
 use super::stock::{COLUMNS, StockWrite, decode_stock};
-use super::tag::{AUTOCOMMIT, CLAIM_FENCE};
-use super::{Dialect, Stock, Store, Template};
+use super::tag::{AUTOCOMMIT, CLAIM_FENCE, READ_STOCK};
+use super::{Dialect, Fence, Statement, Stock, Store, Template};
+use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 
 /// The parameter is the token, or NULL if the database issues it.
@@ -20,27 +21,70 @@ pub(crate) struct StockRead {
     pub write: StockWrite,
 }
 
+/// The stock rows that one lock protects, and that therefore share a fencing token.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FencedRows<'a> {
+    pub activity: Uuid,
+    /// `None` stands for all SKUs.
+    pub sku: Option<&'a Sku>,
+}
+
+impl FencedRows<'_> {
+    pub fn all(activity: Uuid) -> Self {
+        Self {
+            activity,
+            sku: None,
+        }
+    }
+
+    fn condition(self) -> &'static str {
+        match self.sku {
+            Some(_) => "activity_id = ? AND sku = ?",
+            None => "activity_id = ?",
+        }
+    }
+
+    /// Binds the parameters of [`Self::condition`].
+    fn bind(self, statement: Statement) -> Statement {
+        let statement = statement.bind(self.activity.to_string());
+        match self.sku {
+            Some(sku) => statement.bind(sku.to_string()),
+            None => statement,
+        }
+    }
+
+    fn select(self, dialect: Dialect) -> Statement {
+        self.bind(dialect.sql(&format!(
+            "{READ_STOCK} SELECT {COLUMNS}, available, version FROM activity_sku \
+             JOIN activity ON id = activity_id WHERE {}",
+            self.condition()
+        )))
+    }
+}
+
 impl Store {
     /// Stores a fencing token, which stops earlier lock holders from writing, and then reads the
     /// stock. Without a `token`, the database issues one. Returns `Conflict` if the token is stale.
     pub async fn claim(&self, activity: Uuid, token: Option<i64>) -> Result<Stock, Refusal> {
-        static CLAIM: Template = Template::new(|_| {
-            format!(
-                "{CLAIM_FENCE} UPDATE activity_sku SET fence = {NEW_TOKEN} \
-                 WHERE activity_id = ? AND fence < {NEW_TOKEN}"
-            )
-        });
-        let claim = CLAIM
-            .sql(self.dialect)
-            .bind(token)
-            .bind(activity.to_string())
-            .bind(token);
+        self.claim_durably(FencedRows::all(activity), token).await
+    }
+
+    async fn claim_durably(
+        &self,
+        rows: FencedRows<'_>,
+        token: Option<i64>,
+    ) -> Result<Stock, Refusal> {
+        let claim = self.dialect.sql(&format!(
+            "{CLAIM_FENCE} UPDATE activity_sku SET fence = {NEW_TOKEN} \
+             WHERE fence < {NEW_TOKEN} AND {}",
+            rows.condition()
+        ));
 
         let mut tx = self.begin().await?;
-        if tx.execute(claim).await? == 0 {
+        if tx.execute(rows.bind(claim.bind(token).bind(token))).await? == 0 {
             return Err(Refusal::Conflict);
         }
-        let stock = tx.stock(activity).await?;
+        let stock = decode_stock(&tx.rows(rows.select(self.dialect)).await?, tx.begun)?;
         tx.commit().await?;
         Ok(stock)
     }
@@ -54,20 +98,22 @@ impl Store {
     /// it is as if it had not happened.
     pub(crate) async fn claim_with_nonce(
         &self,
-        activity: Uuid,
+        rows: FencedRows<'_>,
         token: Option<i64>,
     ) -> Result<StockRead, Refusal> {
         static CLAIM: Template = Template::new(|_| {
             format!(
                 "{CLAIM_FENCE} UPDATE activity_sku SET fence_nonce = ?, fence = {NEW_TOKEN} \
                  FROM activity a WHERE activity_id = ? AND fence < {NEW_TOKEN} \
+                 AND sku = COALESCE(?, sku) \
                  AND a.id = activity_id AND min_reader_version <= {READER_VERSION} \
-                 RETURNING {COLUMNS}, set_config('synchronous_commit', 'off', TRUE) {AUTOCOMMIT}"
+                 RETURNING {COLUMNS}, available, version, \
+                 set_config('synchronous_commit', 'off', TRUE) {AUTOCOMMIT}"
             )
         });
         if self.dialect != Dialect::Postgres {
             return Ok(StockRead {
-                stock: self.claim(activity, token).await?,
+                stock: self.claim_durably(rows, token).await?,
                 write: StockWrite::Fenced { nonce: None },
             });
         }
@@ -78,8 +124,9 @@ impl Store {
             .sql(self.dialect)
             .bind(nonce)
             .bind(token)
-            .bind(activity.to_string())
-            .bind(token);
+            .bind(rows.activity.to_string())
+            .bind(token)
+            .bind(rows.sku.map(Sku::to_string));
         let rows = self.execute_returning(claim).await?;
         if rows.is_empty() {
             return Err(Refusal::Conflict);
@@ -93,15 +140,26 @@ impl Store {
     /// Starts a new generation of tokens after a lock server has lost its counter. It has no effect
     /// unless the current generation is `from`.
     pub async fn raise_fence_generation(&self, activity: Uuid, from: i64) -> Result<(), Refusal> {
-        let raise = "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
-                     WHERE activity_id = ? AND fence_generation = ?";
-        self.execute(
-            self.dialect
-                .sql(raise)
-                .bind(activity.to_string())
-                .bind(from),
-        )
-        .await
-        .map(drop)
+        self.raise_generation(FencedRows::all(activity), from).await
+    }
+
+    /// Does what [`Self::raise_fence_generation`] does, for the rows of one lock.
+    pub(crate) async fn raise_generation(
+        &self,
+        rows: FencedRows<'_>,
+        from: i64,
+    ) -> Result<(), Refusal> {
+        let raise = self.dialect.sql(&format!(
+            "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
+             WHERE fence_generation = ? AND {}",
+            rows.condition()
+        ));
+        self.execute(rows.bind(raise.bind(from))).await.map(drop)
+    }
+
+    /// Returns the token that is stored in the rows of one lock.
+    pub(crate) async fn fence(&self, rows: FencedRows<'_>) -> Result<Fence, Refusal> {
+        let rows = self.rows(rows.select(self.dialect)).await?;
+        Ok(decode_stock(&rows, Instant::now())?.fence)
     }
 }

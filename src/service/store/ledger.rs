@@ -11,10 +11,16 @@ use uuid::Uuid;
 
 use super::correction::{self, CORRECTION};
 use super::order::{self, ORDER};
-use super::{Decoder, Store, text};
-use crate::domain::activity::Sku;
+use super::{Decoder, Store, text, time};
+use crate::domain::activity::{Deduct, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, Order, OrderId};
+
+/// An order, and the time at which it moved stock.
+const MOVEMENT: Decoder<(Order, Timestamp)> = Decoder {
+    table: ORDER.table,
+    decode: |row| Ok(((ORDER.decode)(row)?, time(row, "entry_at")?)),
+};
 
 /// One change to the available stock of a SKU.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
@@ -40,9 +46,9 @@ pub(crate) struct LedgerEntry {
 enum LedgerKind {
     /// The stock with which the activity was created.
     Initial,
-    /// An order was booked.
+    /// An order was booked or, with `deduct: on-payment`, paid.
     Deduction,
-    /// An order was closed.
+    /// An order that held units was closed.
     Release,
     /// An operator added or removed units.
     Adjustment,
@@ -107,6 +113,7 @@ impl fmt::Display for LedgerPosition {
 struct PageReader<'a> {
     store: &'a Store,
     activity: Uuid,
+    deduct: Deduct,
     start: LedgerPosition,
     limit: i64,
 }
@@ -141,13 +148,14 @@ impl Store {
         let reader = PageReader {
             store: self,
             activity,
+            deduct: settings.deduct,
             start: after.unwrap_or(LedgerPosition::FIRST),
             limit,
         };
         // Releases are read first, so that none appears without its deduction.
         for source in [Source::ClosedOrders, Source::BookedOrders] {
-            for order in reader.read(source, &ORDER, order::COLUMNS).await? {
-                entries.extend(order_entries(source, &order));
+            for (order, at) in reader.read(source, &MOVEMENT, order::COLUMNS).await? {
+                entries.extend(order_entries(source, &order, at));
             }
         }
         let corrections = reader.read(Source::Corrections, &CORRECTION, correction::COLUMNS);
@@ -167,21 +175,28 @@ impl PageReader<'_> {
         decoder: &Decoder<T>,
         columns: &str,
     ) -> Result<Vec<T>, Refusal> {
-        let (time, filter) = match source {
-            Source::BookedOrders => ("created_at", "state <> 'REJECTED'"),
-            Source::ClosedOrders => ("closed_at", "state = 'CLOSED'"),
-            Source::Settings | Source::Corrections => ("created_at", "TRUE"),
+        const DEDUCTED: &str = "(SELECT order_id, activity_id AS sale, deducted_at FROM deduction) d \
+                                JOIN orders ON id = order_id AND activity_id = sale";
+        let (table, time, filter) = match (source, self.deduct) {
+            (Source::BookedOrders, Deduct::OnOrder) => {
+                ("orders", "created_at", "state <> 'REJECTED'")
+            }
+            (Source::BookedOrders, Deduct::OnPayment) => (DEDUCTED, "deducted_at", "TRUE"),
+            (Source::ClosedOrders, Deduct::OnOrder) => ("orders", "closed_at", "state = 'CLOSED'"),
+            (Source::ClosedOrders, Deduct::OnPayment) => {
+                (DEDUCTED, "closed_at", "state = 'CLOSED'")
+            }
+            (Source::Settings | Source::Corrections, _) => ("correction", "created_at", "TRUE"),
         };
         let select = format!(
-            "SELECT {columns} FROM {} WHERE activity_id = ? AND {filter} AND {time} >= ? \
-             AND ({time} > ? OR id > ?) ORDER BY {time}, id LIMIT ?",
-            decoder.table
+            "SELECT {columns}, {time} AS entry_at FROM {table} WHERE activity_id = ? AND {filter} \
+             AND {time} >= ? AND ({time} > ? OR id > ?) ORDER BY {time}, id LIMIT ?"
         );
 
         // The first row may belong entirely to the previous page.
         let page = self.store.read_page(decoder, self.limit + 1, |last_row| {
             let (at_ms, id) = match last_row {
-                Some(row) => (row.try_get(time)?, text(row, "id")?),
+                Some(row) => (row.try_get("entry_at")?, text(row, "id")?),
                 None => (
                     self.start.at_ms,
                     self.start.last_finished_row(source).to_string(),
@@ -198,9 +213,12 @@ impl PageReader<'_> {
     }
 }
 
-fn order_entries(source: Source, order: &Order) -> impl Iterator<Item = LedgerEntry> {
+fn order_entries(
+    source: Source,
+    order: &Order,
+    at: Timestamp,
+) -> impl Iterator<Item = LedgerEntry> {
     let closed_at = order.closed_at.filter(|_| source == Source::ClosedOrders);
-    let at = closed_at.unwrap_or(order.created_at);
     order.lines.iter().enumerate().map(move |(index, line)| {
         let (kind, units) = match closed_at {
             Some(_) => (LedgerKind::Release, line.quantity),

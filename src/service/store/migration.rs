@@ -451,7 +451,14 @@ mod tests {
             for statement in script.statements() {
                 let is_optional = !statement.contains("NOT NULL") || statement.contains("DEFAULT");
                 let adds_column = statement.contains(" ADD COLUMN ") && is_optional;
+                // SQLite has no CREATE OR REPLACE VIEW.
+                let replaces_view = statement.strip_prefix("DROP VIEW ").is_some_and(|view| {
+                    script
+                        .sql
+                        .contains(&format!("{statement};\nCREATE VIEW IF NOT EXISTS {view} "))
+                });
                 let is_additive = adds_column
+                    || replaces_view
                     || statement.starts_with("CREATE")
                     || statement.starts_with("INSERT");
                 assert!(is_additive || is_breaking, "{statement}");

@@ -1,5 +1,7 @@
 //! Stores payments and due refunds.
 
+mod deduction;
+
 use std::collections::HashMap;
 
 use jiff::Timestamp;
@@ -9,20 +11,14 @@ use uuid::Uuid;
 
 use super::settings::check_reader_version;
 use super::{Decoder, Dialect, Store, Template, Tx, Workload, order, parse, text, time, to_json};
+use crate::domain::activity::Deduct;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Order, OrderId, Transition};
+use crate::domain::order::{Order, OrderId, Payment, Transition};
 
 const REFUND: Decoder<Refund> = Decoder {
     table: "payment",
     decode: decode_refund,
 };
-
-/// A transaction of a payment provider.
-#[derive(Debug, Clone, Deserialize)]
-pub struct Payment {
-    pub provider: String,
-    pub provider_txn: String,
-}
 
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, utoipa::ToSchema,
@@ -85,6 +81,7 @@ struct PaymentRow<'a> {
 
 /// Decides payments in sequence, so that each sees the effect of those before it.
 struct PaymentBatch<'a> {
+    deduct: Deduct,
     orders: HashMap<OrderId, Result<Order, Refusal>>,
     recorded: HashMap<Uuid, Recorded>,
     new_payments: Vec<PaymentRow<'a>>,
@@ -98,6 +95,16 @@ impl OrderPayment {
             id: Uuid::new_v5(&Uuid::NAMESPACE_URL, name.as_bytes()),
             order,
             payment: payment.clone(),
+        }
+    }
+
+    fn row(&self, outcome: PaymentOutcome) -> PaymentRow<'_> {
+        PaymentRow {
+            id: self.id,
+            order_id: self.order.purchase,
+            provider: &self.payment.provider,
+            provider_txn: &self.payment.provider_txn,
+            outcome,
         }
     }
 }
@@ -121,8 +128,10 @@ impl<'a> PaymentBatch<'a> {
         }
 
         let outcome = if order.status == Transition::Pay.source() {
-            // A payment may bypass the strategy's critical section only because it moves no stock.
-            const { assert!(Transition::Pay.stock_effect(1) == 0) };
+            // A payment may bypass the strategy's critical section only if it moves no stock.
+            if Transition::Pay.stock_effect(1, self.deduct) != 0 {
+                return Err(Refusal::Conflict);
+            }
             order.status = Transition::Pay.target();
             self.newly_paid.push(order.clone());
             PaymentOutcome::Applied
@@ -131,19 +140,15 @@ impl<'a> PaymentBatch<'a> {
         };
         self.recorded
             .insert(request.id, Recorded { purchase, outcome });
-        self.new_payments.push(PaymentRow {
-            id: request.id,
-            order_id: purchase,
-            provider: &request.payment.provider,
-            provider_txn: &request.payment.provider_txn,
-            outcome,
-        });
+        self.new_payments.push(request.row(outcome));
         Ok((outcome, order.clone()))
     }
 }
 
 impl Store {
     /// Records a provider's transaction once. A replay returns its recorded outcome.
+    ///
+    /// Returns `Conflict` if the payment would have to deduct stock, which needs `Change::Pay`.
     pub async fn pay(
         &self,
         id: OrderId,
@@ -177,6 +182,7 @@ impl Store {
             )
         });
         let mut batch = PaymentBatch {
+            deduct: parse(first, "deduct")?,
             orders: orders.collect(),
             recorded: tx.recorded_payments(payments).await?,
             new_payments: Vec::new(),
@@ -228,8 +234,8 @@ impl Tx {
         }
         let select = format!(
             "SELECT {}, (SELECT {{now}}) AS now_ms, (SELECT min_reader_version FROM activity a \
-             WHERE a.id = activity_id) AS min_reader_version FROM orders \
-             WHERE id {{in_ids}} {lock}",
+             WHERE a.id = activity_id) AS min_reader_version, (SELECT deduct FROM activity a \
+             WHERE a.id = activity_id) AS deduct FROM orders WHERE id {{in_ids}} ORDER BY id {lock}",
             order::COLUMNS
         );
         let ids: Vec<Uuid> = payments

@@ -10,7 +10,10 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use crate::domain::activity::{Activity, Booking, Guard, LockTerms, Sku, SkuStock};
+use crate::domain::activity::{
+    Activity, Booking, Deduct, GateKind, Guard, LockScope, LockTerms, Rate, RateLimits, Sku,
+    SkuStock, is_default,
+};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 
@@ -19,11 +22,13 @@ use crate::domain::strategy::StrategyKind;
 ///
 /// A release that raises it must also change the admit script's text, because older processes load
 /// that script without reconciling newer gates.
-pub(crate) const READER_VERSION: i64 = 2;
+pub(crate) const READER_VERSION: i64 = 3;
 /// An older reconciler would not count the queue, and so would offer its units again.
 pub(super) const QUEUE_READER_VERSION: i64 = 2;
 /// Older versions allow only ASCII letters, digits and `-_.:@` in a SKU.
 const ANY_SKU_READER_VERSION: i64 = 2;
+/// This version introduced `lock.scope`, `rate_limits`, `gate`, `buckets` and `deduct`.
+const DESIGNS_READER_VERSION: i64 = 3;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -42,6 +47,22 @@ pub(super) struct Settings {
     batch_max: i64,
     booking: Booking,
     limits: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate_limits: Option<RateSettings>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gate: Option<GateKind>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    buckets: Option<i64>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    deduct: Deduct,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RateSettings {
+    per_user: Option<Rate>,
+    per_sku: Option<Rate>,
+    shared: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,6 +71,8 @@ struct LockSettings {
     ttl_ms: i64,
     wait_ms: i64,
     watchdog: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    scope: LockScope,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -67,7 +90,17 @@ impl Settings {
     /// still serve the activity.
     pub(super) fn min_reader_version(&self) -> i64 {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
-        if !self
+        if self
+            .lock
+            .as_ref()
+            .is_some_and(|lock| !is_default(&lock.scope))
+            || self.rate_limits.is_some()
+            || self.gate.is_some()
+            || self.buckets.is_some()
+            || !is_default(&self.deduct)
+        {
+            DESIGNS_READER_VERSION
+        } else if !self
             .skus
             .iter()
             .all(|stock| stock.sku.as_ref().chars().all(is_plain))
@@ -103,10 +136,12 @@ impl From<Activity> for Settings {
                      ttl_ms,
                      wait_ms,
                      watchdog,
+                     scope,
                  }| LockSettings {
                     ttl_ms,
                     wait_ms,
                     watchdog,
+                    scope,
                 },
             ),
             skus: activity
@@ -121,6 +156,14 @@ impl From<Activity> for Settings {
             batch_max: activity.batch_max,
             booking: activity.booking,
             limits: activity.limits,
+            rate_limits: activity.rate_limits.map(|limits| RateSettings {
+                per_user: limits.per_user,
+                per_sku: limits.per_sku,
+                shared: limits.shared,
+            }),
+            gate: activity.gate,
+            buckets: activity.buckets,
+            deduct: activity.deduct,
         }
     }
 }
@@ -136,10 +179,12 @@ impl From<Settings> for Activity {
                      ttl_ms,
                      wait_ms,
                      watchdog,
+                     scope,
                  }| LockTerms {
                     ttl_ms,
                     wait_ms,
                     watchdog,
+                    scope,
                 },
             ),
             skus: stored
@@ -154,6 +199,14 @@ impl From<Settings> for Activity {
             batch_max: stored.batch_max,
             booking: stored.booking,
             limits: stored.limits,
+            rate_limits: stored.rate_limits.map(|limits| RateLimits {
+                per_user: limits.per_user,
+                per_sku: limits.per_sku,
+                shared: limits.shared,
+            }),
+            gate: stored.gate,
+            buckets: stored.buckets,
+            deduct: stored.deduct,
         }
     }
 }

@@ -9,15 +9,16 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
+use super::bucket::{AVAILABLE, VERSION};
 use super::settings::check_reader_version;
 use super::tag::{LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
 use super::{Decoder, Dialect, Store, Template, Tx, Workload, bind_all, parse, placeholders, time};
-use crate::domain::activity::{ActivityState, Phase, Sku};
+use crate::domain::activity::{ActivityState, Deduct, Phase, Sku};
 use crate::domain::error::Refusal;
-use crate::domain::order::Line;
+use crate::domain::order::{Line, Transition};
 
 pub(super) const COLUMNS: &str = "state, opens_at, closes_at, min_reader_version, {now} AS now_ms, sku, \
-    total, available, version, fence_generation, fence";
+    total, fence_generation, fence";
 
 static READ: Template = Template::new(|_| select_stock(READ_STOCK, ""));
 static LOCK: Template = Template::new(|dialect| select_stock(LOCK_STOCK, &dialect.for_update("s")));
@@ -33,6 +34,10 @@ pub(crate) enum StockWrite {
     /// Like `Absolute`, if the row still has the fencing token that was read, and the
     /// `nonce` of a claim that was not durable.
     Fenced { nonce: Option<i64> },
+    /// Like `Conditional`, on one of the SKU's buckets: a free one, if there is any.
+    OneBucket,
+    /// Locks all of the SKU's buckets, checks their sum, and spreads the rest evenly.
+    AllBuckets,
 }
 
 impl StockWrite {
@@ -80,8 +85,9 @@ pub struct Book {
     pub sku: Sku,
     pub total: i64,
     pub available: i64,
-    /// The units of unpaid and paid orders.
+    /// The units of paid orders, and of unpaid ones unless the activity deducts on payment.
     pub held: i64,
+    /// The number of orders that hold those units.
     pub live_orders: i64,
     /// How often `available` was corrected.
     pub corrections: i64,
@@ -99,6 +105,15 @@ impl Stock {
     /// Returns a SKU's available stock, or 0 if the activity does not sell it.
     pub fn left_of(&self, sku: &Sku) -> i64 {
         self.skus.get(sku).map_or(0, |units| units.left)
+    }
+
+    /// Updates this snapshot for an order that makes a transition.
+    pub(super) fn record(&mut self, transition: Transition, deduct: Deduct, lines: &[Line]) {
+        for line in lines {
+            if let Some(units) = self.skus.get_mut(&line.sku) {
+                units.left += transition.stock_effect(line.quantity, deduct);
+            }
+        }
     }
 
     /// Returns the refusal for a purchase unless the activity is open.
@@ -138,8 +153,8 @@ impl Store {
             return Ok(counts);
         }
         let select = self.dialect.sql(&format!(
-            "SELECT activity_id, sku, total, available, version FROM activity_sku WHERE \
-             activity_id IN ({})",
+            "SELECT activity_id, sku, total, {AVAILABLE} AS available, {VERSION} AS version \
+             FROM activity_sku s WHERE activity_id IN ({})",
             placeholders(activities.len())
         ));
         let rows = self.rows(bind_all(select, activities)).await?;
@@ -161,14 +176,15 @@ impl Store {
 
     /// Returns each SKU's balance. It is a single statement, so stock and orders are consistent.
     pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
-        let select = self.dialect.sql(
-            "SELECT s.sku, total, available, COALESCE(units, 0) AS held, COALESCE(live_orders, \
+        let select = self.dialect.sql(&format!(
+            "SELECT s.sku, total, {AVAILABLE} AS available, \
+             COALESCE(units, 0) AS held, COALESCE(live_orders, \
              0) AS live_orders, (SELECT COUNT(*) FROM correction c WHERE c.activity_id = \
              s.activity_id AND c.sku = s.sku AND kind = 'stock') AS corrections FROM \
-             activity_sku s LEFT JOIN (SELECT sku, CAST(SUM(quantity) AS {bigint}) AS units, \
+             activity_sku s LEFT JOIN (SELECT sku, CAST(SUM(quantity) AS {{bigint}}) AS units, \
              COUNT(*) AS live_orders FROM live_line WHERE activity_id = ? GROUP BY sku) held ON \
              held.sku = s.sku WHERE s.activity_id = ? ORDER BY s.sku",
-        );
+        ));
         let _permit = self
             .isolated(Workload::Audit(activity))
             .workload_permit()
@@ -327,8 +343,19 @@ impl Tx {
             .await
     }
 
-    /// Updates a count if `condition` holds. A booking also requires that the activity has not been
-    /// paused or closed since the read.
+    /// Returns the condition of a booking's write: that the activity has not been paused or closed
+    /// since the read.
+    pub(super) fn still_sells(&self) -> &'static str {
+        if !self.is_sale {
+            ""
+        } else if self.ignores_closing_time {
+            "AND sells_until > 0"
+        } else {
+            "AND sells_until > {now}"
+        }
+    }
+
+    /// Updates a count if `condition` holds.
     async fn write_stock(
         &mut self,
         available: &str,
@@ -338,13 +365,7 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
     ) -> Result<bool, Refusal> {
-        let sells = if !self.is_sale {
-            ""
-        } else if self.ignores_closing_time {
-            "AND sells_until > 0"
-        } else {
-            "AND sells_until > {now}"
-        };
+        let sells = self.still_sells();
         let update = self.dialect.sql(&format!(
             "{WRITE_STOCK} UPDATE activity_sku SET available = {available}, version = version + 1 \
              WHERE activity_id = ? AND sku = ? AND {condition} {sells}"
@@ -364,7 +385,8 @@ impl Tx {
 /// prevents deadlocks.
 fn select_stock(tag: &str, lock: &str) -> String {
     format!(
-        "{tag} SELECT {COLUMNS} FROM activity_sku s JOIN activity a ON a.id = s.activity_id \
+        "{tag} SELECT {COLUMNS}, {AVAILABLE} AS available, {VERSION} AS version \
+         FROM activity_sku s JOIN activity a ON a.id = s.activity_id \
          WHERE s.activity_id = ? ORDER BY sku {lock}"
     )
 }

@@ -13,7 +13,7 @@ use super::tag::INSERT_ORDERS;
 use super::{
     Dialect, Statement, Stock, Store, Template, Tx, bind_all, parse, placeholders, time, to_json,
 };
-use crate::domain::activity::{Activity, Sku, UserId};
+use crate::domain::activity::{Activity, Deduct, Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{
     Change, Correction, CorrectionKind, NewOrder, Order, OrderState, REFUND_REASON, RefundedUnits,
@@ -23,7 +23,7 @@ use crate::domain::order::{
 /// The orders that a transaction has written, and the resulting change to the stock.
 #[derive(Debug)]
 pub struct Written {
-    /// For a booking, one entry per purchase, with `None` if it was left out. For a closing, the
+    /// One entry per purchase or payment, with `None` if it was left out. For a closing, the
     /// orders that were closed.
     pub orders: Vec<Option<Order>>,
     /// The amount to add to the available stock of each SKU.
@@ -31,11 +31,16 @@ pub struct Written {
 }
 
 impl Written {
-    /// Adds up the effect of the orders' transition on the stock.
-    fn new(transition: Transition, orders: Vec<Option<Order>>) -> Self {
+    /// Adds up the effect on the stock of those orders that have made the transition.
+    fn new(transition: Transition, deduct: Deduct, orders: Vec<Option<Order>>) -> Self {
         let mut units = BTreeMap::new();
-        for line in orders.iter().flatten().flat_map(|order| &order.lines) {
-            *units.entry(line.sku.clone()).or_default() += transition.stock_effect(line.quantity);
+        let changed = orders
+            .iter()
+            .flatten()
+            .filter(|order| order.status == transition.target());
+        for line in changed.flat_map(|order| &order.lines) {
+            *units.entry(line.sku.clone()).or_default() +=
+                transition.stock_effect(line.quantity, deduct);
         }
         Self { orders, units }
     }
@@ -63,7 +68,8 @@ impl Store {
         });
 
         let mut tx = self.begin().await?;
-        let written = tx.insert_new(Transition::Reject, orders.collect()).await?;
+        let rejected = tx.insert_new(Transition::Reject, orders.collect()).await?;
+        let written = Written::new(Transition::Reject, Deduct::OnOrder, rejected);
         // Adding zero increments the version, which tells pre-checks that there are new orders.
         for (sku, units) in &written.units {
             tx.add_stock(activity, sku, *units).await?;
@@ -87,17 +93,25 @@ impl Tx {
             Change::Book(purchases) => {
                 self.is_sale = true;
                 let batch = BookingBatch::allocate(activity, purchases, stock)?;
-                if self.dialect != Dialect::Postgres {
-                    return self.insert_new(Transition::Book, batch.orders).await;
-                }
-                let rows = self.rows(batch.insert_statement()).await?;
-                Ok(Written::new(Transition::Book, batch.into_booked(&rows)?))
+                let orders = if self.dialect == Dialect::Postgres {
+                    let rows = self.rows(batch.insert_statement()).await?;
+                    batch.into_booked(&rows)?
+                } else {
+                    self.insert_new(Transition::Book, batch.orders).await?
+                };
+                Ok(Written::new(Transition::Book, activity.deduct, orders))
+            }
+            Change::Pay(payments) => {
+                let orders = self.pay_from_stock(activity, payments, stock).await?;
+                Ok(Written::new(Transition::Pay, activity.deduct, orders))
             }
             Change::Close(orders, reason) => {
-                self.close(orders, Transition::Close, &reason.to_string())
-                    .await
+                let closed = self
+                    .close(orders, Transition::Close, &reason.to_string())
+                    .await?;
+                Ok(Written::new(Transition::Close, activity.deduct, closed))
             }
-            Change::Refund(order, units) => self.refund(order, *units, stock).await,
+            Change::Refund(order, units) => self.refund(activity, order, *units, stock).await,
             Change::Correct(correction) => self.correct(activity.id, from_ref(correction)).await,
             Change::CorrectAll(corrections) => self.correct(activity.id, corrections).await,
         }
@@ -108,14 +122,14 @@ impl Tx {
         &mut self,
         transition: Transition,
         orders: Vec<Option<Order>>,
-    ) -> Result<Written, Refusal> {
+    ) -> Result<Vec<Option<Order>>, Refusal> {
         let inserted = self
             .insert_orders(&in_insertion_order(&orders), transition.target())
             .await?;
         let orders = keep_inserted(orders, &inserted);
         let new: Vec<&Order> = orders.iter().flatten().collect();
         self.insert_events(&new, None).await?;
-        Ok(Written::new(transition, orders))
+        Ok(orders)
     }
 
     async fn correct(
@@ -140,13 +154,15 @@ impl Tx {
 
     async fn refund(
         &mut self,
+        activity: &Activity,
         order: &Order,
         units: RefundedUnits,
         stock: &Stock,
     ) -> Result<Written, Refusal> {
-        let mut written = self
+        let closed = self
             .close(from_ref(order), Transition::Refund, REFUND_REASON)
             .await?;
+        let mut written = Written::new(Transition::Refund, activity.deduct, closed);
         let Some(Some(closed)) = written.orders.first() else {
             return Ok(written);
         };
@@ -227,7 +243,7 @@ impl Tx {
         orders: &[Order],
         transition: Transition,
         reason: &str,
-    ) -> Result<Written, Refusal> {
+    ) -> Result<Vec<Option<Order>>, Refusal> {
         let source = transition.source();
         let ids: Vec<&Uuid> = orders.iter().map(|order| &order.id.purchase).collect();
         let select = self.dialect.sql(&format!(
@@ -238,34 +254,39 @@ impl Tx {
         ));
         let rows = self.rows(bind_all(select, &ids)).await?;
         let Some(first) = rows.first() else {
-            return Ok(Written::new(transition, Vec::new()));
+            return Ok(Vec::new());
         };
         let now = time(first, "now_ms")?;
         let mut closed = rows
             .iter()
             .map(ORDER.decode)
             .collect::<Result<Vec<_>, _>>()?;
-        let ids: Vec<Uuid> = closed.iter().map(|order| order.id.purchase).collect();
+        for order in &mut closed {
+            order.close(reason, now);
+        }
+        self.mark_closed(&closed, reason, now).await?;
+        Ok(closed.into_iter().map(Some).collect())
+    }
+
+    /// Stores that these locked orders are closed, with their events.
+    pub(super) async fn mark_closed(
+        &mut self,
+        orders: &[Order],
+        reason: &str,
+        now: Timestamp,
+    ) -> Result<(), Refusal> {
+        if orders.is_empty() {
+            return Ok(());
+        }
+        let ids: Vec<Uuid> = orders.iter().map(|order| order.id.purchase).collect();
         let update = self.dialect.sql(&format!(
             "UPDATE orders SET state = 'CLOSED', live_key = NULL, due_at = NULL, reason = ?, \
              closed_at = ? WHERE id IN ({})",
             placeholders(ids.len())
         ));
-        self.execute(bind_all(
-            update.bind(reason.to_string()).bind(now.as_millisecond()),
-            &ids,
-        ))
-        .await?;
-        for order in &mut closed {
-            order.status = transition.target();
-            order.reason = Some(reason.to_string());
-            order.closed_at = Some(now);
-        }
-        self.insert_events(&Vec::from_iter(&closed), None).await?;
-        Ok(Written::new(
-            transition,
-            closed.into_iter().map(Some).collect(),
-        ))
+        let update = update.bind(reason.to_string()).bind(now.as_millisecond());
+        self.execute(bind_all(update, &ids)).await?;
+        self.insert_events(&Vec::from_iter(orders), None).await
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod client;
 pub mod journal;
+mod per_sku;
 pub mod plant;
 pub(crate) mod record;
 
@@ -13,19 +14,19 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use metrics::{counter, histogram};
-use uuid::Uuid;
 
 use super::{Applied, Strategy};
-use crate::domain::activity::{Activity, Guard};
+use crate::domain::activity::{Activity, Guard, LockScope};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::{StockRead, StockWrite, Store};
+use crate::service::store::{FencedRows, StockRead, StockWrite, Store};
 
 /// The strategy that sells under the lock `L`.
 #[derive(Debug)]
 pub struct Locked<L>(pub L);
 
-/// A source of one lock per activity.
+/// A source of one lock per activity id. With [`LockScope::Sku`], each SKU is presented as an
+/// activity with an id of its own.
 #[async_trait]
 pub trait Lock: Debug + Send + Sync {
     /// Acquires the activity's lock, or returns `Busy` if others hold it for the whole wait.
@@ -52,6 +53,10 @@ pub trait Held: Send + Sync {
 #[async_trait]
 impl<L: Lock> Strategy for Locked<L> {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+        if activity.lock_scope() == LockScope::Sku {
+            return per_sku::apply(&self.0, store, activity, change).await;
+        }
+
         let labels = [("strategy", <&str>::from(activity.strategy))];
         let requested_at = Instant::now();
         let acquired = self.0.acquire(activity).await;
@@ -73,7 +78,7 @@ impl<L: Lock> Strategy for Locked<L> {
 
 async fn read(store: &Store, activity: &Activity, lock: &dyn Held) -> Result<StockRead, Refusal> {
     match activity.guard.unwrap_or_default() {
-        Guard::Fence => fence_and_read(store, activity.id, lock).await,
+        Guard::Fence => fence_and_read(store, FencedRows::all(activity.id), lock).await,
         Guard::None | Guard::Lease => Ok(StockRead {
             stock: store.stock(activity.id).await?,
             write: StockWrite::Absolute,
@@ -114,20 +119,19 @@ fn check_lease(lock: &dyn Held) -> Result<(), Refusal> {
 /// afterwards.
 async fn fence_and_read(
     store: &Store,
-    activity: Uuid,
+    rows: FencedRows<'_>,
     lock: &dyn Held,
 ) -> Result<StockRead, Refusal> {
     let token = lock.token();
-    match store.claim_with_nonce(activity, token).await {
+    match store.claim_with_nonce(rows, token).await {
         // A valid lease with a stale token means that the lock server has lost its counter.
         Err(Refusal::Conflict) if lock.is_held() => {
-            let fence = store.stock(activity).await?.fence;
-            store
-                .raise_fence_generation(activity, fence.generation)
-                .await?;
+            let fence = store.fence(rows).await?;
+            store.raise_generation(rows, fence.generation).await?;
             counter!("flashlock_fence_generations_total").increment(1);
+            let activity = rows.activity;
             tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
-            store.claim_with_nonce(activity, token).await
+            store.claim_with_nonce(rows, token).await
         }
         result => result,
     }

@@ -54,7 +54,8 @@ impl Servers {
     pub fn check_advisory(&self, strategy: StrategyKind) -> Result<(), Refusal> {
         if self.is_sqlite {
             return Err(Refusal::invalid(format!(
-                "{strategy} needs PostgreSQL, MariaDB or MySQL"
+                "{strategy} needs PostgreSQL, MariaDB or MySQL; on SQLite, use \
+                 db-conditional-update"
             )));
         }
         if self.is_multi_writer && strategy == StrategyKind::DbAdvisory {

@@ -35,10 +35,8 @@ impl App {
     pub async fn heal_gates(&self) -> Result<bool, Refusal> {
         let mut shards: BTreeMap<u8, Shard> = BTreeMap::new();
         let mut ids = HashSet::new();
-        for activity in self.store.watched().await? {
-            if activity.strategy.has_gate()
-                && let Ok(redis) = self.servers.redis(activity.strategy)
-            {
+        for activity in self.store.watched_with_gate().await? {
+            if let Ok(redis) = self.servers.redis(activity.strategy) {
                 ids.insert(activity.id);
                 let shard = shards.entry(gate::shard(activity.id)).or_default();
                 shard.gates.push(Gate::new(activity.id, redis));

@@ -33,6 +33,8 @@ impl App {
         let activities = self.store.watched().await?;
         let ids: HashSet<Uuid> = activities.iter().map(|activity| activity.id).collect();
         lock(&self.audits).retain(|id, _| ids.contains(id));
+        let gated = self.store.watched_with_gate().await?;
+        let gated: HashSet<Uuid> = gated.iter().map(|activity| activity.id).collect();
 
         stream::iter(&activities)
             .for_each_concurrent(CONCURRENCY, async |activity| {
@@ -40,7 +42,7 @@ impl App {
                     self.audit(activity).await;
                 }
                 // An activity with reservations in Redis is settled once those are gone.
-                if activity.is_over && !activity.strategy.has_gate() {
+                if activity.is_over && !gated.contains(&activity.id) {
                     let _retried_on_next_run = self.store.settled(activity.id).await;
                 }
             })
@@ -77,7 +79,7 @@ impl App {
         lock(&self.audits).insert(activity.id, audit);
     }
 
-    /// Sets each SKU's available stock to its total minus the units of live orders.
+    /// Sets each SKU's available stock to its total minus the units that orders hold.
     pub(super) async fn correct_stock(&self, id: Uuid) -> Result<(), Refusal> {
         let books = self.store.books(id).await;
         // An unreadable cart fails the sum or is missing from it. Its units must not be sold again.

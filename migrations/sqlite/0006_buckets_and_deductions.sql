@@ -1,0 +1,45 @@
+-- Copies of two settings, for jobs and views.
+ALTER TABLE activity ADD COLUMN gate VARCHAR(32) NULL;
+ALTER TABLE activity ADD COLUMN deduct VARCHAR(16) NOT NULL DEFAULT 'on-order';
+
+-- The available stock of a db-buckets activity, whose `activity_sku.available` is unused and stays 0.
+-- `version` and `sells_until` have the same meaning as in `activity_sku`.
+CREATE TABLE stock_bucket (
+  activity_id VARCHAR(36) NOT NULL,
+  sku VARCHAR(64) NOT NULL,
+  bucket BIGINT NOT NULL,
+  available BIGINT NOT NULL CHECK (available >= 0),
+  version BIGINT NOT NULL DEFAULT 0,
+  sells_until BIGINT NOT NULL,
+  PRIMARY KEY (activity_id, sku, bucket)
+);
+
+-- The orders whose units were deducted by their payment.
+CREATE TABLE deduction (
+  order_id VARCHAR(36) PRIMARY KEY,
+  activity_id VARCHAR(36) NOT NULL,
+  deducted_at BIGINT NOT NULL
+);
+CREATE INDEX deduction_activity ON deduction (activity_id, deducted_at);
+
+-- With deduction on payment, an order that was never paid appears in neither view.
+DROP VIEW stock_ledger;
+CREATE VIEW IF NOT EXISTS stock_ledger AS
+  SELECT o.id AS order_id, line.value ->> 'sku' AS sku, 'DEDUCT' AS kind,
+    line.value ->> 'quantity' AS quantity, COALESCE(d.deducted_at, o.created_at) AS at
+  FROM orders o JOIN activity a ON a.id = o.activity_id LEFT JOIN deduction d ON d.order_id = o.id,
+    json_each(cart) AS line
+  WHERE o.state <> 'REJECTED' AND (a.deduct = 'on-order' OR d.order_id IS NOT NULL)
+  UNION ALL
+  SELECT o.id, line.value ->> 'sku' AS sku, 'RELEASE',
+    line.value ->> 'quantity' AS quantity, o.closed_at
+  FROM orders o JOIN activity a ON a.id = o.activity_id LEFT JOIN deduction d ON d.order_id = o.id,
+    json_each(cart) AS line
+  WHERE o.state = 'CLOSED' AND (a.deduct = 'on-order' OR d.order_id IS NOT NULL);
+
+DROP VIEW live_line;
+CREATE VIEW IF NOT EXISTS live_line AS
+  SELECT o.activity_id, line.value ->> 'sku' AS sku, line.value ->> 'quantity' AS quantity
+  FROM orders o JOIN activity a ON a.id = o.activity_id,
+    json_each(cart) AS line
+  WHERE o.live_key IS NOT NULL AND (a.deduct = 'on-order' OR o.state = 'PAID');

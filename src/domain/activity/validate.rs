@@ -1,0 +1,123 @@
+//! Validates the settings of a new activity.
+
+use std::collections::HashSet;
+
+use jiff::{SignedDuration, Timestamp};
+use strum::IntoEnumIterator;
+
+use super::{Activity, Booking, Deduct, LockScope, Sku, is_units, require};
+use crate::domain::error::Refusal;
+use crate::domain::strategy::{Family, Feature, StrategyKind};
+
+const BUCKETS_DEFAULT: i64 = 16;
+
+impl Activity {
+    /// Validates a new activity's settings, and fills in the defaults of its strategy.
+    pub fn complete(mut self) -> Result<Self, Refusal> {
+        // Times are stored in whole milliseconds.
+        for time in [&mut self.opens_at, &mut self.closes_at] {
+            *time = Timestamp::from_duration(SignedDuration::from_millis(time.as_millisecond()))
+                .map_err(Refusal::invalid)?;
+        }
+        if self.strategy.has_lock() {
+            self.guard.get_or_insert_default();
+            self.lock.get_or_insert_default();
+        }
+        if self.strategy.spec().supports(Feature::Buckets) {
+            self.buckets.get_or_insert(BUCKETS_DEFAULT);
+        }
+        self.check_stock()?;
+        self.check_features()?;
+        self.check_settings()?;
+        Ok(self)
+    }
+
+    fn check_stock(&self) -> Result<(), Refusal> {
+        let distinct: HashSet<&Sku> = self.skus.iter().map(|line| &line.sku).collect();
+        require(
+            (1..=100).contains(&self.skus.len()),
+            "skus must have 1 to 100 entries",
+        )?;
+        require(
+            distinct.len() == self.skus.len(),
+            "skus must not repeat a SKU",
+        )?;
+        require(
+            self.skus.iter().all(|line| is_units(line.stock)),
+            "skus[].stock must be 1 to 100,000,000",
+        )
+    }
+
+    fn check_settings(&self) -> Result<(), Refusal> {
+        require(
+            self.opens_at < self.closes_at,
+            "closes_at must be after opens_at",
+        )?;
+        require(
+            (1..=2_592_000).contains(&self.pay_window_s),
+            "pay_window_s must be 1 to 2,592,000 (30 days)",
+        )?;
+        require(
+            is_units(self.units_per_user_max),
+            "units_per_user_max must be 1 to 100,000,000",
+        )?;
+        require(
+            (1..=256).contains(&self.batch_max),
+            "batch_max must be 1 to 256",
+        )?;
+
+        require(
+            self.buckets
+                .is_none_or(|buckets| (2..=64).contains(&buckets)),
+            "buckets must be 2 to 64",
+        )?;
+        self.effective_rate_limits().check()?;
+
+        let lock = self.lock.unwrap_or_default();
+        require(
+            (100..=600_000).contains(&lock.ttl_ms),
+            "lock.ttl_ms must be 100 to 600,000",
+        )?;
+        require(
+            (0..=30_000).contains(&lock.wait_ms),
+            "lock.wait_ms must be 0 to 30,000",
+        )
+    }
+
+    fn check_features(&self) -> Result<(), Refusal> {
+        if self.lock_scope() == LockScope::Sku {
+            self.require_feature(Feature::SkuLocks, "lock.scope sku")?;
+        }
+        if self.booking == Booking::Async {
+            self.require_feature(Feature::AsyncBooking, "booking async")?;
+        }
+        if self.guard.is_some() || self.lock.is_some() {
+            self.require_feature(Feature::LockSettings, "guard or lock")?;
+        }
+        if self.gate.is_some() {
+            self.require_feature(Feature::Gate, "gate")?;
+        }
+        if self.buckets.is_some() {
+            self.require_feature(Feature::Buckets, "buckets")?;
+        }
+        if self.deduct == Deduct::OnPayment {
+            self.require_feature(Feature::DeductOnPayment, "deduct on-payment")?;
+        }
+        Ok(())
+    }
+
+    fn require_feature(&self, feature: Feature, setting: &str) -> Result<(), Refusal> {
+        if self.strategy.spec().supports(feature) {
+            return Ok(());
+        }
+        let alternatives: Vec<&str> = StrategyKind::iter()
+            .filter(|kind| kind.spec().supports(feature) && kind.spec().family != Family::Control)
+            .map(Into::into)
+            .collect();
+        Err(Refusal::invalid(format!(
+            "{} does not support {setting}; these strategies do: {}",
+            self.strategy,
+            alternatives.join(", ")
+        )))
+    }
+}

@@ -1,0 +1,93 @@
+//! Writes the payments that deduct stock, for activities with `deduct: on-payment`.
+
+use std::collections::HashSet;
+
+use jiff::Timestamp;
+use uuid::Uuid;
+
+use super::{LockedOrders, OrderPayment, PaymentOutcome};
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::{Order, Payment, SOLD_OUT_REASON, Transition};
+use crate::service::store::order::{ORDER, by_order_id};
+use crate::service::store::{Stock, Tx, time};
+
+impl Tx {
+    /// Pays each unpaid order that `stock` covers, and closes the other unpaid ones. Returns one
+    /// entry per payment, with `None` for a known transaction or an order that was not payable.
+    pub(in crate::service::store) async fn pay_from_stock(
+        &mut self,
+        activity: &Activity,
+        payments: &[(Order, Payment)],
+        stock: &Stock,
+    ) -> Result<Vec<Option<Order>>, Refusal> {
+        if payments.is_empty() {
+            return Ok(Vec::new());
+        }
+        let payments: Vec<_> = payments
+            .iter()
+            .map(|(order, payment)| OrderPayment::new(order.id, payment))
+            .collect();
+        let rows = self
+            .lock_orders_to_pay(&payments, LockedOrders::Wait)
+            .await?;
+        let now = time(rows.first().ok_or(Refusal::OrderNotFound)?, "now_ms")?;
+        let mut undecided = by_order_id(&rows);
+        let mut known: HashSet<Uuid> = self
+            .recorded_payments(&payments)
+            .await?
+            .into_keys()
+            .collect();
+
+        let mut remaining = stock.clone();
+        let mut results = vec![None; payments.len()];
+        let mut payment_rows = Vec::new();
+        for (payment, result) in payments.iter().zip(&mut results) {
+            let Some(row) = undecided.get(&payment.order) else {
+                continue;
+            };
+            let mut order = (ORDER.decode)(row)?;
+            if order.status != Transition::Pay.source() || !known.insert(payment.id) {
+                continue;
+            }
+            undecided.remove(&payment.order);
+
+            if remaining.short_of(&order.lines).is_none() {
+                remaining.record(Transition::Pay, activity.deduct, &order.lines);
+                order.status = Transition::Pay.target();
+                payment_rows.push(payment.row(PaymentOutcome::Applied));
+            } else {
+                order.close(SOLD_OUT_REASON, now);
+                payment_rows.push(payment.row(PaymentOutcome::RefundDue));
+            }
+            *result = Some(order);
+        }
+
+        let (paid, closed): (Vec<_>, Vec<_>) =
+            results.iter().flatten().cloned().partition(Order::is_live);
+        self.mark_paid(&paid, now).await?;
+        self.insert_deductions(&paid, now).await?;
+        self.mark_closed(&closed, SOLD_OUT_REASON, now).await?;
+        self.insert_payments(activity.id, payment_rows, now).await?;
+        Ok(results)
+    }
+
+    async fn insert_deductions(&mut self, orders: &[Order], now: Timestamp) -> Result<(), Refusal> {
+        let Some(first) = orders.first() else {
+            return Ok(());
+        };
+        let insert = self.dialect.sql(&format!(
+            "INSERT INTO deduction (activity_id, deducted_at, order_id) SELECT ?, ?, item FROM {}",
+            self.dialect.json_table("item text")
+        ));
+        let ids: serde_json::Value = orders
+            .iter()
+            .map(|order| serde_json::json!({"item": order.id.purchase}))
+            .collect();
+        let insert = insert
+            .bind(first.activity_id.to_string())
+            .bind(now.as_millisecond())
+            .bind(ids.to_string());
+        self.execute(insert).await.map(drop)
+    }
+}

@@ -1,0 +1,133 @@
+//! The locked critical section with one lock, and one fence, per SKU.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use futures::future::join_all;
+use metrics::histogram;
+
+use super::{Held, Lock, fence_and_read};
+use crate::domain::activity::{Activity, Guard, LockTerms, Sku, sku_lock_id};
+use crate::domain::error::Refusal;
+use crate::domain::order::Change;
+use crate::service::store::{FencedRows, Store};
+use crate::service::strategy::Applied;
+
+/// The locks that one critical section holds.
+#[derive(Default)]
+struct Locks<'a>(BTreeMap<&'a Sku, Box<dyn Held>>);
+
+pub(super) async fn apply(
+    source: &dyn Lock,
+    store: &Store,
+    activity: &Activity,
+    change: &Change<'_>,
+) -> Applied {
+    let labels = [("strategy", <&str>::from(activity.strategy))];
+    let mut locks = Locks::default();
+    let requested_at = Instant::now();
+    let acquired = locks.acquire(source, activity, change).await;
+    histogram!("flashlock_lock_wait_seconds", &labels).record(requested_at.elapsed());
+    if let Err(refusal) = acquired {
+        locks.release_all().await;
+        return Err(refusal);
+    }
+
+    let acquired_at = Instant::now();
+    let result = match activity.guard.unwrap_or_default() {
+        Guard::Fence => locks.write_fenced(store, activity, change).await,
+        Guard::None | Guard::Lease => locks.write_unfenced(store, activity, change).await,
+    };
+    histogram!("flashlock_lock_hold_seconds", &labels).record(acquired_at.elapsed());
+    locks.release_all().await;
+    result
+}
+
+impl<'a> Locks<'a> {
+    /// Acquires the locks in ascending order of SKU, which prevents deadlocks between carts.
+    /// `lock.wait_ms` bounds the waits for all of them together.
+    async fn acquire(
+        &mut self,
+        source: &dyn Lock,
+        activity: &Activity,
+        change: &'a Change<'_>,
+    ) -> Result<(), Refusal> {
+        let settings = activity.lock.unwrap_or_default();
+        let started = Instant::now();
+        let mut request = activity.clone();
+        for sku in change.skus() {
+            let wait_ms = settings
+                .wait()
+                .saturating_sub(started.elapsed())
+                .as_millis() as i64;
+            request.id = sku_lock_id(activity.id, sku);
+            request.lock = Some(LockTerms {
+                wait_ms,
+                ..settings
+            });
+            self.0.insert(sku, source.acquire(&request).await?);
+        }
+        Ok(())
+    }
+
+    async fn release_all(self) {
+        join_all(self.0.into_values().map(|lock| lock.release())).await;
+    }
+
+    async fn write_unfenced(
+        &self,
+        store: &Store,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
+        let read = super::read(store, activity, self).await?;
+        super::write(store, activity, change, &read, self).await
+    }
+
+    /// Tokens of different locks are not comparable, so each row is claimed and checked with the
+    /// token of its own lock. One stale token rolls back the whole cart.
+    async fn write_fenced(
+        &self,
+        store: &Store,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
+        let mut reads = BTreeMap::new();
+        for (&sku, lock) in &self.0 {
+            let row = FencedRows {
+                activity: activity.id,
+                sku: Some(sku),
+            };
+            reads.insert(sku, fence_and_read(store, row, &**lock).await?);
+        }
+        let Some(first) = reads.values().next() else {
+            return Ok(Vec::new());
+        };
+        if reads.len() == 1 {
+            return store
+                .apply(activity, change, &first.stock, first.write)
+                .await;
+        }
+
+        let mut stock = first.stock.clone();
+        stock.skus = reads
+            .values()
+            .flat_map(|read| read.stock.skus.clone())
+            .collect();
+        let mut tx = store.begin().await?;
+        let written = tx.write(activity, change, &stock).await?;
+        for (sku, &delta) in &written.units {
+            let read = reads.get(sku).ok_or(Refusal::Internal)?;
+            tx.write_count(activity, sku, delta, &read.stock, read.write)
+                .await?;
+        }
+        tx.commit().await?;
+        Ok(written.orders)
+    }
+}
+
+impl Held for Locks<'_> {
+    fn is_held(&self) -> bool {
+        self.0.values().all(|lock| lock.is_held())
+    }
+}
