@@ -7,6 +7,7 @@ mod books;
 mod change;
 mod compatibility;
 mod delivery;
+mod design;
 mod edge;
 mod event;
 mod failover;

@@ -20,7 +20,11 @@ async fn stock_edited_by_hand_is_reconciled_from_the_orders() {
             assert_eq!(shop.buy(0, activity, user, "1", "tea=3").await.status, 201, "{context}");
         }
         for wrong in [9, 0] {
-            let set = format!("UPDATE activity_sku SET available = {wrong} WHERE sku = 'tea' AND activity_id =");
+            let edit = match strategy {
+                "db-buckets" => format!("stock_bucket SET available = CASE bucket WHEN 0 THEN {wrong} ELSE 0 END"),
+                _ => format!("activity_sku SET available = {wrong}"),
+            };
+            let set = format!("UPDATE {edit} WHERE sku = 'tea' AND activity_id =");
             shop.execute(&format!("{set} '{activity}'")).await;
             eventually(&format!("{context}: it is 4 again"), async || {
                 shop.books(activity).await["stock"][1]["available"] == 4

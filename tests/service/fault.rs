@@ -20,7 +20,7 @@ use flashlock::server::redis::{REDIS, REPLICATED, SENTINEL};
 use flashlock::server::zookeeper::ZOOKEEPER;
 
 /// Orders are being written; and after that, the end of their transaction.
-const INSERT: &[&str] = &["/* insert_orders */"];
+pub const INSERT: &[&str] = &["/* insert_orders */"];
 const COMMIT: &[&str] = &["/* insert_orders */", "COMMIT"];
 
 /// One more service of a shop on PostgreSQL, whose only way to it leads through a tap. It leaves
@@ -234,6 +234,7 @@ async fn nothing_is_sold_once_a_sale_is_closed() {
     // The others have locked the stock by then, and `close` waits for them.
     for strategy in [
         "db-conditional-update",
+        "db-buckets",
         "db-version",
         "redis-set-nx",
         "db-unique-insert",

@@ -19,7 +19,7 @@ pub fn units(sku: &str, units: i64) -> Value {
     json!({"sku": sku, "units": units})
 }
 
-async fn ledger(shop: &Shop, activity: &str, page_size: usize) -> Vec<Value> {
+pub async fn ledger(shop: &Shop, activity: &str, page_size: usize) -> Vec<Value> {
     let mut entries = Vec::new();
     let mut cursor = String::new();
     loop {
@@ -44,7 +44,7 @@ pub async fn balance(shop: &Shop, activity: &str) -> Vec<i64> {
     available
 }
 
-async fn reconcile(shop: &Shop, activity: &str) -> Value {
+pub async fn reconcile(shop: &Shop, activity: &str) -> Value {
     let path = format!("/v1/activities/{activity}/reconciliation");
     final_answer(async |_| shop.post(0, &path, "", &Value::Null).await)
         .await

@@ -34,6 +34,15 @@ pub fn strategies(database: &str) -> impl Iterator<Item = &'static str> {
         .map(Into::into)
 }
 
+/// Returns [`strategies`], followed by designs that deduct on order, as [`Shop::create`] names them.
+pub fn designs(database: &str) -> impl Iterator<Item = &'static str> {
+    let variants: &[&str] = match database {
+        "postgres" => &["redis-set-nx+sku+shared", "db-version+gate"],
+        _ => &["redis-set-nx+sku+gate"],
+    };
+    strategies(database).chain(variants.iter().copied())
+}
+
 /// Tries a claim with these strategies on every database, at two services; the strategies side by
 /// side.
 pub async fn everywhere(claim: impl AsyncFn(&Shop, &'static str, &str)) {
@@ -41,7 +50,7 @@ pub async fn everywhere(claim: impl AsyncFn(&Shop, &'static str, &str)) {
         let shop = Shop::open(database, 2, "").await;
         let claim =
             async |strategy| claim(&shop, strategy, &format!("{database} {strategy}")).await;
-        join_all(strategies(database).map(claim)).await;
+        join_all(designs(database).map(claim)).await;
     }
 }
 
@@ -165,13 +174,28 @@ impl Shop {
         self.services.extend(service.into_iter().map(Arc::new));
     }
 
-    /// An activity without limits; `terms` add to that.
+    /// Creates an activity without limits. `terms` and any `+option` after the strategy add settings.
     pub async fn create(&self, strategy: &str, skus: &[(&str, i64)], terms: Value) -> String {
         let skus: Vec<_> = skus
             .iter()
             .map(|(sku, stock)| json!({"sku": sku, "stock": stock}))
             .collect();
-        let mut activity = json!({"strategy": strategy, "skus": skus, "limits": false});
+        let mut parts = strategy.split('+');
+        let mut activity = json!({"strategy": parts.next(), "skus": skus, "limits": false});
+        for option in parts {
+            let ample = json!({"rate_per_s": 100_000, "burst": 100_000});
+            let (field, value) = match option {
+                "sku" => ("lock", json!({"scope": "sku"})),
+                "gate" => ("gate", json!("redis-lua")),
+                "on-payment" => ("deduct", json!("on-payment")),
+                "shared" => (
+                    "rate_limits",
+                    json!({"per_user": ample, "per_sku": ample, "shared": true}),
+                ),
+                _ => panic!("unknown option {option}"),
+            };
+            activity[field] = value;
+        }
         activity
             .as_object_mut()
             .expect("an object")

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::change::patch;
 use super::link::{Break, Link};
 use super::operations::{balance, refund, units};
-use super::shop::{Answer, Shop, eventually, strategies};
+use super::shop::{Answer, Shop, designs, eventually};
 use flashlock::lab::{self, Lab};
 use flashlock::server::redis::{CLUSTER, REDIS};
 use flashlock::server::{ServerKind, postgres::POSTGRES, zookeeper::ZOOKEEPER};
@@ -24,12 +24,20 @@ const STOCK: i64 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_invariant_holds_through_kills_cuts_and_pauses() {
-    soak(&REDIS, strategies("postgres")).await;
+    soak(
+        &REDIS,
+        designs("postgres").chain(["db-conditional-update+on-payment"]),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_invariant_holds_with_the_queue_on_redis_cluster() {
-    soak(&CLUSTER, ["redis-lua"].into_iter()).await;
+    soak(
+        &CLUSTER,
+        ["redis-lua", "redis-set-nx+sku+gate+shared"].into_iter(),
+    )
+    .await;
 }
 
 /// Runs a sync sale for each of `strategies`, and an async sale for each gate.

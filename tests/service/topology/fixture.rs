@@ -10,7 +10,8 @@ use crate::service::shop::{Shop, eventually};
 /// Every password contains this text, and no output may.
 pub const SECRET: &str = "s3cret";
 pub const DATABASE_URL: &str = "FLASHLOCK_DATABASE_URL";
-pub const DATABASE_STRATEGIES: [&str; 5] = [
+pub const DATABASE_STRATEGIES: [&str; 6] = [
+    "db-buckets",
     "db-conditional-update",
     "db-for-update",
     "db-version",
