@@ -16,7 +16,7 @@ help:
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make results   Regenerate docs/results (its parts: results-compare, results-faults, results-publish)'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, refuse, book, grow, locks or backlog)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, designs, refuse, book, grow, locks or backlog)'
 	@echo 'make peers     Fetch the Python, Node and Java lock libraries for "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
 	@echo 'make test-page Test the HTML report in Chromium (ARGS=DIR tests the report of that run)'

@@ -9,6 +9,8 @@ mod backlog;
 mod baseline;
 #[path = "speed/book.rs"]
 mod book;
+#[path = "speed/designs.rs"]
+mod designs;
 #[path = "speed/flow.rs"]
 mod flow;
 #[path = "speed/grow.rs"]
@@ -43,6 +45,7 @@ pub type Outcome<T> = Result<T, Box<dyn Error>>;
 #[derive(Clone, Copy, ValueEnum)]
 enum Benchmark {
     Flow,
+    Designs,
     Refuse,
     Book,
     Grow,
@@ -53,7 +56,7 @@ enum Benchmark {
 #[derive(Parser)]
 struct Options {
     /// Benchmarks to run
-    #[arg(default_values = ["flow", "refuse", "book", "grow", "locks"])]
+    #[arg(default_values = ["flow", "designs", "refuse", "book", "grow", "locks"])]
     only: Vec<Benchmark>,
     /// Rows of `flow` to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -99,6 +102,7 @@ async fn main() -> Outcome<()> {
     for benchmark in &options.only {
         rows.extend(match benchmark {
             Benchmark::Flow => flow::flow(&options.rows, rounds(3)).await?,
+            Benchmark::Designs => designs::designs(rounds(5)).await?,
             Benchmark::Refuse => refuse::refuse(&testbed().await?).await?,
             Benchmark::Book => book::book(&testbed().await?).await?,
             Benchmark::Grow => grow::grow(&testbed().await?).await?,

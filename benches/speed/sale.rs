@@ -25,6 +25,8 @@ const IDLE_POLLS_MAX: u32 = 30;
 pub struct Setup {
     /// The activity's settings that differ from the defaults.
     pub terms: Value,
+    /// The number of SKUs, if there is more than one.
+    pub skus: Option<u64>,
     /// The options of `flashlock serve`.
     pub options: &'static str,
     /// The latency that is added to each round trip to the database.
@@ -36,6 +38,7 @@ pub struct Sale {
     pub redis: Node,
     pub activity: String,
     pub database: PgConnection,
+    skus: u64,
 }
 
 impl Sale {
@@ -69,7 +72,10 @@ impl Sale {
         ];
         let service = lab.start(&FLASHLOCK, &env).await?.remove(0);
 
-        setup.terms["skus"] = json!([{"sku": "tea", "stock": 100_000_000}]);
+        let skus = setup.skus.unwrap_or(1);
+        setup.terms["skus"] = (0..skus)
+            .map(|n| json!({"sku": format!("tea{n}"), "stock": 100_000_000}))
+            .collect();
         let http = flashlock::tls::http_client().build()?;
         let activity = create_activity(&http, &service, setup.terms).await?;
         // Resuming loads the stock into Redis now, instead of within a second.
@@ -81,6 +87,7 @@ impl Sale {
             redis: redis.remove(0),
             activity,
             database,
+            skus,
         })
     }
 
@@ -89,12 +96,13 @@ impl Sale {
             .await
     }
 
-    /// Sends purchases of one unit, each by a new user with a random id.
+    /// Sends purchases of one unit, each by a new user with a random id. The SKUs take turns.
     pub async fn buy(&self, load: Load) -> Outcome<Tally> {
         let path = format!("/v1/activities/{}/orders", self.activity);
-        let purchase = move |_| {
+        let skus = self.skus;
+        let purchase = move |n| {
             let user: u64 = rand::random();
-            let lines = r#"[{"sku":"tea","quantity":1}]"#;
+            let lines = format!(r#"[{{"sku":"tea{}","quantity":1}}]"#, n % skus);
             load::post(
                 &path,
                 &format!(r#"{{"user_id":"{user:016x}","lines":{lines}}}"#),
