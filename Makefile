@@ -8,6 +8,7 @@ RELEASED ?= 222d87d
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
 FAULTS_RUN ?= run/results/faults
+INCIDENTS_RUN ?= run/results/incidents
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
 .PHONY: servers test-topologies release results results-compare results-faults results-publish test-page
@@ -16,6 +17,8 @@ help:
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make results   Regenerate docs/results (its parts: results-compare, results-faults, results-publish)'
+	@echo 'make results-incidents'
+	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
 	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, designs, refuse, book, grow, locks or backlog)'
 	@echo 'make peers     Fetch the Python, Node and Java lock libraries for "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
@@ -46,6 +49,7 @@ results:
 	$(MAKE) results-compare
 	$(MAKE) results-faults
 	$(MAKE) results-publish
+	$(MAKE) results-incidents
 
 # A run replaces the previous one only in the default directory.
 results-compare: servers release
@@ -58,6 +62,13 @@ results-faults: servers release
 
 results-publish: release
 	bash docs/results/publish.sh target/release/flashlock $(COMPARE_RUN) $(FAULTS_RUN)
+
+# Status 5 means that a failure did not reproduce, which is published too.
+.PHONY: results-incidents
+results-incidents: servers release
+	$(RM) -r $(filter run/results/incidents,$(INCIDENTS_RUN))
+	./target/release/flashlock incident --out $(INCIDENTS_RUN) || [ $$? = 5 ]
+	bash docs/results/incidents.sh target/release/flashlock $(INCIDENTS_RUN)
 
 test-page: release
 	npm install --silent --no-save --prefix target/page playwright-core@1

@@ -6,6 +6,7 @@
 //! timed trials that belong to the row of their configuration's sell-out trials.
 
 mod coverage;
+mod design;
 mod fault;
 mod files;
 mod label;
@@ -23,6 +24,7 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
+pub(crate) use self::design::Design;
 pub(crate) use self::fault::{Expectation, FaultVerdict};
 pub(crate) use self::files::{StoredJournal, file_error, read_json};
 pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
@@ -51,7 +53,7 @@ pub struct Run {
     /// The sell-out trials of every configuration, including the control and the A/A run.
     pub results: Vec<Row>,
     /// The capacity ramps, the trials at a fraction of capacity, and the whole-flow and order
-    /// expiry trials.
+    /// expiry trials. The variants are here too, because they are not ranked.
     pub loads: Vec<Row>,
     /// The trials of the parameter sweep (`--vary`).
     pub curves: Vec<Row>,
@@ -93,6 +95,7 @@ fn assemble(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
         } else if row.trial.lasts_ms.is_some()
             || row.trial.pay_window_s.is_some()
             || row.trial.is_whole_flow
+            || row.trial.variant.is_some()
         {
             run.loads.push(row);
         } else {
@@ -138,10 +141,12 @@ impl Run {
         self.stairs(row)?.capacity()
     }
 
-    /// Returns the fault scenarios with `row`'s strategy and guard, ignoring its other settings.
+    /// Returns the fault scenarios with `row`'s strategy, variant and guard.
     pub fn faults_of<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
         self.faults.iter().filter(|fault| {
-            fault.trial.strategy == row.trial.strategy && fault.trial.guard == row.trial.guard
+            fault.trial.strategy == row.trial.strategy
+                && fault.trial.variant == row.trial.variant
+                && fault.trial.guard == row.trial.guard
         })
     }
 

@@ -38,6 +38,7 @@ macro_rules! translations {
 const FILES: &[Translations] = &[
     translations!("ids.ftl"),
     // The code names every message of the remaining files.
+    translations!("designs.ftl"),
     translations!("incident.ftl"),
     translations!("report.ftl"),
 ];

@@ -1,5 +1,7 @@
 //! Seeds anomalies into a valid history and tests that the right checks detect them.
 
+mod designs;
+
 use flashlock::bench::check::{CHECKS, Verdict};
 use flashlock::bench::explain::explain;
 use flashlock::bench::journal::Answer::{
@@ -138,8 +140,11 @@ fn valid_history() -> Vec<Event> {
 
 /// Lists the checks that did not pass: `S1` if violated, `S1?` if unknown, `S1-` if not tried.
 fn failed_checks(events: &[Event]) -> String {
-    let trial = Trial::default();
-    let history = Seen::new(&trial, events);
+    failed_checks_of(&Trial::default(), events)
+}
+
+fn failed_checks_of(trial: &Trial, events: &[Event]) -> String {
+    let history = Seen::new(trial, events);
     let failed_checks = CHECKS
         .iter()
         .filter_map(|check| match check.judge(&history).verdict {

@@ -275,3 +275,28 @@ fn seeded_bugs_oversell_as_predicted() {
         "{output}"
     );
 }
+
+#[test]
+fn each_design_meets_its_prediction_under_a_fault() {
+    let out = tempfile::tempdir().unwrap();
+    let scenarios = [
+        "long_work.redis-set-nx+sku-locks",
+        "redis_empty.db-version+gate",
+        "holder_pause.db-buckets",
+        "holder_pause.db-conditional-update+deduct-on-payment",
+        "node_hang.db-conditional-update+shared-limits",
+    ];
+    let command = ["faults", "--out", out.path().to_str().unwrap()];
+    let Finished { code, output } = flashlock(&[&command[..], &scenarios].concat());
+    assert_eq!(code, Some(0), "{output}");
+
+    let report = report_json(out.path());
+    let rows = report["faults"].as_array().unwrap();
+    assert_eq!(rows.len(), scenarios.len());
+    let metric = |variant: &str, name: &str| {
+        let row = rows.iter().find(|row| row["trial"]["variant"] == variant)?;
+        row["figures"][name]["value"].as_f64()
+    };
+    assert_eq!(metric("deduct-on-payment", "refunded_buyers"), Some(1.0));
+    assert!(metric("sku-locks", "selling_rate_during") > Some(0.0));
+}

@@ -99,6 +99,11 @@ impl Candidate<'_, '_> {
         if self.requirements.zones > 1 && !self.run.curves.iter().any(is_cross_zone) {
             reasons.push(text!("reason-zones-not-measured"));
         }
+
+        let options = self.run.designs().filter(|design| {
+            design.row.trial.variant.is_some() && design.row.kind() == self.row.kind()
+        });
+        reasons.extend(options.filter_map(|design| design.advice()));
         reasons
     }
 

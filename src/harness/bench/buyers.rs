@@ -28,6 +28,12 @@ const DUPLICATE_EVERY: usize = 20;
 const SOLD_OUT_DURATION: Duration = Duration::from_millis(200);
 /// Of each group of this many orders, one is cancelled and one is paid.
 const CHANGED_EVERY: usize = 10;
+/// In a trial with a checkout, the time from an order to its payment.
+pub(crate) const CHECKOUT_TIME: Duration = Duration::from_millis(100);
+
+/// In a trial with a checkout, one in this many buyers never pays.
+pub(crate) const NON_PAYER_EVERY: u32 = 4;
+
 /// The most accepted orders that are polled concurrently, so that polling adds little load.
 const POLLS_MAX: usize = 8;
 /// The pause between product page requests during the selling phase.
@@ -84,12 +90,12 @@ impl<'a> Buyers<'a> {
     /// between phases.
     ///
     /// If the stock does not sell out, the phases that depend on that are skipped. A whole-flow
-    /// trial skips them too, because its orders are all paid.
+    /// trial and one with a checkout skip them too, because their buyers have already paid.
     pub async fn sell_out(&self, servers: &[&Node]) {
         self.begin_phase(Phase::Selling, servers).await;
         self.sell_initial_stock().await;
 
-        if self.is_sold_out() && !self.trial.is_whole_flow {
+        if self.is_sold_out() && !self.trial.is_whole_flow && !self.trial.has_checkout() {
             self.begin_phase(Phase::Refusing, servers).await;
             let started = now();
             self.generate_load(|| elapsed(started) < SOLD_OUT_DURATION)
@@ -138,7 +144,8 @@ impl<'a> Buyers<'a> {
 
     fn should_stop_selling(&self) -> bool {
         // A strategy that has sold twice its stock might never report that it is sold out.
-        let is_runaway = self.sold.load(Ordering::Relaxed) >= RUNAWAY_FACTOR * self.trial.stock;
+        let is_runaway = !self.trial.deducts_on_payment()
+            && self.sold.load(Ordering::Relaxed) >= RUNAWAY_FACTOR * self.trial.stock;
         let is_ramp_over =
             self.trial.arrivals == Arrivals::Stairs && self.is_overloaded.load(Ordering::Relaxed);
         self.is_sold_out() || is_runaway || is_ramp_over
@@ -279,7 +286,11 @@ impl<'a> Buyers<'a> {
 
     async fn add_booked(&self, user: String, order: String) {
         let number = self.sold.fetch_add(1, Ordering::Relaxed);
-        if self.trial.is_whole_flow {
+        let checks_out = self.trial.has_checkout() && !number.is_multiple_of(NON_PAYER_EVERY);
+        if checks_out {
+            tokio::time::sleep(CHECKOUT_TIME).await;
+        }
+        if checks_out || self.trial.is_whole_flow {
             self.shop
                 .change(self.sale, number as usize, Change::PAYMENT, &user, &order)
                 .await;

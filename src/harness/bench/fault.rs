@@ -44,14 +44,15 @@ use serde::{Deserialize, Serialize};
 use self::Expect::{Holds, KeepsOut, Oversells, Survives};
 use self::Profile::{Full, Quick};
 use self::queue::QueueFault;
-use self::strategies::Strategies::{self, Except, Matching, Only};
+use self::strategies::Strategies::{self, Except, Matching, Only, With};
 use self::strategies::{ALL_GATES, ALL_LOCKS, IN_DATABASE, RENEWED_LOCKS};
 use crate::domain::activity::Guard::{self, Fence, Lease, None as Unguarded};
 use crate::domain::strategy::StrategyKind::{
-    self, DbAdvisory, DbConditionalUpdate, DbForUpdate, DbUniqueInsert, DbVersion, RedisLua,
-    RedisSetNx, RedisWatch, Redlock, Zookeeper,
+    self, DbAdvisory, DbBuckets, DbConditionalUpdate, DbForUpdate, DbUniqueInsert, DbVersion,
+    RedisLua, RedisSetNx, RedisWatch, Redlock, Zookeeper,
 };
 use crate::domain::strategy::{Family, Renewal, Spec};
+use crate::harness::bench::plan::Variant::{self, DeductOnPayment, Gate, SharedLimits, SkuLocks};
 use crate::harness::bench::plan::guard_name;
 use crate::harness::bench::testbed::Stage;
 use crate::harness::lab::LabError;
@@ -259,6 +260,15 @@ const COMMIT: Place = in_database("commit", Point::Request(&[tag::WRITE_STOCK, t
 /// The database has committed, but the victim has not received the response.
 const COMMITTED: Place = in_database("committed", Point::Answer(&[tag::WRITE_STOCK, tag::COMMIT]));
 
+/// The stock write of a purchase, while the rivals buy another SKU.
+const OTHER_SKU: Place = in_database("other_sku", WRITE.point);
+
+/// The stock write of a payment, while the rivals pay for the last units.
+const PAY: Place = in_database("pay", WRITE.point);
+
+/// The database has committed a payment, but the victim has not received the response.
+const PAID: Place = in_database("paid", COMMITTED.point);
+
 /// One scenario of the fault matrix.
 #[derive(Debug, Clone, Copy)]
 pub struct Cell {
@@ -275,7 +285,15 @@ pub struct Cell {
 impl Cell {
     /// Returns the unique name, such as `holder_pause.redis-set-nx.fence.write`.
     pub fn name(&self) -> String {
-        [self.fault.name, self.strategy, self.guard, self.of.at.name].join(".")
+        let strategy = Variant::qualify(self.strategy, self.variant());
+        [self.fault.name, &strategy, self.guard, self.of.at.name].join(".")
+    }
+
+    pub(crate) fn variant(&self) -> Option<Variant> {
+        match self.of.strategies {
+            With(variant) => Some(variant),
+            Matching(_) | Only(_) | Except(..) => None,
+        }
     }
 
     fn spec(&self) -> Option<Spec> {

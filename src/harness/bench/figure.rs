@@ -1,5 +1,6 @@
 //! The metrics ("figures") of a report, and how each is computed from the history of a trial.
 
+mod checkout;
 mod cost;
 mod flow;
 pub(crate) mod slice;
@@ -16,6 +17,7 @@ use crate::harness::bench::plan::Arrivals;
 use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
 
+pub(crate) use self::checkout::CHECKOUT;
 pub use self::cost::COST;
 pub(crate) use self::flow::FLOW;
 pub use crate::harness::bench::metric::{Figure, Part, row};
@@ -118,6 +120,7 @@ pub fn all() -> impl Iterator<Item = &'static Figure> {
         IMPACT,
         HOLDS,
         FLOW,
+        CHECKOUT,
     ]
     .into_iter()
     .flatten()

@@ -3,13 +3,13 @@
 //! Overlapping intervals are a metric and not a violation: fencing does not stop a stale holder
 //! from believing that it has the lock, only from writing.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use crate::domain::activity::Guard;
 use crate::harness::bench::journal::{Event, LockStep, Step};
 use crate::harness::bench::metric::Part::Mean;
 use crate::harness::bench::metric::{Figure, row};
-use crate::harness::bench::plan::Trial;
+use crate::harness::bench::plan::{Trial, Variant};
 use crate::harness::bench::seen::Seen;
 
 /// The metrics that are computed from lock events.
@@ -72,11 +72,34 @@ impl OpenHold {
 
 /// Returns all holds of a trial in the order of their grants.
 pub fn holds(history: &Seen) -> Vec<Hold> {
-    let mut steps: Vec<_> = history
+    holds_of(lock_steps(history).collect(), history.trial)
+}
+
+/// Returns the holds of each lock. Locks of different SKUs may overlap, and count their own tokens.
+pub(super) fn holds_by_lock(history: &Seen) -> Vec<Vec<Hold>> {
+    let has_sku_locks = history.trial.variant == Some(Variant::SkuLocks);
+    let mut locks: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (at, step) in lock_steps(history) {
+        locks
+            .entry(has_sku_locks.then_some(&step.name))
+            .or_default()
+            .push((at, step));
+    }
+    locks
+        .into_values()
+        .map(|steps| holds_of(steps, history.trial))
+        .filter(|holds| !holds.is_empty())
+        .collect()
+}
+
+fn lock_steps<'a>(history: &Seen<'a>) -> impl Iterator<Item = (u64, &'a LockStep)> {
+    history
         .events
         .iter()
         .filter_map(|Event(at, _, what)| Some((*at, what.try_as_lock_ref()?)))
-        .collect();
+}
+
+fn holds_of(mut steps: Vec<(u64, &LockStep)>, trial: &Trial) -> Vec<Hold> {
     steps.sort_by_key(|(at, _)| *at);
     let last_event_at = steps.last().map_or(0, |(at, _)| *at);
 
@@ -106,7 +129,7 @@ pub fn holds(history: &Seen) -> Vec<Hold> {
                 }
             }
             Step::Lost | Step::Released => {
-                holds.extend(open.remove(owner).map(|hold| hold.end(at, history.trial)));
+                holds.extend(open.remove(owner).map(|hold| hold.end(at, trial)));
             }
         }
     }
@@ -114,16 +137,18 @@ pub fn holds(history: &Seen) -> Vec<Hold> {
     // The hold of a killed process ends with its lease or the journal, whichever is first.
     for hold in open.into_values() {
         let at = last_event_at.min(hold.valid_until);
-        holds.push(hold.end(at, history.trial));
+        holds.push(hold.end(at, trial));
     }
     holds.sort_unstable_by_key(|hold| (hold.granted, hold.ended));
     holds
 }
 
-/// Computes a metric over the trial's holds, or returns `None` if none were recorded.
+/// Returns the highest value of a metric for any lock, or `None` if no holds were recorded.
 fn measure(history: &Seen, of: impl Fn(&[Hold]) -> f64) -> Option<f64> {
-    let holds = holds(history);
-    (!holds.is_empty()).then(|| of(&holds))
+    holds_by_lock(history)
+        .iter()
+        .map(|holds| of(holds))
+        .reduce(f64::max)
 }
 
 /// Returns the total time during which two or more clients believed that they held the lock.

@@ -87,7 +87,7 @@ impl Selection {
         }
     }
 
-    fn admits(&mut self, kind: &ServerKind) -> bool {
+    pub(crate) fn admits(&mut self, kind: &ServerKind) -> bool {
         let &ServerKind { name, packages, .. } = kind;
         let is_missing = self.missing.contains(&name);
         if is_missing && self.skipped.insert(name.into(), packages.into()).is_none() {

@@ -123,7 +123,8 @@ pub struct Call {
 pub struct Change {
     /// When the request was first sent, the order expired, or the event occurred.
     pub sent: u64,
-    /// `cancel`, `payments`, `expiry` or `delivery`.
+    /// `cancel`, `payments`, `expiry`, `delivery`, or `refund-due` for a payment that bought
+    /// nothing.
     pub kind: Text,
     /// The order's id.
     pub order: String,
@@ -135,11 +136,16 @@ impl Change {
     // The values of `kind`. The first two are also the last segment of their API path.
     pub(super) const CANCEL: &str = "cancel";
     pub(super) const PAYMENT: &str = "payments";
+    pub(super) const REFUND_DUE: &str = "refund-due";
     pub(super) const EXPIRY: &str = "expiry";
     pub(super) const DELIVERY: &str = "delivery";
 
     pub(super) fn is_delivery(&self) -> bool {
         self.kind == Self::DELIVERY
+    }
+
+    pub(super) fn is_refund_due(&self) -> bool {
+        self.kind == Self::REFUND_DUE
     }
 
     pub(super) fn is_payment(&self) -> bool {

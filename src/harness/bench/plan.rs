@@ -2,6 +2,7 @@
 
 mod stages;
 mod trial;
+mod variant;
 mod vary;
 
 use rand::SeedableRng;
@@ -19,6 +20,7 @@ use crate::harness::server::zookeeper::ZOOKEEPER;
 
 pub(crate) use self::stages::UNLIMITED_STOCK;
 pub use self::trial::Trial;
+pub use self::variant::Variant;
 pub(super) use self::vary::Parameter;
 pub use self::vary::Vary;
 
@@ -30,7 +32,12 @@ const CONTROL_STOCK_MAX: u32 = 200;
 
 /// Returns the servers that `strategy` needs in addition to the database.
 pub fn servers_of(strategy: StrategyKind) -> &'static [&'static ServerKind] {
-    match strategy.spec().server {
+    kinds_of(strategy.spec().server)
+}
+
+/// Returns the lab's definition of `server`, if there is a server.
+pub(super) fn kinds_of(server: Option<Server>) -> &'static [&'static ServerKind] {
+    match server {
         Some(Server::Redis) => &[&REDIS],
         Some(Server::Redlock) => &[&REDLOCK],
         Some(Server::Zookeeper) => &[&ZOOKEEPER],
@@ -55,7 +62,7 @@ pub enum Profile {
     /// Safety, and throughput with and without batching; takes 3 minutes
     #[default]
     Quick,
-    /// Adds capacity, latency and the whole flow with payments and events; takes 12 minutes
+    /// Adds capacity, latency, the whole flow and the optional designs; takes 12 minutes
     Standard,
     /// Like standard, with narrower confidence intervals; takes an hour
     Thorough,
@@ -240,10 +247,12 @@ impl Plan {
             ..baseline.unwrap_or(&trials[0]).clone()
         });
 
+        trials.extend(self.variants(block));
+
         if let Some(vary) = &self.vary {
             let swept: Vec<_> = trials
                 .iter()
-                .filter(|trial| trial.kind() != StrategyKind::NoLock)
+                .filter(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout())
                 .flat_map(|trial| vary.sweep(trial))
                 .collect();
             trials.extend(swept);
@@ -351,13 +360,7 @@ impl Plan {
                 self.configurations(strategy, block)
                     .into_iter()
                     .filter(is_sync)
-                    .max_by_key(|trial| {
-                        (
-                            trial.has_guard(Guard::Fence),
-                            trial.has_guard(Guard::Lease),
-                            trial.batch_max,
-                        )
-                    })
+                    .max_by_key(|trial| (trial.guard_strength(), trial.batch_max))
             })
             .collect();
         trials.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));

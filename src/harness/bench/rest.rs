@@ -122,11 +122,18 @@ async fn read_stock(
     filter: &str,
     journals: &Journals<'_>,
 ) -> sqlx::Result<()> {
-    let sql = format!("SELECT activity_id, total, available FROM activity_sku {filter}");
+    let key = |row: &AnyRow| Ok::<_, sqlx::Error>([text(row, "activity_id")?, text(row, "sku")?]);
+    let mut in_buckets: HashMap<_, i64> = HashMap::new();
+    let sql = format!("SELECT activity_id, sku, available FROM stock_bucket {filter}");
+    for row in fetch_all(connection, sql).await? {
+        *in_buckets.entry(key(&row)?).or_default() += row.try_get::<i64, _>("available")?;
+    }
+
+    let sql = format!("SELECT activity_id, total, available, sku FROM activity_sku {filter}");
     for row in fetch_all(connection, sql).await? {
         let stock = What::Stock {
             total: row.try_get(1)?,
-            available: row.try_get(2)?,
+            available: row.try_get::<i64, _>(2)? + in_buckets.get(&key(&row)?).unwrap_or(&0),
         };
         journals[&text(&row, "activity_id")?].add("database", stock);
     }

@@ -32,6 +32,22 @@ pub struct Order<'a> {
     pub events: i64,
 }
 
+impl Order<'_> {
+    pub(super) fn is_paid(&self) -> bool {
+        self.state == "PAID"
+    }
+}
+
+/// A request that deducted one unit.
+pub(crate) struct Deduction<'a> {
+    /// The event index.
+    pub event: usize,
+    pub sent: u64,
+    /// When the response arrived.
+    pub at: u64,
+    pub order: Option<&'a str>,
+}
+
 impl<'a> Seen<'a> {
     /// Indexes the events of a trial.
     pub fn new(trial: &'a Trial, events: &'a [Event]) -> Self {
@@ -106,8 +122,43 @@ impl<'a> Seen<'a> {
 
     /// Returns the cancellations and expiries with their completion times.
     pub fn returns(&self) -> impl Iterator<Item = (u64, &'a Change)> {
-        self.changes()
-            .filter(|(_, change)| !change.is_payment() && !change.is_delivery())
+        self.changes().filter(|(_, change)| {
+            !change.is_payment() && !change.is_delivery() && !change.is_refund_due()
+        })
+    }
+
+    /// Returns the responses that confirm the deduction of a unit: those to purchases or, with
+    /// deduction on payment, to payments.
+    pub(crate) fn deductions(&self) -> impl Iterator<Item = Deduction<'a>> {
+        let is_on_payment = self.trial.deducts_on_payment();
+        self.events
+            .iter()
+            .enumerate()
+            .filter_map(move |(event, Event(at, _, what))| {
+                let (sent, order) = match what {
+                    What::Call(call) if !is_on_payment && call.answer == Booked => {
+                        (call.sent, call.order.as_deref())
+                    }
+                    What::Change(change)
+                        if is_on_payment && change.is_payment() && change.is_done =>
+                    {
+                        (change.sent, Some(change.order.as_str()))
+                    }
+                    _ => return None,
+                };
+                Some(Deduction {
+                    event,
+                    sent,
+                    at: *at,
+                    order,
+                })
+            })
+    }
+
+    /// Returns the [`Self::returns`] that release a unit. With deduction on payment there are none,
+    /// because only unpaid orders are cancelled or expire.
+    pub(super) fn releases(&self) -> impl Iterator<Item = (u64, &'a Change)> {
+        self.returns().filter(|_| !self.trial.deducts_on_payment())
     }
 
     /// Returns the payments, cancellations, expiries and deliveries with their completion times.

@@ -2,6 +2,7 @@
 
 mod counters;
 mod response;
+mod terms;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,9 @@ use uuid::Uuid;
 
 pub(super) use self::counters::{Counters, count_own_cpu};
 pub(crate) use self::response::Limits;
-use self::response::{Body, Failure, is_settled, send, send_purchase};
+use self::response::{Body, Failure, is_settled, send, send_change, send_purchase};
+use self::terms::activity_terms;
+pub(super) use self::terms::sku_name;
 use crate::harness::bench::journal::{Answer, Call, Change, Event, Journal, What, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
@@ -24,8 +27,6 @@ pub const SALE_MAX: Duration = Duration::from_secs(15);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// A payment window that outlasts any run, so that expiring orders do not disturb later trials.
-const PAY_WINDOW_S: u32 = 86_400;
 /// The last group of an activity's id starts with these digits if the harness created it.
 pub(super) const ID_MARKER: u32 = 0xf1a5_410c;
 
@@ -99,7 +100,7 @@ impl Shop {
     /// If the strategy has a gate, waits until it is loaded, as it would be for a scheduled sale.
     pub async fn open(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
         let id = self.create(trial).await?;
-        if trial.kind().has_gate() {
+        if trial.has_gate() {
             self.settle(id, usize::MAX).await;
         }
         Ok(id)
@@ -108,7 +109,7 @@ impl Shop {
     /// Like [`Self::open`], but loads the gate instead of waiting for the job that does so.
     pub(crate) async fn open_now(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
         let id = self.create(trial).await?;
-        if trial.kind().has_gate() {
+        if trial.has_gate() {
             let _left_to_the_job = self.operate(id, "reconciliation").await;
             self.settle(id, usize::MAX).await;
         }
@@ -116,7 +117,7 @@ impl Shop {
     }
 
     /// Ends an activity, so that background jobs stop maintaining it.
-    pub(super) async fn close(&self, activity: Uuid) {
+    pub(crate) async fn close(&self, activity: Uuid) {
         let _stays_open = self.operate(activity, "close").await;
     }
 
@@ -165,7 +166,7 @@ impl Shop {
         }
     }
 
-    async fn get<T: DeserializeOwned>(&self, url: &str) -> reqwest::Result<T> {
+    pub(crate) async fn get<T: DeserializeOwned>(&self, url: &str) -> reqwest::Result<T> {
         self.http.get(url).send().await?.json().await
     }
 
@@ -223,7 +224,7 @@ impl Shop {
             due,
             sku,
         } = purchase;
-        let body = json!({"user_id": user, "lines": [{"sku": format!("tea{sku}"), "quantity": 1}]});
+        let body = json!({"user_id": user, "lines": [{"sku": sku_name(sku), "quantity": 1}]});
         let url = format!("{}/v1/activities/{}/orders", self.url(via), sale.activity);
         let sent = now();
         let request = self
@@ -326,10 +327,16 @@ impl Shop {
         let sent = now();
         for attempt in 0.. {
             let url = format!("{}/v1/orders/{order}/{kind}", self.url(via + attempt));
-            let result = send(self.http.post(url).json(&terms)).await;
+            let result = send_change(self.http.post(url).json(&terms)).await;
             let failure = result.as_ref().err().map(Failure::of);
 
             if failure != Some(Failure::Transient) || has_timed_out(sent) {
+                let is_refund_due = result.is_ok_and(|body| body.is_refund_due());
+                let kind = if is_refund_due {
+                    Change::REFUND_DUE
+                } else {
+                    kind
+                };
                 let change = Change {
                     sent,
                     kind: kind.into(),
@@ -380,35 +387,6 @@ fn marked_id() -> Uuid {
     let mut bytes = Uuid::new_v4().into_bytes();
     bytes[10..14].copy_from_slice(&ID_MARKER.to_be_bytes());
     Uuid::from_bytes(bytes)
-}
-
-/// Divides the trial's stock evenly among its SKUs.
-fn skus(trial: &Trial) -> Vec<Value> {
-    let count = u32::from(trial.skus.max(1));
-    let stock = |n| trial.stock / count + u32::from(n < trial.stock % count);
-    (0..count)
-        .map(|n| json!({"sku": format!("tea{n}"), "stock": stock(n)}))
-        .collect()
-}
-
-/// Returns the request body that creates the activity for `trial`.
-fn activity_terms(id: Uuid, trial: &Trial, limits: Limits) -> Value {
-    let mut terms = json!({
-        "id": id,
-        "strategy": trial.strategy,
-        "batch_max": trial.batch_max,
-        "limits": limits != Limits::Off,
-        "pay_window_s": trial.pay_window_s.unwrap_or(PAY_WINDOW_S),
-        "booking": trial.booking,
-        "skus": skus(trial),
-    });
-    if trial.kind().has_lock() {
-        terms["guard"] = json!(trial.guard);
-        if let Some(ttl_ms) = trial.lease_ms {
-            terms["lock"] = json!({"ttl_ms": ttl_ms, "watchdog": !trial.is_unrenewed});
-        }
-    }
-    terms
 }
 
 fn has_timed_out(since: u64) -> bool {

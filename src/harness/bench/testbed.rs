@@ -1,6 +1,7 @@
 //! The processes of a fault scenario: two service processes, their servers, and the proxies between
 //! the victim and those servers.
 
+mod events;
 mod operations;
 
 use std::path::{Path, PathBuf};
@@ -13,8 +14,8 @@ use sqlx::AnyPool;
 use tokio::time::Instant;
 use zookeeper_client::Client;
 
-use crate::domain::strategy::{Server, StrategyKind};
-use crate::harness::bench::plan::servers_of;
+use crate::domain::strategy::Server;
+use crate::harness::bench::plan::{Trial, Variant, kinds_of};
 use crate::harness::lab::tap::Tap;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::{
@@ -72,23 +73,6 @@ pub struct Stage {
     pub(super) current: ScenarioState,
 }
 
-/// Installs a trigger that records every stock write with its buyers and its old and new values.
-const RECORD_WRITES: &str = "
-    CREATE TABLE stock_write (
-        n bigserial PRIMARY KEY, activity_id text, at timestamptz, seen json);
-    CREATE FUNCTION see_write() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-        INSERT INTO stock_write (activity_id, at, seen)
-        SELECT NEW.activity_id, clock_timestamp(), json_build_object(
-            'was', OLD.available, 'became', NEW.available,
-            'fence', json_build_array(NEW.fence_generation, NEW.fence),
-            'moved', COALESCE(SUM(CASE WHEN live_key IS NULL THEN 1 ELSE -1 END), 0),
-            'buyers', COALESCE(string_agg(user_id, ', '), 'no buyer'))
-        FROM orders WHERE activity_id = NEW.activity_id AND xmin = pg_current_xact_id()::xid;
-        RETURN NULL;
-    END $$;
-    CREATE TRIGGER see_write AFTER UPDATE OF available ON activity_sku
-        FOR EACH ROW EXECUTE FUNCTION see_write();";
-
 /// The state of the scenario that is running.
 #[derive(Debug)]
 pub(super) struct ScenarioState {
@@ -102,10 +86,24 @@ pub(super) struct ScenarioState {
 impl Stage {
     /// Starts the servers that `strategy` needs, the proxies and both service processes.
     pub async fn open(lab: &Lab, strategy: &str, setup: Setup) -> Result<Self, LabError> {
-        let strategy = strategy.parse::<StrategyKind>().ok();
+        Self::open_with(lab, strategy, None, setup).await
+    }
+
+    /// Like [`Self::open`], and also starts what `variant` needs.
+    pub(super) async fn open_with(
+        lab: &Lab,
+        strategy: &str,
+        variant: Option<Variant>,
+        setup: Setup,
+    ) -> Result<Self, LabError> {
+        let subject = Trial {
+            strategy: strategy.to_string(),
+            variant,
+            ..Trial::default()
+        };
         let server = match setup {
             Setup::Ensemble => Some(Server::Zookeeper),
-            _ => strategy.and_then(|strategy| strategy.spec().server),
+            _ => subject.server(),
         };
         let clock_env = match setup {
             Setup::OwnClock => vec![lab.own_clock()?],
@@ -114,7 +112,7 @@ impl Stage {
 
         let (database, lock_servers) = join!(
             lab.start(&POSTGRES, &clock_env),
-            start_lock_servers(lab, strategy, setup, &clock_env)
+            start_lock_servers(lab, server, setup, &clock_env)
         );
         let database = database?.remove(0);
         let lock_servers = lock_servers?;
@@ -146,7 +144,7 @@ impl Stage {
         // gates, which depend on them. They never run in the victim, so that every request that the
         // proxies see belongs to its purchase.
         let without_jobs = ("FLASHLOCK_WITHOUT_JOBS", "true".to_string());
-        if !strategy.is_some_and(StrategyKind::has_gate) {
+        if !subject.has_gate() {
             rival_env.push(without_jobs.clone());
         }
         victim_env.push(without_jobs);
@@ -162,7 +160,7 @@ impl Stage {
         // The trigger needs the tables, which the services create at startup.
         sqlx::any::install_default_drivers();
         let sql = AnyPool::connect(&database.url()).await.map_err(lab_error)?;
-        sqlx::raw_sql(RECORD_WRITES)
+        sqlx::raw_sql(include_str!("testbed/record_writes.sql"))
             .execute(&sql)
             .await
             .map_err(lab_error)?;
@@ -223,14 +221,14 @@ impl Stage {
 
 async fn start_lock_servers(
     lab: &Lab,
-    strategy: Option<StrategyKind>,
+    server: Option<Server>,
     setup: Setup,
     env: &[Variable],
 ) -> Result<Vec<Node>, LabError> {
     if setup == Setup::Ensemble {
         return lab.start(&ENSEMBLE, env).await;
     }
-    match strategy.and_then(|strategy| servers_of(strategy).first()) {
+    match kinds_of(server).first() {
         Some(kind) => lab.start(kind, env).await,
         None => Ok(Vec::new()),
     }

@@ -124,7 +124,7 @@ impl Limit {
                     || self.metric == figure::CAPACITY.name
             }
         };
-        let matches_strategy = trial.strategy == self.subject && is_representative;
+        let matches_strategy = trial.qualified_strategy() == self.subject && is_representative;
         !trial.is_twin && (matches_strategy || row.name == self.subject)
     }
 

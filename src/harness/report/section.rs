@@ -1,7 +1,8 @@
 //! Selects and orders the sections of a report.
 
 mod decision;
-mod faults;
+mod designs;
+pub(super) mod faults;
 mod method;
 mod notes;
 mod overview;
@@ -42,6 +43,7 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
             text!("chapter-performance"),
             performance_sections(run),
         ),
+        chapter("designs", text!("chapter-designs"), designs::sections(run)),
         chapter(
             "decision",
             text!("chapter-decision"),

@@ -24,6 +24,7 @@ fn every_id_has_a_message_that_matches_its_definition() {
         figure::LATENCY,
         figure::COST,
         figure::FLOW,
+        figure::CHECKOUT,
         figure::ANSWERS,
     ]
     .concat()

@@ -6,7 +6,8 @@ use serde::Deserialize;
 
 use super::{Row, Run};
 use crate::domain::activity::Guard;
-use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup, is_standalone};
 use crate::harness::bench::plan::{Database, Servers};
 use crate::harness::bench::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
 use crate::harness::server::Facts;
@@ -62,8 +63,12 @@ impl Run {
     fn planned_scenarios(&self, plan: &FaultPlan) -> usize {
         let matrix = self.environment.get(MATRIX_SECTION);
         let recorded = matrix.and_then(|matrix| matrix.get(SCENARIOS_FIELD)?.parse().ok());
-        // Releases that did not record the number had no queue faults.
-        let existed = |cell: &&Cell| !cell.fault.name.starts_with("queue_");
+        // Releases that did not record the number had none of these scenarios.
+        let existed = |cell: &&Cell| {
+            let is_new_design =
+                cell.variant().is_some() || cell.strategy.parse() == Ok(StrategyKind::DbBuckets);
+            !is_new_design && !is_standalone(&cell.name())
+        };
         recorded.unwrap_or_else(|| plan.cells().iter().filter(existed).count())
     }
 
@@ -96,6 +101,7 @@ impl Row {
         MATRIX
             .iter()
             .filter(|cell| cell.strategy == self.trial.strategy && !is_seeded_bug(cell))
+            .filter(|cell| cell.variant().is_none() || cell.variant() == self.trial.variant)
             .find(|cell| cell.guard == self.trial.guard && cell.of.expect == Expect::Oversells)
             .map(Cell::name)
     }

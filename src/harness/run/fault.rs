@@ -10,7 +10,6 @@ use crate::harness::bench::seen::Seen;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ScenarioId<'a> {
     pub fault: &'a str,
-    pub strategy: &'a str,
     pub guard: &'a str,
     /// The step of the purchase at which the fault is injected.
     pub point: &'a str,
@@ -52,10 +51,9 @@ pub(crate) enum FaultVerdict {
 impl<'a> ScenarioId<'a> {
     pub(super) fn parse(name: &'a str) -> Option<Self> {
         let parts: Vec<_> = name.split('.').collect();
-        let [fault, strategy, guard, point] = parts.try_into().ok()?;
+        let [fault, _strategy, guard, point] = parts.try_into().ok()?;
         Some(Self {
             fault,
-            strategy,
             guard,
             point,
         })

@@ -42,12 +42,12 @@ impl Row {
         self.with_booking(label)
     }
 
-    /// Names the strategy and its guard.
+    /// Names the strategy, its variant and its guard.
     pub(crate) fn strategy_label(&self) -> Text {
         if self.has_guard(Guard::None) {
-            self.trial.strategy.as_str().into()
+            self.trial.qualified_strategy().into()
         } else {
-            format!("{} + {}", self.trial.strategy, self.trial.guard).into()
+            format!("{} + {}", self.trial.qualified_strategy(), self.trial.guard).into()
         }
     }
 

@@ -65,6 +65,10 @@ fn sample(part: &Part) -> Option<f64> {
 
 /// Returns whether the load of `trial` can measure `metric`.
 fn is_meaningful(metric: &Figure, trial: &Trial) -> bool {
+    // The buyers' time at the checkout would determine the throughput.
+    if trial.has_checkout() && metric.name == THROUGHPUT {
+        return false;
+    }
     match trial.rate {
         // Under open-loop load, throughput only reflects the arrival rate.
         Some(_) => metric.name != THROUGHPUT,

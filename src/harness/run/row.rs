@@ -119,12 +119,7 @@ impl Row {
 
     /// Returns the names of the servers that the strategy needs in addition to the database.
     pub fn servers(&self) -> Vec<&'static str> {
-        self.kind()
-            .spec()
-            .server
-            .into_iter()
-            .map(Into::into)
-            .collect()
+        self.trial.server().into_iter().map(Into::into).collect()
     }
 
     /// Returns the point estimate of the metric `name`, if it was measured.

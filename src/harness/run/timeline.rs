@@ -168,21 +168,27 @@ impl Builder<'_> {
     /// Estimates by how much the times of the writes are too late.
     ///
     /// They are converted from the database's clock, which adds the latency of one query to all of
-    /// them. No write can have happened after its order was confirmed.
+    /// them. No write can have happened after its deduction was confirmed.
     fn write_skew_ns(&self) -> u64 {
         let skews = self
             .history
             .writes()
             .filter(|(_, write)| write.moved < 0)
             .filter_map(|(index, write)| {
-                let (_, confirmed_ns, _) = self
+                let (_, _, purchase) = self
                     .history
                     .calls()
                     .filter(|(_, _, call)| {
                         call.answer == Answer::Booked && call.user == write.buyers
                     })
                     .last()?;
-                self.history.events[index].0.checked_sub(confirmed_ns)
+                let order = purchase.order.as_deref();
+                let confirmed = self
+                    .history
+                    .deductions()
+                    .filter(|deduction| deduction.order == order)
+                    .last()?;
+                self.history.events[index].0.checked_sub(confirmed.at)
             });
         skews.max().unwrap_or(0)
     }

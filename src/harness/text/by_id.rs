@@ -58,7 +58,8 @@ pub(crate) fn scenario_reason(name: &str) -> Option<Text> {
         return None;
     };
 
-    let path = [fault, guard, point, strategy];
+    let strategy = strategy.replace('+', "-");
+    let path = [fault, guard, point, &strategy];
     (1..=path.len())
         .rev()
         .find_map(|length| find(format!("scenario-{}", path[..length].join("-"))))

@@ -58,7 +58,7 @@ fn a_renamed_binary_compares_what_is_installed() {
 }
 
 #[test]
-fn the_whole_flow_pays_every_order_and_delivers_its_events() {
+fn the_standard_profile_runs_the_whole_flow_and_both_times_of_deduction() {
     let options = "--profile standard --capacity-blocks 0 --strategies db-conditional-update";
     let report = compare(&mut Command::new(BINARY), options).unwrap();
     let mut loads = report["loads"].as_array().unwrap().iter();
@@ -73,6 +73,22 @@ fn the_whole_flow_pays_every_order_and_delivers_its_events() {
             "{flow}"
         );
     }
+
+    // Deducting on order leaves units with non-payers, and deducting on payment leaves none.
+    let counts = |variant: &str| {
+        let mut loads = report["loads"].as_array().unwrap().iter();
+        let row = loads
+            .find(|row| row["trial"]["variant"] == variant)
+            .unwrap();
+        ["paid_units", "unpaid_units", "refunded_buyers"]
+            .map(|metric| row["figures"][metric]["value"].as_f64().unwrap().round() as u32)
+    };
+    assert_eq!(counts("deduct-on-order"), [15, 5, 0]);
+    let on_payment = counts("deduct-on-payment");
+    assert!(
+        matches!(on_payment, [20, 0, refunded] if refunded > 0),
+        "{on_payment:?}"
+    );
 }
 
 #[tokio::test]

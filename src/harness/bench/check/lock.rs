@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::{Verdict, Violations};
-use crate::harness::bench::holds::{holds, overtaking};
+use crate::harness::bench::holds::{holds_by_lock, overtaking};
 use crate::harness::bench::journal::{Event, LockStep, Step, What};
 use crate::harness::bench::seen::Seen;
 use crate::harness::text::text;
@@ -20,12 +20,12 @@ struct AcquireCall<'a> {
 
 /// L3: fencing tokens increase from one holder to the next.
 pub(super) fn non_monotonic_tokens(history: &Seen) -> Result<Violations, Verdict> {
-    let holds = holds(history);
-    if holds.iter().all(|hold| hold.token.is_none()) {
+    let locks = holds_by_lock(history);
+    if locks.iter().flatten().all(|hold| hold.token.is_none()) {
         return Err(Verdict::NotTried);
     }
 
-    let out_of_order = overtaking(&holds);
+    let out_of_order: Vec<_> = locks.iter().flat_map(|holds| overtaking(holds)).collect();
     let is_evidence = |Event(at, _, what): &Event| {
         matches!(what, What::Lock(_)) && out_of_order.iter().any(|hold| hold.granted == *at)
     };
@@ -39,22 +39,26 @@ pub(super) fn non_monotonic_tokens(history: &Seen) -> Result<Violations, Verdict
     })
 }
 
-/// L4: in commit order, no write has an older fencing token than an earlier write.
+/// L4: in commit order, no write has an older fencing token than an earlier write of the same SKU.
 pub(super) fn stale_writes(history: &Seen) -> Result<Violations, Verdict> {
-    let mut highest: Option<([i64; 2], usize)> = None;
+    let mut highest: HashMap<&str, ([i64; 2], usize)> = HashMap::new();
     let mut count: i64 = 0;
     let mut events = Vec::new();
     for (at, write) in history.writes() {
-        match highest {
-            Some((fence, earlier)) if write.fence < fence => {
+        // Each stock row is an observer of its own.
+        let Event(_, row, _) = &history.events[at];
+        match highest.get(row.as_ref()) {
+            Some(&(fence, earlier)) if write.fence < fence => {
                 count += 1;
                 events.extend([earlier, at]);
             }
-            _ => highest = Some((write.fence, at)),
+            _ => {
+                highest.insert(row, (write.fence, at));
+            }
         }
     }
 
-    if highest.is_none_or(|(fence, _)| fence == [0, 0]) {
+    if highest.values().all(|(fence, _)| *fence == [0, 0]) {
         return Err(Verdict::NotTried);
     }
     Ok(Violations {

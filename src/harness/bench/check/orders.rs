@@ -7,7 +7,7 @@ use crate::domain::order::OrderState;
 use crate::harness::bench::journal::Answer::{
     Accepted, AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
-use crate::harness::bench::journal::Call;
+use crate::harness::bench::journal::{Call, Change};
 use crate::harness::bench::seen::{Order, Seen};
 use crate::harness::text::text;
 
@@ -36,16 +36,19 @@ pub(super) fn duplicate_orders(history: &Seen) -> Result<Violations, Verdict> {
 /// S4: every confirmed order exists, with the right user and quantity.
 pub(super) fn lost_orders(history: &Seen) -> Result<Violations, Verdict> {
     let orders: HashMap<_, _> = history.orders().map(|order| (order.id, order)).collect();
-    let returned: BTreeSet<_> = history
-        .returns()
-        .map(|(_, change)| change.order.as_str())
-        .collect();
+    let mut changes: HashMap<&str, Vec<&Change>> = HashMap::new();
+    for (_, change) in history
+        .changes()
+        .filter(|(_, change)| !change.is_delivery())
+    {
+        changes.entry(&change.order).or_default().push(change);
+    }
 
     let confirmed = history
         .calls()
         .filter(|(_, _, call)| matches!(call.answer, Booked | Replayed));
     let mut lost: Vec<_> = confirmed
-        .filter(|(_, _, call)| !has_matching_order(call, &orders, &returned))
+        .filter(|(_, _, call)| !has_matching_order(history, call, &orders, &changes))
         .map(|(event, _, call)| (event, call))
         .collect();
 
@@ -152,12 +155,13 @@ pub(super) fn unexpected_responses(history: &Seen) -> Result<Violations, Verdict
     })
 }
 
-/// Returns whether the order that `call` confirmed belongs to its user, and either holds one unit
-/// or was returned.
+/// Returns whether the order that `call` confirmed belongs to its user, and is in the state that its
+/// changes explain.
 fn has_matching_order(
+    history: &Seen,
     call: &Call,
     orders: &HashMap<&str, Order>,
-    returned: &BTreeSet<&str>,
+    changes: &HashMap<&str, Vec<&Change>>,
 ) -> bool {
     // The API's order id is `activity.purchase`, and the database stores the second part.
     let id = call.order.as_deref().unwrap_or_default();
@@ -165,11 +169,31 @@ fn has_matching_order(
         .split_once('.')
         .and_then(|(_, purchase)| orders.get(purchase))
         .filter(|order| order.user == call.user);
+    let changes = changes.get(id).map_or(&[][..], Vec::as_slice);
     match order {
+        Some(order) if history.trial.deducts_on_payment() => matches_payments(order, changes),
         Some(order) if order.is_live => order.units == 1,
-        Some(_) => returned.contains(id),
+        Some(_) => changes
+            .iter()
+            .any(|change| !change.is_payment() && !change.is_refund_due()),
         None => false,
     }
+}
+
+/// With deduction on payment, an order holds a unit only once it is paid, and a payment that finds
+/// no stock closes it. A payment that failed may have had either effect, or none.
+fn matches_payments(order: &Order, changes: &[&Change]) -> bool {
+    let any = |predicate: fn(&Change) -> bool| changes.iter().copied().any(predicate);
+    let has_expected_state = if order.is_paid() {
+        any(Change::is_payment)
+    } else if any(|change| change.is_payment() && change.is_done) {
+        false
+    } else if order.is_live {
+        !any(Change::is_refund_due)
+    } else {
+        !changes.is_empty()
+    };
+    has_expected_state && order.units == i64::from(order.is_paid())
 }
 
 /// Returns the number of transitions, including its creation, that led to the order's state.

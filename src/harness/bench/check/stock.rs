@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::{Verdict, Violations, abbreviate};
 use crate::harness::bench::journal::Answer::{Booked, Open, SoldOut};
 use crate::harness::bench::journal::{Call, Event, What};
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::seen::{Deduction, Seen};
 use crate::harness::text::{Text, text};
 
 /// A change in the number of units sold. At equal times, returns sort before sales.
@@ -31,15 +31,15 @@ pub(super) fn oversold(history: &Seen) -> Result<Violations, Verdict> {
 
     // An order certainly holds its unit from its confirmation until it expires or its cancellation
     // is sent. That gives a lower bound on the units sold at each moment.
-    let booked = history.calls().filter(|(_, _, call)| call.answer == Booked);
-    let mut movements: Vec<_> = booked
-        .map(|(event, at, _)| Movement {
+    let mut movements: Vec<_> = history
+        .deductions()
+        .map(|Deduction { event, at, .. }| Movement {
             at,
             units: 1,
             event,
         })
         .collect();
-    movements.extend(history.returns().map(|(_, change)| Movement {
+    movements.extend(history.releases().map(|(_, change)| Movement {
         at: change.sent,
         units: -1,
         event: 0,
@@ -138,9 +138,9 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
         .map(|(_, _, call)| call.sent)
         .max()
         .unwrap_or_default();
-    let returned_later = history.returns().filter(|(at, _)| *at > last).count() as i64;
+    let returned_later = history.releases().filter(|(at, _)| *at > last).count() as i64;
     let first_return_at = history
-        .returns()
+        .releases()
         .map(|(_, change)| change.sent)
         .min()
         .unwrap_or(u64::MAX);
@@ -165,6 +165,7 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
         .map(|(event, _, _)| event)
         .collect();
 
+    events.extend(payments_after_a_shortage(history));
     let left = (left - returned_later).max(0);
     let summary = text!(
         "finding-false-sold-out",
@@ -178,6 +179,22 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
         summary,
         events,
     })
+}
+
+/// Returns the payments that got a unit although an earlier one had been refunded for lack of stock.
+fn payments_after_a_shortage(history: &Seen) -> Vec<usize> {
+    let closed: HashSet<_> = history.returns().map(|(_, change)| &change.order).collect();
+    let shortage_at = history
+        .changes()
+        .filter(|(_, change)| change.is_refund_due() && !closed.contains(&change.order))
+        .map(|(at, _)| at)
+        .min()
+        .filter(|_| history.trial.deducts_on_payment());
+    history
+        .deductions()
+        .filter(|deduction| shortage_at.is_some_and(|at| deduction.sent > at))
+        .map(|deduction| deduction.event)
+        .collect()
 }
 
 /// Finds the first write that left more stock than its orders justify, and the earlier writes that

@@ -8,7 +8,9 @@ use uuid::Uuid;
 
 use super::external;
 use super::tables::Tables;
-use crate::harness::bench::plan::{Database, Parameter, Plan, Servers, Trial, servers_of};
+use crate::harness::bench::plan::{
+    Database, Parameter, Plan, Servers, Trial, kinds_of, servers_of,
+};
 use crate::harness::bench::run_directory::{Environment, SKIPPED_SECTION, describe_with};
 use crate::harness::bench::shop::Shop;
 use crate::harness::bench::testbed::replace_ip;
@@ -32,6 +34,11 @@ const INSTALL_DELAY: &str = "psql -h $IP -U flashlock flashlock -Xq -v ON_ERROR_
         RETURN NEW; END';
     CREATE TRIGGER hold BEFORE UPDATE OF available ON activity_sku
         FOR EACH ROW EXECUTE FUNCTION hold();
+    CREATE FUNCTION hold_buckets() RETURNS trigger LANGUAGE plpgsql AS
+        'BEGIN PERFORM pg_sleep(s) FROM hold WHERE activity_id IN (SELECT activity_id FROM written);
+        RETURN NULL; END';
+    CREATE TRIGGER hold AFTER UPDATE ON stock_bucket REFERENCING NEW TABLE AS written
+        FOR EACH STATEMENT EXECUTE FUNCTION hold_buckets();
 END";
 
 /// Sets the trigger's delay for `$ACTIVITY` to `$S` seconds.
@@ -152,7 +159,7 @@ impl Deployment {
 
     /// Returns the server nodes that `trial` uses.
     pub(super) fn nodes_of(&self, trial: &Trial) -> Vec<&Node> {
-        let kinds = servers_of(trial.kind());
+        let kinds = kinds_of(trial.server());
         let is_used = |node: &&Node| {
             node.kind.option == DATABASE_URL || kinds.iter().any(|kind| kind.name == node.kind.name)
         };

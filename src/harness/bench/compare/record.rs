@@ -78,9 +78,7 @@ impl Deployment {
         self.distance.set_round_trip(0.0);
 
         // A gate can be briefly out of date, and only a running service reconciles it.
-        let gated = records
-            .iter()
-            .filter(|record| record.trial.kind().has_gate());
+        let gated = records.iter().filter(|record| record.trial.has_gate());
         join_all(gated.map(|record| shop.settle(record.activity, usize::MAX))).await;
         shop.rest().await;
     }
@@ -95,7 +93,7 @@ impl Deployment {
         let sales: Vec<_> = records.iter().map(Record::sale).collect();
         rest::read(&self.database_url, &sales).await?;
         for (index, record) in records.iter().enumerate() {
-            if record.trial.kind().has_gate() {
+            if record.trial.has_gate() {
                 rest::read_gate(&self.redis_url, &record.sale()).await?;
             }
             record.write(out, name, index)?;

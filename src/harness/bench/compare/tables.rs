@@ -12,13 +12,15 @@ use crate::harness::bench::shop::ID_MARKER;
 use crate::service::store::text;
 
 /// The tables that a sale writes, each with the column that starts with the activity's id.
-const SALE_TABLES: [(&str, &str); 7] = [
+const SALE_TABLES: [(&str, &str); 9] = [
     ("activity_change", "activity_id"),
     ("activity_sku", "activity_id"),
     ("correction", "activity_id"),
+    ("deduction", "activity_id"),
     ("orders", "activity_id"),
     ("outbox", "order_id"),
     ("payment", "activity_id"),
+    ("stock_bucket", "activity_id"),
     ("activity", "id"),
 ];
 /// The table that shows that the service created the schema.
@@ -115,7 +117,9 @@ impl Tables {
 
     /// Returns the available units of `activity`, summed over its SKUs.
     pub(super) async fn available(&self, activity: Uuid) -> io::Result<i64> {
-        let sql = format!("SELECT available FROM activity_sku WHERE activity_id = '{activity}'");
+        let sql = ["activity_sku", "stock_bucket"]
+            .map(|table| format!("SELECT available FROM {table} WHERE activity_id = '{activity}'"))
+            .join(" UNION ALL ");
         let rows = self.query(sql).await?;
         rows.iter()
             .map(|row| row.try_get::<i64, _>(0).map_err(database_error))

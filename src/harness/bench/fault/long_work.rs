@@ -21,6 +21,8 @@ pub(super) const LONG_WORK: Fault = Fault {
             "UPDATE 1", "The lease expires, because rslock does not renew it."),
         cells(Full, UNRENEWED_LOCKS, &[Fence], WRITE, Holds,
             ABORTED, "The lease expires, and fencing rejects the stale write."),
+        cells(Full, With(SkuLocks), &[Fence], OTHER_SKU, Holds,
+            "UPDATE 1", "The other SKU has its own lock and fence, and keeps selling."),
     ],
     is_renewed: true,
     ..LONG_WORK_UNRENEWED

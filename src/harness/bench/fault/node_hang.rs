@@ -16,6 +16,8 @@ pub(super) const NODE_HANG: Fault = Fault {
             "SELECT 0", "No client can acquire the lock."),
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
             "UPDATE 1", "Purchases fall back to the database."),
+        cells(Full, With(SharedLimits), &[Unguarded], WRITE, Holds,
+            "UPDATE 1", "Each process falls back to its own token buckets."),
     ],
     witness: |testbed| Box::pin(server_state(testbed)),
     strike: |testbed| Box::pin(pause_server(testbed)),

@@ -10,6 +10,10 @@ pub(super) const REDIS_DOWN: Fault = Fault {
     cells: &[
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
             "UPDATE 1", "Purchases fall back to the database until Redis returns."),
+        cells(Full, With(Gate), &[Unguarded], WRITE, Holds,
+            "UPDATE 0", "Purchases fall back to the database until Redis returns."),
+        cells(Full, With(SharedLimits), &[Unguarded], WRITE, Holds,
+            "UPDATE 1", "Each process falls back to its own token buckets."),
     ],
     // The outage lasts 4.5 s, and the grace period is 3 s.
     leases: 4,

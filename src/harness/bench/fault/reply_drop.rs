@@ -72,6 +72,8 @@ pub(super) const REPLY_DROP: Fault = Fault {
             NOTHING, "A retry with the same key returns the committed order."),
         cells(Full, ALL_GATES, &[Unguarded], COMMITTED, Survives,
             NOTHING, "A retry with the same key returns the committed order."),
+        cells(Full, With(DeductOnPayment), &[Unguarded], PAID, Survives,
+            NOTHING, "A retry of the payment deducts nothing more."),
     ],
     keeps_units: Duration::from_secs(4),
     witness: |testbed| Box::pin(response_state(testbed)),

@@ -8,6 +8,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::scenario::{Injection, give_up};
 use super::{Cell, FaultPlan, standalone};
 use crate::harness::bench::installed::Selection;
+use crate::harness::bench::plan::Variant;
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::run_directory::{
     MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, begin, describe_with,
@@ -15,6 +16,7 @@ use crate::harness::bench::run_directory::{
 use crate::harness::bench::testbed::{Setup, Stage};
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::postgres::POSTGRES;
+use crate::harness::server::redis::REDIS;
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 4;
@@ -25,6 +27,7 @@ const DRY_RUN_CELLS_MAX: usize = 6;
 /// Cells that run one after another on the same testbed.
 struct Group {
     strategy: &'static str,
+    variant: Option<Variant>,
     setup: Setup,
     jobs: Vec<Job>,
 }
@@ -57,24 +60,37 @@ pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
 
     begin(out, plan)?;
     let lab = Lab::new()?;
-    let planned = [(SCENARIOS_FIELD.to_string(), plan.cells().len().to_string())];
+    let mut cells = plan.cells();
+    if selection.skipped.contains_key(REDIS.name) {
+        cells.retain(|cell| !cell.variant().is_some_and(Variant::needs_redis));
+    }
+    let planned = [(SCENARIOS_FIELD.to_string(), cells.len().to_string())];
     let environment = [
         (SKIPPED_SECTION, selection.skipped),
         (MATRIX_SECTION, planned.into()),
     ];
     describe_with(out, &[lab.start(&POSTGRES, &[]).await?], environment.into()).await?;
-    play(&lab, plan, out).await
+    run_cells(&lab, plan, &cells, out).await
 }
 
 /// Runs the plan's cells and writes one journal per cell to `out`.
 ///
 /// Every testbed has its own servers, so concurrent faults do not affect each other.
 pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    let mut groups = group_cells(plan, out);
+    run_cells(lab, plan, &plan.cells(), out).await
+}
+
+async fn run_cells(
+    lab: &Lab,
+    plan: &FaultPlan,
+    cells: &[Cell],
+    out: &Path,
+) -> Result<(), LabError> {
+    let mut groups = group_cells(plan, cells, out);
     // Start the largest groups first, so that none of them runs alone at the end.
     groups.sort_by_key(|group| Reverse(group.jobs.len()));
 
-    let progress = Progress::start("Fault scenarios", plan.cells().len());
+    let progress = Progress::start("Fault scenarios", cells.len());
     stream::iter(groups)
         .map(|group| run_group(lab, plan, group, &progress))
         .buffer_unordered(TESTBEDS_MAX)
@@ -84,9 +100,9 @@ pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabErro
     Ok(())
 }
 
-fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
+fn group_cells(plan: &FaultPlan, cells: &[Cell], out: &Path) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
-    for (index, cell) in plan.cells().into_iter().enumerate() {
+    for (index, &cell) in cells.iter().enumerate() {
         let setup = if plan.spare {
             Setup::Plain
         } else {
@@ -99,12 +115,14 @@ fn group_cells(plan: &FaultPlan, out: &Path) -> Vec<Group> {
             let has_room = !plan.spare || group.jobs.len() < DRY_RUN_CELLS_MAX;
             let can_share =
                 !standalone::includes(&cell) && !standalone::includes(&group.jobs[0].cell);
-            can_share && group.setup == setup && group.strategy == cell.strategy && has_room
+            let is_alike = group.strategy == cell.strategy && group.variant == cell.variant();
+            can_share && group.setup == setup && is_alike && has_room
         });
         match existing {
             Some(group) => group.jobs.push(job),
             None => groups.push(Group {
                 strategy: cell.strategy,
+                variant: cell.variant(),
                 setup,
                 jobs: vec![job],
             }),
@@ -132,7 +150,8 @@ async fn run_group(
         return Ok(());
     }
 
-    let mut testbed = match Stage::open(lab, group.strategy, group.setup).await {
+    let mut testbed = match Stage::open_with(lab, group.strategy, group.variant, group.setup).await
+    {
         Ok(testbed) => testbed,
         Err(error) => {
             // These cells get the verdict "unknown", and the other groups still run.

@@ -9,12 +9,12 @@ use futures::future::join_all;
 use futures::join;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{CLOSE, Cell, Expect};
+use super::{CLOSE, Cell, Expect, OTHER_SKU, PAY};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, Server};
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::journal::{self, Change, Event, Journal, What, now};
-use crate::harness::bench::plan::{Trial, guard_name};
+use crate::harness::bench::plan::{Trial, Variant, guard_name};
 use crate::harness::bench::rest;
 use crate::harness::bench::shop::{Sale, Shop};
 use crate::harness::bench::testbed::{ScenarioState, Stage};
@@ -41,14 +41,11 @@ const EXCLUSION_WINDOW: Duration = Duration::from_millis(700);
 /// The timeout of a whole cell.
 pub(super) const CELL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Selects each recorded stock write as `age in nanoseconds|JSON`.
-const WRITES: &str =
-    "SELECT CONCAT((EXTRACT(EPOCH FROM clock_timestamp() - at) * 1e9)::bigint, '|', seen)
-    FROM stock_write WHERE activity_id = $1 ORDER BY n";
-/// Selects `orders of rivals|transactions blocked on the stock row or an advisory lock`.
+/// Selects `units sold to rivals|transactions blocked on the stock row or an advisory lock`.
 const RIVAL_PROGRESS: &str = "SELECT CONCAT(COUNT(*), '|', (SELECT COUNT(*) FROM pg_stat_activity
-    WHERE pg_blocking_pids(pid) <> '{}' AND query SIMILAR TO '%(activity_sku|advisory)%'))
-    FROM orders WHERE activity_id = $1 AND user_id LIKE 'rival%'";
+    WHERE pg_blocking_pids(pid) <> '{}' AND query SIMILAR TO '%(activity_sku|_bucket|advisory)%'))
+    FROM orders o JOIN activity a ON a.id = o.activity_id
+    WHERE a.id = $1 AND user_id LIKE 'rival%' AND (a.deduct = 'on-order' OR o.state = 'PAID')";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Injection {
@@ -102,7 +99,18 @@ pub(super) fn begin(cell: &Cell) -> (Trial, Journal) {
         guard: cell.guard.to_string(),
         lease_ms: Some(cell.fault.lease_ms),
         is_unrenewed: !cell.fault.is_renewed,
-        stock: 20,
+        variant: cell.variant(),
+        skus: if cell.variant() == Some(Variant::SkuLocks) {
+            2
+        } else {
+            1
+        },
+        // One unit is sold before the fault.
+        stock: if cell.of.at.name == PAY.name {
+            1 + RIVALS as u32
+        } else {
+            20
+        },
         // A lock without a guard relies on its lease alone. On a busy machine, concurrent clients
         // could make it oversell without any injected fault.
         crowd: if is_lock && cell.guard == guard_name(Guard::None) {
@@ -142,6 +150,21 @@ pub(super) fn begin(cell: &Cell) -> (Trial, Journal) {
 pub(super) fn record_failure(cell: &Cell, journal: &Journal, why: &str) {
     crate::service::logging::print_notice(format_args!("{}: {why}", cell.name()));
     journal.add("stage", What::Fault(format!("could not run: {why}").into()));
+}
+
+/// Orders a unit, and pays for it if only that deducts it. Returns the order's id.
+async fn take_unit(
+    cell: &Cell,
+    shop: &Shop,
+    sale: &Sale<'_>,
+    user: &str,
+    sku: usize,
+) -> Option<String> {
+    let order = shop.buy_sku(sale, 0, user, 0, now(), sku).await.1?;
+    if cell.variant() == Some(Variant::DeductOnPayment) {
+        shop.change(sale, 0, Change::PAYMENT, user, &order).await;
+    }
+    Some(order)
 }
 
 impl Stage {
@@ -206,12 +229,20 @@ impl Stage {
         };
 
         // This order tests durability: it is confirmed before the fault and must survive it.
-        let (_, early_order) = rivals.buy(&sale, 0, "early", 0, now()).await;
+        let early_order = take_unit(cell, &rivals, &sale, "early", 0).await;
+        let mut unpaid_order = None;
+        if trial.deducts_on_payment() {
+            (_, unpaid_order) = rivals.buy(&sale, 0, "victim", 0, now()).await;
+        }
         (cell.fault.prepare)(self).await?;
 
         let victim = async {
-            match early_order {
-                Some(order) if cell.of.at.name == CLOSE.name => {
+            match (early_order, unpaid_order) {
+                (_, Some(order)) => {
+                    both.change(&sale, 0, Change::PAYMENT, "victim", &order)
+                        .await
+                }
+                (Some(order), None) if cell.of.at.name == CLOSE.name => {
                     both.change(&sale, 0, Change::CANCEL, "early", &order).await
                 }
                 _ => drop(both.buy(&sale, 0, "victim", 0, now()).await),
@@ -233,26 +264,8 @@ impl Stage {
             }
         }
         both.rest().await;
-        self.collect_events(journal).await?;
+        self.collect_events(&sale, trial).await?;
         rest::read(&self.database.url(), &[sale]).await
-    }
-
-    /// Copies the activity's lock events and stock writes into `journal`.
-    async fn collect_events(&self, journal: &Journal) -> Result<(), LabError> {
-        let lock_events = std::fs::read_to_string(&self.lock_journal).unwrap_or_default();
-        for line in lock_events.lines() {
-            if line.contains(&self.current.activity) {
-                journal.add_event(serde_json::from_str(line).map_err(std::io::Error::other)?);
-            }
-        }
-
-        for line in self.ask(WRITES).await?.lines() {
-            let (age_ns, json) = line.split_once('|').unwrap_or_default();
-            let write = serde_json::from_str(json).map_err(std::io::Error::other)?;
-            let at = now().saturating_sub(age_ns.parse().unwrap_or_default());
-            journal.add_event(Event(at, "database".into(), What::Write(write)));
-        }
-        Ok(())
     }
 
     /// Waits for the victim to reach the injection point, then injects the fault and ends it.
@@ -273,8 +286,9 @@ impl Stage {
         }
 
         let purchases = async {
+            let sku = usize::from(cell.of.at.name == OTHER_SKU.name);
             for n in 0..RIVALS {
-                rivals.buy(sale, 0, &format!("rival{n}"), 0, now()).await;
+                take_unit(cell, rivals, sale, &format!("rival{n}"), sku).await;
             }
         };
         let recovery = self.end_fault(cell, sale.journal, witness_before, injection);

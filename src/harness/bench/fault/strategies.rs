@@ -4,14 +4,17 @@
 
 use strum::IntoEnumIterator;
 
-use self::Strategies::{Except, Matching, Only};
+use self::Strategies::{Except, Matching, Only, With};
 use crate::domain::strategy::{Family, Renewal, Spec, StrategyKind};
+use crate::harness::bench::plan::Variant;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Strategies {
     Matching(fn(Spec) -> bool),
     /// An explicit list, for expectations that depend on one implementation.
     Only(&'static [StrategyKind]),
+    /// A variant, on the strategy that it is tested with.
+    With(Variant),
     Except(&'static Strategies, &'static [StrategyKind]),
 }
 
@@ -22,6 +25,7 @@ impl Strategies {
                 .filter(|kind| predicate(kind.spec()))
                 .collect(),
             Only(kinds) => kinds.to_vec(),
+            With(variant) => vec![variant.strategy()],
             Except(base, excluded) => {
                 let mut kinds = base.resolve();
                 kinds.retain(|kind| !excluded.contains(kind));

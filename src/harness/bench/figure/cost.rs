@@ -40,7 +40,7 @@ pub const COST: &[Figure] = &[
 /// Returns whether every server of the trial reported its CPU time. External servers do not.
 fn has_all_cpu_counters(history: &Seen) -> bool {
     let has_cpu = |names: &[&str]| history.work(Phase::Selling, names, "cpu_us").is_some();
-    let has_lock_server = history.trial.kind().spec().server.is_some();
+    let has_lock_server = history.trial.server().is_some();
     (history.trial.database == Database::Sqlite || has_cpu(DATABASES))
         && (!has_lock_server || has_cpu(&lock_servers()))
 }
@@ -74,7 +74,7 @@ fn total_cpu(history: &Seen) -> Part {
 }
 
 fn lock_server_commands(history: &Seen) -> Part {
-    let counter = match history.trial.kind().spec().server {
+    let counter = match history.trial.server() {
         Some(Server::Zookeeper) => "zk_packets_received",
         Some(Server::Etcd) => "grpc_received",
         Some(Server::Redis | Server::Redlock) | None => "total_commands_processed",

@@ -1,12 +1,15 @@
 //! Divides a comparison into sell-out trials, throughput slices and whole-flow trials.
 
+use std::cmp::Reverse;
+
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
+use strum::IntoEnumIterator;
 
-use super::{Parameter, Plan, Profile, Trial};
+use super::{Parameter, Plan, Profile, Trial, Variant};
 use crate::domain::activity::Guard;
-use crate::domain::strategy::StrategyKind;
+use crate::domain::strategy::{Server, StrategyKind};
 
 /// The stock of a timed trial, which is large enough never to sell out.
 pub(crate) const UNLIMITED_STOCK: u32 = 1_000_000;
@@ -20,7 +23,51 @@ const MANY_BLOCKS: u16 = 20;
 /// The stock of a whole-flow trial, which is enough to keep every step busy at the same time.
 const FLOW_STOCK: u32 = 500;
 
+/// The number of SKUs over which one lock is compared with a lock per SKU.
+const SEVERAL_SKUS: u16 = 8;
+
 impl Plan {
+    /// Returns one trial for each variant of the selected strategies. It has the strongest guard,
+    /// and the smallest batch size, at which contention matters most.
+    pub(super) fn variants(&self, block: u16) -> Vec<Trial> {
+        let trial = |variant: Variant| {
+            let base = self
+                .configurations(variant.strategy(), block)
+                .into_iter()
+                .max_by_key(|trial| (trial.guard_strength(), Reverse(trial.batch_max)))?;
+            Some(Trial {
+                variant: Some(variant),
+                skus: if variant.has_several_skus() {
+                    SEVERAL_SKUS
+                } else {
+                    1
+                },
+                ..base
+            })
+        };
+        Variant::iter()
+            .filter(|variant| self.includes(*variant))
+            .filter_map(trial)
+            .collect()
+    }
+
+    /// A variant never adds a server to a run. The quick profile has only the lock scopes, and only
+    /// in the sweeps that they matter to.
+    fn includes(&self, variant: Variant) -> bool {
+        let subjects = self.subjects();
+        let has_redis = subjects
+            .iter()
+            .any(|kind| kind.spec().server == Some(Server::Redis));
+        let is_swept = variant.has_several_skus()
+            && matches!(
+                self.varied_parameter(),
+                Some(Parameter::Skus | Parameter::HoldMs)
+            );
+        (self.profile != Profile::Quick || is_swept)
+            && subjects.contains(&variant.strategy())
+            && (has_redis || !variant.needs_redis())
+    }
+
     /// Returns whether slices measure throughput. An open loop has none to measure, and a sweep
     /// over the stock needs trials that sell out.
     pub(crate) fn has_slices(&self) -> bool {
@@ -64,7 +111,7 @@ impl Plan {
             && self.batch_max.len() > 1;
         if self.is_secondary(trial) || self.repeats_async(trial.booking, trial.batch_max) {
             SECONDARY_EVERY
-        } else if is_slow && self.blocks >= MANY_BLOCKS {
+        } else if (is_slow || trial.variant.is_some()) && self.blocks >= MANY_BLOCKS {
             2
         } else {
             1
@@ -76,7 +123,7 @@ impl Plan {
         let mut slices: Vec<_> = self
             .trials(0)
             .into_iter()
-            .filter(|trial| trial.kind() != StrategyKind::NoLock)
+            .filter(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout())
             .filter(|trial| block.is_multiple_of(self.blocks_per_slice(trial)))
             .map(|trial| Trial {
                 block,
@@ -125,6 +172,31 @@ mod tests {
             "redis-lua, batch 64, async",
         ];
         assert_eq!(names, expected);
+    }
+
+    #[test]
+    fn variants_follow_the_profile_the_strategies_and_the_sweep() {
+        let variants = |options: &[&str]| -> Vec<_> {
+            plan(options)
+                .unwrap()
+                .variants(0)
+                .iter()
+                .map(Trial::name)
+                .collect()
+        };
+        assert!(variants(&[]).is_empty());
+        assert!(variants(&["--profile=standard", "--strategies=db-version"]).is_empty());
+        assert_eq!(
+            variants(&["--profile=standard"]).len(),
+            Variant::iter().count()
+        );
+        assert_eq!(
+            variants(&["--vary=skus=1,4"]),
+            [
+                "redis-set-nx+activity-lock + fence",
+                "redis-set-nx+sku-locks + fence"
+            ]
+        );
     }
 
     #[test]

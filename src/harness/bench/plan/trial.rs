@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Arrivals, Database, guard_name};
+use super::{Arrivals, Database, Variant, guard_name};
 use crate::domain::activity::{Booking, Guard};
-use crate::domain::strategy::StrategyKind;
+use crate::domain::strategy::{Server, StrategyKind};
 
 /// The parameters of one sale. They form the first line of its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -58,6 +58,9 @@ pub struct Trial {
     pub fault: Option<String>,
     /// Whether rate limits and event delivery are on, and every buyer pays.
     pub is_whole_flow: bool,
+    /// The optional design that is added to the strategy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub variant: Option<Variant>,
 }
 
 impl Trial {
@@ -86,7 +89,7 @@ impl Trial {
         } else {
             ""
         };
-        format!("{}{guard}{batch}{booking}", self.strategy)
+        format!("{}{guard}{batch}{booking}", self.qualified_strategy())
     }
 
     /// Returns a label for the configuration and workload. Trials with the same name form one row
@@ -121,6 +124,43 @@ impl Trial {
     /// of the sell-out trial with the same name.
     pub(crate) fn is_slice(&self) -> bool {
         self.lasts_ms.is_some() && self.rate.is_none() && self.fault.is_none()
+    }
+
+    /// Returns the name of the strategy, with that of the variant.
+    pub(crate) fn qualified_strategy(&self) -> String {
+        Variant::qualify(&self.strategy, self.variant)
+    }
+
+    /// Returns the server that the trial needs in addition to the database.
+    pub(crate) fn server(&self) -> Option<Server> {
+        let redis = self
+            .variant
+            .is_some_and(Variant::needs_redis)
+            .then_some(Server::Redis);
+        self.kind().spec().server.or(redis)
+    }
+
+    pub(crate) fn has_gate(&self) -> bool {
+        self.kind().has_gate() || self.variant == Some(Variant::Gate)
+    }
+
+    /// Returns whether buyers take a while to pay, and some never do.
+    pub(crate) fn has_checkout(&self) -> bool {
+        matches!(
+            self.variant,
+            Some(Variant::DeductOnOrder | Variant::DeductOnPayment)
+        )
+    }
+
+    pub(crate) fn deducts_on_payment(&self) -> bool {
+        self.variant == Some(Variant::DeductOnPayment)
+    }
+
+    /// Returns a key that orders trials from the weakest guard to the strongest.
+    pub(super) fn guard_strength(&self) -> Option<usize> {
+        [Guard::None, Guard::Lease, Guard::Fence]
+            .into_iter()
+            .position(|guard| self.has_guard(guard))
     }
 
     pub(crate) fn has_guard(&self, guard: Guard) -> bool {

@@ -66,7 +66,7 @@ enum BookingStatus {
     Booked,
 }
 
-/// The relevant fields of an order or of a problem document.
+/// The relevant fields of an order, a payment or a problem document.
 #[derive(Default, Deserialize)]
 pub(super) struct Body {
     id: Option<String>,
@@ -76,10 +76,15 @@ pub(super) struct Body {
     status: Value,
     /// The problem for which an accepted order was rejected.
     reason: Option<String>,
+    outcome: Option<String>,
     pub(super) created_at: Option<Timestamp>,
 }
 
 impl Body {
+    pub(super) fn is_refund_due(&self) -> bool {
+        self.outcome.as_deref() == Some("REFUND_DUE")
+    }
+
     fn problem(&self) -> Option<Problem> {
         self.r#type
             .as_ref()?
@@ -121,6 +126,11 @@ impl Body {
 /// Sends a request and treats an error status as a failure.
 pub(super) async fn send(request: RequestBuilder) -> reqwest::Result<()> {
     request.send().await?.error_for_status().map(drop)
+}
+
+/// Sends a payment or a cancellation, and treats an error status as a failure.
+pub(super) async fn send_change(request: RequestBuilder) -> reqwest::Result<Body> {
+    request.send().await?.error_for_status()?.json().await
 }
 
 /// Sends a purchase and returns its outcome and order id.

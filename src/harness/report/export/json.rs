@@ -127,7 +127,8 @@ fn scenario(row: &Row) -> Option<Json> {
     let id = row.scenario_id()?;
     Some(json!({
         "cell": scenario.name,
-        "strategy": id.strategy,
+        "strategy": row.trial.strategy,
+        "variant": row.trial.variant,
         "fault": id.fault,
         "point": id.point,
         "guard": if row.kind().has_lock() { id.guard } else { "–" },

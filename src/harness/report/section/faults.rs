@@ -81,14 +81,14 @@ fn totals_row(run: &Run, strategy: &Row) -> Vec<Cell> {
 
 fn in_matrix_order(run: &Run) -> Vec<&Row> {
     let mut rows: Vec<_> = run.faults.iter().collect();
-    rows.sort_by_cached_key(|row| row.matrix_position());
+    rows.sort_by_cached_key(|row| (row.matrix_position(), row.trial.variant));
     rows
 }
 
 /// Returns one scenario for each strategy and guard, in the usual order of strategies.
 fn strategies(run: &Run) -> Vec<&Row> {
     let mut rows: Vec<_> = run.faults.iter().collect();
-    rows.sort_by_key(|row| (row.kind() as usize, row.trial.way()));
+    rows.sort_by_key(|row| (row.kind() as usize, row.trial.variant, row.trial.way()));
     rows.dedup_by_key(|row| row.strategy_label());
     rows
 }
@@ -121,7 +121,7 @@ fn grid_cell(run: &Run, strategy: &Text, fault: &Text) -> Cell {
 }
 
 /// Shows the result of the scenario at `index`, with a link to its timeline.
-fn verdict_cell(index: usize, row: &Row) -> Cell {
+pub(in crate::harness::report) fn verdict_cell(index: usize, row: &Row) -> Cell {
     let verdict = row.observed_verdict();
     let surprise = match row.expectation() {
         Expectation::Met | Expectation::Undecided => None,
@@ -184,18 +184,10 @@ pub(super) fn timelines(run: &Run) -> Vec<Section> {
 
     let mut sections = Vec::new();
     for (index, row) in scenarios {
-        let Some(timeline) = row.timeline.clone() else {
+        if row.timeline.is_none() {
             continue;
-        };
-        let note = Text::Sentences(vec![
-            row.fault_explanation(),
-            consequence(row.observed_verdict()),
-        ]);
-
-        let mut section = Section::new(row.label(), note, Table::default())
-            .with_chart(timeline_id(index), Plot::Timeline(timeline));
-        section.command =
-            Some(format!("flashlock faults {}", shell_word(scenario_name(row))).into());
+        }
+        let mut section = scenario(index, row);
         if !featured.contains(&row.name.as_str()) {
             section.visibility = Visibility::Linked;
         }
@@ -203,6 +195,20 @@ pub(super) fn timelines(run: &Run) -> Vec<Section> {
     }
     sections.sort_by_key(|section| section.visibility == Visibility::Linked);
     sections
+}
+
+/// Explains the result of the scenario at `index`, with its timeline if it has one.
+pub(in crate::harness::report) fn scenario(index: usize, row: &Row) -> Section {
+    let note = Text::Sentences(vec![
+        row.fault_explanation(),
+        consequence(row.observed_verdict()),
+    ]);
+    let mut section = Section::new(row.label(), note, Table::default());
+    section.command = Some(format!("flashlock faults {}", shell_word(scenario_name(row))).into());
+    match row.timeline.clone() {
+        Some(timeline) => section.with_chart(timeline_id(index), Plot::Timeline(timeline)),
+        None => section,
+    }
 }
 
 /// Names a scenario that oversold and the same scenario with fencing, or else the first scenario.
@@ -213,6 +219,7 @@ fn featured(run: &Run) -> Vec<&str> {
     {
         let fenced = run.faults.iter().find(|row| {
             row.kind() == oversold.kind()
+                && row.trial.variant == oversold.trial.variant
                 && row.trial.fault == oversold.trial.fault
                 && row.has_guard(Guard::Fence)
         });

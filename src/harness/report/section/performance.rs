@@ -101,7 +101,7 @@ pub(super) fn ranking(run: &Run, rows: &[&Row]) -> Option<Section> {
 }
 
 /// States whether `row` is faster or slower than `reference`, or why they cannot be compared.
-fn interpret_ratio(run: &Run, row: &Row, reference: &Row) -> Text {
+pub(super) fn interpret_ratio(run: &Run, row: &Row, reference: &Row) -> Text {
     if row.trial.is_twin {
         return text!("ranking-repeat");
     }
@@ -261,7 +261,7 @@ fn latency_cell(row: &Row, percentiles: &[u8]) -> Cell {
 }
 
 /// Tabulates `metrics` for each row, after a column that counts its sold-out trials.
-fn metrics_table(metrics: &[Figure], rows: &[&Row]) -> Table {
+pub(super) fn metrics_table(metrics: &[Figure], rows: &[&Row]) -> Table {
     let mut headings = vec![text!("sold-out-heading")];
     headings.extend(metrics.iter().map(|metric| by_id::metric(metric.name)));
     Table::new(headings, rows.iter().map(|row| metrics_row(metrics, row)))

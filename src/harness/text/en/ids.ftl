@@ -6,6 +6,7 @@
 use-case-db-conditional-update = most sales, because it is simple and needs no extra server
 use-case-db-for-update = business rules that a single UPDATE cannot express
 use-case-db-version = sales with low contention
+use-case-db-buckets = one hot SKU, when orders cannot be batched
 use-case-db-advisory = locking across several tables without an extra server
 use-case-redis-lua = the largest traffic spikes, and asynchronous booking
 use-case-redis-watch = benchmarking against redis-lua
@@ -63,6 +64,9 @@ metric-busy = Busy responses
 metric-unknown = Unknown outcomes
 metric-unexpected = Invalid responses
 metric-buyers_cores = Load generator cores
+metric-paid_units = Units paid for
+metric-unpaid_units = Units held by non-payers
+metric-refunded_buyers = Buyers who paid and got nothing
 
 ## Invariants
 
@@ -116,6 +120,9 @@ scenario-holder_kill-none-write-db-conditional-update = The database releases th
 scenario-holder_kill-none-write-db-version = The database releases the locks of a closed connection.
 scenario-holder_kill-none-write-db-for-update = The database releases the locks of a closed connection.
 scenario-holder_kill-none-write-db-advisory = The database releases the locks of a closed connection.
+scenario-holder_kill-none-write-db-version-gate = Another process turns the reservation into an order.
+scenario-holder_kill-none-paid-db-conditional-update-deduct-on-payment = A retry of the payment deducts nothing more.
+scenario-holder_kill-none-write-db-buckets = The database releases the locks of a closed connection.
 
 scenario-holder_pause = The holder overwrites the stock from a stale read.
 scenario-process_pause = The database serializes the stock writes, and no lease can expire.
@@ -141,6 +148,9 @@ scenario-holder_pause-lease-commit = The next holder reads the stock before the 
 scenario-holder_pause-fence = Fencing rejects the write, because a newer holder exists.
 scenario-holder_pause-fence-read = Fencing rejects the write, because a newer holder exists.
 scenario-holder_pause-fence-commit = Fencing rejects a commit that follows the next holder's read.
+scenario-holder_pause-none-write-db-buckets = The conditional update decrements the current stock.
+scenario-holder_pause-none-write-db-version-gate = The version check rejects the stale write.
+scenario-holder_pause-none-pay-db-conditional-update-deduct-on-payment = Others pay for the last units, so the late payment is due a refund.
 
 scenario-long_pause = Another process writes the order, and it is not duplicated.
 
@@ -151,6 +161,7 @@ scenario-lock_blackhole-fence = Fencing rejects the write, because a newer holde
 scenario-long_work = The watchdog renews the lease.
 scenario-long_work-none-write-rslock = The lease expires, because rslock does not renew it.
 scenario-long_work-fence-write-rslock = The lease expires, and fencing rejects the stale write.
+scenario-long_work-fence-other_sku-redis-set-nx-sku-locks = The other SKU has its own lock and fence, and keeps selling.
 
 scenario-long_work_unrenewed = The holder overwrites the stock from a stale read.
 scenario-long_work_unrenewed-lease = The holder checks its lease before COMMIT and rolls back.
@@ -160,6 +171,7 @@ scenario-node_hang = The other four nodes grant the lock.
 scenario-node_hang-fence-look-redis-set-nx = No client can acquire the lock.
 scenario-node_hang-none = Purchases fall back to the database.
 scenario-node_hang-none-look = The other four nodes grant the lock.
+scenario-node_hang-none-write-db-conditional-update-shared-limits = Each process falls back to its own token buckets.
 
 scenario-release_before_commit = The holder overwrites the stock from a stale read.
 scenario-release_before_commit-lease = The lease check passes, although the lock was released.
@@ -177,11 +189,13 @@ scenario-queue_aof_tail = Accepted orders in the tail are lost, and their units 
 scenario-queue_failover = Unreplicated accepted orders are lost, and their units are sold again.
 scenario-queue_failover_wait = Unreplicated purchases receive 503, so no accepted order is lost.
 scenario-redis_down = Purchases fall back to the database until Redis returns.
+scenario-redis_down-none-write-db-conditional-update-shared-limits = Each process falls back to its own token buckets.
 
 scenario-redis_empty = The database's conditional update protects the stock.
 scenario-redis_empty-none-write-redis-set-nx = The holder overwrites the stock from a stale read.
 scenario-redis_empty-lease = The server loses the lock while the lease still looks valid.
 scenario-redis_empty-fence = Fencing rejects the write, because a newer holder exists.
+scenario-redis_empty-none-write-db-version-gate = The version check protects the stock, and Redis is reconciled.
 
 scenario-redis_failover = The lock was replicated before the failover.
 
@@ -218,6 +232,7 @@ scenario-reply_drop-none-grant = The client releases the uncertain grant and ret
 scenario-reply_drop-none-grant_of_three = The client releases the uncertain grant and retries.
 scenario-reply_drop-none-release = The release is retried, or the lease expires.
 scenario-reply_drop-none-admit = The database fallback or reconciliation writes the order.
+scenario-reply_drop-none-paid-db-conditional-update-deduct-on-payment = A retry of the payment deducts nothing more.
 
 scenario-script_flush = The lock survives, and the scripts are reloaded.
 scenario-script_flush-none-write-redis-lua = The script is reloaded, and Redis is reconciled.
@@ -298,3 +313,6 @@ point-read = after the read
 point-release = during the release
 point-write = before the write
 point-load = under load
+point-other_sku = on another SKU
+point-pay = during a payment
+point-paid = after a payment's COMMIT

@@ -6,6 +6,7 @@
 use-case-db-conditional-update = 大多数秒杀场景：实现简单，无需额外的服务器
 use-case-db-for-update = 一条 UPDATE 无法表达的检查
 use-case-db-version = 竞争较少的场景
+use-case-db-buckets = 单个热点 SKU，且订单无法批量提交
 use-case-db-advisory = 跨表加锁且不增加服务器
 use-case-redis-lua = 极高的流量峰值，以及异步下单
 use-case-redis-watch = 与 redis-lua 作对比
@@ -63,6 +64,9 @@ metric-busy = 繁忙响应
 metric-unknown = 结果未知
 metric-unexpected = 无效响应
 metric-buyers_cores = 压测客户端占用核数
+metric-paid_units = 已付款件数
+metric-unpaid_units = 未付款者占用的件数
+metric-refunded_buyers = 付了款却没买到的买家
 
 ## Invariants
 
@@ -116,6 +120,9 @@ scenario-holder_kill-none-write-db-conditional-update = 连接关闭后，数据
 scenario-holder_kill-none-write-db-version = 连接关闭后，数据库释放其持有的锁。
 scenario-holder_kill-none-write-db-for-update = 连接关闭后，数据库释放其持有的锁。
 scenario-holder_kill-none-write-db-advisory = 连接关闭后，数据库释放其持有的锁。
+scenario-holder_kill-none-write-db-version-gate = 另一个进程将预扣转为订单。
+scenario-holder_kill-none-paid-db-conditional-update-deduct-on-payment = 重试支付不会再次扣减库存。
+scenario-holder_kill-none-write-db-buckets = 连接关闭后，数据库释放其持有的锁。
 
 scenario-holder_pause = 持锁者用过期的读取结果覆盖了库存。
 scenario-process_pause = 库存写入由数据库串行化，不存在会过期的租约。
@@ -141,6 +148,9 @@ scenario-holder_pause-lease-commit = 下一个持锁者在延迟的 COMMIT 生�
 scenario-holder_pause-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
 scenario-holder_pause-fence-read = 已有更新的持锁者，防护令牌使该写入被拒绝。
 scenario-holder_pause-fence-commit = 下一个持锁者读取库存之后，fencing 会拒绝延迟的提交。
+scenario-holder_pause-none-write-db-buckets = 条件更新基于当前库存扣减。
+scenario-holder_pause-none-write-db-version-gate = 版本号检查拒绝了过期写入。
+scenario-holder_pause-none-pay-db-conditional-update-deduct-on-payment = 其他买家已为最后的库存付款，迟到的支付需要退款。
 
 scenario-long_pause = 另一个进程写入了订单，且没有重复。
 
@@ -151,6 +161,7 @@ scenario-lock_blackhole-fence = 已有更新的持锁者，防护令牌使该写
 scenario-long_work = 看门狗为租约续期。
 scenario-long_work-none-write-rslock = rslock 不续期，因此租约过期。
 scenario-long_work-fence-write-rslock = 租约过期，防护令牌使过期写入被拒绝。
+scenario-long_work-fence-other_sku-redis-set-nx-sku-locks = 另一个 SKU 有自己的锁和防护令牌，可继续售卖。
 
 scenario-long_work_unrenewed = 持锁者用过期的读取结果覆盖了库存。
 scenario-long_work_unrenewed-lease = 持锁者在 COMMIT 前检查租约并回滚。
@@ -160,6 +171,7 @@ scenario-node_hang = 其余四个节点授予了锁。
 scenario-node_hang-fence-look-redis-set-nx = 所有客户端都无法获得锁。
 scenario-node_hang-none = 购买请求降级到数据库。
 scenario-node_hang-none-look = 其余四个节点授予了锁。
+scenario-node_hang-none-write-db-conditional-update-shared-limits = 各进程降级为使用本地令牌桶。
 
 scenario-release_before_commit = 持锁者用过期的读取结果覆盖了库存。
 scenario-release_before_commit-lease = 锁已释放，但租约检查仍然通过。
@@ -177,11 +189,13 @@ scenario-queue_aof_tail = 末尾已受理的订单丢失，其库存被重新售
 scenario-queue_failover = 未复制的已受理订单丢失，其库存被重新售出。
 scenario-queue_failover_wait = 未复制的购买收到 503，因此已受理的订单不会丢失。
 scenario-redis_down = 购买请求降级到数据库，直到 Redis 恢复。
+scenario-redis_down-none-write-db-conditional-update-shared-limits = 各进程降级为使用本地令牌桶。
 
 scenario-redis_empty = 数据库的条件更新保护了库存。
 scenario-redis_empty-none-write-redis-set-nx = 持锁者用过期的读取结果覆盖了库存。
 scenario-redis_empty-lease = 租约看似有效，但服务器已丢失该锁。
 scenario-redis_empty-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-redis_empty-none-write-db-version-gate = 版本校验保护库存，Redis 随后通过对账恢复。
 
 scenario-redis_failover = 锁在故障转移前已复制到副本。
 
@@ -218,6 +232,7 @@ scenario-reply_drop-none-grant = 客户端释放状态不明的锁并重试。
 scenario-reply_drop-none-grant_of_three = 客户端释放状态不明的锁并重试。
 scenario-reply_drop-none-release = 客户端重试释放，或等待租约过期。
 scenario-reply_drop-none-admit = 订单由数据库降级路径或对账任务写入。
+scenario-reply_drop-none-paid-db-conditional-update-deduct-on-payment = 重试支付不会再次扣减库存。
 
 scenario-script_flush = 锁仍然存在，脚本被重新加载。
 scenario-script_flush-none-write-redis-lua = 脚本被重新加载，Redis 完成对账。
@@ -298,3 +313,6 @@ point-read = 读库存后
 point-release = 释放锁时
 point-write = 写库存前
 point-load = 负载期间
+point-other_sku = 在另一个 SKU 上
+point-pay = 支付期间
+point-paid = 支付提交后

@@ -1,0 +1,77 @@
+//! The sections on the optional designs.
+
+use super::decision::rate_cell;
+use super::performance::{interpret_ratio, metrics_table};
+use crate::harness::bench::buyers::{CHECKOUT_TIME, NON_PAYER_EVERY};
+use crate::harness::bench::figure::CHECKOUT;
+use crate::harness::report::document::{Cell, Section, Table};
+use crate::harness::run::{Design, Run};
+use crate::harness::text::{Text, by_id, text};
+
+pub(super) fn sections(run: &Run) -> Vec<Section> {
+    let (checkouts, others): (Vec<_>, Vec<_>) = run
+        .designs()
+        .partition(|design| design.row.trial.has_checkout());
+    let mut sections = Vec::new();
+    if !others.is_empty() && !run.is_partial() {
+        sections.push(performance(run, &others));
+    }
+    sections.extend(checkouts.iter().map(deduction));
+    sections
+}
+
+fn performance(run: &Run, designs: &[Design]) -> Section {
+    let metrics = ["selling_rate_per_s", "booked_p50_ms"].map(by_id::metric);
+    let mut headings = vec![text!("designs-baseline")];
+    for metric in metrics {
+        headings.push(text!("designs-without", metric = metric.clone()));
+        headings.push(text!("designs-with", metric = metric));
+    }
+    headings.extend([
+        text!("ranking-ratio"),
+        text!("result"),
+        text!("designs-purpose"),
+    ]);
+
+    let rows = designs.iter().map(
+        |Design {
+             row,
+             baseline,
+             purpose,
+         }| {
+            let ratio = row.throughput_ratio(baseline);
+            vec![
+                Cell::Text(row.label()),
+                Cell::Text(baseline.label()),
+                rate_cell(Some(baseline), None),
+                rate_cell(Some(row), None),
+                Cell::value(baseline.metric("booked_p50_ms")),
+                Cell::value(row.metric("booked_p50_ms")),
+                Cell::value(ratio),
+                ratio.map_or(Cell::Missing, |_| {
+                    Cell::Text(interpret_ratio(run, row, baseline))
+                }),
+                Cell::Text(purpose.clone()),
+            ]
+        },
+    );
+    Section::new(
+        text!("designs-title"),
+        text!("designs-note"),
+        Table::new(headings, rows),
+    )
+}
+
+fn deduction(design: &Design) -> Section {
+    let load = text!(
+        "deduct-note",
+        stock = u64::from(design.row.trial.stock),
+        every = u64::from(NON_PAYER_EVERY),
+        ms = CHECKOUT_TIME.as_millis() as u64
+    );
+    Section::new(
+        text!("deduct-title"),
+        Text::Sentences(vec![load, design.purpose.clone()]),
+        metrics_table(CHECKOUT, &[design.baseline, design.row]),
+    )
+}
