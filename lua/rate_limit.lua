@@ -1,8 +1,9 @@
 #!lua
 -- Decides a batch of requests against token buckets, each after those before it.
 --
--- KEYS The buckets of all requests, in order. A bucket holds its tokens, a space, and the time of
---      its last update in microseconds. It expires when it is full again.
+-- KEYS: the buckets of all requests in order.
+--      A bucket holds its tokens, a space, and the time of its last update in microseconds. It
+--      expires when it is full again.
 -- ARGV The rate per second and the burst. Then, for each request, the number of its buckets.
 --
 -- Returns one number per request: ADMITTED if it took a token from each of its buckets, or else the

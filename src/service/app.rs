@@ -227,9 +227,11 @@ impl App {
         if order.status == OrderState::PendingPayment
             && let Ok(sale) = self.sale(id.activity).await
             && let Some(deductions) = &sale.deductions
-            && let Some(paid) = payments::deduct(deductions, order, payment).await?
         {
-            return Ok(paid);
+            return self
+                .payments
+                .pay_and_deduct(deductions, order, payment)
+                .await;
         }
         self.payments.pay(id, payment).await
     }

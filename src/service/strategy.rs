@@ -69,7 +69,7 @@ impl StrategyKind {
             Self::DbConditionalUpdate | Self::RedisLua | Self::RedisWatch => {
                 Arc::new(db_conditional_update::ConditionalUpdate)
             }
-            Self::DbBuckets => Arc::new(db_buckets::Buckets),
+            Self::DbBuckets => Arc::new(db_buckets::Buckets::default()),
             Self::DbForUpdate => Arc::new(db_for_update::ForUpdate),
             Self::DbVersion => Arc::new(db_version::Version),
             Self::DbAdvisory => Arc::new(db_advisory::Advisory),

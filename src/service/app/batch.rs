@@ -1,6 +1,7 @@
 //! Coalesces concurrent requests: items that arrive during one call share the next call.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::{Arc, Weak};
 
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -67,26 +68,28 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     }
 }
 
-/// One batcher per activity, so that a blocked activity delays no other. A batcher lives only while
-/// requests use it, so unknown ids occupy no memory.
+/// One batcher per key, so that a blocked key delays no other. A batcher lives only while requests
+/// use it, so unknown keys occupy no memory.
 #[derive(Debug)]
-pub struct PerActivity<T, R>(std::sync::Mutex<HashMap<Uuid, Weak<Batcher<T, R>>>>);
+pub struct Batchers<K, T, R>(std::sync::Mutex<HashMap<K, Weak<Batcher<T, R>>>>);
 
-impl<T, R> Default for PerActivity<T, R> {
+pub type PerActivity<T, R> = Batchers<Uuid, T, R>;
+
+impl<K, T, R> Default for Batchers<K, T, R> {
     fn default() -> Self {
         Self(std::sync::Mutex::default())
     }
 }
 
-impl<T, R> PerActivity<T, R> {
-    /// Returns the activity's batcher, calling `start` if it has none.
+impl<K: Eq + Hash, T, R> Batchers<K, T, R> {
+    /// Returns the key's batcher, calling `start` if it has none.
     pub fn get_or_start(
         &self,
-        activity: Uuid,
+        key: K,
         start: impl FnOnce() -> Batcher<T, R>,
     ) -> Arc<Batcher<T, R>> {
         let mut batchers = lock(&self.0);
-        if let Some(batcher) = batchers.get(&activity).and_then(Weak::upgrade) {
+        if let Some(batcher) = batchers.get(&key).and_then(Weak::upgrade) {
             return batcher;
         }
 
@@ -95,7 +98,7 @@ impl<T, R> PerActivity<T, R> {
             batchers.retain(|_, batcher| batcher.strong_count() > 0);
         }
         let batcher = Arc::new(start());
-        batchers.insert(activity, Arc::downgrade(&batcher));
+        batchers.insert(key, Arc::downgrade(&batcher));
         batcher
     }
 }

@@ -1,11 +1,10 @@
 //! The state that one process keeps for an activity: its settings, its strategy and its queues.
 
-use std::collections::HashMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use super::admission::GateClient;
 use super::backlog::{Backlog, QueueOptions};
-use super::batch::Batcher;
+use super::batch::{Batcher, Batchers};
 use super::limit::Limits;
 use super::payments::Deductions;
 use super::precheck::Precheck;
@@ -27,6 +26,13 @@ const UNBATCHED_WORKERS: usize = 16;
 type Bookings = Batcher<Arc<NewOrder>, Option<Order>>;
 
 #[derive(Debug)]
+enum BookingQueues {
+    One(Arc<Bookings>),
+    /// Only carts with the same SKUs share a batch, so that none waits for a lock it does not need.
+    PerLockSet(Batchers<Vec<Sku>, Arc<NewOrder>, Option<Order>>),
+}
+
+#[derive(Debug)]
 pub(super) struct OpenSale {
     pub activity: Arc<Activity>,
     pub store: Store,
@@ -36,10 +42,7 @@ pub(super) struct OpenSale {
     pub gate_client: Option<Arc<GateClient>>,
     /// Present with `deduct: on-payment`.
     pub deductions: Option<Deductions>,
-    /// Books the carts that have no queue in `bookings_by_sku`.
-    bookings: Bookings,
-    /// With a lock per SKU, the queue for carts of only that SKU. It starts on first use.
-    bookings_by_sku: HashMap<Sku, OnceLock<Bookings>>,
+    bookings: BookingQueues,
     /// Held while this process books reservations that other processes have abandoned.
     pub orphan_recovery: tokio::sync::Mutex<()>,
     writer: Arc<StockWriter>,
@@ -72,14 +75,11 @@ impl OpenSale {
             strategy: activity.strategy.open(servers)?,
             gate_client: gate_client.clone(),
         });
-        let bookings = Arc::clone(&writer).start_booking();
-        let bookings_by_sku = match activity.lock_scope() {
-            LockScope::Activity => HashMap::new(),
-            LockScope::Sku => activity
-                .skus
-                .iter()
-                .map(|line| (line.sku.clone(), OnceLock::new()))
-                .collect(),
+        let bookings = match activity.lock_scope() {
+            LockScope::Activity => {
+                BookingQueues::One(Arc::new(Arc::clone(&writer).start_booking()))
+            }
+            LockScope::Sku => BookingQueues::PerLockSet(Batchers::default()),
         };
         let deductions =
             (activity.deduct == Deduct::OnPayment).then(|| Arc::clone(&writer).start_deducting());
@@ -99,20 +99,20 @@ impl OpenSale {
             gate_client,
             deductions,
             bookings,
-            bookings_by_sku,
             orphan_recovery: tokio::sync::Mutex::default(),
             writer,
         })
     }
 
     /// Returns the queue that books `order`.
-    pub fn bookings(&self, order: &NewOrder) -> &Bookings {
-        if let [line] = &order.lines[..]
-            && let Some(queue) = self.bookings_by_sku.get(&line.sku)
-        {
-            return queue.get_or_init(|| Arc::clone(&self.writer).start_booking());
+    pub fn bookings(&self, order: &NewOrder) -> Arc<Bookings> {
+        match &self.bookings {
+            BookingQueues::One(queue) => Arc::clone(queue),
+            BookingQueues::PerLockSet(queues) => {
+                let skus = order.lines.iter().map(|line| line.sku.clone()).collect();
+                queues.get_or_start(skus, || Arc::clone(&self.writer).start_booking())
+            }
         }
-        &self.bookings
     }
 
     /// Returns the stock reservations in Redis, if the strategy uses them.

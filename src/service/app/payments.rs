@@ -65,32 +65,31 @@ impl Payments {
             paid => paid,
         }
     }
-}
 
-/// Pays an order and deducts its units, or closes it if they are gone. Returns `None` if the payment
-/// moves no stock after all, because it is a replay or the order is no longer payable.
-pub(super) async fn deduct(
-    deductions: &Deductions,
-    order: Order,
-    payment: &Payment,
-) -> Result<Option<(PaymentOutcome, Order)>, Refusal> {
-    let attempts = async {
-        for _ in 0..DEDUCT_ATTEMPTS {
-            match deductions.submit((order.clone(), payment.clone())).await {
-                Err(Refusal::Conflict) => {}
-                decided => return decided,
+    /// Records a payment that may have to deduct its order's units.
+    pub async fn pay_and_deduct(
+        &self,
+        deductions: &Deductions,
+        order: Order,
+        payment: &Payment,
+    ) -> Paid {
+        let attempts = async {
+            for _ in 0..DEDUCT_ATTEMPTS {
+                let result = match deductions.submit((order.clone(), payment.clone())).await {
+                    Ok(Some(paid)) if paid.is_live() => Ok((PaymentOutcome::Applied, paid)),
+                    Ok(Some(closed)) => Ok((PaymentOutcome::RefundDue, closed)),
+                    // This waits for a locked order, and records a payment that moves no stock.
+                    Ok(None) => self.pay(order.id, payment).await,
+                    Err(refusal) => Err(refusal),
+                };
+                if !matches!(result, Err(Refusal::Conflict)) {
+                    return result;
+                }
             }
-        }
-        Err(Refusal::Conflict)
-    };
-    let decided = timeout(BATCH_TIMEOUT, attempts)
-        .await
-        .unwrap_or(Err(Refusal::OutcomeUnknown))?;
-    Ok(decided.map(|order| {
-        if order.is_live() {
-            (PaymentOutcome::Applied, order)
-        } else {
-            (PaymentOutcome::RefundDue, order)
-        }
-    }))
+            Err(Refusal::Conflict)
+        };
+        timeout(BATCH_TIMEOUT, attempts)
+            .await
+            .unwrap_or(Err(Refusal::OutcomeUnknown))
+    }
 }

@@ -60,7 +60,7 @@ impl App {
         // The pre-check also refuses an id that the database cannot store, before Redis could
         // accept it. It keeps replays and refusals from using up a SKU's rate limit, too.
         let can_skip = sale.precheck.can_skip()
-            && !sale.rate_limiter.limits_skus()
+            && (sale.is_async() || !sale.rate_limiter.limits_skus())
             && self.store.can_encode(order.user.as_ref());
         if !can_skip && let Some(original) = sale.precheck.check_on_arrival(&order).await? {
             return Ok(Outcome::Replayed(original));

@@ -42,12 +42,17 @@ impl RateLimiter {
         if settings.shared && redis.is_none() {
             tracing::warn!(activity = %activity.id, "rate limits are local without --redis-url");
         }
-        let redis = redis.filter(|_| settings.shared);
+        let client = redis
+            .filter(|_| settings.shared)
+            .cloned()
+            .map(shared::Client::new);
         let limit = |name, rate| Limit {
             name,
             rate,
             local: Mutex::new(LocalBuckets::new(rate)),
-            shared: redis.map(|redis| SharedBuckets::new(redis.clone(), activity.id, name, rate)),
+            shared: client
+                .clone()
+                .map(|client| SharedBuckets::new(client, activity.id, name, rate)),
         };
         Self {
             users: settings.per_user.map(|rate| limit("user", rate)),
@@ -80,7 +85,7 @@ impl RateLimiter {
 impl Limit {
     async fn take(&self, buckets: &[&str]) -> Result<(), Refusal> {
         let shared = match &self.shared {
-            Some(shared) => shared.take(buckets).await?,
+            Some(shared) => shared.take(buckets).await,
             None => None,
         };
         let take_locally = || lock(&self.local).take(buckets, Instant::now());

@@ -131,7 +131,7 @@ pub(super) async fn read(
 
 /// Cancel an order
 ///
-/// Closes an unpaid order and returns its units to the stock. The request is idempotent.
+/// Closes an unpaid order and returns any units that it holds. The request is idempotent.
 #[utoipa::path(
     post,
     path = "/v1/orders/{id}/cancel",

@@ -42,7 +42,8 @@ pub(super) struct PaymentResult {
 
 /// Pay for an order
 ///
-/// Records a provider's transaction once. If the order is not payable, a refund becomes due.
+/// Records a provider's transaction once. If the order is not payable, a refund becomes due. With
+/// `deduct: on-payment`, this includes an order whose units have been sold to others.
 #[utoipa::path(
     post,
     path = "/v1/orders/{id}/payments",

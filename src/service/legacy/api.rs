@@ -44,7 +44,7 @@ pub(crate) fn translate_settings(settings: &mut Map<String, Value>) -> Result<()
             *limits = json!(true);
         } else if limits.is_object() {
             return Err(Refusal::invalid(
-                "limits: token buckets cannot be configured; use true or false",
+                "limits: use true or false, and configure token buckets in rate_limits",
             ));
         }
     }

@@ -175,17 +175,15 @@ impl PageReader<'_> {
         decoder: &Decoder<T>,
         columns: &str,
     ) -> Result<Vec<T>, Refusal> {
-        const DEDUCTED: &str = "(SELECT order_id, activity_id AS sale, deducted_at FROM deduction) d \
-                                JOIN orders ON id = order_id AND activity_id = sale";
+        const DEDUCTED: &str = "(SELECT order_id AS id, activity_id, deducted_at, released_at \
+                                FROM deduction) d JOIN orders USING (id, activity_id)";
         let (table, time, filter) = match (source, self.deduct) {
             (Source::BookedOrders, Deduct::OnOrder) => {
                 ("orders", "created_at", "state <> 'REJECTED'")
             }
             (Source::BookedOrders, Deduct::OnPayment) => (DEDUCTED, "deducted_at", "TRUE"),
             (Source::ClosedOrders, Deduct::OnOrder) => ("orders", "closed_at", "state = 'CLOSED'"),
-            (Source::ClosedOrders, Deduct::OnPayment) => {
-                (DEDUCTED, "closed_at", "state = 'CLOSED'")
-            }
+            (Source::ClosedOrders, Deduct::OnPayment) => (DEDUCTED, "released_at", "TRUE"),
             (Source::Settings | Source::Corrections, _) => ("correction", "created_at", "TRUE"),
         };
         let select = format!(

@@ -182,7 +182,8 @@ impl Store {
             )
         });
         let mut batch = PaymentBatch {
-            deduct: parse(first, "deduct")?,
+            // A value that this version does not know fails each order's reader version check.
+            deduct: parse(first, "deduct").unwrap_or(Deduct::OnPayment),
             orders: orders.collect(),
             recorded: tx.recorded_payments(payments).await?,
             new_payments: Vec::new(),
@@ -235,7 +236,7 @@ impl Tx {
         let select = format!(
             "SELECT {}, (SELECT {{now}}) AS now_ms, (SELECT min_reader_version FROM activity a \
              WHERE a.id = activity_id) AS min_reader_version, (SELECT deduct FROM activity a \
-             WHERE a.id = activity_id) AS deduct FROM orders WHERE id {{in_ids}} ORDER BY id {lock}",
+             WHERE a.id = activity_id) AS deduct FROM orders WHERE id {{in_ids}} {lock}",
             order::COLUMNS
         );
         let ids: Vec<Uuid> = payments

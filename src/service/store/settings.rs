@@ -60,9 +60,16 @@ pub(super) struct Settings {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RateSettings {
-    per_user: Option<Rate>,
-    per_sku: Option<Rate>,
+    per_user: Option<TokenBucket>,
+    per_sku: Option<TokenBucket>,
     shared: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TokenBucket {
+    rate_per_s: f64,
+    burst: i64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -157,8 +164,8 @@ impl From<Activity> for Settings {
             booking: activity.booking,
             limits: activity.limits,
             rate_limits: activity.rate_limits.map(|limits| RateSettings {
-                per_user: limits.per_user,
-                per_sku: limits.per_sku,
+                per_user: limits.per_user.map(Into::into),
+                per_sku: limits.per_sku.map(Into::into),
                 shared: limits.shared,
             }),
             gate: activity.gate,
@@ -200,13 +207,25 @@ impl From<Settings> for Activity {
             booking: stored.booking,
             limits: stored.limits,
             rate_limits: stored.rate_limits.map(|limits| RateLimits {
-                per_user: limits.per_user,
-                per_sku: limits.per_sku,
+                per_user: limits.per_user.map(Into::into),
+                per_sku: limits.per_sku.map(Into::into),
                 shared: limits.shared,
             }),
             gate: stored.gate,
             buckets: stored.buckets,
             deduct: stored.deduct,
         }
+    }
+}
+
+impl From<Rate> for TokenBucket {
+    fn from(Rate { rate_per_s, burst }: Rate) -> Self {
+        Self { rate_per_s, burst }
+    }
+}
+
+impl From<TokenBucket> for Rate {
+    fn from(stored: TokenBucket) -> Self {
+        Self::new(stored.rate_per_s, stored.burst)
     }
 }

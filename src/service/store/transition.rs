@@ -175,6 +175,10 @@ impl Tx {
         )
         .await?;
 
+        if activity.deduct == Deduct::OnPayment {
+            self.release_deduction(closed).await?;
+        }
+
         // The units are released and removed together. If the total stayed, reconciliation would
         // put them back on sale.
         if units == RefundedUnits::WriteOff {

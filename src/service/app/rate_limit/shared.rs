@@ -1,5 +1,6 @@
 //! Token buckets in Redis, called in batches and behind a circuit breaker.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ use crate::service::gate::Redis;
 
 const BATCH_SIZE: usize = 256;
 const WORKERS: usize = 2;
-/// How long Redis is bypassed after an error or a timeout.
-const BYPASS_TIME: Duration = Duration::from_secs(5);
+/// How often an unavailable Redis is tried again.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 static SCRIPT: LazyLock<Script> =
     LazyLock::new(|| Script::new(include_str!("../../../../lua/rate_limit.lua")));
@@ -25,57 +26,77 @@ static SCRIPT: LazyLock<Script> =
 pub(super) struct SharedBuckets {
     key_prefix: String,
     /// Each request is the keys of its buckets.
-    requests: Batcher<Vec<String>, Option<Decision>>,
+    requests: Batcher<Vec<String>, Decision>,
 }
 
-struct Caller {
+/// Calls the script. After a failure, no request waits for Redis until a probe has succeeded.
+pub(super) struct Client {
     redis: Redis,
-    rate: Rate,
-    bypass: Deadline,
+    has_failed: AtomicBool,
+    next_probe: Deadline,
 }
 
 impl SharedBuckets {
-    pub fn new(redis: Redis, activity: Uuid, limit: &str, rate: Rate) -> Self {
-        let caller = Arc::new(Caller {
-            redis,
-            rate,
-            bypass: Deadline::expired(),
-        });
+    pub fn new(client: Arc<Client>, activity: Uuid, limit: &str, rate: Rate) -> Self {
         Self {
             key_prefix: format!("flashlock:{{{activity}}}:rate:{limit}:"),
             requests: Batcher::new("rate_limit", BATCH_SIZE, WORKERS, move |requests| {
-                let caller = Arc::clone(&caller);
-                async move { Ok(caller.decide(&requests).await) }
+                Arc::clone(&client).decide(rate, requests)
             }),
         }
     }
 
     /// Takes one token from each of the named buckets, or from none. Returns `None` while Redis is
-    /// unavailable.
-    pub async fn take(&self, names: &[&str]) -> Result<Option<Decision>, Refusal> {
+    /// unavailable or cannot keep up.
+    pub async fn take(&self, names: &[&str]) -> Option<Decision> {
         let keys = names
             .iter()
             .map(|name| format!("{}{name}", self.key_prefix));
-        self.requests.submit(keys.collect()).await
+        let decision = self.requests.submit(keys.collect()).await.ok();
+        if decision.is_none() {
+            metrics::counter!("flashlock_rate_limit_fallbacks_total").increment(1);
+        }
+        decision
     }
 }
 
-impl Caller {
-    async fn decide(&self, requests: &[Vec<String>]) -> Vec<Option<Decision>> {
-        if !self.bypass.is_pending() {
-            let mut call = SCRIPT.prepare_invoke();
-            call.arg(self.rate.rate_per_s).arg(self.rate.burst);
-            for keys in requests {
-                call.key(keys).arg(keys.len());
-            }
-            match call.invoke_async::<Vec<u64>>(&mut self.redis.clone()).await {
-                Ok(waits_ms) => return waits_ms.into_iter().map(decision).map(Some).collect(),
-                Err(error) => tracing::warn!(%error, "rate limits are local until Redis responds"),
-            }
-            self.bypass.set(BYPASS_TIME);
+impl Client {
+    pub fn new(redis: Redis) -> Arc<Self> {
+        Arc::new(Self {
+            redis,
+            has_failed: AtomicBool::new(false),
+            next_probe: Deadline::expired(),
+        })
+    }
+
+    async fn decide(
+        self: Arc<Self>,
+        rate: Rate,
+        requests: Vec<Vec<String>>,
+    ) -> Result<Vec<Decision>, Refusal> {
+        if !self.has_failed.load(Ordering::Relaxed) {
+            return self.call(rate, requests).await;
         }
-        metrics::counter!("flashlock_rate_limit_fallbacks_total").increment(requests.len() as u64);
-        vec![None; requests.len()]
+        if !self.next_probe.is_pending() {
+            self.next_probe.set(PROBE_INTERVAL);
+            tokio::spawn(self.call(rate, requests));
+        }
+        Err(Refusal::Unavailable { server: "Redis" })
+    }
+
+    async fn call(
+        self: Arc<Self>,
+        rate: Rate,
+        requests: Vec<Vec<String>>,
+    ) -> Result<Vec<Decision>, Refusal> {
+        let mut call = SCRIPT.prepare_invoke();
+        call.arg(rate.rate_per_s).arg(rate.burst);
+        for keys in &requests {
+            call.key(keys).arg(keys.len());
+        }
+        let waits_ms = call.invoke_async::<Vec<u64>>(&mut self.redis.clone()).await;
+        self.has_failed.store(waits_ms.is_err(), Ordering::Relaxed);
+        Ok(waits_ms?.into_iter().map(decision).collect())
     }
 }
 

@@ -14,7 +14,8 @@ use crate::service::store::{Stock, Tx, time};
 
 impl Tx {
     /// Pays each unpaid order that `stock` covers, and closes the other unpaid ones. Returns one
-    /// entry per payment, with `None` for a known transaction or an order that was not payable.
+    /// entry per payment, with `None` for a known transaction, an order that is not payable, or
+    /// one that is locked and would delay the others.
     pub(in crate::service::store) async fn pay_from_stock(
         &mut self,
         activity: &Activity,
@@ -29,9 +30,12 @@ impl Tx {
             .map(|(order, payment)| OrderPayment::new(order.id, payment))
             .collect();
         let rows = self
-            .lock_orders_to_pay(&payments, LockedOrders::Wait)
+            .lock_orders_to_pay(&payments, LockedOrders::Skip)
             .await?;
-        let now = time(rows.first().ok_or(Refusal::OrderNotFound)?, "now_ms")?;
+        let Some(first) = rows.first() else {
+            return Ok(vec![None; payments.len()]);
+        };
+        let now = time(first, "now_ms")?;
         let mut undecided = by_order_id(&rows);
         let mut known: HashSet<Uuid> = self
             .recorded_payments(&payments)
@@ -70,6 +74,19 @@ impl Tx {
         self.mark_closed(&closed, SOLD_OUT_REASON, now).await?;
         self.insert_payments(activity.id, payment_rows, now).await?;
         Ok(results)
+    }
+
+    /// Records that a refund has returned the units of a closed order.
+    pub(in crate::service::store) async fn release_deduction(
+        &mut self,
+        order: &Order,
+    ) -> Result<(), Refusal> {
+        let update = self
+            .dialect
+            .sql("UPDATE deduction SET released_at = ? WHERE order_id = ?")
+            .bind(order.closed_at.map(Timestamp::as_millisecond))
+            .bind(order.id.purchase.to_string());
+        self.execute(update).await.map(drop)
     }
 
     async fn insert_deductions(&mut self, orders: &[Order], now: Timestamp) -> Result<(), Refusal> {
