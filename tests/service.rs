@@ -23,6 +23,7 @@ mod link;
 mod logging;
 mod migration;
 mod operations;
+mod overview;
 mod queue;
 mod sale;
 mod server_defaults;

@@ -21,6 +21,7 @@ mod rate_limit;
 mod reads;
 mod reconcile;
 mod refund;
+mod traffic;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicUsize;
@@ -46,6 +47,7 @@ pub use jobs::start as start_jobs;
 use open_sale::OpenSale;
 pub(crate) use reads::ActivitySnapshot;
 pub use reconcile::Reconciliation;
+pub(crate) use traffic::Traffic;
 
 /// An activity stays cached for this long after it closes, for late buyers.
 const CACHE_AFTER_END: SignedDuration = SignedDuration::from_hours(1);

@@ -14,6 +14,7 @@ mod ledger;
 mod metrics;
 mod openapi;
 mod order;
+mod overview;
 mod page;
 mod payment;
 mod problem;
@@ -22,7 +23,7 @@ mod strategy;
 
 use std::sync::Arc;
 
-use axum::{Router, middleware};
+use axum::{Extension, Router, middleware};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
 use utoipa_axum::routes;
 
@@ -82,6 +83,7 @@ fn operator_routes() -> Routes {
         .routes(routes!(activity::read_reconciliation))
         .routes(routes!(activity::reconcile))
         .routes(routes!(order::list_by_activity))
+        .routes(routes!(overview::read).layer(Extension(overview::Cache::default())))
         .routes(routes!(ledger::read))
         .routes(routes!(payment::refund))
         .routes(routes!(dead_letter::list))

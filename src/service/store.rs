@@ -24,6 +24,7 @@ mod order;
 mod outbox;
 mod payment;
 mod pool;
+mod rate;
 mod settings;
 mod stock;
 pub(crate) mod tag;

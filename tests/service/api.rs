@@ -39,6 +39,7 @@ const OPERATIONS: &[&str] = &[
     "post /v1/orders/{id}/refund refund-order",
     "get /v1/outbox/dead list-dead-letters",
     "post /v1/outbox/dead/{id}/replay replay-dead-letter",
+    "get /v1/overview read-overview",
     "get /v1/refunds list-refunds",
     "post /v1/refunds/{id}/done finish-refund",
     "get /v1/strategies list-strategies",
@@ -381,6 +382,7 @@ async fn requests_and_responses_match_the_document() {
     )
     .await;
     for path in [
+        "/v1/overview",
         "/v1/strategies",
         "/healthz",
         "/readyz",
@@ -414,7 +416,7 @@ async fn requests_and_responses_match_the_document() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn defaults_and_bounds_are_as_described() {
-    let shop = Shop::open("sqlite", 1, "").await;
+    let shop = Shop::open("postgres", 1, "").await;
     let document = shop.get(0, "/openapi.json").await.body;
     let create = async |name: &str, part: &str, value: Value| {
         let mut settings = json!({
@@ -423,6 +425,9 @@ async fn defaults_and_bounds_are_as_described() {
         match part {
             "LockTerms" => settings["lock"][name] = value,
             "SkuStock" => settings["skus"][0][name] = value,
+            _ if name == "buckets" => {
+                settings = json!({"strategy": "db-buckets", "skus": settings["skus"], name: value});
+            }
             _ => settings[name] = value,
         }
         shop.post(0, "/v1/activities", "", &settings).await

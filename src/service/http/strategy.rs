@@ -6,8 +6,9 @@ use serde::Serialize;
 use strum::IntoEnumIterator;
 
 use super::extract::AppState;
-use crate::domain::strategy::{Profile, StrategyKind};
+use crate::domain::strategy::{Feature, Profile, StrategyKind};
 use crate::service::app::App;
+use crate::service::strategy::Servers;
 
 /// A strategy and whether this process is configured to use it.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
@@ -22,6 +23,38 @@ pub(super) struct StrategyStatus {
     /// The configuration that an unavailable strategy needs.
     #[serde(skip_serializing_if = "Option::is_none")]
     missing: Option<String>,
+    /// The optional settings that the strategy supports, and that this process is configured for.
+    options: Vec<StrategyOption>,
+}
+
+/// A setting that only some strategies or configurations allow. The list may grow.
+#[derive(Debug, Clone, Copy, Serialize, strum::EnumIter, utoipa::ToSchema)]
+#[serde(rename_all = "kebab-case")]
+enum StrategyOption {
+    AsyncBooking,
+    LockSettings,
+    NoGuard,
+    SkuLocks,
+    Gate,
+    Buckets,
+    DeductOnPayment,
+    SharedRateLimits,
+}
+
+impl StrategyOption {
+    fn is_allowed(self, kind: StrategyKind, servers: &Servers) -> bool {
+        let spec = kind.spec();
+        match self {
+            Self::AsyncBooking => spec.supports(Feature::AsyncBooking),
+            Self::LockSettings => spec.supports(Feature::LockSettings),
+            Self::NoGuard => spec.supports(Feature::LockSettings) && servers.allow_control,
+            Self::SkuLocks => spec.supports(Feature::SkuLocks),
+            Self::Gate => spec.supports(Feature::Gate) && servers.redis.is_some(),
+            Self::Buckets => spec.supports(Feature::Buckets),
+            Self::DeductOnPayment => spec.supports(Feature::DeductOnPayment),
+            Self::SharedRateLimits => servers.redis.is_some(),
+        }
+    }
 }
 
 /// List strategies
@@ -46,5 +79,8 @@ fn status(app: &App, kind: StrategyKind) -> StrategyStatus {
         shown_by: kind.evidence().map(String::from).collect(),
         available: missing.is_none(),
         missing,
+        options: StrategyOption::iter()
+            .filter(|option| option.is_allowed(kind, &app.servers))
+            .collect(),
     }
 }

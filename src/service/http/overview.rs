@@ -1,0 +1,157 @@
+//! The route that dashboards poll. Its responses are cached briefly, so that the load on the
+//! database does not grow with the number of dashboards.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use axum::extract::State;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use tokio::sync::OnceCell;
+use uuid::Uuid;
+
+use super::activity::ActivityStatus;
+use super::extract::{AppState, Query};
+use crate::domain::error::{ProblemType, Refusal};
+use crate::service::app::{App, Traffic};
+
+const PAGE_SIZE: usize = 25;
+const CACHE_TTL: Duration = Duration::from_secs(1);
+/// Further distinct queries are not cached.
+const CACHE_ENTRIES_MAX: usize = 256;
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Selection {
+    /// Selects only this activity.
+    activity: Option<Uuid>,
+    /// The `next` field of the previous page.
+    cursor: Option<Uuid>,
+}
+
+/// The live state of some activities, and everything that needs an operator's attention.
+#[derive(Debug, Serialize, utoipa::ToSchema)]
+pub(super) struct Overview {
+    /// The database's time when the read began.
+    read_at: Timestamp,
+    items: Vec<ActivityOverview>,
+    /// The cursor of the next page. Absent on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<Uuid>,
+    /// This process's alarms for all activities, as in `/readyz`.
+    #[schema(value_type = BTreeMap<String, String>)]
+    alarms: BTreeMap<Uuid, String>,
+    /// This process's warnings about servers, as in `/readyz`.
+    servers: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Serialize, utoipa::ToSchema)]
+struct ActivityOverview {
+    activity: ActivityStatus,
+    traffic: Traffic,
+}
+
+/// The reads that started recently, whether or not they have finished.
+#[derive(Clone, Default)]
+pub(super) struct Cache(Arc<Mutex<HashMap<Selection, Arc<SharedRead>>>>);
+
+struct SharedRead {
+    started: Instant,
+    result: OnceCell<Result<Overview, Refusal>>,
+}
+
+impl Cache {
+    /// Returns a read that started less than `max_age` ago, or else a new one.
+    fn join(&self, selection: Selection, max_age: Duration) -> Arc<SharedRead> {
+        let mut reads = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(read) = reads
+            .get(&selection)
+            .filter(|read| read.started.elapsed() < max_age)
+        {
+            return Arc::clone(read);
+        }
+
+        let read = Arc::new(SharedRead {
+            started: Instant::now(),
+            result: OnceCell::new(),
+        });
+        reads.retain(|_, read| read.started.elapsed() < CACHE_TTL);
+        if reads.len() < CACHE_ENTRIES_MAX {
+            reads.insert(selection, Arc::clone(&read));
+        }
+        read
+    }
+}
+
+/// Read the overview
+///
+/// Returns 25 activities per page with their stock, order rate and backlog, and all alarms.
+/// Requests within one second share a read, unless they send `Cache-Control: no-cache`.
+#[utoipa::path(
+    get,
+    path = "/v1/overview",
+    operation_id = "read-overview",
+    params(Selection),
+    responses((status = 200, description = "The overview.", body = Overview)),
+    extensions(("x-problems" = json!([ProblemType::NotFound]))),
+)]
+pub(super) async fn read(
+    State(app): AppState,
+    Extension(cache): Extension<Cache>,
+    headers: HeaderMap,
+    Query(selection): Query<Selection>,
+) -> Result<Response, Refusal> {
+    let read = cache.join(selection, max_age(&headers));
+    let result = read.result.get_or_init(|| load(&app, selection));
+    match tokio::time::timeout(READ_TIMEOUT, result).await {
+        Ok(Ok(overview)) => Ok(Json(overview).into_response()),
+        Ok(Err(refusal)) => Err(refusal.clone()),
+        Err(_elapsed) => Err(Refusal::Busy),
+    }
+}
+
+fn max_age(headers: &HeaderMap) -> Duration {
+    let needs_fresh_read = headers
+        .get_all(header::CACHE_CONTROL)
+        .iter()
+        .flat_map(|value| value.to_str().unwrap_or_default().split(','))
+        .any(|directive| directive.trim().eq_ignore_ascii_case("no-cache"));
+    if needs_fresh_read {
+        Duration::ZERO
+    } else {
+        CACHE_TTL
+    }
+}
+
+async fn load(app: &App, selection: Selection) -> Result<Overview, Refusal> {
+    let read_at = app.store.now().await?;
+    let mut snapshots = match (selection.activity, selection.cursor) {
+        (Some(_), Some(_)) => return Err(Refusal::invalid("set activity or cursor, but not both")),
+        (Some(id), None) => vec![Arc::unwrap_or_clone(app.reads.activity(id).await?)],
+        (None, cursor) => app.reads.activities(cursor, PAGE_SIZE as i64 + 1).await?,
+    };
+    let next = (snapshots.len() > PAGE_SIZE).then(|| snapshots[PAGE_SIZE - 1].settings.id);
+    snapshots.truncate(PAGE_SIZE);
+
+    let traffic = app.traffic(&snapshots, read_at).await?;
+    let items = snapshots
+        .iter()
+        .zip(traffic)
+        .map(|(snapshot, traffic)| ActivityOverview {
+            activity: snapshot.into(),
+            traffic,
+        });
+    Ok(Overview {
+        read_at,
+        items: items.collect(),
+        next,
+        alarms: app.alarms(),
+        servers: app.servers.warnings(),
+    })
+}

@@ -1,0 +1,115 @@
+//! The routes on which the console relies: the overview, and each strategy's options.
+
+use reqwest::header::CACHE_CONTROL;
+use serde_json::{Value, json};
+
+use super::shop::{Shop, eventually, text};
+
+async fn fresh_overview(shop: &Shop, query: &str) -> Value {
+    let url = format!("{}/v1/overview{query}", shop.services[0].url());
+    let client = flashlock::tls::http_client().build().unwrap();
+    let request = client.get(url).header(CACHE_CONTROL, "no-cache");
+    request.send().await.unwrap().json().await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rate_counts_only_recent_orders() {
+    for database in ["sqlite", "postgres", "mariadb"] {
+        let shop = Shop::open(database, 1, "").await;
+        let activity = shop
+            .create("db-conditional-update", &[("tea", 9)], json!({}))
+            .await;
+        for user in ["ann", "bob", "cid", "old"] {
+            shop.buy(0, &activity, user, "1", "tea").await;
+        }
+
+        eventually("three orders in two seconds", async || {
+            let now_ms = jiff::Timestamp::now().as_millisecond();
+            shop.execute(&format!(
+                "UPDATE orders SET created_at = {now_ms} \
+                 - CASE user_id WHEN 'old' THEN 3000 ELSE 0 END"
+            ))
+            .await;
+            fresh_overview(&shop, "").await["items"][0]["traffic"] == json!({"orders_per_s": 1.5})
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_activity_has_its_own_backlog() {
+    let shop = Shop::open("sqlite", 1, "--without-jobs").await;
+    let queued = json!({"booking": "async"});
+    let idle = shop
+        .create("redis-lua", &[("tea", 9)], queued.clone())
+        .await;
+    let busy = shop.create("redis-lua", &[("tea", 9)], queued).await;
+    for user in ["ann", "bob"] {
+        shop.buy(0, &busy, user, "1", "tea").await;
+    }
+
+    for (activity, backlog) in [(busy, 2), (idle, 0)] {
+        eventually("the backlog", async || {
+            let overview = fresh_overview(&shop, &format!("?activity={activity}")).await;
+            overview["items"][0]["traffic"]["backlog"] == backlog
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_share_a_read_unless_they_ask_for_a_fresh_one() {
+    let shop = Shop::open("sqlite", 1, "").await;
+    let shared = async || shop.get(0, "/v1/overview").await.body;
+    eventually("a cached response", async || {
+        let before = fresh_overview(&shop, "").await;
+        let created = shop.create("db-version", &[("tea", 1)], json!({})).await;
+        let is_cached = shared().await == before;
+        let after = fresh_overview(&shop, "").await;
+        assert_eq!(after["items"][0]["activity"]["id"], created);
+        is_cached
+    })
+    .await;
+
+    let before = shared().await;
+    eventually("a new read", async || shared().await != before).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strategy_accepts_exactly_the_options_that_it_lists() {
+    let shop = Shop::open("postgres", 1, "").await;
+    let options = json!({
+        "async-booking": {"booking": "async"},
+        "lock-settings": {"guard": "lease"},
+        "no-guard": {"guard": "none"},
+        "sku-locks": {"lock": {"scope": "sku"}},
+        "gate": {"gate": "redis-lua"},
+        "buckets": {"buckets": 2},
+        "deduct-on-payment": {"deduct": "on-payment"},
+        "shared-rate-limits": {"rate_limits": {"shared": true}},
+    });
+
+    let strategies = shop.get(0, "/v1/strategies").await.body;
+    for strategy in strategies.as_array().unwrap() {
+        let listed: Vec<_> = strategy["options"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(text)
+            .collect();
+        assert!(listed.iter().all(|option| options.get(option).is_some()));
+        for (option, settings) in options.as_object().unwrap() {
+            let mut activity = settings.clone();
+            activity["strategy"] = strategy["name"].clone();
+            activity["skus"] = json!([{"sku": "tea", "stock": 2}]);
+
+            let is_valid = strategy["available"] == true && listed.contains(option);
+            let response = shop.post(0, "/v1/activities", "", &activity).await;
+            assert_eq!(
+                response.status,
+                if is_valid { 201 } else { 400 },
+                "{activity}"
+            );
+        }
+    }
+}
