@@ -3,6 +3,7 @@
 
 pub mod advise;
 pub mod bench;
+pub(crate) mod demo;
 pub(crate) mod incident;
 pub mod lab;
 pub(crate) mod program;

@@ -7,6 +7,7 @@ pub mod app;
 mod auth;
 pub(crate) mod bulkhead;
 pub mod config;
+pub(crate) mod console;
 pub(crate) mod control;
 pub(crate) mod diagnosis;
 pub mod gate;

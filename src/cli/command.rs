@@ -9,6 +9,7 @@ use clap::builder::PossibleValuesParser;
 use super::doctor::Doctor;
 use crate::harness::advise::{Requirements, advise_and_vary};
 use crate::harness::bench;
+use crate::harness::demo::Demo;
 use crate::harness::incident;
 use crate::harness::lab;
 use crate::harness::report;
@@ -31,6 +32,10 @@ const EXIT_ERROR: u8 = 2;
 enum Command {
     /// Run the flash-sale service
     Serve(Box<Options>),
+    /// Race strategies and break locks in a browser
+    ///
+    /// Starts the installed servers and two service processes, prints a URL and waits for Ctrl-C.
+    Demo(Demo),
     /// Check the servers that `serve` would use with the same options
     ///
     /// Checks connectivity, version, permissions, durability, replication and topology. Exits with
@@ -159,6 +164,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     legacy::warn_about_ignored_variables();
 
     match command {
+        Command::Demo(demo) => demo.run().await?,
         Command::Doctor(doctor) => doctor.run().await?,
         Command::Serve(options) => {
             serve::run_with(*options, Role::Api(axum::Router::new())).await?

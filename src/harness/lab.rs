@@ -48,7 +48,7 @@ const REAPER: &str = r#"read -r
 #[derive(Debug)]
 pub struct Lab {
     /// Always a newly created directory, so that cleanup cannot affect anyone else's files.
-    dir: PathBuf,
+    pub(crate) dir: PathBuf,
     network: Ipv4Addr,
     addresses_used: AtomicU32,
     shared: Mutex<HashMap<&'static str, Arc<SharedNodes>>>,

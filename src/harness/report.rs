@@ -6,6 +6,7 @@
 mod baseline;
 mod check;
 mod document;
+pub(crate) mod excerpt;
 mod export;
 mod incident;
 mod limit;

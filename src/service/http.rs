@@ -28,16 +28,17 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
 use utoipa_axum::routes;
 
 pub use self::access::Access;
+pub(crate) use self::extract::{Body, Path};
 pub use self::serve::{ConnectionLimit, serve};
 pub use super::auth::{Scope, Tokens};
 use crate::domain::error::Refusal;
 use crate::service::app::App;
-use crate::service::legacy;
+use crate::service::{console, legacy};
 
 /// A group of handlers with their OpenAPI entries.
 type Routes = OpenApiRouter<Arc<App>>;
 
-/// Builds the router of the API and installs the process-wide metrics recorder.
+/// Builds the router of the API and the console, and installs the process-wide metrics recorder.
 ///
 /// The routes in `extra` require [`Scope::Caller`] and do not appear in the OpenAPI document.
 ///
@@ -58,10 +59,26 @@ pub fn router(app: Arc<App>, access: Access, extra: Router<Arc<App>>) -> Router 
         .merge(caller_routes.route_layer(require(Scope::Caller)))
         .merge(payment_routes().route_layer(require(Scope::Payment)))
         .merge(public_routes())
-        .fallback(async || Refusal::NotFound { what: "path" })
+        // As a fallback, the console gives way to any route in `extra` with the same path.
+        .fallback_service(console_router(&console::Extension::default()))
         .method_not_allowed_fallback(async || Refusal::MethodNotAllowed)
         .layer(middleware::from_fn(metrics::record_request))
         .with_state(app)
+}
+
+/// Builds a router that serves the console, and responds to any other request with a problem.
+pub(crate) fn console_router(extension: &console::Extension) -> Router {
+    console::router(extension)
+        .fallback(async || Refusal::NotFound { what: "path" })
+        .method_not_allowed_fallback(async || Refusal::MethodNotAllowed)
+}
+
+/// Applies the checks of the operator's routes to `routes`.
+pub(crate) fn for_operators(routes: Router, access: Access) -> Router {
+    let state = (Arc::new(access), Scope::Operator);
+    routes
+        .route_layer(middleware::from_fn_with_state(state, access::check))
+        .method_not_allowed_fallback(async || Refusal::MethodNotAllowed)
 }
 
 /// Builds a router with only health checks and metrics, and installs the metrics recorder.

@@ -107,7 +107,7 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
 }
 
 /// Returns a token that SIGTERM or Ctrl-C cancels.
-fn stop_at_signal() -> std::io::Result<CancellationToken> {
+pub(crate) fn stop_at_signal() -> std::io::Result<CancellationToken> {
     let mut term = signal(SignalKind::terminate())?;
     let mut int = signal(SignalKind::interrupt())?;
     let stop = CancellationToken::new();

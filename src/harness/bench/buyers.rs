@@ -119,7 +119,7 @@ impl<'a> Buyers<'a> {
     }
 
     /// Buys the initial stock while sampling the latency of the product page.
-    async fn sell_initial_stock(&self) {
+    pub(crate) async fn sell_initial_stock(&self) {
         let started = now();
         let time_max = match self.trial.lasts_ms {
             Some(duration_ms) => Duration::from_millis(duration_ms),

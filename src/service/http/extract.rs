@@ -19,11 +19,11 @@ pub(super) type AppState = State<Arc<App>>;
 
 #[derive(FromRequest)]
 #[from_request(via(Json), rejection(Refusal))]
-pub(super) struct Body<T>(pub T);
+pub(crate) struct Body<T>(pub T);
 
 #[derive(FromRequestParts)]
 #[from_request(via(axum::extract::Path), rejection(Refusal))]
-pub(super) struct Path<T>(pub T);
+pub(crate) struct Path<T>(pub T);
 
 #[derive(FromRequestParts)]
 #[from_request(via(axum::extract::Query), rejection(Refusal))]

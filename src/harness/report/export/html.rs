@@ -5,6 +5,7 @@ use minijinja::{Environment, Value, context};
 use super::svg;
 use crate::harness::report::document::{Cell, Chapter, Chart, Document, Section, Summary, Table};
 use crate::harness::text::{Language, Text, text};
+use crate::service::console::{BASE_STYLE, CHART_STYLE};
 
 /// Converts the parts of a document into template values in one language.
 #[derive(Clone, Copy)]
@@ -22,7 +23,7 @@ pub(in crate::harness::report) fn render(document: &Document, language: Language
         title => page.text(&document.title),
         summary => page.summary(&document.summary),
         chapters,
-        styles => [include_str!("html/page.css"), svg::STYLE].concat(),
+        styles => [CHART_STYLE, BASE_STYLE, include_str!("html/page.css")].concat(),
         script => include_str!("html/page.js"),
     };
 

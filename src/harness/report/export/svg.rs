@@ -10,10 +10,9 @@ use minijinja::HtmlEscape;
 
 use crate::harness::report::document::{Chart, Plot};
 use crate::harness::text::{Language, Text};
+use crate::service::console::CHART_STYLE;
 
-pub(super) const STYLE: &str = include_str!("svg/chart.css");
-
-/// A drawing in progress. The `class` of each element refers to [`STYLE`].
+/// A drawing in progress. The `class` of each element refers to [`CHART_STYLE`].
 struct Canvas {
     width: f64,
     height: f64,
@@ -21,14 +20,14 @@ struct Canvas {
     elements: String,
 }
 
-/// Renders a chart for a page that already includes [`STYLE`].
-pub(super) fn inline(chart: &Chart, language: Language) -> String {
+/// Renders a chart for a page that already includes [`CHART_STYLE`].
+pub(in crate::harness::report) fn inline(chart: &Chart, language: Language) -> String {
     render(chart, "", language)
 }
 
 /// Renders a chart as a self-contained file.
 pub(in crate::harness::report) fn file(chart: &Chart, language: Language) -> String {
-    render(chart, &format!("<style>{STYLE}</style>\n"), language)
+    render(chart, &format!("<style>{CHART_STYLE}</style>\n"), language)
 }
 
 fn render(chart: &Chart, style: &str, language: Language) -> String {

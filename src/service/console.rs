@@ -1,0 +1,112 @@
+//! Serves the web console at `/` and the interactive API documentation at `/docs`.
+//!
+//! Both are static files, embedded in the binary, whose scripts call the public REST API. The files
+//! contain no data, so they need no token.
+
+pub(crate) mod text;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::http::header;
+use axum::routing::{MethodRouter, get};
+
+pub(crate) use self::text::Messages;
+
+/// The colour themes and the classes of charts. Reports use them too.
+pub(crate) const CHART_STYLE: &str = include_str!("console/assets/chart.css");
+/// The typography and tables. Reports use them too.
+pub(crate) const BASE_STYLE: &str = include_str!("console/assets/base.css");
+
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
+    img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
+    frame-ancestors 'none'";
+
+/// A file that is served as `/console/NAME`.
+pub(crate) struct Asset {
+    pub name: &'static str,
+    pub content: &'static str,
+}
+
+/// Embeds the named files of a directory, which is relative to the calling source file.
+macro_rules! assets {
+    ($directory:literal, [$($name:literal),* $(,)?]) => {
+        &[$($crate::service::console::Asset {
+            name: $name,
+            content: include_str!(concat!($directory, "/", $name)),
+        }),*]
+    };
+}
+pub(crate) use assets;
+
+const ASSETS: &[Asset] = assets!(
+    "console/assets",
+    [
+        "activities.js",
+        "activity.js",
+        "activity-actions.js",
+        "api.js",
+        "base.css",
+        "chart.css",
+        "console.css",
+        "create.js",
+        "dead-letters.js",
+        "dialog.js",
+        "docs.js",
+        "dom.js",
+        "form.js",
+        "icon.svg",
+        "main.js",
+        "orders.js",
+        "pages.js",
+        "rate-chart.js",
+        "refunds.js",
+        "schema.js",
+        "settings.js",
+        "shell.js",
+        "stock.js",
+        "text.js",
+        "widgets.js",
+    ]
+);
+
+/// Additions to the console, such as the demo's pages.
+#[derive(Default)]
+pub(crate) struct Extension {
+    /// Each of these replaces the built-in file with the same name, if there is one.
+    pub assets: &'static [Asset],
+    pub messages: Messages,
+}
+
+/// Builds the routes of the pages and their files.
+pub(crate) fn router(extension: &Extension) -> Router {
+    let page = file("index.html", include_str!("console/assets/index.html"));
+    let mut router = Router::new().route("/", page.clone()).route("/docs", page);
+
+    let is_kept = |asset: &&Asset| extension.assets.iter().all(|new| new.name != asset.name);
+    for Asset { name, content } in ASSETS.iter().filter(is_kept).chain(extension.assets) {
+        router = router.route(&format!("/console/{name}"), file(name, *content));
+    }
+    for (name, content) in text::files(&extension.messages) {
+        router = router.route(&format!("/console/{name}"), file(name, content));
+    }
+    router
+}
+
+fn file(name: &str, content: impl Into<Bytes>) -> MethodRouter {
+    let media_type = match name.rsplit('.').next() {
+        Some("css") => "text/css; charset=utf-8",
+        Some("html") => "text/html; charset=utf-8",
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("json") => "application/json",
+        Some("svg") => "image/svg+xml",
+        _ => "application/octet-stream",
+    };
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // A browser must not combine cached scripts with those of a newer release.
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
+    get((headers, content.into()))
+}

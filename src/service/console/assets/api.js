@@ -1,0 +1,128 @@
+// The client of the REST API. Paths are relative, so a proxy may serve everything under a prefix.
+
+import { t, translated } from "./text.js";
+
+const TOKEN_KEY = "flashlock.token";
+/** This exceeds the service's own deadlines, so that its response arrives first. */
+const TIMEOUT_MS = 15_000;
+
+/** A failed request. */
+export class Problem extends Error {
+  /**
+   * @param {string} type The problem type without `/problems/`, or `disconnected`.
+   * @param {string} title
+   * @param {string} detail
+   */
+  constructor(type, title, detail) {
+    super(detail);
+    this.type = type;
+    this.title = translated(`api-problem-${type}`, title);
+  }
+}
+
+/**
+ * @param {unknown} error
+ * @param {string[]} types
+ */
+export function isProblem(error, ...types) {
+  return error instanceof Problem && types.includes(error.type);
+}
+
+/** Returns the token of this browser tab, or an empty string. */
+export function storedToken() {
+  return sessionStorage.getItem(TOKEN_KEY) ?? "";
+}
+
+/** @param {string} token */
+export function storeToken(token) {
+  sessionStorage.setItem(TOKEN_KEY, token);
+}
+
+/**
+ * Sends a request and reads the response, whatever its status.
+ *
+ * @param {string} path
+ * @param {{ method: string, headers?: Record<string, string>, body?: string }} options
+ */
+export async function exchange(path, options, token = storedToken()) {
+  const headers = new Headers(options.headers);
+  if (token) {
+    headers.set("Authorization", `Bearer ${token}`);
+  }
+  if (options.body) {
+    headers.set("Content-Type", "application/json");
+  }
+
+  try {
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
+    const response = await fetch(path, { ...options, headers, signal });
+    return { response, text: await response.text() };
+  } catch {
+    throw disconnected(options.method);
+  }
+}
+
+/**
+ * Returns the JSON body of a successful response, and otherwise throws a `Problem`.
+ *
+ * @template Result
+ * @param {string} method
+ * @param {string} path
+ * @param {{ body?: object, headers?: Record<string, string> }} options
+ * @returns {Promise<Result>}
+ */
+export async function request(method, path, { body, headers } = {}) {
+  const { response, text } = await exchange(path, { method, headers, body: JSON.stringify(body) });
+  if (response.ok) {
+    return JSON.parse(text || "null");
+  }
+  // Any other error page comes from a proxy that cannot reach the service.
+  if (!response.headers.get("Content-Type")?.startsWith("application/problem+json")) {
+    throw disconnected(method);
+  }
+  const { type, title, detail } = JSON.parse(text);
+  throw new Problem(type.replace("/problems/", ""), title, detail);
+}
+
+/** @param {string} method */
+function disconnected(method) {
+  const detail = method === "GET" ? t("disconnected-read") : t("disconnected-write");
+  return new Problem("disconnected", t("disconnected-title"), detail);
+}
+
+/**
+ * Appends the parameters that have a value to a path.
+ *
+ * @param {string} path
+ * @param {Record<string, string | null | undefined>} parameters
+ */
+export function withQuery(path, parameters) {
+  const given = Object.entries(parameters).flatMap(([name, value]) =>
+    value ? [[name, value]] : [],
+  );
+  return given.length > 0 ? `${path}?${new URLSearchParams(given)}` : path;
+}
+
+/**
+ * Calls `step` until `signal` aborts. Calls never overlap, and a hidden tab makes none.
+ *
+ * @param {() => Promise<void>} step
+ * @param {number} intervalMs
+ * @param {AbortSignal} signal
+ */
+export async function poll(step, intervalMs, signal) {
+  while (!signal.aborted) {
+    if (!document.hidden) {
+      await step();
+    }
+    await new Promise((resolve) => setTimeout(resolve, intervalMs));
+  }
+}
+
+/** Returns a version 7 UUID, which sorts by time like the ids that the service generates. */
+export function newId() {
+  const time = Date.now().toString(16).padStart(12, "0");
+  const bytes = crypto.getRandomValues(new Uint8Array(9));
+  const random = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return (time + random).replace(/(.{8})(.{4})(.{3})(.{3})/, "$1-$2-7$3-8$4-");
+}

@@ -1,0 +1,180 @@
+// The form that creates an activity. The API supplies the valid options, defaults and bounds.
+
+import { isProblem, newId, request } from "./api.js";
+import { fill, h } from "./dom.js";
+import { choice, field, form, numberInput, submitButton, textInput } from "./form.js";
+import { readSettings, Settings } from "./settings.js";
+import { t, translated } from "./text.js";
+import { button, card, deferred, definitions, pageHeader } from "./widgets.js";
+
+/** @type {Page} */
+export const createPage = {
+  name: "create",
+  parent: "activities",
+  render: () => ({
+    content: [pageHeader(t("create-title"), t("create-hint")), deferred(createForm)],
+  }),
+};
+
+async function createForm() {
+  /** @type {[Strategy[], OpenApi]} */
+  const [strategies, api] = await Promise.all([
+    request("GET", "v1/strategies"),
+    request("GET", "openapi.json"),
+  ]);
+  const settings = new Settings(api);
+  const sections = [
+    card(t("stock"), skuEditor(settings)),
+    card(t("strategy"), strategyPicker(strategies, settings)),
+    card(
+      t("create-schedule"),
+      h(
+        "div",
+        { class: "fields" },
+        settings.time("opens_at"),
+        settings.time("closes_at"),
+        settings.number("pay_window_s"),
+        settings.number("units_per_user_max"),
+      ),
+    ),
+    advancedSettings(strategies, settings),
+  ];
+  const buttons = [
+    submitButton(t("create-submit")),
+    h("a", { class: "button", href: "#/activities" }, t("back")),
+  ];
+
+  // With a fixed id, retrying after a lost response cannot create a second activity.
+  const id = newId();
+  const element = form(sections, buttons, async (data) => {
+    const stocks = data.getAll("stock");
+    const skus = data
+      .getAll("sku")
+      .map((sku, index) => ({ sku: String(sku).trim(), stock: Number(stocks[index]) }));
+    const body = { id, strategy: data.get("strategy"), skus, ...readSettings(element) };
+    await request("POST", "v1/activities", { body }).catch((error) => {
+      if (!isProblem(error, "activity-exists")) {
+        throw error;
+      }
+    });
+    location.hash = `#/activity/${id}`;
+  });
+  return element;
+}
+
+/** @param {Settings} settings */
+function skuEditor(settings) {
+  const lines = h("div");
+  const add = button(t("sku-add"), () => addLine().focus());
+
+  function addLine() {
+    const sku = textInput({ name: "sku" });
+    const stock = numberInput({ name: "stock", value: 100, ...settings.bounds("skus[].stock") });
+    const remove = button(t("sku-remove"), () => {
+      line.remove();
+      add.focus();
+    });
+    const line = h(
+      "div",
+      { class: "sku-line" },
+      field(t("sku"), sku),
+      field(t("units"), stock),
+      remove,
+    );
+    lines.append(line);
+    return sku;
+  }
+
+  addLine();
+  return [lines, add];
+}
+
+/**
+ * @param {Strategy[]} strategies
+ * @param {Settings} settings
+ */
+function strategyPicker(strategies, settings) {
+  const available = strategies.filter((strategy) => strategy.available);
+  const unavailable = strategies.filter((strategy) => !strategy.available);
+  const details = h("div", {}, strategyDetails(available[0], settings));
+
+  const choices = available.map((strategy, index) => {
+    const { name, method } = strategy;
+    const onchange = () => fill(details, strategyDetails(strategy, settings));
+    const input = { type: "radio", name: "strategy", value: name, checked: index === 0, onchange };
+    return choice(input, h("strong", {}, name), translated(`api-method-${name}`, method));
+  });
+  return [
+    h("fieldset", { class: "choices", "aria-label": t("strategy") }, choices),
+    details,
+    unavailable.length > 0 &&
+      h(
+        "details",
+        { class: "muted" },
+        h("summary", {}, t("strategies-unavailable", { count: unavailable.length })),
+        h(
+          "ul",
+          { lang: "en" },
+          unavailable.map(({ missing }) => h("li", {}, missing)),
+        ),
+      ),
+  ];
+}
+
+/**
+ * Explains a strategy, and offers the settings that it supports.
+ *
+ * @param {Strategy} strategy
+ * @param {Settings} settings
+ */
+function strategyDetails({ name, choose_it_for, on_failure, options }, settings) {
+  const supported = new Set(options);
+  const guards = supported.has("no-guard") ? ["fence", "lease", "none"] : ["fence", "lease"];
+  const profile = definitions("facts", {
+    [t("strategy-use-case")]: translated(`use-case-${name}`, choose_it_for),
+    [t("strategy-on-failure")]: translated(`api-failure-${name}`, on_failure),
+  });
+  return [
+    h("div", { class: "notice accent" }, h("strong", {}, name), profile),
+    h(
+      "div",
+      { class: "fields" },
+      supported.has("async-booking") && settings.select("booking", ["sync", "async"]),
+      supported.has("deduct-on-payment") && settings.select("deduct", ["on-order", "on-payment"]),
+      supported.has("buckets") && settings.number("buckets"),
+      supported.has("sku-locks") && settings.select("lock.scope", ["activity", "sku"]),
+      supported.has("lock-settings") && [
+        settings.select("guard", guards),
+        settings.number("lock.ttl_ms"),
+        settings.number("lock.wait_ms"),
+        settings.flag("lock.watchdog"),
+      ],
+      supported.has("gate") && settings.flag("gate", "redis-lua"),
+    ),
+  ];
+}
+
+/**
+ * @param {Strategy[]} strategies
+ * @param {Settings} settings
+ */
+function advancedSettings(strategies, settings) {
+  const canShare = strategies.some(({ options }) => options.includes("shared-rate-limits"));
+  const section = h(
+    "details",
+    { class: "card" },
+    h("summary", {}, t("create-advanced")),
+    h(
+      "div",
+      { class: "fields" },
+      settings.tokenBucket("rate_limits.per_user"),
+      settings.tokenBucket("rate_limits.per_sku"),
+      settings.number("batch_max"),
+      settings.flag("limits"),
+      canShare && settings.flag("rate_limits.shared"),
+    ),
+  );
+  // The browser can point out an invalid value only if it is visible.
+  section.addEventListener("invalid", () => (section.open = true), { capture: true });
+  return section;
+}

@@ -1,0 +1,68 @@
+// Runs an operator's actions, with or without confirmation, and reports their results.
+
+import { fill, h } from "./dom.js";
+import { form, submitButton } from "./form.js";
+import { t } from "./text.js";
+import { button, errorNotice, notice } from "./widgets.js";
+
+const TOAST_MS = 6000;
+
+/** The live region that announces results. */
+export const toasts = h("div", { class: "toasts", role: "status" });
+
+/** @param {HTMLElement} message */
+function toast(message) {
+  fill(toasts, message);
+  setTimeout(() => message.remove(), TOAST_MS);
+}
+
+/**
+ * Runs an action that needs no confirmation.
+ *
+ * @param {() => Promise<unknown>} run
+ * @param {string} success
+ * @param {() => void} onDone
+ */
+export async function perform(run, success, onDone) {
+  try {
+    await run();
+    toast(notice("accent", success));
+  } catch (error) {
+    toast(errorNotice(error));
+  }
+  onDone();
+}
+
+/**
+ * Opens a modal dialog that confirms an action. After an error, it stays open for a retry.
+ *
+ * @param {object} action
+ * @param {string} action.title Also the label of the button that confirms.
+ * @param {string} action.explanation
+ * @param {Content} [action.fields]
+ * @param {"primary" | "danger"} [action.kind]
+ * @param {(data: FormData) => Promise<string>} action.run Returns the message to show.
+ * @param {() => void} action.onDone
+ */
+export function confirmAction({ title, explanation, fields, kind, run, onDone }) {
+  const dialog = h("dialog", { "aria-label": title, onclose: () => dialog.remove() });
+  const buttons = [button(t("back"), () => dialog.close()), submitButton(title, kind)];
+
+  /** @param {FormData} data */
+  async function submit(data) {
+    const success = await run(data).catch((error) => {
+      if (!dialog.open) {
+        toast(errorNotice(error));
+      }
+      throw error;
+    });
+    dialog.close();
+    toast(notice("accent", success));
+    onDone();
+  }
+
+  fill(dialog, h("h2", {}, title), h("p", {}, explanation), form(fields, buttons, submit));
+  fill(toasts);
+  document.body.append(dialog);
+  dialog.showModal();
+}

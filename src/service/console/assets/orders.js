@@ -1,0 +1,170 @@
+// Finds and lists orders, and pays, cancels or refunds them.
+
+import { request, withQuery } from "./api.js";
+import { confirmAction } from "./dialog.js";
+import { fill, h } from "./dom.js";
+import { choice, field, form, submitButton, textInput } from "./form.js";
+import { formatTime, t, translated } from "./text.js";
+import {
+  badge,
+  button,
+  card,
+  deferred,
+  emptyState,
+  idLink,
+  pagedTable,
+  pageHeader,
+  table,
+} from "./widgets.js";
+
+/** @type {Record<Order["status"], Tone>} */
+const STATUS_TONES = {
+  ACCEPTED: "accent",
+  PENDING_PAYMENT: "warning",
+  PAID: "good",
+  CLOSED: "neutral",
+  REJECTED: "bad",
+};
+
+/** @type {Page} */
+export const ordersPage = {
+  name: "orders",
+  render({ id, query }) {
+    const user = textInput({ type: "search", value: query.get("user") ?? "" });
+    const results = card("", id ? singleOrder(id) : ordersOfUser(user.value));
+    const search = form(field(t("user-id"), user), submitButton(t("search")), () => {
+      history.pushState(null, "", withQuery("#/orders", { user: user.value }));
+      fill(results, ordersOfUser(user.value));
+    });
+    search.className = "search";
+    return { content: [pageHeader(t("page-orders"), t("orders-hint")), search, results] };
+  },
+};
+
+/** @param {string} user */
+function ordersOfUser(user) {
+  return user
+    ? orderTable("v1/orders", { user_id: user })
+    : emptyState(t("search-empty"), t("search-empty-hint"));
+}
+
+/** @param {string} id */
+function singleOrder(id) {
+  return deferred(async (reload) => {
+    /** @type {Order} */
+    const order = await request("GET", `v1/orders/${encodeURIComponent(id)}`);
+    return [h("p", { class: "muted" }, h("code", {}, order.id)), table([order], columns(reload))];
+  });
+}
+
+/**
+ * @param {string} path
+ * @param {Record<string, string>} [query]
+ */
+export function orderTable(path, query) {
+  const empty = emptyState(t("orders-empty"), t("orders-empty-hint"));
+  return pagedTable({ path, query, columns, empty });
+}
+
+/**
+ * @param {() => void} reload
+ * @returns {Column<Order>[]}
+ */
+function columns(reload) {
+  return [
+    { heading: t("order"), cell: ({ id }) => idLink("orders", id) },
+    { heading: t("activity"), cell: ({ activity_id }) => idLink("activity", activity_id) },
+    { heading: t("user"), cell: ({ user_id }) => user_id },
+    {
+      heading: t("items"),
+      cell: ({ lines }) => lines.map(({ sku, quantity }) => h("div", {}, `${sku} × ${quantity}`)),
+    },
+    { heading: t("status"), cell: statusBadge },
+    { heading: t("created-at"), cell: ({ created_at }) => formatTime(created_at) },
+    { heading: t("actions"), class: "actions", cell: (order) => actions(order, reload) },
+  ];
+}
+
+/** @param {Order} order */
+function statusBadge({ status, reason }) {
+  return [
+    badge(STATUS_TONES[status], t(`status-${status}`)),
+    reason && h("small", {}, reasonLabel(reason)),
+  ];
+}
+
+/** @param {string} reason Why an order was closed or rejected, or why the stock changed. */
+export function reasonLabel(reason) {
+  return translated(`reason-${reason}`, translated(`api-problem-${reason}`, reason));
+}
+
+/**
+ * @param {Order} order
+ * @param {() => void} onDone
+ */
+function actions(order, onDone) {
+  if (order.status === "PENDING_PAYMENT") {
+    return [
+      button(t("pay"), () => pay(order, onDone)),
+      button(t("cancel"), () => cancel(order, onDone)),
+    ];
+  }
+  return order.status === "PAID" && button(t("refund"), () => refund(order, onDone));
+}
+
+/**
+ * @param {Order} order
+ * @param {() => void} onDone
+ */
+function pay(order, onDone) {
+  const provider = textInput();
+  const transaction = textInput();
+  confirmAction({
+    title: t("pay"),
+    explanation: t("pay-hint", { user: order.user_id }),
+    fields: [field(t("provider"), provider), field(t("transaction"), transaction)],
+    async run() {
+      const body = { provider: provider.value, provider_txn: transaction.value };
+      /** @type {{ outcome: string }} */
+      const { outcome } = await request("POST", `v1/orders/${order.id}/payments`, { body });
+      return t(`payment-${outcome}`);
+    },
+    onDone,
+  });
+}
+
+/**
+ * @param {Order} order
+ * @param {() => void} onDone
+ */
+function cancel(order, onDone) {
+  confirmAction({
+    title: t("cancel"),
+    explanation: t("cancel-hint", { user: order.user_id }),
+    kind: "danger",
+    async run() {
+      await request("POST", `v1/orders/${order.id}/cancel`, { body: {} });
+      return t("cancel-done");
+    },
+    onDone,
+  });
+}
+
+/**
+ * @param {Order} order
+ * @param {() => void} onDone
+ */
+function refund(order, onDone) {
+  confirmAction({
+    title: t("refund"),
+    explanation: t("refund-hint", { user: order.user_id }),
+    fields: choice({ name: "restock", checked: true }, t("restock"), t("restock-hint")),
+    kind: "danger",
+    async run(data) {
+      const body = { restock: data.has("restock") };
+      await request("POST", `v1/orders/${order.id}/refund`, { body });
+      return t("refund-done");
+    },
+    onDone,
+  });
+}

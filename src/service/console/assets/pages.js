@@ -1,0 +1,17 @@
+// The pages of the console, in the order of the navigation.
+
+import { activitiesPage } from "./activities.js";
+import { activityPage } from "./activity.js";
+import { createPage } from "./create.js";
+import { deadLettersPage } from "./dead-letters.js";
+import { ordersPage } from "./orders.js";
+import { refundsPage } from "./refunds.js";
+
+export const PAGES = [
+  activitiesPage,
+  activityPage,
+  createPage,
+  ordersPage,
+  refundsPage,
+  deadLettersPage,
+];
