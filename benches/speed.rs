@@ -9,6 +9,8 @@ mod backlog;
 mod baseline;
 #[path = "speed/book.rs"]
 mod book;
+#[path = "speed/console.rs"]
+mod console;
 #[path = "speed/designs.rs"]
 mod designs;
 #[path = "speed/flow.rs"]
@@ -51,6 +53,7 @@ enum Benchmark {
     Grow,
     Locks,
     Backlog,
+    Console,
 }
 
 #[derive(Parser)]
@@ -62,7 +65,7 @@ struct Options {
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_values_t = flow::Work::value_variants().to_vec())]
     rows: Vec<flow::Work>,
-    /// Number of rounds per measurement [default: 3 for flow, otherwise 5]
+    /// Number of rounds per measurement [default: 3 for flow, 33 for console, otherwise 5]
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Number of orders in the large database of `grow`
@@ -107,6 +110,7 @@ async fn main() -> Outcome<()> {
             Benchmark::Book => book::book(&testbed().await?).await?,
             Benchmark::Grow => grow::grow(&testbed().await?).await?,
             Benchmark::Locks => locks::locks(&testbed().await?).await?,
+            Benchmark::Console => console::console(rounds(33)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });
     }
