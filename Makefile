@@ -11,18 +11,21 @@ FAULTS_RUN ?= run/results/faults
 INCIDENTS_RUN ?= run/results/incidents
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
-.PHONY: servers test-topologies release results results-compare results-faults results-publish test-page
+.PHONY: servers test-topologies release results results-compare results-faults results-publish
+.PHONY: demo browser test-browser
 
 help:
+	@echo 'make demo      Race strategies and break locks in a browser, on the installed servers'
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make results   Regenerate docs/results (its parts: results-compare, results-faults, results-publish)'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, designs, refuse, book, grow, locks or backlog)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, designs, refuse, book, grow, locks, backlog or console)'
 	@echo 'make peers     Fetch the Python, Node and Java lock libraries for "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
-	@echo 'make test-page Test the HTML report in Chromium (ARGS=DIR tests the report of that run)'
+	@echo 'make test-browser'
+	@echo '               Test the console, the demo and the HTML report in Chromium'
 	@echo 'make test-topologies'
 	@echo '               Test MySQL, Galera, RabbitMQ and other production set-ups'
 	@echo 'make semver    Check the public Rust API against the last release'
@@ -70,9 +73,17 @@ results-incidents: servers release
 	./target/release/flashlock incident --out $(INCIDENTS_RUN) || [ $$? = 5 ]
 	bash docs/results/incidents.sh target/release/flashlock $(INCIDENTS_RUN)
 
-test-page: release
-	npm install --silent --no-save --prefix target/page playwright-core@1
-	NODE_PATH=target/page/node_modules node tests/compare/page.cjs target/release/flashlock $(ARGS)
+demo: release
+	./target/release/flashlock demo $(ARGS)
+
+browser:
+	@bash compose/deps.sh --browser
+	npm install --silent --no-save --prefer-offline --prefix target/browser playwright-core@1.64.1 axe-core@4.14.1
+
+BROWSER_TESTS := node --test-reporter=spec tests/browser/all.mjs
+test-browser: deps browser
+	$(CARGO) build --locked
+	$(BROWSER_TESTS)
 
 bench: deps
 	$(CARGO) bench --locked --bench speed -- $(ARGS)
@@ -88,8 +99,8 @@ lab: deps release
 	./target/release/flashlock lab $(ARGS)
 
 # Compiling with Clippy lints and builds in one pass.
-check test soak: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
-check test soak: export CLIPPY_ARGS := -Dwarnings
+check test test-browser soak: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
+check test test-browser soak: export CLIPPY_ARGS := -Dwarnings
 
 check:
 	$(CARGO) fmt --check
@@ -102,10 +113,11 @@ test soak: export RUST_TEST_THREADS ?= 4
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
 test: deps lint-python lint-js
-	@# npm downloads while the compiler runs.
+	@# The linters and the browser are installed while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
-		$(MAKE) check && wait
+		$(MAKE) browser & browser=$$!; $(MAKE) check && wait $$browser && wait
 	$(CARGO) test --lib --test all --locked $(ARGS)
+	$(BROWSER_TESTS)
 
 test-topologies: deps
 	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
@@ -119,9 +131,9 @@ lint-python:
 
 ESLINT := target/eslint/node_modules/.bin/eslint
 lint-js:
-	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 typescript@5 || true
-	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
-	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --allowJs --checkJs --noEmit --strict --target es2022 $$(find src -name '*.js')
+	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 globals@14 typescript@5 || true
+	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src tests/browser; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
+	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --project .ci
 
 semver:
 	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

@@ -5,6 +5,7 @@
 #   compose/deps.sh           install missing packages with apt, using sudo unless run as root
 #   compose/deps.sh --check   only list missing packages
 #   compose/deps.sh --servers leave out the tools, which a comparison does not need
+#   compose/deps.sh --browser install only what the browser tests need
 #
 # EXTRA_PACKAGES names further packages to install.
 #
@@ -14,12 +15,14 @@ set -eu
 
 check_only=no
 servers_only=no
+browser_only=no
 case "${1-}" in
 '') ;;
 --check) check_only=yes ;;
 --servers) servers_only=yes ;;
+--browser) browser_only=yes ;;
 *)
-    echo "usage: $0 [--check | --servers]" >&2
+    echo "usage: $0 [--check | --servers | --browser]" >&2
     exit 2
     ;;
 esac
@@ -42,8 +45,17 @@ has_zookeeper() { [ -e /usr/share/java/zookeeper.jar ] && [ -e /usr/share/java/s
 
 has_mariadb() { has mariadbd && has mariadb-install-db; }
 
+# These names must match those in tests/browser/browser.mjs.
+has_chromium() { has "${CHROMIUM:-chromium}" || has chromium-browser || has google-chrome; }
+
 # Prints the names of the missing Debian packages.
 missing() {
+    if [ "$browser_only" = yes ]; then
+        has_chromium || echo chromium fonts-wqy-microhei
+        has npm || echo nodejs npm
+        has sqlite3 || echo sqlite3
+        return 0
+    fi
     has redis-server || echo redis-server
     has java || echo default-jre-headless
     has_zookeeper || echo zookeeper libslf4j-java

@@ -1,0 +1,122 @@
+// Opens pages in Chromium, and checks them for errors, overflow and accessibility.
+
+import assert from "node:assert/strict";
+import { createRequire } from "node:module";
+import path from "node:path";
+
+import { findProgram, TIMEOUT_MS } from "./process.mjs";
+
+// The packages are installed under target/, outside Node's module search path.
+const require = createRequire(path.resolve("target/browser/package.json"));
+const { chromium } = require("playwright-core");
+const axe = require("axe-core");
+
+export const HEIGHT = 900;
+/** Each audit covers both widths and both themes, and ends on the desktop. */
+const SCREENS = [
+  { width: 390, colorScheme: "dark" },
+  { width: 1280, colorScheme: "light" },
+];
+
+const executablePath =
+  process.env.CHROMIUM ?? findProgram("chromium", "chromium-browser", "google-chrome");
+export const browser = await chromium.launch({
+  executablePath,
+  args: ["--disable-gpu", "--disable-quic"],
+});
+
+/**
+ * Opens `url` in a new session and runs `steps`. Fails if the page requests another origin, or logs
+ * an error that does not match `expectedErrors`. Violations of the CSP are such errors.
+ */
+export async function visit(url, { locale = "en", expectedErrors }, steps) {
+  const viewport = { width: 1280, height: HEIGHT };
+  const page = await browser.newPage({ viewport, locale, reducedMotion: "reduce" });
+  const errors = [];
+  page.setDefaultTimeout(TIMEOUT_MS);
+  page.on("pageerror", (error) => errors.push(error.stack));
+  page.on("console", (message) => {
+    if (message.type() === "error" && !expectedErrors?.test(message.text())) {
+      errors.push(`${message.text()} (${message.location().url})`);
+    }
+  });
+  page.on("request", (request) => {
+    if (new URL(request.url()).origin !== new URL(url).origin) {
+      errors.push(`requested ${request.url()}`);
+    }
+  });
+
+  try {
+    await page.goto(url);
+    await steps(page);
+    assert.deepEqual(errors, []);
+  } catch (error) {
+    console.error(errors, await page.locator("body").innerText());
+    throw error;
+  } finally {
+    await page.close();
+  }
+}
+
+/** Checks that the page fits each screen, and that axe has no serious or critical finding. */
+export async function audit(page, name) {
+  await page.waitForFunction(() => !document.querySelector(".loading"));
+  if (await page.evaluate(() => !window.axe)) {
+    await page.evaluate(axe.source);
+  }
+  for (const { width, colorScheme } of SCREENS) {
+    await page.setViewportSize({ width, height: HEIGHT });
+    await page.emulateMedia({ colorScheme });
+    if (process.env.SCREENSHOTS) {
+      const file = path.join(process.env.SCREENSHOTS, `${name}-${width}.png`);
+      await page.screenshot({ path: file, fullPage: true, caret: "initial" });
+    }
+
+    await assertFits(page);
+    const { violations } = await page.evaluate(() =>
+      window.axe.run({ resultTypes: ["violations"], preload: false }),
+    );
+    const findings = violations
+      .filter(({ impact }) => ["serious", "critical"].includes(impact))
+      .map(
+        ({ id, nodes: [node] }) =>
+          `${name} at ${width} px, ${id}: ${node.html} ${node.failureSummary}`,
+      );
+    assert.deepEqual(findings, []);
+  }
+}
+
+export async function assertFits(page) {
+  const { width } = page.viewportSize();
+  const needed = await page.evaluate(() => document.documentElement.scrollWidth);
+  assert(needed <= width, `${page.url()} is ${needed} px wide in a ${width} px window`);
+}
+
+/** Waits until `text` is visible. */
+export function see(scope, text) {
+  return scope.getByText(text).filter({ visible: true }).first().waitFor();
+}
+
+export function press(scope, name) {
+  return scope.getByRole("button", { name, exact: true }).first().click();
+}
+
+export function follow(scope, name) {
+  return scope.getByRole("link", { name, exact: true }).first().click();
+}
+
+/** Fills in the controls with these labels. */
+export async function enter(scope, values) {
+  for (const [label, value] of Object.entries(values)) {
+    await scope.getByLabel(label, { exact: true }).last().fill(value);
+  }
+}
+
+/** Opens the dialog of an action, fills it in and confirms it. */
+export async function confirm(page, action, values = {}) {
+  const dialog = page.getByRole("dialog");
+  await press(page, action);
+  await enter(dialog, values);
+  await press(dialog, action);
+  await dialog.waitFor({ state: "detached" });
+}
