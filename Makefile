@@ -9,6 +9,7 @@ RELEASED ?= 222d87d
 COMPARE_RUN ?= run/results/compare
 FAULTS_RUN ?= run/results/faults
 INCIDENTS_RUN ?= run/results/incidents
+LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
 .PHONY: servers test-topologies release results results-compare results-faults results-publish
@@ -21,8 +22,10 @@ help:
 	@echo 'make results   Regenerate docs/results (its parts: results-compare, results-faults, results-publish)'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
+	@echo 'make results-libraries'
+	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
 	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, designs, refuse, book, grow, locks, backlog or console)'
-	@echo 'make peers     Fetch the Python, Node and Java lock libraries for "make bench ARGS=locks"'
+	@echo 'make peers     Fetch the Python, Node and Java lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
 	@echo 'make test-browser'
 	@echo '               Test the console, the demo and the HTML report in Chromium'
@@ -53,6 +56,7 @@ results:
 	$(MAKE) results-faults
 	$(MAKE) results-publish
 	$(MAKE) results-incidents
+	$(MAKE) results-libraries
 
 # A run replaces the previous one only in the default directory.
 results-compare: servers release
@@ -62,6 +66,11 @@ results-compare: servers release
 results-faults: servers release
 	$(RM) -r $(filter run/results/faults,$(FAULTS_RUN))
 	./target/release/flashlock faults --profile full --out $(FAULTS_RUN) $(ARGS)
+
+# ARGS names the libraries to run again. The table includes the stored runs of the others.
+.PHONY: results-libraries
+results-libraries: servers release peers
+	bash docs/results/libraries/publish.sh target/release/flashlock $(LIBRARIES_RUN) $(ARGS)
 
 results-publish: release
 	bash docs/results/publish.sh target/release/flashlock $(COMPARE_RUN) $(FAULTS_RUN)
@@ -90,10 +99,11 @@ bench: deps
 
 peers:
 	python3 -m venv target/peers
-	target/peers/bin/pip install --quiet redis==8.2.1 pottery==3.0.1 kazoo==2.11.0
-	npm install --silent --no-save --prefix target/peers redlock@5.0.0-beta.2 ioredis@5
+	target/peers/bin/pip install --quiet --requirement examples/adapters/requirements.txt
+	npm install --silent --no-package-lock --prefix examples/adapters
 	[ -e /usr/share/java/curator-recipes.jar ] || \
-		apt-get install --yes --quiet --no-install-recommends libcurator-recipes-java default-jdk-headless
+		apt-get install --yes --quiet --no-install-recommends libcurator-recipes-java libjackson2-databind-java default-jdk-headless
+	javac @examples/adapters/curator.args -d target/peers/classes examples/adapters/CuratorAdapter.java benches/speed/Curator.java
 
 lab: deps release
 	./target/release/flashlock lab $(ARGS)
@@ -112,7 +122,7 @@ check:
 test soak: export RUST_TEST_THREADS ?= 4
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
-test: deps lint-python lint-js
+test: deps lint-python lint-js lint-adapters
 	@# The linters and the browser are installed while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) browser & browser=$$!; $(MAKE) check && wait $$browser && wait
@@ -127,13 +137,22 @@ soak: deps
 
 lint-python:
 	@[ -x target/ruff/bin/ruff ] || timeout 60 python3 -m pip install --quiet --target target/ruff 'ruff==0.17.*' || true
-	@if [ -x target/ruff/bin/ruff ]; then target/ruff/bin/ruff check --no-cache tests; else echo 'SKIPPED: ruff is unavailable'; fi
+	@if [ -x target/ruff/bin/ruff ]; then target/ruff/bin/ruff check --no-cache examples/adapters tests; else echo 'SKIPPED: ruff is unavailable'; fi
 
 ESLINT := target/eslint/node_modules/.bin/eslint
 lint-js:
 	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 globals@14 typescript@5 || true
 	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src tests/browser; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
 	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --project .ci
+
+.PHONY: lint-adapters
+lint-adapters: lint-js
+	@[ -d target/mypy/mypy ] || timeout 60 python3 -m pip install --quiet --target target/mypy 'mypy==2.5.*' || true
+	@if [ -d target/mypy/mypy ]; then PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports \
+		--no-site-packages --cache-dir target/mypy/cache examples/adapters/*.py tests/verify/*.py; else echo 'SKIPPED: mypy is unavailable'; fi
+	@if [ -x $(ESLINT) ] && timeout 60 npm install --silent --no-package-lock --fetch-retries=0 --prefix examples/adapters; then \
+		$(ESLINT) --config .ci/eslint.config.cjs examples/adapters && $(dir $(ESLINT))tsc --project examples/adapters; \
+		else echo 'SKIPPED: the Node adapter cannot be checked'; fi
 
 semver:
 	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

@@ -11,3 +11,4 @@ pub mod report;
 mod run;
 pub mod server;
 mod text;
+pub(crate) mod verify;

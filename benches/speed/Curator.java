@@ -9,9 +9,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import org.apache.curator.framework.CuratorFramework;
-import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
-import org.apache.curator.retry.ExponentialBackoffRetry;
 
 public final class Curator {
     private static final long ROUND_NS = 500_000_000L;
@@ -25,9 +23,7 @@ public final class Curator {
             System.exit(1);
         });
         int clients = Integer.parseInt(args[3]);
-        CuratorFramework framework =
-                CuratorFrameworkFactory.newClient(args[2], new ExponentialBackoffRetry(1000, 3));
-        framework.start();
+        CuratorFramework framework = CuratorAdapter.connect(args[2], (int) (TTL_NS / 1_000_000));
         ExecutorService threads = Executors.newFixedThreadPool(clients);
         Scanner rounds = new Scanner(System.in);
         while (rounds.hasNextLong()) {

@@ -1,9 +1,9 @@
 // A process of the race of the locks: `lock node-redlock URLS CLIENTS own|one default|tuned`.
 // It plays a round for each line that it reads, as `work` in locks.rs does.
 
-import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";
+import { connect } from "../../examples/adapters/redlock_client.mjs";
 
 const ROUND_NS = 500e6;
 const TTL_MS = 10_000;
@@ -11,12 +11,8 @@ const TTL_MS = 10_000;
 // tries: of many clients and servers, it may be that no client ever gets a majority.
 const TUNED = { retryDelay: 5, retryJitter: 5 };
 
-const load = createRequire(`${process.cwd()}/target/peers/`);
-const Redis = load("ioredis");
-const Redlock = load("redlock").default;
-
 const [, , , library, urls, clients, keys, retry] = process.argv;
-const locks = new Redlock(urls.split(",").map((url) => new Redis(url)), retry === "tuned" ? TUNED : {});
+const locks = connect(urls.split(","), retry === "tuned" ? TUNED : {});
 const now = () => Number(process.hrtime.bigint());
 
 async function work(key, holdMs) {

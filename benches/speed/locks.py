@@ -15,24 +15,22 @@ RETRY_S = 0.005
 
 
 def opener(library, urls, retry):
-    """Answers what makes the lock of a key."""
+    """Returns a function that creates the lock for a key, set up as in examples/adapters."""
     if library == "kazoo":
-        from kazoo.client import KazooClient
+        import kazoo_adapter
 
-        client = KazooClient(hosts=",".join(urls))
-        client.start()
+        client = kazoo_adapter.connect(urls, TTL_S)
         return lambda key: client.Lock(f"/race-kazoo/{key}")
-    import redis
-
-    nodes = {redis.Redis.from_url(url) for url in urls}
     if library == "redis-py":
+        import redis_py_adapter
+
         tuned = {"sleep": RETRY_S} if retry == "tuned" else {}
-        return lambda key: next(iter(nodes)).lock(key, timeout=TTL_S, **tuned)
-    from pottery import Redlock
+        return redis_py_adapter.connect(urls, TTL_S, **tuned)
+    import pottery_adapter
 
     if retry == "tuned":
-        Redlock._RETRY_DELAY = RETRY_S
-    return lambda key: Redlock(key=key, masters=nodes, auto_release_time=TTL_S)
+        pottery_adapter.Redlock._RETRY_DELAY = RETRY_S
+    return pottery_adapter.connect(urls, TTL_S)
 
 
 def write_journal(library, holds):

@@ -76,9 +76,8 @@ struct Peer {
 fn peer(library: &str) -> Option<Peer> {
     match library {
         "curator" => Some(Peer {
-            command: "java -cp /usr/share/java/curator-recipes.jar:/usr/share/java/slf4j-nop.jar \
-                benches/speed/Curator.java",
-            installed_at: "/usr/share/java/curator-recipes.jar",
+            command: "java @examples/adapters/curator.args Curator",
+            installed_at: "target/peers/classes/Curator.class",
         }),
         "kazoo" | "pottery" | "redis-py" => Some(Peer {
             command: "target/peers/bin/python benches/speed/locks.py",
@@ -86,7 +85,7 @@ fn peer(library: &str) -> Option<Peer> {
         }),
         "node-redlock" => Some(Peer {
             command: "node benches/speed/locks.mjs",
-            installed_at: "target/peers/node_modules/redlock",
+            installed_at: "examples/adapters/node_modules/redlock",
         }),
         _ => None,
     }
@@ -266,7 +265,7 @@ impl Worker {
             Some(peer) => {
                 let mut words = peer.command.split(' ');
                 let mut command = Command::new(words.next().unwrap_or_default());
-                command.args(words);
+                command.args(words).env("PYTHONPATH", "examples/adapters");
                 command
             }
             None => Command::new(std::env::current_exe()?),

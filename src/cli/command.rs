@@ -14,6 +14,7 @@ use crate::harness::incident;
 use crate::harness::lab;
 use crate::harness::report;
 use crate::harness::server;
+use crate::harness::verify;
 use crate::service::config::{self, LogFormat, Options};
 use crate::service::legacy;
 use crate::service::logging;
@@ -86,6 +87,23 @@ enum Command {
         #[command(flatten)]
         options: report::Options,
     },
+    /// Test any lock library for defects, and put it through the fault matrix
+    ///
+    /// COMMAND is an adapter: a small program that wraps the library and speaks JSON lines, as
+    /// described in docs/verify.md. Exits with status 0 without defects, 1 with a defect, 2 if the
+    /// adapter is faulty, and 3 if the result is inconclusive.
+    Verify {
+        #[command(flatten)]
+        plan: verify::VerifyPlan,
+        /// A new directory for the journals and the report
+        #[arg(long, default_value_os_t = report::new_folder("verify"))]
+        out: PathBuf,
+        #[command(flatten)]
+        presentation: report::Presentation,
+    },
+    /// Act as the adapter of flashlock's own locks for `flashlock verify`
+    #[command(hide = true)]
+    Adapter,
     /// Start local database and lock servers
     ///
     /// With a command, runs it with the servers' addresses in its environment. Otherwise, prints
@@ -191,6 +209,16 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             incident::run(&plan, &out).await?;
             report::report(&out, &options)?.exit();
         }
+        Command::Verify {
+            plan,
+            out,
+            presentation,
+        } => {
+            verify::run(&plan, &out).await?;
+            let results = verify::results::Verification::load(&out)?.ok_or("the run is missing")?;
+            report::library::present(&out, &results, &presentation)?.exit();
+        }
+        Command::Adapter => verify::builtin::serve().await?,
         Command::Lab { only, command } => lab::serve(&only, &command).await?,
         Command::Report {
             dir,

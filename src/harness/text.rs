@@ -41,6 +41,7 @@ const FILES: &[Translations] = &[
     translations!("designs.ftl"),
     translations!("incident.ftl"),
     translations!("report.ftl"),
+    translations!("verify.ftl"),
 ];
 
 /// Builds a [`Text`] from a message's key, followed by its arguments as `name = value`.

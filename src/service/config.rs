@@ -40,6 +40,9 @@ pub(crate) struct Options {
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
     #[arg(value_name = "NAME", default_value = DEFAULT_AMQP_EXCHANGE)]
     pub amqp_exchange: String,
+    /// Replace every lock with the adapter process that this JSON describes, for `flashlock verify`.
+    #[arg(long, env = "FLASHLOCK_LOCK_ADAPTER", hide = true)]
+    pub lock_adapter: Option<String>,
 
     /// Handle purchases with the design flaw behind an incident. Requires --allow-control.
     #[arg(long, env = "FLASHLOCK_FLAW", hide = true, value_enum)]
@@ -54,6 +57,7 @@ impl From<Config> for Options {
             config,
             zookeeper_auth: None,
             amqp_url: None,
+            lock_adapter: None,
             flaw: None,
             amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
             queue: QueueOptions::default(),

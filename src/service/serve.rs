@@ -53,6 +53,9 @@ pub(crate) async fn run_with(
         tracing::warn!(?plant, "running with a seeded locking bug");
         let _first = PLANTED.set(plant);
     }
+    if let Some(launch) = &options.lock_adapter {
+        crate::service::strategy::adapter::install(launch, config.allow_control).await?;
+    }
 
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;

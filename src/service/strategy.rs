@@ -1,5 +1,6 @@
 //! The concurrency control strategies, one critical section per file.
 
+pub(crate) mod adapter;
 pub mod db_advisory;
 mod db_buckets;
 pub mod db_conditional_update;
@@ -65,6 +66,9 @@ impl StrategyKind {
             Family::Database | Family::Lock => {}
         }
 
+        if let Some(adapter) = adapter::installed().filter(|_| self.spec().family == Family::Lock) {
+            return Ok(under_lock(adapter));
+        }
         Ok(match self {
             Self::DbConditionalUpdate | Self::RedisLua | Self::RedisWatch => {
                 Arc::new(db_conditional_update::ConditionalUpdate)

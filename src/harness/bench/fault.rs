@@ -5,6 +5,7 @@
 //! injects the fault, lets other clients (the *rivals*) buy through a second process, and then lets
 //! the victim continue.
 
+pub(crate) mod library;
 mod plan;
 mod runner;
 pub(super) mod scenario;

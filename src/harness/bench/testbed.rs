@@ -59,7 +59,7 @@ pub struct Stage {
     replica: Option<Node>,
     /// A session for inspecting locks. It is opened in advance, because creating a session is a
     /// write that can take seconds.
-    zookeeper: Option<Client>,
+    pub(super) zookeeper: Option<Client>,
     /// The service process that faults target. All its connections go through proxies.
     pub victim: Arc<Node>,
     /// The service process that connects to the servers directly.

@@ -1,5 +1,5 @@
 // Advances one process's wall clock by the number of seconds in the file $HOME/ahead_s. The lab
-// compiles this library and loads it with LD_PRELOAD.
+// compiles this library and loads it with LD_PRELOAD. $CLOCK_HOME overrides $HOME.
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,8 @@
 
 static time_t ahead_s(void) {
     char path[4096] = "", text[16] = "";
-    const char *home = getenv("HOME");
+    const char *home = getenv("CLOCK_HOME");
+    if (!home) home = getenv("HOME");
     if (!home || strlen(home) > 4000) return 0;
     strcat(strcpy(path, home), "/ahead_s");
     int file = open(path, O_RDONLY | O_CLOEXEC);

@@ -67,6 +67,17 @@ impl Node {
         facts(&output.unwrap_or_default())
     }
 
+    /// Returns the variables with which another process shares this node's adjustable clock, if any.
+    pub(crate) fn clock_env(&self) -> BTreeMap<String, String> {
+        let Some((name, library)) = self.env.iter().find(|(name, _)| *name == "LD_PRELOAD") else {
+            return BTreeMap::new();
+        };
+        BTreeMap::from([
+            (name.to_string(), library.clone()),
+            ("CLOCK_HOME".to_string(), self.dir.display().to_string()),
+        ])
+    }
+
     /// Returns everything that the server has written to stdout and stderr.
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.dir.join("log")).unwrap_or_default()

@@ -45,7 +45,7 @@ pub(super) const REDIS_FAILOVER_STALE: Fault = Fault {
 
 /// Kills the master and promotes the replica. The replica also binds the master's address, so
 /// clients need no reconfiguration.
-async fn promote_replica(testbed: &Stage) -> Result<(), LabError> {
+pub(super) async fn promote_replica(testbed: &Stage) -> Result<(), LabError> {
     let promote = r#"redis-cli -h $IP replicaof no one
         redis-cli -h $IP config set bind "$IP $MASTER""#;
     testbed.lock_servers[0].process.kill();

@@ -37,8 +37,8 @@ pub(crate) fn is_alive(pid: u32) -> bool {
     Stat::read(pid).is_some_and(|stat| stat.state != ZOMBIE)
 }
 
-/// Returns `root` and all its descendants. A process group would miss PostgreSQL's backends, which
-/// start their own sessions.
+/// Returns `root` and all its descendants, including orphans in the process groups that they lead.
+/// One process group would miss PostgreSQL's backends, which start their own sessions.
 pub(crate) fn process_tree(root: u32) -> Vec<u32> {
     let processes: Vec<Stat> = entries("/proc")
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
@@ -48,8 +48,11 @@ pub(crate) fn process_tree(root: u32) -> Vec<u32> {
     let mut tree = vec![root];
     let mut visited = 0;
     while let Some(&parent) = tree.get(visited) {
-        let children = processes.iter().filter(|stat| stat.parent == parent);
-        tree.extend(children.map(|stat| stat.pid));
+        for stat in &processes {
+            if (stat.parent == parent || stat.group == parent) && !tree.contains(&stat.pid) {
+                tree.push(stat.pid);
+            }
+        }
         visited += 1;
     }
     tree
@@ -120,6 +123,7 @@ struct Stat {
     pid: u32,
     state: char,
     parent: u32,
+    group: u32,
 }
 
 impl Stat {
@@ -131,6 +135,7 @@ impl Stat {
             pid,
             state: fields.next()?.parse().ok()?,
             parent: fields.next()?.parse().ok()?,
+            group: fields.next()?.parse().ok()?,
         })
     }
 }

@@ -3,9 +3,14 @@
 use std::collections::HashMap;
 use std::io;
 
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use super::resp;
 
 const POSTGRES_PORT: u16 = 5432;
+const REDIS_PORT: u16 = 6379;
+/// The pings of ZooKeeper, and the keep-alives and flow control of etcd, are no longer than this.
+const HEARTBEAT_BYTES_MAX: usize = 32;
 const CHUNK_BYTES: usize = 64 * 1024;
 /// The result reported for a response that is not parsed. Journals contain this text.
 const OPAQUE_RESULT: &str = "an answer";
@@ -14,6 +19,8 @@ const OPAQUE_RESULT: &str = "an answer";
 const TYPE_BYTES: usize = 1;
 const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = TYPE_BYTES + LENGTH_BYTES;
+/// Of the messages that can open a connection, only `SSLRequest` and `GSSENCRequest` are this short.
+const ENCRYPTION_REQUEST_BYTES: usize = 8;
 
 // PostgreSQL message types.
 const PARSE: u8 = b'P';
@@ -28,6 +35,8 @@ pub(super) type Statements = HashMap<String, String>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     Postgres,
+    /// Requests are split into commands, and responses are opaque.
+    Redis,
     /// Any other protocol. The bytes of one read are treated as one message.
     Opaque,
 }
@@ -40,14 +49,38 @@ impl Protocol {
         }
     }
 
-    /// Reads PostgreSQL's startup message, which has no type. Reads nothing for other protocols.
+    pub(super) fn by_command(port: u16) -> Self {
+        match port {
+            REDIS_PORT => Self::Redis,
+            _ => Self::for_port(port),
+        }
+    }
+
+    /// Reads PostgreSQL's startup message, which has no type, and declines requests for encryption.
+    /// Reads nothing for other protocols.
     pub(super) async fn read_startup(
         self,
-        from: &mut (impl AsyncRead + Unpin),
+        client: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    ) -> io::Result<Vec<u8>> {
+        if self != Self::Postgres {
+            return Ok(Vec::new());
+        }
+        loop {
+            let frame = read_frame(client, 0).await?;
+            if frame.len() != ENCRYPTION_REQUEST_BYTES {
+                return Ok(frame);
+            }
+            client.write_all(b"N").await?;
+        }
+    }
+
+    pub(super) async fn read_request(
+        self,
+        from: &mut (impl AsyncBufRead + Unpin),
     ) -> io::Result<Vec<u8>> {
         match self {
-            Self::Postgres => read_frame(from, 0).await,
-            Self::Opaque => Ok(Vec::new()),
+            Self::Redis => resp::read_command(from).await,
+            Self::Postgres | Self::Opaque => self.read_message(from).await,
         }
     }
 
@@ -57,7 +90,7 @@ impl Protocol {
     ) -> io::Result<Vec<u8>> {
         match self {
             Self::Postgres => read_frame(from, TYPE_BYTES).await,
-            Self::Opaque => read_chunk(from).await,
+            Self::Redis | Self::Opaque => read_chunk(from).await,
         }
     }
 
@@ -65,7 +98,18 @@ impl Protocol {
     pub(super) fn request_text(self, message: &[u8], statements: &mut Statements) -> String {
         match self {
             Self::Postgres => executed_sql(message, statements).unwrap_or_default(),
-            Self::Opaque => String::from_utf8_lossy(message).into_owned(),
+            Self::Redis | Self::Opaque => String::from_utf8_lossy(message).into_owned(),
+        }
+    }
+
+    /// Describes a request with the given text, unless it only maintains the connection.
+    pub(super) fn command(self, message: &[u8], text: &str) -> Option<String> {
+        match self {
+            Self::Postgres => (!text.is_empty()).then(|| text.to_string()),
+            Self::Redis => resp::describe(text),
+            Self::Opaque => {
+                (message.len() > HEARTBEAT_BYTES_MAX).then(|| format!("{} bytes", message.len()))
+            }
         }
     }
 
@@ -75,7 +119,7 @@ impl Protocol {
             Self::Postgres if message[0] == COMMAND_COMPLETE => strings(message).next(),
             Self::Postgres if message[0] == ERROR_RESPONSE => statement_error(message),
             Self::Postgres => None,
-            Self::Opaque => Some(OPAQUE_RESULT.to_string()),
+            Self::Redis | Self::Opaque => Some(OPAQUE_RESULT.to_string()),
         }
     }
 }

@@ -78,7 +78,7 @@ impl LockJournal {
         self.write(event.name.to_string(), event.owner.to_string(), step);
     }
 
-    fn write(&self, name: String, owner: String, step: Step) {
+    pub(crate) fn write(&self, name: String, owner: String, step: Step) {
         let lock = LockStep { name, owner, step };
         let line =
             serde_json::to_string(&(now(), &self.process_id, serde_json::json!({"lock": lock})));

@@ -1,0 +1,53 @@
+"""Kazoo's `Lock` recipe. Run it with `--backend zookeeper`."""
+
+from importlib.metadata import version
+from threading import Event
+
+from kazoo.client import KazooClient, KazooState
+from kazoo.exceptions import LockTimeout
+from protocol import Acquire, Attempt, Hold, serve
+
+
+def connect(servers: list[str], lease_s: float) -> KazooClient:
+    client = KazooClient(hosts=",".join(servers), timeout=lease_s)
+    client.start()
+    return client
+
+
+def start(servers: list[str], lease_s: float) -> Acquire:
+    client = connect(servers, lease_s)
+
+    def acquire(attempt: Attempt) -> Hold | None:
+        lock = client.Lock(f"/kazoo/{attempt.name}")
+        try:
+            if not lock.acquire(timeout=attempt.wait_s):
+                return None
+        except LockTimeout:
+            return None
+
+        # The documentation recommends watching for the states SUSPENDED and LOST.
+        lost = Event()
+
+        def on_state(state: str) -> None:
+            if state == KazooState.LOST:
+                lost.set()
+                attempt.report_loss()
+
+        def release() -> None:
+            client.remove_listener(on_state)
+            lock.release()
+
+        client.add_listener(on_state)
+        return Hold(lambda: client.connected and not lost.is_set(), release)
+
+    return acquire
+
+
+if __name__ == "__main__":
+    serve(
+        start,
+        name="kazoo",
+        version=version("kazoo"),
+        settings="Lock with session timeout = lease, and a state listener",
+        capabilities={"renewal": True, "loss_notification": True},
+    )

@@ -1,0 +1,76 @@
+"""The adapter's side of the protocol in docs/verify.md, shared by the Python adapters."""
+
+import json
+import os
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from threading import Lock
+from typing import Any
+
+Message = dict[str, Any]
+
+
+@dataclass
+class Hold:
+    """An acquired lock. Its functions may be called from any thread."""
+
+    is_held: Callable[[], object]
+    release: Callable[[], object]
+    token: int | None = None
+
+
+@dataclass
+class Attempt:
+    """A request to acquire a lock."""
+
+    id: int
+    name: str
+    wait_s: float
+
+    def report_loss(self) -> None:
+        send({"event": "lost", "hold": self.id})
+
+
+Acquire = Callable[[Attempt], Hold | None]
+_stdout = Lock()
+
+
+def send(message: Message) -> None:
+    with _stdout:
+        print(json.dumps(message), flush=True)
+
+
+def serve(start: Callable[[list[str], float], Acquire], **library: object) -> None:
+    """Calls `start` with the servers and the lease in seconds, then serves until stdin closes."""
+    hello = json.loads(sys.stdin.readline())
+    acquire = start(hello["servers"], hello["lease_ms"] / 1000)
+    send({"id": hello["id"], "protocol": 1, **library})
+    holds: dict[int, Hold] = {}
+
+    def execute(request: Message) -> Message:
+        if request["op"] == "acquire":
+            hold = acquire(Attempt(request["id"], request["name"], request["wait_ms"] / 1000))
+            if hold is None:
+                return {"acquired": False}
+            holds[request["id"]] = hold
+            return {"acquired": True, "token": hold.token}
+        if request["op"] == "is_held":
+            return {"held": bool(holds[request["hold"]].is_held())}
+        if request["op"] == "release":
+            holds.pop(request["hold"]).release()
+        return {}
+
+    def handle(request: Message) -> None:
+        try:
+            reply = execute(request)
+        except Exception as error:  # noqa: BLE001 - Any error of the library becomes the reply.
+            reply = {"error": repr(error)}
+        send({"id": request["id"], **reply})
+
+    threads = ThreadPoolExecutor(32)
+    for line in sys.stdin:
+        threads.submit(handle, json.loads(line))
+    # A normal exit would wait for threads that are blocked in the library.
+    os._exit(0)

@@ -1,0 +1,68 @@
+// node-redlock's `using`, which renews the lock and signals its loss. Run it with
+// `--backend redlock`.
+
+import { readFileSync } from "node:fs";
+import process from "node:process";
+import { createInterface } from "node:readline";
+import { URL } from "node:url";
+import { ExecutionError } from "redlock";
+import { connect } from "./redlock_client.mjs";
+
+/** @type {ReturnType<typeof connect>} */
+let redlock;
+let leaseMs = 0;
+const holds = new Map();
+
+/** @param {object} message */
+const send = (message) => process.stdout.write(JSON.stringify(message) + "\n");
+
+/** @param {string} name */
+function versionOf(name) {
+  const manifest = new URL(`node_modules/${name}/package.json`, import.meta.url);
+  return JSON.parse(readFileSync(manifest, "utf8")).version;
+}
+
+/** @type {Record<string, (request: any) => object | Promise<object>>} */
+const operations = {
+  hello({ servers, lease_ms }) {
+    redlock = connect(servers);
+    leaseMs = lease_ms;
+    return {
+      protocol: 1,
+      name: "node-redlock",
+      version: versionOf("redlock"),
+      settings: `using() with duration = lease, on ioredis ${versionOf("ioredis")}`,
+      capabilities: { renewal: true, loss_notification: true },
+    };
+  },
+  acquire: ({ id, name, wait_ms }) =>
+    new Promise((resolve, reject) => {
+      const retryCount = Math.floor(wait_ms / redlock.settings.retryDelay);
+      // The lock is held until the routine's promise settles.
+      const released = redlock.using([name], leaseMs, { retryCount }, (signal) => {
+        signal.addEventListener("abort", () => send({ event: "lost", hold: id }));
+        resolve({ acquired: true });
+        return new Promise((finish) => holds.set(id, { signal, finish, released }));
+      });
+      released.catch((error) =>
+        error instanceof ExecutionError ? resolve({ acquired: false }) : reject(error),
+      );
+    }),
+  is_held: ({ hold }) => ({ held: !holds.get(hold).signal.aborted }),
+  release({ hold }) {
+    const { finish, released } = holds.get(hold);
+    holds.delete(hold);
+    finish({});
+    return released;
+  },
+  ping: () => ({}),
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const request = JSON.parse(line);
+  Promise.resolve(request)
+    .then(operations[request.op])
+    .catch((error) => ({ error: String(error) }))
+    .then((reply) => send({ id: request.id, ...reply }));
+}
+process.exit(0);

@@ -1,0 +1,213 @@
+//! Runs the fault matrix with an adapter in place of the service's own lock.
+//!
+//! Nothing is known about the library, so these scenarios observe an outcome instead of predicting
+//! it. One rival tries to buy while the victim is held.
+
+mod catalogue;
+mod scenario;
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use futures::future::try_join_all;
+use tokio::time::sleep;
+
+pub(crate) use self::catalogue::{Risk, Scenario, scenarios};
+use self::scenario::Observed;
+use super::Setup;
+use crate::domain::activity::Guard;
+use crate::harness::bench::progress::Progress;
+use crate::harness::bench::shop::Shop;
+use crate::harness::bench::testbed::Stage;
+use crate::harness::lab::tap::Tap;
+use crate::harness::lab::{Lab, LabError, Node};
+use crate::service::logging::print_notice;
+use crate::service::strategy::adapter::protocol::Backend;
+use crate::service::strategy::adapter::{FAILURE_FILE, Launch};
+
+/// The lease under faults of servers and clocks. It outlasts them, so expiry cannot be the cause of
+/// their outcome.
+pub(crate) const LONG_LEASE_MS: u64 = 6000;
+const ATTEMPTS_MAX: usize = 3;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What the scenarios on one testbed have in common.
+#[derive(Clone, Copy, PartialEq)]
+struct GroupKey {
+    setup: Setup,
+    lease_ms: u64,
+    /// Most faults use the plain testbed, so each guard gets its own to save time.
+    guard: Option<Guard>,
+}
+
+/// Returns the form in which an adapter receives the address of a server.
+pub(crate) fn server_address(backend: Backend, ip: Ipv4Addr) -> String {
+    match backend {
+        Backend::Redis | Backend::Redlock => format!("redis://{ip}:6379"),
+        Backend::Zookeeper => format!("{ip}:2181"),
+        Backend::Etcd => format!("http://{ip}:2379"),
+        Backend::Postgres => format!("postgres://flashlock@{ip}:5432/flashlock?sslmode=disable"),
+    }
+}
+
+/// Returns a copy of `launch` that connects to `servers` directly.
+pub(crate) fn direct(launch: &Launch, servers: &[Node]) -> Launch {
+    let mut launch = launch.clone();
+    let address = |node: &Node| server_address(launch.hello.backend, node.ip);
+    launch.hello.servers = servers.iter().map(address).collect();
+    launch
+}
+
+/// Starts a proxy for each of `servers`, and returns a copy of `launch` that connects through them.
+pub(crate) async fn proxied(
+    lab: &Lab,
+    launch: &Launch,
+    servers: &[Node],
+) -> io::Result<(Launch, Vec<Tap>)> {
+    let mut launch = direct(launch, &[]);
+    let mut taps = Vec::new();
+    for node in servers {
+        let ip = lab.address()?;
+        taps.push(Tap::by_command(ip, node.ip, node.kind.port).await?);
+        launch
+            .hello
+            .servers
+            .push(server_address(launch.hello.backend, ip));
+    }
+    Ok((launch, taps))
+}
+
+/// Writes one journal per scenario to `out`. Fails if an adapter exits or violates the protocol.
+pub(crate) async fn run(
+    lab: &Lab,
+    launch: &Launch,
+    scenarios: &[Scenario],
+    out: &Path,
+) -> io::Result<()> {
+    let key_of = |scenario: &Scenario| GroupKey {
+        setup: scenario.fault.setup,
+        lease_ms: scenario.lease_ms(launch.hello.lease_ms),
+        guard: (scenario.fault.setup == Setup::Plain).then_some(scenario.guard),
+    };
+    let mut groups: Vec<Vec<&Scenario>> = Vec::new();
+    for scenario in scenarios {
+        match groups
+            .iter_mut()
+            .find(|group| key_of(group[0]) == key_of(scenario))
+        {
+            Some(group) => group.push(scenario),
+            None => groups.push(vec![scenario]),
+        }
+    }
+
+    let progress = Progress::start("Fault scenarios", scenarios.len());
+    try_join_all(
+        groups
+            .iter()
+            .map(|group| run_group(lab, launch, group, out, &progress)),
+    )
+    .await?;
+    progress.finish();
+    Ok(())
+}
+
+/// Runs scenarios on one testbed. If the testbed fails, they lack journals and are inconclusive.
+async fn run_group(
+    lab: &Lab,
+    launch: &Launch,
+    group: &[&Scenario],
+    out: &Path,
+    progress: &Progress,
+) -> io::Result<()> {
+    let warn = |error| print_notice(format_args!("A testbed failed: {error}"));
+    let mut launch = launch.clone();
+    launch.hello.lease_ms = group[0].lease_ms(launch.hello.lease_ms);
+    let testbed = Stage::open(lab, group[0].strategy.into(), group[0].fault.setup).await;
+    let Ok(mut testbed) = testbed.map_err(warn) else {
+        return Ok(());
+    };
+
+    let files = [&testbed.victim, &testbed.rival].map(|node| node.dir.join(FAILURE_FILE));
+    let failure = || {
+        let mut reasons = files.iter().flat_map(fs::read_to_string);
+        reasons.find(|reason| !reason.is_empty())
+    };
+    let watch = async {
+        while failure().is_none() {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let work = async {
+        install(lab, &mut testbed, &launch).await?;
+        let shop = Shop::of(vec![
+            Arc::clone(&testbed.victim),
+            Arc::clone(&testbed.rival),
+        ])?;
+        let mut intact = process_ids(&testbed);
+        for scenario in group {
+            run_with_retries(&mut testbed, &shop, scenario, &mut intact, out).await?;
+            progress.advance();
+        }
+        Ok(())
+    };
+    tokio::select! {
+        result = work => result.unwrap_or_else(warn),
+        () = watch => {}
+    }
+
+    let failure = failure();
+    testbed.victim.process.kill();
+    testbed.rival.process.kill();
+    failure.map_or(Ok(()), |reason| Err(io::Error::other(reason)))
+}
+
+/// Restarts both services with the adapter. The victim's gets proxies that carry no other traffic.
+async fn install(lab: &Lab, testbed: &mut Stage, launch: &Launch) -> Result<(), LabError> {
+    let rival = direct(launch, testbed.clocked());
+    let (mut victim, taps) = proxied(lab, launch, testbed.clocked()).await?;
+    victim.environment.extend(testbed.victim.clock_env());
+    testbed.lock_taps = taps;
+    testbed.current.lease = Duration::from_millis(launch.hello.lease_ms);
+
+    // They start one after the other, because an adapter may create a table.
+    for (node, launch) in [(&testbed.rival, rival), (&testbed.victim, victim)] {
+        let launch = serde_json::to_string(&launch).map_err(io::Error::other)?;
+        node.process.set_env("FLASHLOCK_LOCK_ADAPTER", &launch);
+        node.restart().await?;
+    }
+    Ok(())
+}
+
+/// Runs a scenario until it is conclusive. Adapters can be slow to start, so the testbed is reset
+/// only if its processes differ from the `intact` ones.
+async fn run_with_retries(
+    testbed: &mut Stage,
+    shop: &Shop,
+    scenario: &Scenario,
+    intact: &mut Vec<u32>,
+    out: &Path,
+) -> Result<(), LabError> {
+    let mut observed = Observed::Nothing;
+    for _ in 0..ATTEMPTS_MAX {
+        if process_ids(testbed) != *intact {
+            testbed.revive().await?;
+            *intact = process_ids(testbed);
+        }
+        observed = scenario::run(testbed, shop, scenario, observed, out).await?;
+        match observed {
+            Observed::Confirmed => break,
+            Observed::Unusual => {}
+            Observed::Nothing => intact.clear(),
+        }
+    }
+    Ok(())
+}
+
+fn process_ids(testbed: &Stage) -> Vec<u32> {
+    let nodes = testbed.clocked().iter().chain([&*testbed.victim]);
+    let running = nodes.filter(|node| node.process.ended().is_none());
+    running.map(|node| node.process.id()).collect()
+}

@@ -1,0 +1,91 @@
+//! `flashlock verify`: tests any lock library through an adapter process.
+//!
+//! | Stage | Module | Question |
+//! |---|---|---|
+//! | Load | [`load`] | Is the lock exclusive without faults, and how fast is it? |
+//! | Lock checks | [`schedule`], [`check`] | Does the library have a defect? |
+//! | Fault matrix | [`library`] | Does a sale under this lock oversell? |
+
+pub(crate) mod builtin;
+mod check;
+mod expiry;
+mod load;
+mod plan;
+pub(crate) mod record;
+pub(crate) mod results;
+mod rig;
+mod schedule;
+
+use std::error::Error;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+pub(crate) use self::plan::VerifyPlan;
+use self::record::{Group, Record};
+use crate::harness::bench::compare::{begin, describe};
+use crate::harness::bench::fault::library;
+use crate::harness::lab::Lab;
+use crate::service::logging::print_notice;
+
+/// Whatever is unfinished after this time is inconclusive.
+const TIME_LIMIT: Duration = Duration::from_secs(170);
+
+/// Runs `plan` and stores the observations in `out`, which must be empty or absent.
+///
+/// Fails if a server cannot start, or if the adapter exits or violates the protocol.
+pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Error>> {
+    let deadline = Instant::now() + TIME_LIMIT;
+    let launch = plan.launch()?;
+    let lab = Lab::new()?;
+    let servers = [lab.start(rig::server_kind(plan.backend), &[]).await?];
+    let direct = library::direct(&launch, &servers[0]);
+
+    // A faulty adapter fails here, which leaves `out` usable for the next attempt.
+    let adapter = load::smoke_test(&direct).await?;
+    let capabilities = adapter.library.capabilities;
+    let scenarios = plan.scenarios(capabilities);
+    let groups = plan.groups(capabilities);
+    if scenarios.is_empty() && groups.is_empty() {
+        return Err("--only selects nothing that applies to this library".into());
+    }
+    begin(out, plan)?;
+    describe(out, &servers).await?;
+
+    let mut record = Record {
+        backend: plan.backend,
+        lease_ms: launch.hello.lease_ms,
+        library: adapter.library.clone(),
+        only: plan.only.clone(),
+        is_finished: false,
+        performance: None,
+        checks: Vec::new(),
+        scenarios: scenarios.iter().map(Into::into).collect(),
+    };
+    record.write(out)?;
+
+    let stages = async {
+        if groups.contains(&Group::Load) {
+            load::run(&adapter, &direct, &mut record).await?;
+        }
+        drop(adapter);
+        let site = rig::Site {
+            lab: &lab,
+            launch: &launch,
+            shared: &servers[0],
+        };
+        schedule::run(site, &groups, &mut record).await?;
+        if !scenarios.is_empty() {
+            library::run(&lab, &launch, &scenarios, out).await?;
+        }
+        Ok::<(), Box<dyn Error>>(())
+    };
+    let result = timeout_at(deadline, stages).await;
+    record.is_finished = matches!(result, Ok(Ok(())));
+    record.write(out)?;
+    result.unwrap_or_else(|_| {
+        print_notice(format_args!("Stopped at the time limit of {TIME_LIMIT:?}."));
+        Ok(())
+    })
+}

@@ -1,0 +1,233 @@
+//! The two properties behind every check: a lock stays with its owner for exactly its lease, and an
+//! abandoned lock becomes free.
+
+use std::cell::Cell;
+use std::collections::HashSet;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::try_join;
+use tokio::time::{sleep, timeout};
+
+use crate::harness::bench::journal::now;
+use crate::harness::verify::expiry::Key;
+use crate::harness::verify::record::Process::{A, B, C};
+use crate::harness::verify::record::{Action, Defect, Finding, Limit, Process};
+use crate::harness::verify::rig::{Hold, RETRY_DELAY, Reply, Rig, SETTLE, Stop, inconclusive};
+use crate::service::strategy::adapter::protocol::Backend;
+
+/// How long an interference gets to take effect, if it does not finish sooner.
+const EFFECT_NS: u64 = 400_000_000;
+/// The wait for an expiry on servers whose keys are not inspected. It exceeds the longest session
+/// that the lab's ZooKeeper grants.
+const BLIND_PATIENCE: Duration = Duration::from_secs(15);
+/// The time for a grant that is already on its way.
+const LAST_CHANCE: Duration = Duration::from_secs(1);
+/// Prints a line for each key that is attached to a lease.
+const ETCD_LEASED_KEYS: &str = r#"keys=$(curl -fs http://$IP:2379/v3/kv/range \
+    -d '{"key":"AA==","range_end":"AA=="}') && { grep -o '"lease"' <<<"$keys" || true; }"#;
+
+/// Returns the time after which an abandoned lock is overdue.
+pub(super) fn patience(rig: &Rig<'_>) -> Duration {
+    if rig.redis.is_empty() {
+        BLIND_PATIENCE.max(overdue(rig))
+    } else {
+        overdue(rig)
+    }
+}
+
+fn overdue(rig: &Rig<'_>) -> Duration {
+    rig.lease.mul_f64(2.5)
+}
+
+/// Has `process` acquire the lock that A has stopped renewing. If that fails, A is killed, to tell
+/// a lock that never expires from one that ends with its connection.
+pub(super) async fn take_over(rig: &Rig<'_>, process: Process) -> Result<Hold, Stop> {
+    let mut grant = pin!(rig.acquire(process));
+    if let Ok(hold) = timeout(overdue(rig), &mut grant).await {
+        return hold;
+    }
+    if process == A {
+        return Err(Stop::Found(Finding::Limit(Limit::BoundToHolder)));
+    }
+
+    rig.kill_victim();
+    let killed = now();
+    let next = becomes_free(rig, grant, patience(rig) - overdue(rig)).await?;
+    let stall = Duration::from_nanos(next.granted - killed);
+    if rig.backend() == Backend::Postgres && stall < rig.lease / 2 {
+        return Err(Stop::Found(Finding::Limit(Limit::BoundToHolder)));
+    }
+    Err(lease_too_long())
+}
+
+/// Waits for the `grant` of a lock that nobody claims to hold.
+pub(super) async fn becomes_free(
+    rig: &Rig<'_>,
+    grant: impl Future<Output = Result<Hold, Stop>>,
+    patience: Duration,
+) -> Result<Hold, Stop> {
+    let mut grant = pin!(grant);
+    if let Ok(hold) = timeout(patience.max(LAST_CHANCE), &mut grant).await {
+        return hold;
+    }
+
+    let keys = rig.new_keys().await?;
+    confirm_taken(rig, grant).await?;
+    if may_still_expire(rig, &keys).await? {
+        return Err(lease_too_long());
+    }
+    if let Some(key) = keys.into_iter().find(|key| key.expires_by.is_none()) {
+        rig.note(A, Action::KeyWithoutExpiry { key: key.name });
+    }
+    Err(Defect::NeverExpires.into())
+}
+
+/// Fails unless the lock itself is the reason why `grant` is overdue, and not a slow machine.
+pub(super) async fn confirm_taken(
+    rig: &Rig<'_>,
+    grant: impl Future<Output = Result<Hold, Stop>>,
+) -> Result<(), Stop> {
+    if rig.is_working(C).await?
+        && matches!(rig.attempt(C).await?, Reply::Refused)
+        && timeout(LAST_CHANCE, grant).await.is_err()
+    {
+        return Ok(());
+    }
+    Err(inconclusive(
+        "the next owner did not acquire the lock in time",
+    ))
+}
+
+/// Returns whether the server is going to expire the lock. Keys that are being renewed are not.
+async fn may_still_expire(rig: &Rig<'_>, keys: &[Key]) -> Result<bool, Stop> {
+    if rig.backend() == Backend::Etcd {
+        return Ok(!rig.site.shared[0].sh(ETCD_LEASED_KEYS).await?.is_empty());
+    }
+    let Some(expiry) = keys.iter().filter_map(|key| key.expires_by).max() else {
+        return Ok(false);
+    };
+    let remaining = Duration::from_nanos(expiry.saturating_sub(now()));
+    if remaining > rig.lease {
+        return Ok(true);
+    }
+    sleep(remaining + RETRY_DELAY).await;
+    let current = rig.new_keys().await?;
+    Ok(!keys.iter().all(|key| key.is_in(&current)))
+}
+
+fn lease_too_long() -> Stop {
+    inconclusive("the lock outlasted lease_ms, but may have a longer lease")
+}
+
+/// Runs `interference` while `owner` holds the lock, and fails if the lease ends early or late.
+pub(super) async fn stays_with(
+    rig: &Rig<'_>,
+    owner: Hold,
+    interference: impl Future<Output = Result<(), Stop>>,
+) -> Result<(), Stop> {
+    // A paused owner cannot renew, so any extension of its keys is the work of another process.
+    let is_paused = owner.process == B && !rig.redis.is_empty();
+    let mut keys = Vec::new();
+    if is_paused {
+        rig.pause(B);
+        sleep(SETTLE).await;
+        keys = rig.new_keys().await?;
+    }
+    // An extension moves the expiry by the time that has passed, so some has to pass.
+    sleep(rig.lease / 8).await;
+    if let Reply::Granted(other) = rig.attempt(C).await? {
+        owner.check_excludes(other)?;
+        return Err(too_slow());
+    }
+
+    let effective_at = Cell::new(now() + EFFECT_NS);
+    let interference = async {
+        interference.await?;
+        effective_at.set(effective_at.get().min(now()));
+        Ok(())
+    };
+    let observation = async {
+        check_not_released(rig, owner, &effective_at).await?;
+        check_not_extended(rig, keys).await
+    };
+    try_join!(interference, observation)?;
+
+    if is_paused {
+        rig.resume(B);
+    } else if rig.adapter(B).library.capabilities.renewal
+        && let Reply::Granted(_) = rig.attempt(C).await?
+    {
+        return Err(inconclusive(
+            "the owner lost its lock after its first lease",
+        ));
+    }
+    // The next check uses another lock, so it need not wait for this reply.
+    rig.send_release(owner);
+    Ok(())
+}
+
+/// Has C try the lock until the owner's lease ends. One refusal must follow `effective_at`.
+async fn check_not_released(
+    rig: &Rig<'_>,
+    owner: Hold,
+    effective_at: &Cell<u64>,
+) -> Result<(), Stop> {
+    let mut is_tested = false;
+    while now() < owner.valid_until {
+        let asked = now();
+        match rig.attempt(C).await? {
+            Reply::Granted(hold) if hold.granted < owner.valid_until => {
+                return Err(Defect::ForeignRelease.into());
+            }
+            Reply::Granted(hold) => rig.release(hold).await?,
+            Reply::Refused => is_tested |= asked > effective_at.get(),
+            Reply::Failed => {}
+        }
+        sleep(RETRY_DELAY).await;
+    }
+    if is_tested { Ok(()) } else { Err(too_slow()) }
+}
+
+/// Fails if the paused owner's `keys` outlive their expiry on a majority and still exclude C.
+async fn check_not_extended(rig: &Rig<'_>, mut keys: Vec<Key>) -> Result<(), Stop> {
+    // Counters and queues last longer than a lease, and any process may extend them.
+    let horizon = now() + rig.lease.as_nanos() as u64 / 2;
+    keys.retain(|key| key.expires_by.is_some_and(|at| at < horizon));
+    let Some(expiry) = keys.iter().filter_map(|key| key.expires_by).max() else {
+        return Ok(());
+    };
+    sleep(Duration::from_nanos(expiry.saturating_sub(now())) + RETRY_DELAY).await;
+
+    let current = rig.new_keys().await?;
+    keys.retain(|key| key.is_in(&current));
+    let servers: HashSet<usize> = keys.iter().map(|key| key.server).collect();
+    if servers.len() <= rig.redis.len() / 2 {
+        return Ok(());
+    }
+
+    rig.note(
+        B,
+        Action::KeyOutlivedLease {
+            key: keys[0].name.clone(),
+        },
+    );
+    match rig.attempt(C).await? {
+        Reply::Refused => Err(Defect::ForeignExtension.into()),
+        Reply::Granted(hold) => {
+            // A key that is still there was not the lock.
+            let current = rig.new_keys().await?;
+            rig.release(hold).await?;
+            if keys[0].is_in(&current) {
+                Ok(())
+            } else {
+                Err(too_slow())
+            }
+        }
+        Reply::Failed => Err(too_slow()),
+    }
+}
+
+fn too_slow() -> Stop {
+    inconclusive("the owner's lease ended before it could be tested")
+}

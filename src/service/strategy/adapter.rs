@@ -1,0 +1,154 @@
+//! Runs another lock library behind the [`Lock`] trait, for `flashlock verify`.
+//!
+//! An *adapter* is a child process that wraps the library and speaks the protocol of
+//! `docs/verify.md`. Waiting, retries and renewal are left to the library.
+
+mod client;
+mod group;
+pub(crate) mod protocol;
+
+use std::sync::OnceLock;
+
+use async_trait::async_trait;
+use tokio::runtime::Handle;
+use uuid::Uuid;
+
+pub(crate) use self::client::{Adapter, AdapterError, Launch, Pending, Problem};
+use self::protocol::{Acquired, Done, HoldState, Operation};
+use super::locked::journal::JOURNAL;
+use super::locked::record::{Step, now};
+use super::locked::{Held, Lock};
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+
+/// The file in the service's working directory that says why its adapter failed.
+pub(crate) const FAILURE_FILE: &str = "adapter-failure";
+
+const UNAVAILABLE: Refusal = Refusal::Unavailable {
+    server: "the lock adapter",
+};
+
+static INSTALLED: OnceLock<Adapter> = OnceLock::new();
+
+/// Starts the adapter that `launch` describes in JSON. It replaces the lock of every lock strategy.
+pub(crate) async fn install(
+    launch: &str,
+    allow_control: bool,
+) -> Result<(), Box<dyn std::error::Error>> {
+    if !allow_control {
+        return Err("--lock-adapter needs --allow-control".into());
+    }
+    let adapter = Adapter::start(&serde_json::from_str(launch)?).await;
+    let adapter = adapter.inspect_err(record_failure)?;
+    let adapter = INSTALLED.get_or_init(|| adapter);
+    tokio::spawn(async { record_failure(&adapter.failed().await) });
+    Ok(())
+}
+
+/// Returns the adapter that was installed at startup, if any.
+pub(super) fn installed() -> Option<&'static Adapter> {
+    INSTALLED.get()
+}
+
+fn record_failure(failure: &AdapterError) {
+    if let Err(error) = std::fs::write(FAILURE_FILE, failure.to_string()) {
+        tracing::error!(%error, %failure, "cannot record the failure of the lock adapter");
+    }
+}
+
+/// A lock that the adapter holds. Dropping it sends the release without awaiting the reply.
+struct Hold {
+    adapter: &'static Adapter,
+    activity: Uuid,
+    id: u64,
+    token: Option<i64>,
+    is_released: bool,
+}
+
+#[async_trait]
+impl Lock for &'static Adapter {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+        let wait_ms = activity.lock.unwrap_or_default().wait_ms.unsigned_abs();
+        // Runs in a spawned task so that a grant is released even if the caller is cancelled.
+        let hold = tokio::spawn(Hold::acquire(self, activity.id, wait_ms)).await;
+        Ok(Box::new(hold.unwrap_or(Err(Refusal::Internal))?))
+    }
+}
+
+impl Hold {
+    async fn acquire(
+        adapter: &'static Adapter,
+        activity: Uuid,
+        wait_ms: u64,
+    ) -> Result<Self, Refusal> {
+        let name = activity.to_string();
+        let pending = adapter.send(Operation::Acquire { name, wait_ms });
+        let id = pending.id;
+        journal(activity, id, Step::Asked);
+
+        let reply = pending.reply::<Acquired>().await.map_err(|error| {
+            tracing::warn!(%error, "cannot acquire the lock");
+            UNAVAILABLE
+        })?;
+        if !reply.acquired {
+            return Err(Refusal::Busy);
+        }
+
+        let capabilities = adapter.library.capabilities;
+        let token = reply.token.filter(|_| capabilities.fencing_token);
+        // The protocol does not report renewals, so a renewed lease has no known end.
+        let valid_until = if capabilities.renewal {
+            u64::MAX
+        } else {
+            now() + adapter.lease.as_nanos() as u64
+        };
+        journal(activity, id, Step::Granted { token, valid_until });
+        Ok(Self {
+            adapter,
+            activity,
+            id,
+            token,
+            is_released: false,
+        })
+    }
+
+    fn send_release(&mut self) -> Pending {
+        self.is_released = true;
+        journal(self.activity, self.id, Step::Released);
+        self.adapter.send(Operation::Release { hold: self.id })
+    }
+}
+
+#[async_trait]
+impl Held for Hold {
+    fn token(&self) -> Option<i64> {
+        self.token
+    }
+
+    fn is_held(&self) -> bool {
+        let pending = self.adapter.send(Operation::IsHeld { hold: self.id });
+        tokio::task::block_in_place(|| Handle::current().block_on(pending.reply::<HoldState>()))
+            .is_ok_and(|state| state.held)
+    }
+
+    async fn release(mut self: Box<Self>) {
+        if let Err(error) = self.send_release().reply::<Done>().await {
+            tracing::warn!(%error, "cannot release the lock");
+        }
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        if !self.is_released {
+            self.send_release();
+        }
+    }
+}
+
+fn journal(activity: Uuid, hold: u64, step: Step) {
+    if let Some(journal) = JOURNAL.get() {
+        let owner = format!("{}-{hold}", std::process::id());
+        journal.write(activity.to_string(), owner, step);
+    }
+}

@@ -1,0 +1,325 @@
+//! Starts an adapter, matches its replies with requests, and detects protocol violations.
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use rustix::process::Signal;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::sync::{SetOnce, mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+use super::group::ProcessGroup;
+use super::protocol::{Hello, Library, Notification, Operation, Request, VERSION};
+
+const LINE_BYTES_MAX: usize = 64 * 1024;
+/// The length of the end of stderr that errors quote.
+const STDERR_BYTES_MAX: usize = 2048;
+/// The length to which other text from an adapter is shortened.
+const TEXT_CHARS_MAX: usize = 200;
+const UNSENT_REQUESTS_MAX: usize = 4096;
+/// How long a failed adapter gets to exit and to finish writing to stderr.
+const EXIT_WAIT: Duration = Duration::from_millis(500);
+
+/// Everything that is needed to start an adapter.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Launch {
+    pub program: String,
+    pub arguments: Vec<String>,
+    pub directory: PathBuf,
+    pub environment: BTreeMap<String, String>,
+    pub hello: Hello,
+    /// The time allowed for a reply, in addition to the wait of an `acquire`.
+    pub timeout: Duration,
+}
+
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("the adapter {problem}{}", quote(.stderr))]
+pub(crate) struct AdapterError {
+    pub problem: Problem,
+    stderr: String,
+}
+
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum Problem {
+    /// The library reported an error. The adapter remains usable.
+    #[error("replied to {operation} with an error: {message}")]
+    Library {
+        operation: &'static str,
+        message: String,
+    },
+    #[error("did not reply to {operation} within {limit:?} (does it flush stdout?)")]
+    Silent {
+        operation: &'static str,
+        limit: Duration,
+    },
+    /// The adapter is not running, or has violated the protocol.
+    #[error("{0}")]
+    Broken(String),
+}
+
+/// A running adapter. Dropping it kills its process group.
+#[derive(Debug)]
+pub(crate) struct Adapter {
+    pub library: Library,
+    pub lease: Duration,
+    timeout: Duration,
+    group: ProcessGroup,
+    requests: mpsc::Sender<String>,
+    shared: Arc<Shared>,
+}
+
+/// A request that has been sent.
+pub(crate) struct Pending {
+    pub id: u64,
+    operation: &'static str,
+    limit: Duration,
+    reply: oneshot::Receiver<Value>,
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    state: Mutex<State>,
+    failure: SetOnce<String>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    last_id: u64,
+    waiting: HashMap<u64, oneshot::Sender<Value>>,
+    /// The newest hold whose loss the adapter has reported.
+    last_lost: Option<u64>,
+    stderr: Vec<u8>,
+}
+
+impl Adapter {
+    /// Starts the process and completes the handshake.
+    pub(crate) async fn start(launch: &Launch) -> Result<Self, AdapterError> {
+        let shared = Arc::new(Shared::default());
+        let mut command = Command::new(&launch.program);
+        command
+            .args(&launch.arguments)
+            .current_dir(&launch.directory)
+            .env_clear()
+            .envs(&launch.environment)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let (group, child) = ProcessGroup::spawn(&mut command)
+            .map_err(|error| shared.fail(format!("{:?} cannot start: {error}", launch.program)))?;
+
+        let (requests, unsent) = mpsc::channel(UNSENT_REQUESTS_MAX);
+        tokio::spawn(Arc::clone(&shared).supervise(child, unsent));
+        let mut adapter = Self {
+            library: Library::default(),
+            lease: Duration::from_millis(launch.hello.lease_ms),
+            timeout: launch.timeout,
+            group,
+            requests,
+            shared,
+        };
+
+        let hello = adapter.send(Operation::Hello(launch.hello.clone()));
+        let library: Library = hello.reply().await?;
+        if library.protocol != VERSION {
+            let reason = format!("speaks protocol {}, not {VERSION}", library.protocol);
+            return Err(adapter.shared.fail(reason));
+        }
+        adapter.library = Library {
+            name: shorten(&library.name),
+            version: shorten(&library.version),
+            settings: shorten(&library.settings),
+            ..library
+        };
+        Ok(adapter)
+    }
+
+    /// Sends a request without waiting.
+    pub(crate) fn send(&self, operation: Operation) -> Pending {
+        let wait = match operation {
+            Operation::Acquire { wait_ms, .. } => Duration::from_millis(wait_ms),
+            _ => Duration::ZERO,
+        };
+        let (sender, reply) = oneshot::channel();
+        let mut state = self.shared.state();
+        state.last_id += 1;
+        let id = state.last_id;
+        state.waiting.insert(id, sender);
+
+        let pending = Pending {
+            id,
+            operation: (&operation).into(),
+            limit: wait + self.timeout,
+            reply,
+            shared: Arc::clone(&self.shared),
+        };
+        let line = serde_json::json!(Request { id, operation }).to_string() + "\n";
+        // If the adapter has stopped reading, waiting for the reply reports that.
+        let _not_reading = self.requests.try_send(line);
+        pending
+    }
+
+    /// Signals the adapter's whole process group.
+    pub(crate) fn signal(&self, signal: Signal) {
+        self.group.signal(signal);
+    }
+
+    /// Returns whether the adapter has reported the loss of `hold`, which must be its newest.
+    pub(crate) fn has_reported_loss(&self, hold: u64) -> bool {
+        self.shared.state().last_lost == Some(hold)
+    }
+
+    /// Returns an error for a reply that is well-formed but breaks the protocol's rules.
+    pub(crate) fn reject(&self, reason: &str) -> AdapterError {
+        self.shared.fail(reason.to_string())
+    }
+
+    /// Waits until the adapter exits or violates the protocol.
+    pub(crate) async fn failed(&self) -> AdapterError {
+        self.shared.failed().await
+    }
+}
+
+impl Pending {
+    /// Waits for the reply. The timeout starts now, so it excludes a pause that came before.
+    pub(crate) async fn reply<T: DeserializeOwned>(self) -> Result<T, AdapterError> {
+        let Self {
+            operation,
+            limit,
+            shared,
+            ..
+        } = self;
+        let reply = tokio::select! {
+            biased;
+            error = shared.failed() => return Err(error),
+            Ok(reply) = self.reply => reply,
+            () = sleep(limit) => return Err(shared.error(Problem::Silent { operation, limit })),
+        };
+
+        let message = match &reply["error"] {
+            Value::Null => {
+                return serde_path_to_error::deserialize(&reply).map_err(|error| {
+                    let error = shorten(&error.to_string());
+                    shared.fail(format!("sent an invalid reply to {operation}: {error}"))
+                });
+            }
+            Value::String(message) => shorten(message),
+            other => shorten(&other.to_string()),
+        };
+        Err(shared.error(Problem::Library { operation, message }))
+    }
+}
+
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("the mutex is not poisoned")
+    }
+
+    fn error(&self, problem: Problem) -> AdapterError {
+        let stderr = String::from_utf8_lossy(&self.state().stderr).into_owned();
+        AdapterError { problem, stderr }
+    }
+
+    /// Makes all current and future requests fail.
+    fn fail(&self, reason: String) -> AdapterError {
+        let _first_reason_stays = self.failure.set(reason.clone());
+        self.error(Problem::Broken(reason))
+    }
+
+    async fn failed(&self) -> AdapterError {
+        let reason = self.failure.wait().await.clone();
+        self.error(Problem::Broken(reason))
+    }
+
+    /// Serves the pipes of `child` until it exits or violates the protocol.
+    async fn supervise(self: Arc<Self>, mut child: Child, requests: mpsc::Receiver<String>) {
+        let stdin = child.stdin.take().expect("stdin is piped");
+        let stdout = child.stdout.take().expect("stdout is piped");
+        let stderr = child.stderr.take().expect("stderr is piped");
+        tokio::spawn(write_requests(stdin, requests));
+        let stderr = tokio::spawn(Arc::clone(&self).read_stderr(stderr));
+
+        // A descendant can keep stdout open after the adapter has exited.
+        let mut stdout = BufReader::new(stdout);
+        let violation = tokio::select! {
+            biased;
+            result = self.read_messages(&mut stdout) => result.err(),
+            _ = child.wait() => None,
+        };
+        let (status, _) =
+            tokio::join!(timeout(EXIT_WAIT, child.wait()), timeout(EXIT_WAIT, stderr));
+        self.fail(violation.unwrap_or_else(|| match status {
+            Ok(Ok(status)) => format!("exited unexpectedly ({status})"),
+            _ => "closed its stdout".to_string(),
+        }));
+    }
+
+    async fn read_messages(&self, stdout: &mut BufReader<ChildStdout>) -> Result<(), String> {
+        loop {
+            let mut line = Vec::new();
+            let mut limited = stdout.take(LINE_BYTES_MAX as u64 + 1);
+            match limited.read_until(b'\n', &mut line).await {
+                Ok(0) | Err(_) => return Ok(()),
+                Ok(..=LINE_BYTES_MAX) => {}
+                Ok(_) => return Err(format!("wrote a line of more than {LINE_BYTES_MAX} bytes")),
+            }
+            self.deliver(&line).ok_or_else(|| {
+                let line = shorten(String::from_utf8_lossy(&line).trim_end());
+                format!("wrote a line to stdout that replies to no pending request: `{line}`")
+            })?;
+        }
+    }
+
+    /// Returns `None` if `line` is neither a reply nor a notification.
+    fn deliver(&self, line: &[u8]) -> Option<()> {
+        let message: Value = serde_json::from_slice(line).ok()?;
+        let mut state = self.state();
+        if let Some(id) = message["id"].as_u64() {
+            let _caller_left = state.waiting.remove(&id)?.send(message);
+        } else {
+            let Notification::Lost { hold } = serde_json::from_value(message).ok()?;
+            state.last_lost = state.last_lost.max(Some(hold));
+        }
+        Some(())
+    }
+
+    async fn read_stderr(self: Arc<Self>, mut stderr: ChildStderr) {
+        let mut chunk = [0; STDERR_BYTES_MAX];
+        while let Ok(length @ 1..) = stderr.read(&mut chunk).await {
+            let tail = &mut self.state().stderr;
+            tail.extend(&chunk[..length]);
+            tail.drain(..tail.len().saturating_sub(STDERR_BYTES_MAX));
+        }
+    }
+}
+
+async fn write_requests(mut stdin: ChildStdin, mut requests: mpsc::Receiver<String>) {
+    while let Some(line) = requests.recv().await
+        && stdin.write_all(line.as_bytes()).await.is_ok()
+    {}
+}
+
+/// Limits the length of an adapter's text, and removes what a terminal would interpret.
+fn shorten(text: &str) -> String {
+    let start: String = text.chars().take(TEXT_CHARS_MAX).collect();
+    start.replace(char::is_control, " ")
+}
+
+fn quote(stderr: &str) -> String {
+    if stderr.trim().is_empty() {
+        return String::new();
+    }
+    let lines = stderr
+        .lines()
+        .map(|line| line.replace(char::is_control, " "));
+    lines.fold("\nIts stderr ends with:".to_string(), |quote, line| {
+        quote + "\n  | " + &line
+    })
+}

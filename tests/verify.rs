@@ -1,0 +1,135 @@
+//! `flashlock verify` passes correct locks, finds the defects of broken ones, and rejects faulty
+//! adapters.
+
+mod defects;
+mod faulty;
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::docs::read;
+
+const FLASHLOCK: &str = env!("CARGO_BIN_EXE_flashlock");
+const TEXTBOOK: [&str; 2] = ["python3", "examples/adapters/textbook.py"];
+
+/// A finished command.
+struct Run {
+    dir: TempDir,
+    /// Its stdout and stderr.
+    output: String,
+}
+
+fn command(dir: &TempDir, options: &str, adapter: &[&str]) -> Command {
+    let mut command = Command::new(FLASHLOCK);
+    command
+        .args(["verify", "--out"])
+        .arg(dir.path().join("run"));
+    command.args(options.split(' ')).arg("--").args(adapter);
+    command
+        .env("PYTHONPATH", "examples/adapters")
+        .env("SCRATCH", dir.path());
+    command
+}
+
+#[track_caller]
+fn verify(options: &str, adapter: &[&str], status: i32) -> Run {
+    let dir = tempfile::tempdir().unwrap();
+    let result = command(&dir, options, adapter).output().unwrap();
+    let output = String::from_utf8([result.stdout, result.stderr].concat()).unwrap();
+    assert_eq!(result.status.code(), Some(status), "{adapter:?}: {output}");
+    Run { dir, output }
+}
+
+impl Run {
+    fn file(&self, name: &str) -> PathBuf {
+        self.dir.path().join("run").join(name)
+    }
+
+    fn report(&self) -> Value {
+        serde_json::from_str(&read(self.file("report.json"))).unwrap()
+    }
+
+    #[track_caller]
+    fn assert_prints(&self, text: &str) {
+        assert!(
+            self.output.contains(text),
+            "{text:?} is not in {}",
+            self.output
+        );
+    }
+
+    /// Returns a field of each element of a list in the report.
+    fn column(&self, list: &str, field: &str) -> Vec<Value> {
+        let report = self.report();
+        report[list]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|row| row[field].clone())
+            .collect()
+    }
+}
+
+#[test]
+fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
+    let run = verify(
+        "--backend redis --only checks,holder_pause,redis_empty",
+        &TEXTBOOK,
+        0,
+    );
+    // Seven fixed checks, and three for the one command of each of acquire, renew and release.
+    assert_eq!(run.column("checks", "verdict"), ["pass"; 16]);
+    assert_eq!(
+        run.column("faults", "verdict"),
+        ["lease-limit", "safe", "server-limit", "safe"]
+    );
+    assert_eq!(run.column("faults", "oversold"), [1, 0, 1, 0]);
+    run.assert_prints("limit of leases");
+    run.assert_prints("database's tokens");
+    assert!(read(run.file("charts/timeline-0.svg")).contains("Stale write accepted"));
+
+    let report = run.report();
+    for metric in [
+        "uncontended_per_s",
+        "contended_per_s",
+        "longest_wait_ms",
+        "pipe_round_trip_us",
+    ] {
+        assert!(
+            report["performance"][metric].as_f64() > Some(0.0),
+            "{metric}"
+        );
+    }
+    assert!(report["stall_after_crash_ms"].is_number());
+    assert!(report["stall_after_lost_reply_ms"].is_number());
+}
+
+#[test]
+fn our_own_locks_pass_on_the_other_backends() {
+    std::thread::scope(|threads| {
+        for backend in ["redlock", "zookeeper", "etcd", "postgres"] {
+            threads.spawn(move || {
+                let options = format!("--backend {backend} --only contention");
+                let run = verify(&options, &[FLASHLOCK, "adapter"], 0);
+                assert_eq!(run.column("checks", "verdict"), ["pass"; 2]);
+            });
+        }
+    });
+}
+
+#[test]
+fn a_selection_must_name_something_that_applies() {
+    verify("--backend etcd --only evict", &TEXTBOOK, 2).assert_prints("\"evict\" is not one of");
+}
+
+#[test]
+fn the_service_runs_an_adapter_only_with_allow_control() {
+    let result = Command::new(FLASHLOCK)
+        .args(["serve", "--lock-adapter", "{}"])
+        .output()
+        .unwrap();
+    assert!(String::from_utf8_lossy(&result.stderr).contains("needs --allow-control"));
+}
