@@ -33,6 +33,8 @@ impl Row {
             // The transaction already holds SQLite's only write lock.
             _ if self.trial.database == Database::Sqlite => Stall::Unbounded,
             StrategyKind::DbForUpdate | StrategyKind::DbAdvisory => self.worst_stall(),
+            // The last units are sold with all buckets locked.
+            StrategyKind::DbBuckets => self.worst_stall(),
             StrategyKind::Zookeeper => Stall::Bounded {
                 seconds: ZOOKEEPER_SESSION_TIMEOUT_S,
                 setting: "sessionTimeout",

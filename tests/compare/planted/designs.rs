@@ -79,3 +79,22 @@ fn tokens_are_ordered_within_a_sku_but_not_across_skus() {
     assert_eq!(with_lower_token("other", "tea1"), "");
     assert_eq!(with_lower_token("sale", "database"), "L3 L4");
 }
+
+#[test]
+fn a_gate_may_refuse_a_unit_only_while_a_duplicate_reserves_it() {
+    let sale = |duplicate_refused_at| {
+        [
+            call(20, "u1", 0, Booked, Some("1")),
+            call(duplicate_refused_at, "u1", 1, AlreadyBought, None),
+            call(40, "u2", 0, SoldOut, None),
+            call(70, "u3", 0, Booked, Some("3")),
+            stock(0),
+            order("1", "u1", "PENDING_PAYMENT", 1, 1),
+            order("3", "u3", "PENDING_PAYMENT", 1, 1),
+            Event(99, "journal".into(), What::End),
+        ]
+    };
+    assert_eq!(violations(Some(Variant::Gate), &sale(45)), "");
+    assert_eq!(violations(Some(Variant::Gate), &sale(25)), "S7");
+    assert_eq!(violations(None, &sale(45)), "S7");
+}

@@ -1,10 +1,12 @@
 //! The invariants on stock counts.
 
 use std::collections::HashSet;
+use std::ops::RangeInclusive;
 
 use super::{Verdict, Violations, abbreviate};
-use crate::harness::bench::journal::Answer::{Booked, Open, SoldOut};
+use crate::harness::bench::journal::Answer::{AlreadyBought, Booked, Open, SoldOut};
 use crate::harness::bench::journal::{Call, Event, What};
+use crate::harness::bench::plan::Variant;
 use crate::harness::bench::seen::{Deduction, Seen};
 use crate::harness::text::{Text, text};
 
@@ -131,7 +133,7 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
             .filter(|(_, _, call)| call.answer == SoldOut)
     };
     // Without a sold-out response, the sale was too slow to test this invariant.
-    let (refusal, refused_at, _) = refused()
+    let (refusal, refused_at, first) = refused()
         .min_by_key(|(_, at, _)| *at)
         .ok_or(Verdict::Unknown)?;
     let last = refused()
@@ -162,11 +164,13 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
     let mut events: Vec<_> = history
         .calls()
         .filter(is_later)
+        .skip(reserved_by_duplicates(history, first.sent..=refused_at))
         .map(|(event, _, _)| event)
         .collect();
 
     events.extend(payments_after_a_shortage(history));
-    let left = (left - returned_later).max(0);
+    let reserved = reserved_by_duplicates(history, last..=u64::MAX) as i64;
+    let left = (left - returned_later - reserved).max(0);
     let summary = text!(
         "finding-false-sold-out",
         count = events.len(),
@@ -179,6 +183,22 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
         summary,
         events,
     })
+}
+
+/// Counts the purchases in flight during `period` that may have held a reservation, and then lost
+/// to their user's other purchase. A gate rightly refuses those units until they are released.
+///
+/// This applies to a gate in front of a version check, which does not book in order of admission.
+fn reserved_by_duplicates(history: &Seen, period: RangeInclusive<u64>) -> usize {
+    if history.trial.variant != Some(Variant::Gate) {
+        return 0;
+    }
+    history
+        .calls()
+        .filter(|(_, at, call)| {
+            call.answer == AlreadyBought && call.due <= *period.end() && at >= period.start()
+        })
+        .count()
 }
 
 /// Returns the payments that got a unit although an earlier one had been refunded for lack of stock.
