@@ -18,24 +18,21 @@ use std::sync::LazyLock;
 use fluent_bundle::concurrent::FluentBundle;
 use fluent_bundle::{FluentArgs, FluentResource};
 
-type Catalogue = FluentBundle<FluentResource>;
+use crate::service::console::text::{Messages, USE_CASES};
 
-/// The content of one catalogue file in each language.
-struct Translations {
-    en: &'static str,
-    zh: &'static str,
-}
+type Catalogue = FluentBundle<FluentResource>;
 
 macro_rules! translations {
     ($name:literal) => {
-        Translations {
+        Messages {
             en: include_str!(concat!("text/en/", $name)),
             zh: include_str!(concat!("text/zh/", $name)),
         }
     };
 }
 
-const FILES: &[Translations] = &[
+const FILES: &[Messages] = &[
+    USE_CASES,
     translations!("ids.ftl"),
     // The code names every message of the remaining files.
     translations!("designs.ftl"),

@@ -96,7 +96,7 @@ fn both_languages_have_the_same_keys_and_arguments() {
 
 #[test]
 fn the_catalogue_has_exactly_the_messages_that_the_code_uses() {
-    let named: String = Language::En.sources().skip(1).collect();
+    let named: String = Language::En.sources().skip(2).collect();
     assert_same(
         &defined(Language::En, &named),
         &used(Path::new("src/harness")),

@@ -1,22 +1,5 @@
-### Messages that are looked up by id. A test keeps the English texts of strategies, invariants,
+### Messages that are looked up by id. A test keeps the English texts of invariants,
 ### metrics and fault scenarios equal to those in their definitions.
-
-## Use cases, by strategy
-
-use-case-db-conditional-update = most sales, because it is simple and needs no extra server
-use-case-db-for-update = business rules that a single UPDATE cannot express
-use-case-db-version = sales with low contention
-use-case-db-buckets = one hot SKU, when orders cannot be batched
-use-case-db-advisory = locking across several tables without an extra server
-use-case-redis-lua = the largest traffic spikes, and asynchronous booking
-use-case-redis-watch = benchmarking against redis-lua
-use-case-redis-set-nx = critical sections that call external systems
-use-case-redlock = locks that must survive the failure of one Redis server
-use-case-rslock = benchmarking against redlock
-use-case-zookeeper = deployments that already run ZooKeeper
-use-case-etcd = deployments that already run etcd
-use-case-db-unique-insert = distributed locking without an extra server
-use-case-no-lock = demonstrating why concurrency control is needed
 
 ## Durability classes
 
