@@ -27,6 +27,7 @@ pub use crate::harness::run::{Outcome, Row, Run, Value, load};
 use crate::harness::run::{file_error, load_without_slices};
 pub use crate::harness::text::Language;
 use crate::harness::text::text;
+use crate::harness::verify::results::Verification;
 
 /// The presentation options of a report.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -60,6 +61,10 @@ pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
 
 /// Reports like [`report`], optionally with the full tables.
 pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
+    if let Some(results) = Verification::load(dir)? {
+        return library::present(dir, &results, presentation);
+    }
+
     let language = presentation.options.lang;
     let incidents = Results::load(dir)?;
     // The files come first, so that they exist even if standard output is closed early.
