@@ -75,18 +75,11 @@ impl Run {
 
 #[test]
 fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
-    let run = verify(
-        "--backend redis --only checks,holder_pause,redis_empty",
-        &TEXTBOOK,
-        0,
-    );
+    let run = verify("--backend redis --only checks,holder_pause", &TEXTBOOK, 0);
     // Seven fixed checks, and three for the one command of each of acquire, renew and release.
     assert_eq!(run.column("checks", "verdict"), ["pass"; 16]);
-    assert_eq!(
-        run.column("faults", "verdict"),
-        ["lease-limit", "safe", "server-limit", "safe"]
-    );
-    assert_eq!(run.column("faults", "oversold"), [1, 0, 1, 0]);
+    assert_eq!(run.column("faults", "verdict"), ["lease-limit", "safe"]);
+    assert_eq!(run.column("faults", "oversold"), [1, 0]);
     run.assert_prints("limit of leases");
     run.assert_prints("database's tokens");
     assert!(read(run.file("charts/timeline-0.svg")).contains("Stale write accepted"));
@@ -105,6 +98,24 @@ fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
     }
     assert!(report["stall_after_crash_ms"].is_number());
     assert!(report["stall_after_lost_reply_ms"].is_number());
+}
+
+#[test]
+fn a_librarys_tokens_fence_a_sale_and_the_stored_run_can_be_checked() {
+    let adapter = ["python3", "tests/verify/unusual.py", "Counting"];
+    let run = verify("--backend redis --only redis_empty", &adapter, 0);
+    assert_eq!(run.column("faults", "verdict"), ["server-limit", "safe"]);
+    run.assert_prints("library's tokens");
+
+    let statuses = || {
+        ["report", "check"].map(|name| {
+            let result = Command::new(FLASHLOCK).arg(name).arg(run.file("")).output();
+            result.unwrap().status.code()
+        })
+    };
+    assert_eq!(statuses(), [Some(0); 2]);
+    std::fs::remove_file(run.file("fault-redis_empty-fence.jsonl")).unwrap();
+    assert_eq!(statuses(), [Some(3); 2]);
 }
 
 #[test]

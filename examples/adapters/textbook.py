@@ -74,11 +74,12 @@ class Textbook:
             return replies.readline().strip() if header.startswith("$") else header[1:]
 
 
-def serve_lock(name: str, lock: type[Textbook]) -> None:
+def serve_lock(name: str, lock: type[Textbook], **extra: bool) -> None:
     def start(servers: list[str], lease_s: float) -> Acquire:
         return lambda attempt: lock(servers[0], attempt.name, lease_s).acquire(attempt)
 
-    serve(start, name=name, version="1", capabilities={"renewal": True, "loss_notification": True})
+    capabilities = {"renewal": True, "loss_notification": True, **extra}
+    serve(start, name=name, version="1", capabilities=capabilities)
 
 
 if __name__ == "__main__":

@@ -215,8 +215,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             presentation,
         } => {
             verify::run(&plan, &out).await?;
-            let results = verify::results::Verification::load(&out)?.ok_or("the run is missing")?;
-            report::library::present(&out, &results, &presentation)?.exit();
+            report::present(&out, &presentation)?.exit();
         }
         Command::Adapter => verify::builtin::serve().await?,
         Command::Lab { only, command } => lab::serve(&only, &command).await?,

@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -30,6 +30,8 @@ use crate::harness::server::{self, ServerKind};
 /// Divides 127.0.0.0/8 into 8,191 usable subnets of 2,046 addresses each.
 const HOST_BITS: u32 = 11;
 const NETWORK_TRIES: u32 = 100;
+const MEMORY_DIR: &str = "/dev/shm";
+const MEMORY_BYTES_MIN: u64 = 2 << 30;
 /// The database that is created on every new database server.
 const DATABASE: &str = "flashlock";
 
@@ -94,13 +96,27 @@ impl Lab {
     /// Fails with [`io::ErrorKind::Unsupported`] on systems other than Linux. Also fails if the
     /// directory cannot be created or Bash cannot be started.
     pub fn new() -> io::Result<Self> {
+        Self::under(&std::env::temp_dir())
+    }
+
+    /// Like [`Self::new`], but keeps the servers' files in memory if there is room and `TMPDIR` is
+    /// not set. Databases are then created and removed much faster, but their speed is unrealistic.
+    pub(crate) fn preferring_memory() -> io::Result<Self> {
+        let is_suitable = platform::usable_bytes(MEMORY_DIR.as_ref()) >= MEMORY_BYTES_MIN;
+        if is_suitable && std::env::var_os("TMPDIR").is_none() {
+            return Self::under(MEMORY_DIR.as_ref()).or_else(|_| Self::new());
+        }
+        Self::new()
+    }
+
+    fn under(parent: &Path) -> io::Result<Self> {
         platform::ensure_supported()?;
 
         let mut tries = 0;
         let (network, dir) = loop {
             let network = rand::random_range(1..1 << (24 - HOST_BITS)) << HOST_BITS;
             let network = Ipv4Addr::from_bits(Ipv4Addr::new(127, 0, 0, 0).to_bits() | network);
-            let dir = std::env::temp_dir().join(format!("flashlock-lab-{network}"));
+            let dir = parent.join(format!("flashlock-lab-{network}"));
             tries += 1;
             match std::fs::create_dir(&dir) {
                 Ok(()) => break (network, dir),

@@ -9,7 +9,7 @@ mod document;
 pub(crate) mod excerpt;
 mod export;
 mod incident;
-pub(crate) mod library;
+mod library;
 mod limit;
 mod section;
 #[cfg(test)]

@@ -77,7 +77,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         };
         schedule::run(site, &groups, &mut record).await?;
         if !scenarios.is_empty() {
-            library::run(&lab, &launch, &scenarios, out).await?;
+            library::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
         }
         Ok::<(), Box<dyn Error>>(())
     };

@@ -3,6 +3,7 @@
 import hashlib
 import sys
 
+from protocol import Attempt, Hold
 from textbook import Textbook, serve_lock
 
 
@@ -36,4 +37,14 @@ class FixedLease(Hashed):
         super().__init__(url, name, 300)
 
 
-serve_lock(sys.argv[1], globals()[sys.argv[1]])
+class Counting(Hashed):
+    """Issues fencing tokens, which start again when Redis loses its data."""
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        if hold := super().acquire(attempt):
+            hold.token = int(self.call("INCR", "tokens") or 0)
+        return hold
+
+
+variant = globals()[sys.argv[1]]
+serve_lock(sys.argv[1], variant, fencing_token=variant is Counting)

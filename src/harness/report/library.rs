@@ -22,7 +22,7 @@ const REASONS_MAX: usize = 3;
 
 /// Writes the report files of the run in `dir`, and prints a timeline of each kind of defect and the
 /// summary.
-pub(crate) fn present(
+pub(super) fn present(
     dir: &Path,
     results: &Verification,
     presentation: &Presentation,

@@ -11,6 +11,7 @@ use super::record::Process::{A, B};
 use super::record::{Check, CheckResult, Finding, Group, LockOperation, Position, Record};
 use super::rig::{Rig, SETTLE, Site, Stop};
 use crate::harness::bench::progress::Progress;
+use crate::harness::lab::tap::Tap;
 use crate::service::strategy::adapter::protocol::Backend;
 use crate::service::strategy::adapter::{AdapterError, Problem};
 
@@ -94,12 +95,14 @@ async fn trace<'a>(site: Site<'a>, slot: &mut Option<Rig<'a>>) -> Result<Vec<Pos
     let rig = prepare(site, slot, site.launch.hello.lease_ms).await?;
     let sent_within = async |time| {
         sleep(time).await;
-        rig.taps[0].take_commands()
+        // A RedLock client may leave out some of the servers.
+        let commands = rig.taps.iter().map(Tap::take_commands);
+        commands.max_by_key(Vec::len).unwrap_or_default()
     };
 
     let mut acquires = [0; TRACED_CYCLES];
     let mut releases = [0; TRACED_CYCLES];
-    rig.taps[0].take_commands();
+    sent_within(Duration::ZERO).await;
     for (acquire, release) in acquires.iter_mut().zip(&mut releases) {
         let hold = rig.acquire_free(A).await?;
         *acquire = sent_within(SETTLE).await.len();

@@ -27,6 +27,14 @@ pub(crate) fn is_tmpfs(path: &Path) -> bool {
     rustix::fs::statfs(path).is_ok_and(|stat| i128::from(stat.f_type) == TMPFS_MAGIC)
 }
 
+/// Returns the free space at `path`, or 0 if the clock library could not be loaded from there.
+pub(crate) fn usable_bytes(path: &Path) -> u64 {
+    rustix::fs::statvfs(path)
+        .ok()
+        .filter(|stat| !stat.f_flag.contains(rustix::fs::StatVfsMountFlags::NOEXEC))
+        .map_or(0, |stat| stat.f_bavail * stat.f_frsize)
+}
+
 /// Returns whether a signal has stopped the process.
 pub(crate) fn is_stopped(pid: u32) -> bool {
     Stat::read(pid).is_some_and(|stat| stat.state == STOPPED)

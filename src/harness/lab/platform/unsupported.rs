@@ -17,6 +17,10 @@ pub(crate) fn is_tmpfs(_path: &Path) -> bool {
     false
 }
 
+pub(crate) fn usable_bytes(_path: &Path) -> u64 {
+    0
+}
+
 pub(crate) fn is_stopped(_pid: u32) -> bool {
     false
 }

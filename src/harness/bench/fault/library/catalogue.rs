@@ -3,7 +3,6 @@
 
 use std::io;
 
-use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use zookeeper_client::{Client, Error as ZooKeeperError};
 
@@ -16,7 +15,7 @@ use crate::harness::bench::fault::{
 };
 use crate::harness::bench::testbed::Stage;
 use crate::harness::lab::LabError;
-use crate::harness::lab::tap::Point;
+use crate::harness::lab::tap::{self, Tap};
 use crate::service::strategy::adapter::protocol::{Backend, Capabilities};
 
 /// One fault with one guard.
@@ -293,14 +292,10 @@ async fn disrupted_proxies(testbed: &Stage) -> Result<String, LabError> {
     Ok(format!("{} connections disrupted", disrupted.count()))
 }
 
-/// Drops the next message to a majority of the servers. An idle holder sends only renewals.
+/// Drops the next message to the lock servers. An idle holder sends only renewals.
 async fn drop_renewal(testbed: &Stage) -> Result<(), LabError> {
-    let majority = testbed.lock_taps.len() / 2 + 1;
-    join_all(testbed.lock_taps[..majority].iter().map(async |tap| {
-        tap.keep(Point::Request(&[""])).await;
-        tap.cut();
-    }))
-    .await;
+    tap::hold_any_request(&testbed.lock_taps).await;
+    testbed.lock_taps.iter().for_each(Tap::cut);
     Ok(())
 }
 
