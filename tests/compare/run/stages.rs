@@ -91,6 +91,16 @@ fn the_standard_profile_runs_the_whole_flow_and_both_times_of_deduction() {
     );
 }
 
+#[test]
+fn a_sweep_over_hold_ms_delays_the_writes() {
+    let options = "--strategies db-buckets --vary hold_ms=100";
+    let report = compare(&mut Command::new(BINARY), options).unwrap();
+
+    // The 16 clients cannot buy faster than this if each purchase is delayed.
+    let rate = report["curves"][0]["selling_rate_per_s"]["value"].as_f64();
+    assert!(rate.unwrap() <= 16.0 / 0.1, "{rate:?}");
+}
+
 #[tokio::test]
 async fn postgres_is_used_only_without_foreign_data() {
     check_own_database(&POSTGRES).await;

@@ -28,14 +28,15 @@ const DATABASE_URL: &str = POSTGRES.option;
 /// Installs a trigger that sleeps while the stock row is locked, to simulate a longer critical
 /// section.
 const INSTALL_DELAY: &str = "psql -h $IP -U flashlock flashlock -Xq -v ON_ERROR_STOP=1 <<'END'
-    CREATE TABLE hold (activity_id text PRIMARY KEY, s float8);
+    CREATE TABLE comparison_delay (activity_id text PRIMARY KEY, s float8);
     CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS
-        'BEGIN PERFORM pg_sleep(s) FROM hold WHERE activity_id = NEW.activity_id;
+        'BEGIN PERFORM pg_sleep(s) FROM comparison_delay WHERE activity_id = NEW.activity_id;
         RETURN NEW; END';
     CREATE TRIGGER hold BEFORE UPDATE OF available ON activity_sku
         FOR EACH ROW EXECUTE FUNCTION hold();
     CREATE FUNCTION hold_buckets() RETURNS trigger LANGUAGE plpgsql AS
-        'BEGIN PERFORM pg_sleep(s) FROM hold WHERE activity_id IN (SELECT activity_id FROM written);
+        'BEGIN PERFORM pg_sleep(s) FROM comparison_delay
+            WHERE activity_id IN (SELECT activity_id FROM written);
         RETURN NULL; END';
     CREATE TRIGGER hold AFTER UPDATE ON stock_bucket REFERENCING NEW TABLE AS written
         FOR EACH STATEMENT EXECUTE FUNCTION hold_buckets();
@@ -43,7 +44,7 @@ END";
 
 /// Sets the trigger's delay for `$ACTIVITY` to `$S` seconds.
 const SET_DELAY: &str = r#"psql -h $IP -U flashlock flashlock -Xq -v of="$ACTIVITY" -v s="$S" \
-    <<<"INSERT INTO hold VALUES (:'of', :s)""#;
+    <<<"INSERT INTO comparison_delay VALUES (:'of', :s)""#;
 
 pub(super) struct Deployment {
     pub(super) database_url: String,

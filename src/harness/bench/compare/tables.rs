@@ -23,6 +23,9 @@ const SALE_TABLES: [(&str, &str); 9] = [
     ("stock_bucket", "activity_id"),
     ("activity", "id"),
 ];
+/// The table of delays that `--vary hold_ms` adds, and its column with the activity's id.
+const DELAY_TABLE: (&str, &str) = ("comparison_delay", "activity_id");
+
 /// The table that shows that the service created the schema.
 const SCHEMA_TABLE: &str = "schema_compatibility";
 /// The service's tables that hold no sale data.
@@ -55,7 +58,8 @@ impl Tables {
             if has_schema && BOOKKEEPING_TABLES.contains(&name.as_str()) {
                 continue;
             }
-            let filter = match SALE_TABLES.iter().find(|(table, _)| table == name) {
+            let mut own_tables = SALE_TABLES.iter().chain([&DELAY_TABLE]);
+            let filter = match own_tables.find(|(table, _)| table == name) {
                 Some((_, column)) if has_schema => {
                     format!("WHERE SUBSTR({column}, 25, 8) <> '{ID_MARKER:08x}'")
                 }
