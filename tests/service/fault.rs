@@ -192,6 +192,8 @@ async fn a_purchase_survives_kill_9_at_every_point() {
                 if is_carried_out {
                     let committed = match *strategy {
                         "db-for-update" | "db-version" | "db-advisory" => "COMMIT",
+                        // With fewer units than buckets, it locks them all in a transaction.
+                        "db-buckets" => "COMMIT",
                         _autocommit => "UPDATE 1",
                     };
                     assert_eq!(tap.release().await, committed, "{context}");

@@ -79,7 +79,8 @@ async fn an_invalid_purchase_is_rejected() {
         let unknown = activity.replace(|_: char| true, "0");
         for id in [
             "0",
-            "../..",
+            // Without the escape, the client would resolve the path itself and request `/`.
+            "..%2F..",
             "%00",
             "'",
             &unknown,
