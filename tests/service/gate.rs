@@ -421,6 +421,8 @@ async fn a_sale_continues_without_redis_and_raises_an_alarm() {
         metric("flashlock_gates_not_ready").await == 2
     })
     .await;
+    // This process received five of the purchases without Redis.
+    assert!(metric("flashlock_gate_fallbacks_total").await >= 5);
     let log = shop.services[0].log();
     assert!(
         log.lines()

@@ -21,6 +21,9 @@ pub const FLASHLOCK: ServerKind = ServerKind {
     create: "",
     url: "http://$IP:8080",
     shows: &["healthy"],
-    work: &["flashlock_fence_refusals_total"],
+    work: &[
+        "flashlock_fence_refusals_total",
+        "flashlock_gate_fallbacks_total",
+    ],
     durability: |_| Durability::Memory,
 };

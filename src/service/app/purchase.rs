@@ -111,12 +111,11 @@ impl OpenSale {
             .limits
             .then(|| self.limits.enter())
             .transpose()?;
-        let admission = match &self.gate_client {
-            Some(gate) => gate.admit(&order).await,
-            None => None,
-        };
-        let Some(admission) = admission else {
+        let Some(gate) = &self.gate_client else {
             return self.bypass_gate(order).await;
+        };
+        let Some(admission) = gate.admit(&order).await else {
+            return self.fall_back(order).await;
         };
 
         match admission {
@@ -127,7 +126,7 @@ impl OpenSale {
             Admission::Admitted => self.book(order, Reservation::Held).await,
             // Redis is about to promise these units, so a bypass would get accepted orders rejected.
             Admission::Unknown if self.is_async() => self.replay_or(&order, Refusal::Busy).await,
-            Admission::Unknown => self.bypass_gate(order).await,
+            Admission::Unknown => self.fall_back(order).await,
             Admission::Full => Err(Refusal::Busy),
             Admission::Replay => self.replay(order).await,
             Admission::Buyer(purchase) => {
@@ -156,6 +155,12 @@ impl OpenSale {
             return Err(Refusal::OutcomeUnknown);
         }
         Ok(Outcome::Accepted(accepted))
+    }
+
+    /// Handles a purchase that the gate could not decide.
+    async fn fall_back(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+        metrics::counter!("flashlock_gate_fallbacks_total").increment(1);
+        self.bypass_gate(order).await
     }
 
     /// Buys without a reservation, unless that could take units that are promised to others.

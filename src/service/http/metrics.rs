@@ -83,6 +83,10 @@ fn describe() {
         "flashlock_batch_orders",
         "Orders per batched transaction, pre-check or Redis gate call."
     );
+    describe_counter!(
+        "flashlock_gate_fallbacks_total",
+        "Purchases left to the database because Redis was slow, unavailable or had no stock count."
+    );
     describe_histogram!(
         "flashlock_gate_drift_units",
         "Size of the corrections that reconciliation made to stock counts in Redis."
@@ -132,6 +136,7 @@ fn set_initial_values() {
     counter!("flashlock_stock_corrections_total").absolute(0);
     counter!("flashlock_fence_generations_total").absolute(0);
     counter!("flashlock_rate_limit_fallbacks_total").absolute(0);
+    counter!("flashlock_gate_fallbacks_total").absolute(0);
     let _registered = histogram!("flashlock_gate_drift_units");
 }
 

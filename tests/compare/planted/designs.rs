@@ -1,5 +1,6 @@
 //! The checks accept what a design permits, and still detect its anomalies.
 
+use flashlock::bench::journal::Phase;
 use flashlock::bench::plan::Variant;
 
 use super::*;
@@ -9,7 +10,11 @@ fn violations(variant: Option<Variant>, events: &[Event]) -> String {
         variant,
         ..Trial::default()
     };
-    let failed = failed_checks_of(&trial, events);
+    violations_of(&trial, events)
+}
+
+fn violations_of(trial: &Trial, events: &[Event]) -> String {
+    let failed = failed_checks_of(trial, events);
     let ids: Vec<_> = failed.split(' ').filter(|id| !id.ends_with('-')).collect();
     ids.join(" ")
 }
@@ -97,4 +102,37 @@ fn a_gate_may_refuse_a_unit_only_while_a_duplicate_reserves_it() {
     assert_eq!(violations(Some(Variant::Gate), &sale(45)), "");
     assert_eq!(violations(Some(Variant::Gate), &sale(25)), "S7");
     assert_eq!(violations(None, &sale(45)), "S7");
+
+    let redis_lua = Trial {
+        strategy: "redis-lua".to_string(),
+        ..Trial::default()
+    };
+    assert_eq!(violations_of(&redis_lua, &sale(45)), "");
+    assert_eq!(violations_of(&redis_lua, &sale(25)), "S7");
+}
+
+#[test]
+fn each_purchase_that_bypassed_a_slow_gate_explains_one_late_order() {
+    let sale = |fallbacks: u64| {
+        // The counter is cumulative, so fallbacks from earlier sales explain nothing.
+        let sample = |at, total| {
+            let counters = [("flashlock_gate_fallbacks_total".into(), total)];
+            Event(at, "flashlock".into(), What::Work(counters.into()))
+        };
+        [
+            sample(1, 5),
+            Event(2, "buyers".into(), What::Phase(Phase::Selling)),
+            call(20, "u1", 0, SoldOut, None),
+            call(40, "u2", 0, Booked, Some("2")),
+            call(41, "u3", 0, Booked, Some("3")),
+            sample(50, 5 + fallbacks),
+            Event(51, "buyers".into(), What::Phase(Phase::Over)),
+            stock(0),
+            order("2", "u2", "PENDING_PAYMENT", 1, 1),
+            order("3", "u3", "PENDING_PAYMENT", 1, 1),
+            Event(99, "journal".into(), What::End),
+        ]
+    };
+    let verdicts = [0, 1, 2].map(|fallbacks| violations(Some(Variant::Gate), &sale(fallbacks)));
+    assert_eq!(verdicts, ["S7", "S7", ""]);
 }

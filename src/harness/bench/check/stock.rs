@@ -5,8 +5,7 @@ use std::ops::RangeInclusive;
 
 use super::{Verdict, Violations, abbreviate};
 use crate::harness::bench::journal::Answer::{AlreadyBought, Booked, Open, SoldOut};
-use crate::harness::bench::journal::{Call, Event, What};
-use crate::harness::bench::plan::Variant;
+use crate::harness::bench::journal::{Call, Event, Phase, What};
 use crate::harness::bench::seen::{Deduction, Seen};
 use crate::harness::text::{Text, text};
 
@@ -164,7 +163,7 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
     let mut events: Vec<_> = history
         .calls()
         .filter(is_later)
-        .skip(reserved_by_duplicates(history, first.sent..=refused_at))
+        .skip(reserved_by_duplicates(history, first.sent..=refused_at) + gate_fallbacks(history))
         .map(|(event, _, _)| event)
         .collect();
 
@@ -188,9 +187,9 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
 /// Counts the purchases in flight during `period` that may have held a reservation, and then lost
 /// to their user's other purchase. A gate rightly refuses those units until they are released.
 ///
-/// This applies to a gate in front of a version check, which does not book in order of admission.
+/// Neither a version check nor two separate processes book in order of admission.
 fn reserved_by_duplicates(history: &Seen, period: RangeInclusive<u64>) -> usize {
-    if history.trial.variant != Some(Variant::Gate) {
+    if !history.trial.has_gate() {
         return 0;
     }
     history
@@ -199,6 +198,15 @@ fn reserved_by_duplicates(history: &Seen, period: RangeInclusive<u64>) -> usize 
             call.answer == AlreadyBought && call.due <= *period.end() && at >= period.start()
         })
         .count()
+}
+
+/// Counts the purchases that the services sent past a slow gate before any stock was returned. Each
+/// may have taken a unit that the gate had already reserved, and so refused to others.
+fn gate_fallbacks(history: &Seen) -> usize {
+    [Phase::Selling, Phase::Refusing]
+        .into_iter()
+        .filter_map(|phase| history.work(phase, &["flashlock"], "flashlock_gate_fallbacks_total"))
+        .sum::<f64>() as usize
 }
 
 /// Returns the payments that got a unit although an earlier one had been refunded for lack of stock.
