@@ -57,6 +57,7 @@ async function runIncident(page) {
   await see(page, /The run (has finished|failed)/);
   const cells = page.getByRole("row", { name: "Units oversold" }).getByRole("cell");
   assert.match((await cells.allTextContents()).join(" "), /^Units oversold [1-9]\d* 0$/);
+  await see(page, "No overselling (S1)");
   await audit(page, "incident");
 }
 

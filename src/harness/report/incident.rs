@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::document::{Cell, Chapter, Document, Section, Status, Summary, Table};
-use super::section::shell_word;
-use crate::harness::bench::check::Verdict;
+use super::section::{finding_cell, shell_word};
+use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::incident::{Conclusion, IncidentResult, Measurement, Results, Version};
 use crate::harness::run::format_number;
 use crate::harness::text::{Text, by_id, text};
@@ -105,13 +105,7 @@ fn section(result: &IncidentResult, dir: &Path) -> Section {
         let [before, after] = result.values(metric).map(Cell::number);
         rows.push(vec![Cell::Text(metric.label()), before, after]);
     }
-    let [before, after] = [&result.failure, &result.fix]
-        .map(|trial| trial.as_ref().map_or(Cell::Missing, invariants));
-    rows.push(vec![
-        Cell::Text(text!("incident-invariants")),
-        before,
-        after,
-    ]);
+    rows.extend(invariant_rows(result));
 
     let table = Table::new([text!("incident-before"), text!("incident-after")], rows);
     let mut section = Section::new(result.name.to_string().into(), Text::Sentences(note), table);
@@ -144,16 +138,25 @@ fn load(Measurement { trial, .. }: &Measurement) -> Text {
     text!("incident-load", facts = Text::List(facts))
 }
 
-fn invariants(trial: &Measurement) -> Cell {
-    let violated = trial.invariants(Verdict::Violated);
-    if !violated.is_empty() {
-        Cell::status(
-            Status::Bad,
-            text!("incident-violated", ids = Text::list(violated)),
-        )
-    } else if trial.invariants(Verdict::Unknown).is_empty() {
-        Cell::status(Status::Good, text!("verdict-ok"))
-    } else {
-        Cell::status(Status::Unknown, text!("verdict-unknown"))
+/// Returns a row for each invariant that either trial did not pass, or else one row for them all.
+fn invariant_rows(result: &IncidentResult) -> Vec<Vec<Cell>> {
+    let trials = [result.failure.as_ref(), result.fix.as_ref()];
+    let row = |label: Text, cell: &dyn Fn(&Measurement) -> Cell| {
+        let [before, after] = trials.map(|trial| trial.map_or(Cell::Missing, cell));
+        vec![Cell::Text(label), before, after]
+    };
+
+    let mut rows = Vec::new();
+    for check in CHECKS {
+        let has_failed = |trial: &Measurement| trial.checks[check.id].verdict >= Verdict::Unknown;
+        if trials.into_iter().flatten().any(has_failed) {
+            let label = by_id::invariant_with_id(check.id);
+            rows.push(row(label, &|trial| finding_cell(&trial.checks[check.id])));
+        }
     }
+    if rows.is_empty() {
+        let passed = |_: &Measurement| Cell::status(Status::Good, text!("verdict-ok"));
+        rows.push(row(text!("incident-invariants"), &passed));
+    }
+    rows
 }

@@ -86,7 +86,7 @@ fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
     cells
 }
 
-fn finding_cell(finding: &Finding) -> Cell {
+pub(in crate::harness::report) fn finding_cell(finding: &Finding) -> Cell {
     match finding.verdict {
         Verdict::Ok => Cell::status(Status::Good, text!("verdict-ok")),
         Verdict::NotTried => Cell::Text(text!("verdict-not-applicable")),

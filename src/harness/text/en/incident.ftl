@@ -4,8 +4,7 @@ incident-headline = Reproduced and fixed: { $count } of { $total }
 incident-symptom = Symptom
 incident-before = Before
 incident-after = After
-incident-invariants = Invariants
-incident-violated = violates { $ids }
+incident-invariants = All invariants
 
 incident-fixed = reproduced and fixed
 incident-not-reproduced = did not reproduce

@@ -4,8 +4,7 @@ incident-headline = 已重现并修复：{ $count } / { $total }
 incident-symptom = 症状
 incident-before = 修复前
 incident-after = 修复后
-incident-invariants = 不变量
-incident-violated = 违反 { $ids }
+incident-invariants = 全部不变量
 
 incident-fixed = 已重现并修复
 incident-not-reproduced = 未能重现
