@@ -16,10 +16,10 @@ LIBRARIES_RUN ?= run/results/libraries
 .PHONY: demo browser test-browser
 
 help:
-	@echo 'make demo      Race strategies and break locks in a browser, on the installed servers'
+	@echo 'make demo      Race strategies and break locks in a browser'
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
-	@echo 'make results   Regenerate docs/results (its parts: results-compare, results-faults, results-publish)'
+	@echo 'make results   Regenerate docs/results: results-compare, results-faults, results-publish and the next two'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
 	@echo 'make results-libraries'
@@ -82,7 +82,7 @@ results-incidents: servers release
 	./target/release/flashlock incident --out $(INCIDENTS_RUN) || [ $$? = 5 ]
 	bash docs/results/incidents.sh target/release/flashlock $(INCIDENTS_RUN)
 
-demo: release
+demo: servers release
 	./target/release/flashlock demo $(ARGS)
 
 browser:
@@ -127,6 +127,7 @@ test: deps lint-python lint-js lint-adapters
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) browser & browser=$$!; $(MAKE) check && wait $$browser && wait
 	$(CARGO) test --lib --test all --locked $(ARGS)
+	$(CARGO) test --test all --locked -- --ignored an_exhausted_pool_stalls_pages
 	$(BROWSER_TESTS)
 
 test-topologies: deps
