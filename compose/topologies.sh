@@ -62,5 +62,5 @@ echo "Running the service and lock tests with MySQL in place of MariaDB."
 # These are the modules that use MariaDB, except those that need its own dumps or SQL modes
 # (upgrade, legacy and server_defaults). MySQL never ends the transaction of a frozen process.
 PATH=$tools/as-mariadb:$PATH run_tests locks::mariadb --skip a_frozen_process_does_not_block \
-    service::{batching,books,change,delivery,event,fault,input,isolation,life,migration}:: \
-    service::{operations,queue,sale,tls,topology::credentials,topology::doctor}::
+    service::{batching,books,change,delivery,design,event,fault,input,isolation,life}:: \
+    service::{migration,operations,overview,queue,sale,tls,topology::credentials,topology::doctor}::
