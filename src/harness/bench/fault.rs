@@ -177,8 +177,8 @@ pub struct Cells {
     pub at: Place,
     /// The expected effect on the sale.
     pub expect: Expect,
-    /// The expected response to the held request, as a PostgreSQL command tag. If empty, any
-    /// response is accepted.
+    /// The expected response to the held request, as a PostgreSQL command tag, or several joined by
+    /// ` or `. If empty, any response is accepted.
     pub answer: &'static str,
     /// The reason for the outcome, as shown in the report.
     pub why: &'static str,

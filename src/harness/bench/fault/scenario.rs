@@ -366,7 +366,8 @@ impl Stage {
 
 impl Observation {
     fn has_expected_response(&self, cell: &Cell) -> bool {
-        cell.of.answer.is_empty() || self.response == cell.of.answer
+        let expected = cell.of.answer;
+        expected.is_empty() || expected.split(" or ").any(|tag| tag == self.response)
     }
 
     /// Returns whether the fault took effect and produced the race that `cell` tests.
