@@ -23,7 +23,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const STOCK: u32 = 100;
 const CLIENTS: u16 = 16;
 
+/// Like any scenario, this is repeated once if its fault is not confirmed, because the pause can
+/// fall between two purchases.
 pub(super) async fn run(deployment: &Deployment, base: Trial) -> Result<Record, LabError> {
+    let record = attempt(deployment, base.clone()).await?;
+    let is_confirmation = |Event(_, _, what): &Event| matches!(what, What::Landed { .. });
+    if record.journal.events().iter().any(is_confirmation) {
+        return Ok(record);
+    }
+    attempt(deployment, base).await
+}
+
+async fn attempt(deployment: &Deployment, base: Trial) -> Result<Record, LabError> {
     let scenario = Cell {
         name: format!("{PAUSE_UNDER_LOAD}.{}.{}.load", base.strategy, base.guard).into(),
         breaks: Vec::new(),
