@@ -4,7 +4,7 @@
 CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
-RELEASED ?= 222d87d
+RELEASED ?= a54a5ab
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
 FAULTS_RUN ?= run/results/faults

@@ -8,8 +8,11 @@ use sqlx::{AnyConnection, AssertSqlSafe, Connection};
 
 use super::shop::Shop;
 
-/// The release whose data and interfaces this version must support.
-pub const RELEASED: Fixture = Fixture { release: "222d87d" };
+pub const RELEASE_222D87D: Fixture = Fixture { release: "222d87d" };
+pub const RELEASE_A54A5AB: Fixture = Fixture { release: "a54a5ab" };
+
+/// The releases whose data and interfaces this version must support, oldest first.
+pub const RELEASES: [Fixture; 2] = [RELEASE_222D87D, RELEASE_A54A5AB];
 
 /// The fixtures of one release, named by its commit.
 #[derive(Debug, Clone, Copy)]

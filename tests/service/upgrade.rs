@@ -1,10 +1,12 @@
-//! This version continues from the state that the released version left behind.
+//! This version continues from the state that released versions left behind.
 //!
-//! `tests/fixtures/record/sale.sh` shows how each order in the fixtures came about.
+//! This file has the sale of release 222d87d. `tests/fixtures/record/sale.sh` shows how each of its
+//! orders came about.
+
+mod designs;
+mod runs;
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::process::Command;
 
 use flashlock::lab::{self, Lab, Node};
 use flashlock::server::redis::REDIS;
@@ -15,7 +17,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use sqlx::Row;
 
-use super::fixture::RELEASED;
+use super::fixture::{Fixture, RELEASE_222D87D};
 use super::shop::{DATABASES, Shop, WAIT_MAX, eventually, final_answer, text};
 
 const PLAIN: &str = "00000000-0000-7000-8000-000000000001";
@@ -27,14 +29,16 @@ const CLOSED: &str = "00000000-0000-7000-8000-000000000006";
 
 /// The restored database and Redis of a sale whose service was killed.
 struct Sale {
+    release: Fixture,
+    database: &'static str,
     shop: Shop,
     redis: MultiplexedConnection,
     _redis_server: Vec<Node>,
 }
 
 impl Sale {
-    async fn restore(database: &str, options: &str) -> Self {
-        println!("restoring {database}");
+    async fn restore(release: Fixture, database: &'static str, options: &str) -> Self {
+        println!("restoring {database} of {}", release.release);
 
         // All fixtures use the same activity ids, so they cannot share a Redis.
         let server = Lab::of_process()
@@ -49,7 +53,7 @@ impl Sale {
             .expect("Redis connects");
 
         let hashes: BTreeMap<String, BTreeMap<String, String>> =
-            RELEASED.json(&format!("{database}.redis.json"));
+            release.json(&format!("{database}.redis.json"));
         for (key, fields) in hashes {
             redis
                 .hset_multiple(key, &Vec::from_iter(fields))
@@ -57,10 +61,12 @@ impl Sale {
                 .expect("the hash is restored");
         }
 
-        let shop = RELEASED
+        let shop = release
             .restore(database, options, &[lab::option(&server)])
             .await;
         Self {
+            release,
+            database,
             shop,
             redis,
             _redis_server: server,
@@ -95,6 +101,23 @@ impl Sale {
             .await;
     }
 
+    /// Asserts that the first service gives the responses that the release gave for this state.
+    async fn assert_reads_as_recorded(&self) {
+        let database = self.database;
+        let responses: BTreeMap<String, Value> =
+            self.release.json(&format!("{database}.responses.json"));
+        for (path, recorded) in responses {
+            let mut current = final_answer(async |_| self.shop.get(0, &path).await)
+                .await
+                .body;
+            // The order of holds is unspecified.
+            if let Some(Value::Array(holds)) = current.get_mut("holds") {
+                holds.sort_by_key(|hold| text(&hold["id"]));
+            }
+            assert_includes(&current, &recorded, &format!("{database} {path}"));
+        }
+    }
+
     /// Returns the payloads in the event stream by event id.
     async fn delivered_events(&self) -> BTreeMap<String, String> {
         let stream = self
@@ -114,28 +137,16 @@ impl Sale {
 #[tokio::test(flavor = "multi_thread")]
 async fn released_data_reads_as_it_did_before_the_upgrade() {
     for database in DATABASES {
-        let mut sale = Sale::restore(database, "--without-jobs").await;
+        let mut sale = Sale::restore(RELEASE_222D87D, database, "--without-jobs").await;
         sale.shop.start_service(&[]).await;
-
-        let responses: BTreeMap<String, Value> =
-            RELEASED.json(&format!("{database}.responses.json"));
-        for (path, recorded) in responses {
-            let mut current = final_answer(async |_| sale.shop.get(0, &path).await)
-                .await
-                .body;
-            // The order of holds is unspecified.
-            if let Some(Value::Array(holds)) = current.get_mut("holds") {
-                holds.sort_by_key(|hold| text(&hold["id"]));
-            }
-            assert_includes(&current, &recorded, &path);
-        }
+        sale.assert_reads_as_recorded().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_sale_finishes_with_exact_books() {
     for database in DATABASES {
-        let mut sale = Sale::restore(database, "").await;
+        let mut sale = Sale::restore(RELEASE_222D87D, database, "").await;
         sale.move_deadlines_to_today().await;
         sale.shop.start_service(&[]).await;
         sale.shop.start_service(&[]).await;
@@ -290,7 +301,7 @@ async fn sell_out(shop: &Shop, activity: &str, units_left: i64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn released_events_are_delivered_unchanged() {
     for database in DATABASES {
-        let mut sale = Sale::restore(database, "--event-stream").await;
+        let mut sale = Sale::restore(RELEASE_222D87D, database, "--event-stream").await;
         sale.move_deadlines_to_today().await;
         let outbox = sqlx::query("SELECT id, payload FROM outbox")
             .fetch_all(&sale.shop.pool)
@@ -326,63 +337,6 @@ async fn released_events_are_delivered_unchanged() {
             );
         }
     }
-}
-
-#[test]
-fn a_released_run_gives_the_recorded_results() {
-    // `report` writes into the run directory, so it gets a copy.
-    let copy = tempfile::tempdir().expect("a temporary directory");
-    let run = copy.path();
-    for file in std::fs::read_dir(RELEASED.path("run")).expect("the run directory exists") {
-        let file = file.expect("the entry is readable");
-        std::fs::copy(file.path(), run.join(file.file_name())).expect("the file is copied");
-    }
-
-    flashlock(run, &["report", "."]);
-    let report = std::fs::read(run.join("report.json")).expect("the report is written");
-    let report = serde_json::from_slice(&report).expect("the report is JSON");
-    let mut recorded: serde_json::Value = RELEASED.json("report.json");
-    // The release called a safe row `not_tried` if any invariant did not apply to it.
-    for row in recorded["results"].as_array_mut().expect("an array") {
-        if row["safety"]["verdict"] == "not_tried" {
-            row["safety"]["verdict"] = "ok".into();
-        }
-    }
-    assert_includes(&report, &recorded, "report");
-
-    let requirements = RELEASED.path("requirements.toml").display().to_string();
-    let advice = flashlock(
-        run,
-        &[
-            "advise",
-            "--run",
-            ".",
-            "--requirements",
-            &requirements,
-            "--json",
-        ],
-    );
-    let advice = serde_json::from_str(&advice).expect("the advice is JSON");
-    assert_includes(&advice, &RELEASED.json("advice.json"), "advice");
-
-    let violations = flashlock(run, &["check", "."]);
-    for journal in RELEASED.read("violations.txt").lines() {
-        assert!(
-            violations.contains(journal),
-            "`check` finds no violation in {journal}:\n{violations}"
-        );
-    }
-}
-
-/// Runs a subcommand that must succeed and returns its standard output.
-fn flashlock(directory: &Path, arguments: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
-        .current_dir(directory)
-        .args(arguments)
-        .output();
-    let output = output.expect("the binary runs");
-    assert!(output.status.success(), "{arguments:?}: {output:?}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 /// Asserts that `current` equals `recorded`, except for added object fields and floating-point

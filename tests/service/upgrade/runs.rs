@@ -1,0 +1,137 @@
+//! The run directories that releases wrote. `tests/fixtures/record/run.sh` has their commands.
+
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::assert_includes;
+use crate::service::fixture::{Fixture, RELEASE_222D87D, RELEASE_A54A5AB};
+
+/// A working directory with copies of stored runs, because `report` writes into a run.
+struct Workspace(TempDir);
+
+impl Workspace {
+    fn with(release: Fixture, runs: &[&str]) -> Self {
+        let workspace = Self(tempfile::tempdir().expect("a temporary directory"));
+        for run in runs {
+            workspace.copy(release, run, run);
+        }
+        workspace
+    }
+
+    fn copy(&self, release: Fixture, run: &str, name: &str) {
+        let copy = self.0.path().join(name);
+        std::fs::create_dir(&copy).expect("the directory is created");
+        for file in std::fs::read_dir(release.path(run)).expect("the run directory exists") {
+            let file = file.expect("the entry is readable");
+            std::fs::copy(file.path(), copy.join(file.file_name())).expect("the file is copied");
+        }
+    }
+
+    /// Runs a subcommand, asserts its exit code, and returns its standard output.
+    #[track_caller]
+    fn flashlock(&self, arguments: &[&str], code: i32) -> String {
+        let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
+            .current_dir(&self.0)
+            .args(arguments)
+            .output()
+            .expect("the binary runs");
+        assert_eq!(
+            output.status.code(),
+            Some(code),
+            "{arguments:?}: {output:?}"
+        );
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Runs `report`, asserts its exit code, and returns the `report.json` that it wrote.
+    fn report(&self, run: &str, code: i32) -> Value {
+        self.flashlock(&["report", run], code);
+        let report = crate::docs::read(self.0.path().join(run).join("report.json"));
+        serde_json::from_str(&report).expect("the report is JSON")
+    }
+}
+
+#[test]
+fn a_comparison_of_222d87d_gives_the_recorded_results() {
+    let mut report: Value = RELEASE_222D87D.json("report.json");
+    // The release called a safe row `not_tried` if any invariant did not apply to it.
+    for row in report["results"].as_array_mut().expect("an array") {
+        if row["safety"]["verdict"] == "not_tried" {
+            row["safety"]["verdict"] = "ok".into();
+        }
+    }
+    assert_recorded_results(RELEASE_222D87D, &report);
+}
+
+#[test]
+fn a_comparison_of_a54a5ab_gives_the_recorded_results() {
+    assert_recorded_results(RELEASE_A54A5AB, &RELEASE_A54A5AB.json("report.json"));
+}
+
+/// Asserts what `report`, `advise` and `check` find in the release's comparison.
+fn assert_recorded_results(release: Fixture, report: &Value) {
+    let workspace = Workspace::with(release, &["run"]);
+    assert_includes(&workspace.report("run", 0), report, "report");
+
+    let requirements = release.path("requirements.toml").display().to_string();
+    let advise = [
+        "advise",
+        "--run",
+        "run",
+        "--requirements",
+        &requirements,
+        "--json",
+    ];
+    let advice =
+        serde_json::from_str(&workspace.flashlock(&advise, 0)).expect("the advice is JSON");
+    assert_includes(&advice, &release.json("advice.json"), "advice");
+
+    let violations = workspace.flashlock(&["check", "run"], 0);
+    for journal in release.read("violations.txt").lines() {
+        assert!(
+            violations.contains(journal),
+            "`check` finds no violation in {journal}:\n{violations}"
+        );
+    }
+}
+
+#[test]
+fn a_verification_of_a54a5ab_gives_the_recorded_results() {
+    let workspace = Workspace::with(RELEASE_A54A5AB, &["verify"]);
+    let recorded = RELEASE_A54A5AB.json("verify-report.json");
+    assert_includes(&workspace.report("verify", 1), &recorded, "report");
+}
+
+#[test]
+fn stored_runs_keep_their_exit_codes() {
+    let workspace = Workspace::with(RELEASE_A54A5AB, &["run", "faults", "verify"]);
+    let recorded = RELEASE_A54A5AB.read("exit-codes.txt");
+    assert!(!recorded.is_empty(), "no exit code is recorded");
+
+    for line in recorded.lines() {
+        let (code, arguments) = line.split_once(' ').expect("a code and a command");
+        let arguments: Vec<&str> = arguments.split(' ').collect();
+        workspace.flashlock(&arguments, code.parse().expect("a number"));
+    }
+}
+
+#[test]
+fn stored_comparisons_are_baselines_for_limits() {
+    const BEYOND_LIMIT: i32 = 4;
+    let workspace = Workspace::with(RELEASE_A54A5AB, &["run"]);
+
+    for release in [RELEASE_222D87D, RELEASE_A54A5AB] {
+        let baseline = release.release;
+        workspace.copy(release, "run", baseline);
+
+        // A limit on either side of the rate shows that the baseline's own rate is read.
+        for (factor, code) in [(0.01, 0), (100.0, BEYOND_LIMIT)] {
+            let limit = format!("redis-set-nx.selling_rate_per_s < {factor} * baseline");
+            let report = ["report", "run", "--against", baseline, "--fail-if", &limit];
+            let output = workspace.flashlock(&report, code);
+            assert!(output.contains("redis-set-nx + fence"), "{output}");
+        }
+    }
+}
