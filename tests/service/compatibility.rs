@@ -5,6 +5,7 @@
 //! are allowed.
 
 mod contract;
+mod version;
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
