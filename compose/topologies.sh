@@ -1,15 +1,20 @@
 #!/usr/bin/env bash
 # Tests the production topologies of docs/deployment.md, including those that `make test` skips.
 #
-#   compose/topologies.sh            install the missing servers, then run the tests
-#   compose/topologies.sh --install  only install
+#   compose/topologies.sh             install the missing servers, then run the tests
+#   compose/topologies.sh --install   only install the servers
+#   compose/topologies.sh --released  only build the last release, and print the path of its binary
 #
 # Debian packages neither MySQL nor Compose v2, so they come from conda-forge. They are installed in
 # TOPOLOGY_TOOLS, which the user `nobody` must be able to read if the tests run as root.
+#
+# The rolling upgrade starts from the commit that the Makefile names as RELEASED. Its binary is built
+# from the Git history and kept in TOPOLOGY_TOOLS, unless FLASHLOCK_RELEASED_BIN names one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 tools=${TOPOLOGY_TOOLS:-/var/tmp/flashlock-topologies-$(id -u)}
+released=${RELEASED:-$(sed -n 's/^RELEASED ?= //p' Makefile)}
 
 fail() {
     echo "$*" >&2
@@ -23,9 +28,13 @@ install_debian_packages() {
     EXTRA_PACKAGES=$packages sh compose/deps.sh
 }
 
-install_conda_packages() {
-    mkdir -p "$tools/bin" "$tools/as-mariadb"
+create_tools_directory() {
+    mkdir -p "$tools"
     [ -O "$tools" ] || fail "$tools belongs to another user; set TOPOLOGY_TOOLS"
+    mkdir -p "$tools/bin" "$tools/as-mariadb"
+}
+
+install_conda_packages() {
     if [ ! -x "$tools/conda/bin/mysqld" ] || [ ! -x "$tools/conda/bin/docker-compose" ]; then
         local conda
         conda=$(command -v micromamba || command -v mamba || command -v conda) ||
@@ -46,15 +55,60 @@ install_mysql_as_mariadb() {
     chmod 755 "$tools"/as-mariadb/*
 }
 
+install_servers() {
+    install_debian_packages
+    install_conda_packages
+    install_mysql_as_mariadb
+}
+
+# Usage: build_released COMMIT BINARY
+# The build has its own target directory. In a shared one, Cargo could take the working tree's binary
+# for a current build of the older sources. An interrupted build continues where it stopped.
+build_released() {
+    local source=$2.build
+    echo "Building release $released in $source" >&2
+    mkdir -p "$source"
+    git archive "$1" | tar -x -C "$source"
+    (cd "$source" && CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target)
+    mv "$source/target/debug/flashlock" "$2"
+    rm -rf "$source"
+}
+
+# Exports FLASHLOCK_RELEASED_BIN as an absolute path.
+provide_released_binary() {
+    local binary=${FLASHLOCK_RELEASED_BIN:-} commit
+    if [ -z "$binary" ]; then
+        commit=$(git rev-parse --quiet --verify "$released^{commit}") ||
+            fail "release $released is not in the Git history; fetch it, or set FLASHLOCK_RELEASED_BIN"
+        binary=$tools/flashlock-$commit
+        [ -x "$binary" ] || build_released "$commit" "$binary"
+    fi
+    [ -f "$binary" ] && [ -x "$binary" ] || fail "$binary is not an executable file"
+    FLASHLOCK_RELEASED_BIN=$(realpath "$binary")
+    export FLASHLOCK_RELEASED_BIN
+}
+
 run_tests() {
     RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} "${CARGO:-cargo}" test --locked --test all -- "$@"
 }
 
-[ $# = 0 ] || [ "$*" = --install ] || fail "usage: $0 [--install]"
-install_debian_packages
-install_conda_packages
-install_mysql_as_mariadb
-[ $# = 0 ] || exit 0
+create_tools_directory
+case $* in
+    '')
+        install_servers
+        provide_released_binary
+        ;;
+    --install)
+        install_servers
+        exit
+        ;;
+    --released)
+        provide_released_binary
+        echo "$FLASHLOCK_RELEASED_BIN"
+        exit
+        ;;
+    *) fail "usage: $0 [--install | --released]" ;;
+esac
 
 PATH=$tools/bin:$PATH run_tests --include-ignored service::topology::
 

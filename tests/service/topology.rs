@@ -8,4 +8,5 @@ mod fixture;
 mod mysql;
 mod postgres;
 mod rabbitmq;
+mod rolling_upgrade;
 mod sinks;
