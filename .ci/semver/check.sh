@@ -7,16 +7,6 @@ cd "$(dirname "$0")/../.."
 TOOL_VERSION=0.51.0
 LOCK_FEATURES=lock-redis,lock-zookeeper,lock-etcd,lock-database
 
-# Outside the lock library, enums may gain variants and structs may gain fields. These lints report such additions or
-# their side effects.
-ADDITION_LINTS=(
-  constructible_struct_adds_field
-  constructible_struct_adds_private_field
-  enum_no_repr_variant_discriminant_changed
-  enum_struct_variant_field_added
-  enum_variant_added
-)
-
 release=$1
 cargo=${CARGO:-cargo}
 work=$(realpath -m "${SEMVER_DIR:-target/semver}")
@@ -40,25 +30,10 @@ document() {
   mv "$work/build/doc/flashlock.json" "$2"
 }
 
-# Usage: check_lints ALLOWED_LINTS
 check_lints() {
   # Without --release-type, a version bump would switch lints off.
-  if "$tool" semver-checks --release-type minor --color never \
-    --baseline-rustdoc "$work/released.json" --current-rustdoc "$work/current.json" | tee "$work/lints.txt"; then
-    return
-  fi
-
-  # The tool reads lint levels only from Cargo.toml, where they would apply to the lock library too.
-  local failed lint
-  failed=$(sed -n 's/^--- failure \([a-z0-9_]*\):.*/\1/p' "$work/lints.txt")
-  for lint in ${failed:-cargo-semver-checks}; do
-    if [[ " $1 " == *" $lint "* ]]; then
-      echo "allowed: $lint"
-    else
-      echo "FAILED: $lint"
-      status=1
-    fi
-  done
+  "$tool" semver-checks --release-type minor --color never \
+    --baseline-rustdoc "$work/released.json" --current-rustdoc "$work/current.json" || status=1
 }
 
 check_signatures() {
@@ -70,12 +45,12 @@ check_signatures() {
   fi
 }
 
-# Usage: check TITLE ALLOWED_LINTS CARGO_ARGUMENTS...
+# Usage: check TITLE CARGO_ARGUMENTS...
 check() {
   echo "Comparing $1 with $release"
-  document "$work/released" "$work/released.json" "${@:3}"
-  document . "$work/current.json" "${@:3}"
-  check_lints "$2"
+  document "$work/released" "$work/released.json" "${@:2}"
+  document . "$work/current.json" "${@:2}"
+  check_lints
   check_signatures
 }
 
@@ -89,8 +64,9 @@ rm -rf "$work/released"
 mkdir -p "$work/released"
 git archive "$release" | tar -x -C "$work/released"
 
-check 'the lock library' '' --no-default-features --features $LOCK_FEATURES
-check 'the whole crate' "${ADDITION_LINTS[*]}"
+# The first check finds items that have moved behind the `service` feature.
+check 'the lock library' --no-default-features --features $LOCK_FEATURES
+check 'the whole crate'
 
 if [ $status = 0 ]; then
   echo "The public API is compatible with $release."
