@@ -5,34 +5,35 @@
 //!
 //! | Step | Modules |
 //! |---|---|
-//! | Choose and run the trials | [`plan`], [`compare`], [`fault`], [`stage`] |
-//! | Generate load | [`buyers`], [`shop`] |
-//! | Record the history and the final state | [`journal`], [`rest`] |
-//! | Check invariants | [`seen`], [`check`], [`explain`] |
-//! | Compute metrics | [`figure`], [`holds`], [`impact`], [`stats`] |
+//! | Choose and run the trials | [`plan`], [`compare`], [`fault`], [`testbed`] |
+//! | Generate load | [`buyers`], [`services`] |
+//! | Record the history and the final state | [`journal`], [`final_state`] |
+//! | Check invariants | [`history`], [`check`], [`explain`] |
+//! | Compute metrics | [`metrics`], [`holds`], [`impact`], [`stats`] |
 
 pub mod buyers;
 pub mod check;
 pub mod compare;
 pub mod explain;
 pub mod fault;
-pub mod figure;
+pub mod final_state;
+pub mod history;
 pub mod holds;
 pub mod impact;
 pub mod journal;
+pub mod metrics;
 pub mod plan;
-pub mod rest;
-pub mod seen;
-pub mod shop;
-pub mod stage;
+pub mod services;
 pub mod stats;
+pub mod testbed;
 
 pub(crate) mod installed;
 mod metric;
 pub(crate) mod progress;
+mod released;
 mod run_directory;
-mod testbed;
 
+pub use self::released::{figure, rest, seen, shop, stage};
 pub(crate) use self::run_directory::{
     DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION,
 };

@@ -8,8 +8,13 @@ pub mod distance;
 mod node;
 mod platform;
 pub mod process;
+pub mod proxy;
 mod shell;
-pub mod tap;
+
+/// The earlier name of [`proxy`].
+pub mod tap {
+    pub use super::proxy::{NOTHING, Point, Proxy as Tap};
+}
 
 use std::collections::HashMap;
 use std::io;

@@ -13,8 +13,8 @@ mod load;
 mod plan;
 pub(crate) mod record;
 pub(crate) mod results;
-mod rig;
 mod schedule;
+mod testbed;
 
 use std::error::Error;
 use std::path::Path;
@@ -39,7 +39,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
     let deadline = Instant::now() + TIME_LIMIT;
     let launch = plan.launch()?;
     let lab = Lab::new()?;
-    let servers = [lab.start(rig::server_kind(plan.backend), &[]).await?];
+    let servers = [lab.start(testbed::server_kind(plan.backend), &[]).await?];
     let direct = library::direct(&launch, &servers[0]);
 
     // A faulty adapter fails here, which leaves `out` usable for the next attempt.
@@ -70,7 +70,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
             load::run(&adapter, &direct, &mut record).await?;
         }
         drop(adapter);
-        let site = rig::Site {
+        let site = testbed::Site {
             lab: &lab,
             launch: &launch,
             shared: &servers[0],

@@ -16,7 +16,7 @@ use crate::service::control::Flaw;
 pub use crate::service::redis_health::AllRedis;
 use crate::service::sink::{Receiver, signing_keys};
 pub use crate::service::strategy::Servers;
-use crate::service::strategy::locked::plant::Plant;
+use crate::service::strategy::locked::seeded_bug::SeededBug;
 pub use secret::parse;
 pub(crate) use secret::parse_from;
 
@@ -199,7 +199,7 @@ pub struct Config {
         value_enum,
         requires = "allow_control"
     )]
-    pub plant: Option<Plant>,
+    pub plant: Option<SeededBug>,
     /// Append every lock event to this file, for checking mutual exclusion.
     #[arg(
         help_heading = "Operation",

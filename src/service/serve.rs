@@ -15,7 +15,7 @@ use crate::service::diagnosis;
 use crate::service::http::{self, Access, ConnectionLimit};
 use crate::service::legacy::OrderIds;
 use crate::service::store::Store;
-use crate::service::strategy::locked::plant::PLANTED;
+use crate::service::strategy::locked::seeded_bug::PLANTED;
 
 /// The time that work in progress gets at shutdown: twice the response deadline of a purchase.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);

@@ -28,7 +28,7 @@ pub use crate::domain::strategy::{
 use crate::service::gate::{Admit, Enqueue};
 use crate::service::store::Store;
 use locked::journal::Journaled;
-use locked::plant::{PLANTED, WithBug};
+use locked::seeded_bug::{PLANTED, WithBug};
 pub use servers::Servers;
 
 /// The orders that a critical section wrote, with `None` for each purchase that it left out.

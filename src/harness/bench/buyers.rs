@@ -13,9 +13,9 @@ use futures::{Stream, StreamExt, stream};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::harness::bench::journal::{Answer, Change, Phase, What, now};
+use crate::harness::bench::journal::{Answer, Change, EventKind, Phase, now};
 use crate::harness::bench::plan::{Arrivals, CONTROL, Trial};
-use crate::harness::bench::shop::{Counters, SALE_MAX, Sale, Shop};
+use crate::harness::bench::services::{Counters, SALE_MAX, Sale, Services};
 use crate::harness::lab::Node;
 
 /// The most purchases in flight in an open loop. More would measure the machine's limits instead of
@@ -53,7 +53,7 @@ const RAMP_FACTOR: f64 = 1.2;
 #[derive(Debug)]
 pub struct Buyers<'a> {
     /// The services that receive the load.
-    pub shop: &'a Shop,
+    pub shop: &'a Services,
     /// The activity to buy from, and the journal to record in.
     pub sale: &'a Sale<'a>,
     /// The parameters of the workload.
@@ -70,7 +70,7 @@ pub struct Buyers<'a> {
 
 impl<'a> Buyers<'a> {
     /// Creates a load generator without sending any requests.
-    pub fn new(shop: &'a Shop, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
+    pub fn new(shop: &'a Services, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
         Self {
             shop,
             sale,
@@ -115,7 +115,7 @@ impl<'a> Buyers<'a> {
             Phase::Returning | Phase::Over => Counters::CpuOnly,
         };
         self.shop.count(self.sale.journal, servers, counters).await;
-        self.sale.journal.add("buyers", What::Phase(phase));
+        self.sale.journal.add("buyers", EventKind::Phase(phase));
     }
 
     /// Buys the initial stock while sampling the latency of the product page.

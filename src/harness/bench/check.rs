@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::FIRST_EVENT_LINE;
-use crate::harness::bench::seen::Seen;
 use crate::harness::text::{Text, text};
 
 /// An invariant and the function that checks it.
@@ -19,7 +19,7 @@ pub struct Check {
     pub id: &'static str,
     /// The name of the invariant, as shown in the report.
     pub promise: &'static str,
-    evaluate: fn(&Seen) -> Result<Violations, Verdict>,
+    evaluate: fn(&History) -> Result<Violations, Verdict>,
 }
 
 /// The result of a check, ordered from best to worst.
@@ -131,11 +131,11 @@ const SHOWN_MAX: usize = 6;
 
 impl Check {
     /// Checks the invariant. The verdict for an incomplete journal is [`Verdict::Unknown`].
-    pub fn judge(&self, history: &Seen) -> Finding {
+    pub fn judge(&self, history: &History) -> Finding {
         self.evaluation(history).finding
     }
 
-    fn evaluation(&self, history: &Seen) -> Evaluation {
+    fn evaluation(&self, history: &History) -> Evaluation {
         if !history.is_whole() {
             return Evaluation::new(Verdict::Unknown, text!("finding-incomplete"));
         }
@@ -187,7 +187,7 @@ fn abbreviate(names: impl IntoIterator<Item = impl ToString>) -> Text {
 }
 
 /// Returns the worst finding among `trials` for each invariant, by its id.
-pub fn worst<'a>(trials: impl Iterator<Item = &'a Seen<'a>>) -> BTreeMap<&'static str, Finding> {
+pub fn worst<'a>(trials: impl Iterator<Item = &'a History<'a>>) -> BTreeMap<&'static str, Finding> {
     worst_evaluations(trials)
         .into_iter()
         .map(|(id, evaluation)| (id, evaluation.finding))
@@ -196,7 +196,7 @@ pub fn worst<'a>(trials: impl Iterator<Item = &'a Seen<'a>>) -> BTreeMap<&'stati
 
 /// Returns the findings of [`worst`] with their translatable descriptions.
 pub(crate) fn worst_evaluations<'a>(
-    trials: impl Iterator<Item = &'a Seen<'a>>,
+    trials: impl Iterator<Item = &'a History<'a>>,
 ) -> BTreeMap<&'static str, Evaluation> {
     let mut worst = BTreeMap::new();
     for history in trials {

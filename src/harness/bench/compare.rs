@@ -28,7 +28,7 @@ use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::plan::{Database, Plan, Servers};
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::{figure, stats};
+use crate::harness::bench::{metrics, stats};
 use crate::harness::lab::{Lab, LabError};
 
 pub(crate) use self::pause::PAUSE_UNDER_LOAD;
@@ -231,7 +231,7 @@ impl Comparison<'_> {
 
     fn note_rate(&mut self, record: &Record) {
         if let Some(rate) = record
-            .measure(figure::throughput)
+            .measure(metrics::throughput)
             .filter(|rate| *rate > 0.0)
         {
             self.rates

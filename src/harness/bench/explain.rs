@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::harness::bench::check::{Check, Finding};
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{
-    Change, Event, FIRST_EVENT_LINE, LockStep, Step, StockWrite, What,
+    Change, Event, EventKind, FIRST_EVENT_LINE, LockStep, Step, StockWrite,
 };
-use crate::harness::bench::seen::Seen;
 
 /// The number of context events before the first piece of evidence and after the last.
 const CONTEXT_EVENTS: usize = 4;
@@ -16,7 +16,7 @@ const SHOWN_MAX: usize = 40;
 
 /// Formats `finding` as a summary, a timeline, and the command that checks the journal `file`
 /// again. Evidence is marked with `>`.
-pub fn explain(history: &Seen, check: &Check, finding: &Finding, file: &Path) -> String {
+pub fn explain(history: &History, check: &Check, finding: &Finding, file: &Path) -> String {
     let events = history.events;
     let start = events
         .iter()
@@ -38,13 +38,13 @@ pub fn explain(history: &Seen, check: &Check, finding: &Finding, file: &Path) ->
         finding.says
     );
     for index in timeline(events, &evidence) {
-        let Event(time, by, what) = &events[index];
+        let Event(time, by, kind) = &events[index];
         let mark = if evidence.contains(&index) { '>' } else { ' ' };
         let at_ms = (time - start) as f64 / 1e6;
         let line = index + FIRST_EVENT_LINE;
         text += &format!(
             "{mark} {at_ms:>9.1} ms  line {line:<5} {by:<9} {}\n",
-            describe(what)
+            describe(kind)
         );
     }
     text + &format!("  to check again: flashlock check {}\n", file.display())
@@ -60,7 +60,7 @@ fn timeline(events: &[Event], evidence: &BTreeSet<usize>) -> Vec<usize> {
 
     let first = indices
         .iter()
-        .position(|index| is_evidence(index) || matches!(events[*index].2, What::Struck));
+        .position(|index| is_evidence(index) || matches!(events[*index].2, EventKind::Struck));
     if let Some(last) = indices.iter().rposition(is_evidence) {
         indices.truncate(last + 1 + CONTEXT_EVENTS);
     }
@@ -77,16 +77,19 @@ fn timeline(events: &[Event], evidence: &BTreeSet<usize>) -> Vec<usize> {
 }
 
 /// Returns whether an event is too frequent to be useful as context.
-fn is_routine(what: &What) -> bool {
-    match what {
-        What::Lock(lock) => matches!(lock.step, Step::Called { .. } | Step::Returned),
-        what => matches!(what, What::Call(_) | What::Work(_) | What::Look { .. }),
+fn is_routine(kind: &EventKind) -> bool {
+    match kind {
+        EventKind::Lock(lock) => matches!(lock.step, Step::Called { .. } | Step::Returned),
+        kind => matches!(
+            kind,
+            EventKind::Call(_) | EventKind::Work(_) | EventKind::Look { .. }
+        ),
     }
 }
 
-fn describe(what: &What) -> String {
-    match what {
-        What::Call(call) => {
+fn describe(kind: &EventKind) -> String {
+    match kind {
+        EventKind::Call(call) => {
             let order = call
                 .order
                 .as_ref()
@@ -97,7 +100,7 @@ fn describe(what: &What) -> String {
                 call.user, call.key, call.answer
             )
         }
-        What::Change(Change {
+        EventKind::Change(Change {
             kind,
             order,
             is_done,
@@ -108,7 +111,7 @@ fn describe(what: &What) -> String {
                 if *is_done { "succeeded" } else { "failed" }
             )
         }
-        What::Write(StockWrite {
+        EventKind::Write(StockWrite {
             was,
             became,
             fence: [generation, token],
@@ -117,7 +120,7 @@ fn describe(what: &What) -> String {
         }) => {
             format!("{buyers} wrote the stock: {was} → {became}, fence {generation}/{token}")
         }
-        What::Lock(LockStep { owner, step, .. }) => {
+        EventKind::Lock(LockStep { owner, step, .. }) => {
             let owner = owner.get(..8).unwrap_or(owner);
             match step {
                 Step::Called { .. } => format!("{owner} called acquire"),
@@ -132,11 +135,11 @@ fn describe(what: &What) -> String {
                 Step::Released => format!("{owner} released the lock"),
             }
         }
-        What::Cell(cell) => format!("{}: {}", cell.name, cell.why),
-        What::Struck => "FAULT INJECTED".to_string(),
-        What::Healed => "fault ended; the victim continues".to_string(),
-        What::Fault(note) => note.to_string(),
-        What::Landed {
+        EventKind::Cell(cell) => format!("{}: {}", cell.name, cell.why),
+        EventKind::Struck => "FAULT INJECTED".to_string(),
+        EventKind::Healed => "fault ended; the victim continues".to_string(),
+        EventKind::Fault(note) => note.to_string(),
+        EventKind::Landed {
             sold,
             waiting,
             oversold,
@@ -144,18 +147,18 @@ fn describe(what: &What) -> String {
         } => {
             format!("rivals bought {sold}, {waiting} blocked; expecting {oversold} oversold")
         }
-        What::Stock { total, available } => {
+        EventKind::Stock { total, available } => {
             format!("final stock: {available} of {total} available")
         }
-        What::Gate { left, holds } => {
+        EventKind::Gate { left, holds } => {
             format!("final gate state: {left} available, {holds} reservations without an order")
         }
-        What::Order {
+        EventKind::Order {
             user, state, units, ..
         } => format!("final order of {user}: {state}, {units} units"),
-        What::Phase(phase) => format!("{phase:?}"),
-        What::Died => "exited unexpectedly".to_string(),
-        What::Work(_) | What::Look { .. } => "measurement".to_string(),
-        What::End => "end of journal".to_string(),
+        EventKind::Phase(phase) => format!("{phase:?}"),
+        EventKind::Died => "exited unexpectedly".to_string(),
+        EventKind::Work(_) | EventKind::Look { .. } => "measurement".to_string(),
+        EventKind::End => "end of journal".to_string(),
     }
 }

@@ -55,15 +55,14 @@ use crate::domain::strategy::StrategyKind::{
 use crate::domain::strategy::{Family, Renewal, Spec};
 use crate::harness::bench::plan::Variant::{self, DeductOnPayment, Gate, SharedLimits, SkuLocks};
 use crate::harness::bench::plan::guard_name;
-use crate::harness::bench::testbed::Stage;
 use crate::harness::lab::LabError;
-use crate::harness::lab::tap::{NOTHING, Point};
+use crate::harness::lab::proxy::{NOTHING, Point};
 use crate::service::store::tag;
 
 pub use self::plan::FaultPlan;
 pub use self::runner::{play, run};
 pub use self::strategies::{GATES, LOCKS};
-pub use crate::harness::bench::testbed::{Setup, Way};
+pub use crate::harness::bench::testbed::{FaultTestbed, Setup, Way};
 
 /// All faults, in the order in which they run.
 const ALL: &[&Fault] = &[
@@ -130,15 +129,15 @@ pub struct Fault {
     /// then must still be sold.
     pub keeps_units: Duration,
     /// Runs before the victim sends its request.
-    pub prepare: for<'a> fn(&'a Stage) -> HookFuture<'a, ()>,
+    pub prepare: for<'a> fn(&'a FaultTestbed) -> HookFuture<'a, ()>,
     /// Observes the fault from outside the victim. The fault is confirmed only if the results
     /// before injection and before recovery differ.
-    pub witness: for<'a> fn(&'a Stage) -> HookFuture<'a, String>,
+    pub witness: for<'a> fn(&'a FaultTestbed) -> HookFuture<'a, String>,
     /// Injects the fault while the victim is held at the injection point.
-    pub strike: for<'a> fn(&'a Stage) -> HookFuture<'a, ()>,
+    pub strike: for<'a> fn(&'a FaultTestbed) -> HookFuture<'a, ()>,
     /// Ends the fault before the victim continues. Servers that are still down restart after the
     /// sale.
-    pub heal: for<'a> fn(&'a Stage) -> HookFuture<'a, ()>,
+    pub heal: for<'a> fn(&'a FaultTestbed) -> HookFuture<'a, ()>,
 }
 
 type HookFuture<'a, T> = BoxFuture<'a, Result<T, LabError>>;

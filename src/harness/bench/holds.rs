@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crate::domain::activity::Guard;
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Event, LockStep, Step};
 use crate::harness::bench::metric::Part::Mean;
-use crate::harness::bench::metric::{Figure, row};
+use crate::harness::bench::metric::{Metric, row};
 use crate::harness::bench::plan::{Trial, Variant};
-use crate::harness::bench::seen::Seen;
 
 /// The metrics that are computed from lock events.
-pub const HOLDS: &[Figure] = &[
+pub const HOLDS: &[Metric] = &[
     row("overlap_belief_ms", "ms with two holders", |history| {
         Mean(measure(history, overlap_ms))
     }),
@@ -71,12 +71,12 @@ impl OpenHold {
 }
 
 /// Returns all holds of a trial in the order of their grants.
-pub fn holds(history: &Seen) -> Vec<Hold> {
+pub fn holds(history: &History) -> Vec<Hold> {
     holds_of(lock_steps(history).collect(), history.trial)
 }
 
 /// Returns the holds of each lock. Locks of different SKUs may overlap, and count their own tokens.
-pub(super) fn holds_by_lock(history: &Seen) -> Vec<Vec<Hold>> {
+pub(super) fn holds_by_lock(history: &History) -> Vec<Vec<Hold>> {
     let has_sku_locks = history.trial.variant == Some(Variant::SkuLocks);
     let mut locks: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (at, step) in lock_steps(history) {
@@ -92,11 +92,11 @@ pub(super) fn holds_by_lock(history: &Seen) -> Vec<Vec<Hold>> {
         .collect()
 }
 
-fn lock_steps<'a>(history: &Seen<'a>) -> impl Iterator<Item = (u64, &'a LockStep)> {
+fn lock_steps<'a>(history: &History<'a>) -> impl Iterator<Item = (u64, &'a LockStep)> {
     history
         .events
         .iter()
-        .filter_map(|Event(at, _, what)| Some((*at, what.try_as_lock_ref()?)))
+        .filter_map(|Event(at, _, kind)| Some((*at, kind.try_as_lock_ref()?)))
 }
 
 fn holds_of(mut steps: Vec<(u64, &LockStep)>, trial: &Trial) -> Vec<Hold> {
@@ -144,7 +144,7 @@ fn holds_of(mut steps: Vec<(u64, &LockStep)>, trial: &Trial) -> Vec<Hold> {
 }
 
 /// Returns the highest value of a metric for any lock, or `None` if no holds were recorded.
-fn measure(history: &Seen, of: impl Fn(&[Hold]) -> f64) -> Option<f64> {
+fn measure(history: &History, of: impl Fn(&[Hold]) -> f64) -> Option<f64> {
     holds_by_lock(history)
         .iter()
         .map(|holds| of(holds))
@@ -203,7 +203,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::harness::bench::journal::What;
+    use crate::harness::bench::journal::EventKind;
 
     fn hold() -> impl Strategy<Value = Hold> {
         (0..40_u64, 0..5_u64, 0..10_u64, prop::option::of(0..20_i64)).prop_map(
@@ -246,7 +246,7 @@ mod tests {
                 owner: owner.to_string(),
                 step,
             };
-            Event(at * 1_000_000, "service".into(), What::Lock(lock))
+            Event(at * 1_000_000, "service".into(), EventKind::Lock(lock))
         };
         let granted = |token, until: u64| Step::Granted {
             token: Some(token),
@@ -265,7 +265,7 @@ mod tests {
                 guard: guard.to_string(),
                 ..Default::default()
             };
-            overlap_ms(&holds(&Seen::new(&trial, &events)))
+            overlap_ms(&holds(&History::new(&trial, &events)))
         };
         assert_eq!(
             [overlap("none"), overlap("fence"), overlap("lease")],

@@ -2,16 +2,16 @@
 
 use std::collections::HashSet;
 
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::Answer::{Accepted, Booked, Open, Replayed};
-use crate::harness::bench::journal::{Event, Phase, What};
+use crate::harness::bench::journal::{Event, EventKind, Phase};
 use crate::harness::bench::metric::Part::{Count, Mean};
-use crate::harness::bench::metric::{Figure, row};
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::metric::{Metric, row};
 
 const FENCE_REJECTIONS: &str = "flashlock_fence_refusals_total";
 
 /// Throughput during a fault, recovery time, and the fault's lasting effects.
-pub const IMPACT: &[Figure] = &[
+pub const IMPACT: &[Metric] = &[
     row(
         "selling_rate_during",
         "Orders/s during the fault",
@@ -35,21 +35,21 @@ pub const IMPACT: &[Figure] = &[
 ];
 
 /// Returns the times at which the fault was injected and ended.
-pub fn struck(history: &Seen) -> Option<(u64, u64)> {
-    let at = |predicate: fn(&What) -> bool| {
+pub fn struck(history: &History) -> Option<(u64, u64)> {
+    let at = |predicate: fn(&EventKind) -> bool| {
         history
             .events
             .iter()
-            .find_map(|Event(at, _, what)| predicate(what).then_some(*at))
+            .find_map(|Event(at, _, kind)| predicate(kind).then_some(*at))
     };
     Some((
-        at(|what| matches!(what, What::Struck))?,
-        at(|what| matches!(what, What::Healed))?,
+        at(|kind| matches!(kind, EventKind::Struck))?,
+        at(|kind| matches!(kind, EventKind::Healed))?,
     ))
 }
 
 /// Returns the orders per second from the injection to the last order during the fault.
-fn throughput_during_fault(history: &Seen) -> Option<f64> {
+fn throughput_during_fault(history: &History) -> Option<f64> {
     let (injected, ended) = struck(history)?;
     let is_during = |at: &u64| (injected..ended).contains(at);
     let booked = history
@@ -64,7 +64,7 @@ fn throughput_during_fault(history: &Seen) -> Option<f64> {
 }
 
 /// Returns the time from the injection to the next confirmed order.
-fn recovery_ms(history: &Seen) -> Option<f64> {
+fn recovery_ms(history: &History) -> Option<f64> {
     let (injected, _) = struck(history)?;
     let confirmed = history
         .calls()
@@ -75,7 +75,7 @@ fn recovery_ms(history: &Seen) -> Option<f64> {
 }
 
 /// Counts the stock writes that were rejected because of a stale fencing token.
-fn refused_by_fence(history: &Seen) -> usize {
+fn refused_by_fence(history: &History) -> usize {
     if history.trial.fault.is_none() {
         return [Phase::Selling, Phase::Refusing, Phase::Returning]
             .into_iter()
@@ -88,12 +88,12 @@ fn refused_by_fence(history: &Seen) -> usize {
         .events
         .iter()
         .filter(|Event(_, by, _)| by == "stage")
-        .filter_map(|Event(_, _, what)| what.try_as_work_ref()?.get(FENCE_REJECTIONS))
+        .filter_map(|Event(_, _, kind)| kind.try_as_work_ref()?.get(FENCE_REJECTIONS))
         .sum::<u64>() as usize
 }
 
 /// Counts the purchases whose last attempt had an indeterminate outcome.
-fn unanswered(history: &Seen) -> usize {
+fn unanswered(history: &History) -> usize {
     history
         .finals()
         .filter(|(_, call)| call.answer == Open)
@@ -101,7 +101,7 @@ fn unanswered(history: &Seen) -> usize {
 }
 
 /// Counts the orders of a fault scenario that received 202 and never reached the database.
-fn lost_acceptances(history: &Seen) -> usize {
+fn lost_acceptances(history: &History) -> usize {
     if history.trial.fault.is_none() || history.stock().is_none() {
         return 0;
     }
@@ -114,7 +114,7 @@ fn lost_acceptances(history: &Seen) -> usize {
     accepted.difference(&stored).count()
 }
 
-fn unsold(history: &Seen) -> usize {
+fn unsold(history: &History) -> usize {
     history
         .stock()
         .map_or(0, |(_, left)| usize::try_from(left).unwrap_or_default())

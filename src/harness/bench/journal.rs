@@ -16,6 +16,9 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::Trial;
 pub use crate::service::strategy::locked::record::{LockStep, Step, now};
 
+/// The earlier name of [`EventKind`].
+pub use self::EventKind as What;
+
 type Text = Cow<'static, str>;
 
 /// The line number of the first event in a journal file.
@@ -25,12 +28,12 @@ pub(super) const FIRST_EVENT_LINE: usize = 2;
 ///
 /// Timestamps are nanoseconds of `CLOCK_MONOTONIC`, which all processes on a machine share.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Event(pub u64, pub Text, pub What);
+pub struct Event(pub u64, pub Text, pub EventKind);
 
 /// The content of an event.
 #[derive(Debug, Clone, Serialize, Deserialize, strum::EnumTryAs)]
 #[serde(rename_all = "snake_case")]
-pub enum What {
+pub enum EventKind {
     /// A phase begins. It lasts until the next phase begins.
     Phase(Phase),
     /// A purchase request has completed.
@@ -223,8 +226,8 @@ pub struct Journal(Mutex<Vec<Event>>);
 
 impl Journal {
     /// Appends an event with the current time and the observer `by`.
-    pub fn add(&self, by: impl Into<Text>, what: What) {
-        self.add_event(Event(now(), by.into(), what));
+    pub fn add(&self, by: impl Into<Text>, kind: EventKind) {
+        self.add_event(Event(now(), by.into(), kind));
     }
 
     /// Appends an event that already has a timestamp.
@@ -240,9 +243,9 @@ impl Journal {
         self.0.lock().expect("the mutex is not poisoned").clone()
     }
 
-    /// Appends [`What::End`] and writes the journal to `path` atomically.
+    /// Appends [`EventKind::End`] and writes the journal to `path` atomically.
     pub fn write(&self, path: &Path, trial: &Trial) -> io::Result<()> {
-        self.add("journal", What::End);
+        self.add("journal", EventKind::End);
         let part = path.with_extension("part");
         let mut file = BufWriter::new(File::create(&part)?);
         writeln!(file, "{}", serde_json::to_string(trial)?)?;

@@ -1,16 +1,16 @@
 //! The types that define a metric.
 
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::history::History;
 
 /// The definition of a metric.
 #[derive(Debug, Clone, Copy)]
-pub struct Figure {
+pub struct Metric {
     /// The key in `report.json`. It ends with the unit, if there is one.
     pub name: &'static str,
     /// The column heading in the report.
     pub head: &'static str,
     /// Computes one trial's contribution.
-    pub of: fn(&Seen) -> Part,
+    pub of: fn(&History) -> Part,
 }
 
 /// One trial's contribution to a metric. The variant determines how trials are aggregated.
@@ -29,6 +29,6 @@ pub enum Part {
 }
 
 /// Defines a metric.
-pub const fn row(name: &'static str, head: &'static str, of: fn(&Seen) -> Part) -> Figure {
-    Figure { name, head, of }
+pub const fn row(name: &'static str, head: &'static str, of: fn(&History) -> Part) -> Metric {
+    Metric { name, head, of }
 }

@@ -16,7 +16,7 @@ use zookeeper_client::Client;
 
 use crate::domain::strategy::Server;
 use crate::harness::bench::plan::{Trial, Variant, kinds_of};
-use crate::harness::lab::tap::Tap;
+use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::{
     flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS, zookeeper::ENSEMBLE,
@@ -48,7 +48,7 @@ pub enum Way {
 
 /// A testbed for one strategy, with servers that no other testbed uses.
 #[derive(Debug)]
-pub struct Stage {
+pub struct FaultTestbed {
     /// The PostgreSQL server.
     pub database: Node,
     sql: AnyPool,
@@ -67,9 +67,9 @@ pub struct Stage {
     /// The file to which both service processes append their lock events.
     pub(super) lock_journal: PathBuf,
     /// The proxy between the victim and the database.
-    pub tap: Tap,
+    pub tap: Proxy,
     /// The proxies between the victim and each lock server.
-    pub lock_taps: Vec<Tap>,
+    pub lock_taps: Vec<Proxy>,
     pub(super) current: ScenarioState,
 }
 
@@ -83,7 +83,7 @@ pub(super) struct ScenarioState {
     pub(super) held_since: Instant,
 }
 
-impl Stage {
+impl FaultTestbed {
     /// Starts the servers that `strategy` needs, the proxies and both service processes.
     pub async fn open(lab: &Lab, strategy: &str, setup: Setup) -> Result<Self, LabError> {
         Self::open_with(lab, strategy, None, setup).await
@@ -205,12 +205,12 @@ impl Stage {
         Ok(())
     }
 
-    pub(super) fn taps(&self) -> impl Iterator<Item = &Tap> {
+    pub(super) fn taps(&self) -> impl Iterator<Item = &Proxy> {
         [&self.tap].into_iter().chain(&self.lock_taps)
     }
 
     /// Returns the proxies that hold the victim in the current scenario.
-    pub(super) fn tapped(&self) -> impl Iterator<Item = &Tap> {
+    pub(super) fn tapped(&self) -> impl Iterator<Item = &Proxy> {
         let (from, count) = match self.current.way {
             Way::Database => (0, 1),
             Way::Locks(count) => (1, count),
@@ -235,9 +235,9 @@ async fn start_lock_servers(
 }
 
 /// Starts a proxy in front of `node` and points the URLs in `env` at it.
-async fn start_proxy(lab: &Lab, node: &Node, env: &mut [Variable]) -> Result<Tap, LabError> {
+async fn start_proxy(lab: &Lab, node: &Node, env: &mut [Variable]) -> Result<Proxy, LabError> {
     let address = lab.address()?;
-    let tap = Tap::start(address, node.ip, node.kind.port).await?;
+    let tap = Proxy::start(address, node.ip, node.kind.port).await?;
     for (_, urls) in env {
         *urls = replace_ip(urls, &node.ip.to_string(), &address.to_string());
     }

@@ -8,7 +8,7 @@ use strum::IntoEnumIterator;
 use crate::domain::strategy::{Feature, StrategyKind};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::plan::{Database, servers_of};
-use crate::harness::bench::shop::Shop;
+use crate::harness::bench::services::Services;
 use crate::harness::lab::{self, Lab, LabError, Node};
 use crate::harness::server::{mariadb::MARIADB, postgres::POSTGRES};
 use crate::service::logging::print_notice;
@@ -16,7 +16,7 @@ use crate::service::logging::print_notice;
 const SERVICES: usize = 2;
 
 pub(super) struct Deployment {
-    pub shop: Shop,
+    pub shop: Services,
     pub database: Database,
     pub database_url: String,
     /// The strategies that the servers support.
@@ -64,7 +64,7 @@ impl Deployment {
         env.push(("FLASHLOCK_DATABASE_URL", database_url.clone()));
 
         Ok(Self {
-            shop: Shop::start(lab, SERVICES, &env).await?,
+            shop: Services::start(lab, SERVICES, &env).await?,
             database,
             database_url,
             strategies,

@@ -16,11 +16,11 @@ use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, StrategyKind};
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::check::{self, Verdict};
-use crate::harness::bench::journal::{Journal, What};
+use crate::harness::bench::final_state;
+use crate::harness::bench::history::History;
+use crate::harness::bench::journal::{EventKind, Journal};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::rest;
-use crate::harness::bench::seen::Seen;
-use crate::harness::bench::shop::{Sale, Shop};
+use crate::harness::bench::services::{Sale, Services};
 use crate::harness::lab::LabError;
 use crate::harness::report::excerpt::{Localized, sales_chart};
 use crate::harness::run::{NO_OVERSELLING, Point};
@@ -178,22 +178,22 @@ impl Lane {
         self.sample(shop, started).await?;
         shop.close(self.activity).await;
 
-        rest::read(&deployment.database_url, std::slice::from_ref(&sale)).await?;
-        journal.add("journal", What::End);
+        final_state::read(&deployment.database_url, std::slice::from_ref(&sale)).await?;
+        journal.add("journal", EventKind::End);
         let events = journal.events();
-        let findings = check::worst(std::iter::once(&Seen::new(&self.trial, &events)));
+        let findings = check::worst(std::iter::once(&History::new(&self.trial, &events)));
         self.standing.borrow_mut().verdict = Some(findings[NO_OVERSELLING].verdict);
         Ok(())
     }
 
-    async fn keep_sampling(&self, shop: &Shop, started: Instant) {
+    async fn keep_sampling(&self, shop: &Services, started: Instant) {
         loop {
             sleep(SAMPLE_INTERVAL).await;
             let _repeated_soon = self.sample(shop, started).await;
         }
     }
 
-    async fn sample(&self, shop: &Shop, started: Instant) -> reqwest::Result<()> {
+    async fn sample(&self, shop: &Services, started: Instant) -> reqwest::Result<()> {
         let service = shop.services[0].url();
         let url = format!("{service}/v1/activities/{}/reconciliation", self.activity);
         let Reconciliation { stock: [balance] } = shop.get(&url).await?;

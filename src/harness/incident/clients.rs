@@ -7,15 +7,15 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::metric::VISITOR;
-use crate::harness::bench::journal::{Answer, What, now};
+use crate::harness::bench::journal::{Answer, EventKind, now};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::shop::{Purchase, SALE_MAX, Sale, Shop};
+use crate::harness::bench::services::{Purchase, SALE_MAX, Sale, Services};
 
 const VISIT_INTERVAL_MS: usize = 100;
 const RELOAD_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) struct Clients<'a> {
-    shop: &'a Shop,
+    shop: &'a Services,
     sale: &'a Sale<'a>,
     trial: &'a Trial,
     retry_delay: Duration,
@@ -26,7 +26,7 @@ pub(super) struct Clients<'a> {
 impl<'a> Clients<'a> {
     /// Opens the clients' connections by viewing the product page, as buyers do before a sale.
     pub(super) async fn connect(
-        shop: &'a Shop,
+        shop: &'a Services,
         sale: &'a Sale<'a>,
         trial: &'a Trial,
         retry_delay: Duration,
@@ -88,7 +88,7 @@ impl<'a> Clients<'a> {
 }
 
 /// Requests the page of `sale` on a fixed schedule, so that a stall cannot suppress its own samples.
-pub(super) async fn view_pages(shop: &Shop, sale: &Sale<'_>, duration_ms: u64) {
+pub(super) async fn view_pages(shop: &Services, sale: &Sale<'_>, duration_ms: u64) {
     let schedule = (0..duration_ms).step_by(VISIT_INTERVAL_MS).enumerate();
     join_all(schedule.map(async |(visitor, due_ms)| {
         sleep(Duration::from_millis(due_ms)).await;
@@ -98,7 +98,7 @@ pub(super) async fn view_pages(shop: &Shop, sale: &Sale<'_>, duration_ms: u64) {
 }
 
 /// Records the time until the page has loaded, including reloads after errors.
-async fn view_page(shop: &Shop, sale: &Sale<'_>, visitor: usize) {
+async fn view_page(shop: &Services, sale: &Sale<'_>, visitor: usize) {
     let sent = now();
     let reloading = async {
         while shop.load_page(sale.activity, visitor).await.is_err() {
@@ -106,8 +106,8 @@ async fn view_page(shop: &Shop, sale: &Sale<'_>, visitor: usize) {
         }
     };
     let event = match timeout(SALE_MAX, reloading).await {
-        Ok(()) => What::Look { sent },
-        Err(_elapsed) => What::Fault("the page did not load".into()),
+        Ok(()) => EventKind::Look { sent },
+        Err(_elapsed) => EventKind::Fault("the page did not load".into()),
     };
     sale.journal.add(VISITOR, event);
 }

@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use serde::Serialize;
 
-use crate::harness::bench::journal::{Answer, Event, Phase, What};
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::history::History;
+use crate::harness::bench::journal::{Answer, Event, EventKind, Phase};
 use crate::harness::bench::stats;
 use crate::harness::text::{Text, text};
 
@@ -40,7 +40,7 @@ impl Metric {
         }
     }
 
-    pub(super) fn of(self, history: &Seen) -> Option<f64> {
+    pub(super) fn of(self, history: &History) -> Option<f64> {
         let orders = history.orders().count() as f64;
         Some(match self {
             Self::OversoldUnits => {
@@ -59,17 +59,17 @@ impl Metric {
     }
 }
 
-fn median_page_load_ms(history: &Seen) -> Option<f64> {
-    let load_ms = |Event(at, by, what): &Event| match what {
-        What::Look { sent } => Some(at.saturating_sub(*sent) as f64 / 1e6),
-        What::Fault(_) if by == VISITOR => Some(f64::INFINITY),
+fn median_page_load_ms(history: &History) -> Option<f64> {
+    let load_ms = |Event(at, by, kind): &Event| match kind {
+        EventKind::Look { sent } => Some(at.saturating_sub(*sent) as f64 / 1e6),
+        EventKind::Fault(_) if by == VISITOR => Some(f64::INFINITY),
         _ => None,
     };
     let samples: Vec<_> = history.events.iter().filter_map(load_ms).collect();
     (!samples.is_empty()).then(|| stats::quantile(samples, 0.5))
 }
 
-fn unconfirmed_orders(history: &Seen) -> usize {
+fn unconfirmed_orders(history: &History) -> usize {
     let confirmed: HashSet<_> = history
         .calls()
         .filter(|(_, _, call)| matches!(call.answer, Answer::Booked | Answer::Replayed))

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::harness::bench::journal::{Answer, Event, Journal, What};
-use crate::harness::bench::shop::SALE_MAX;
+use crate::harness::bench::journal::{Answer, Event, EventKind, Journal};
+use crate::harness::bench::services::SALE_MAX;
 use crate::harness::lab::{LabError, Node};
 
 const FSYNC_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,19 +31,19 @@ pub(super) async fn inject(redis: &Node, journal: &Journal) -> Result<(), LabErr
     sleep(FSYNC_INTERVAL).await;
 
     redis.process.kill();
-    journal.add("stage", What::Struck);
+    journal.add("stage", EventKind::Struck);
     let sold = orders(journal) - orders_before;
     let truncate = format!("{print_length} && truncate -s $SYNCED $log");
     let written = redis
         .sh_at_rest(&truncate, &[("SYNCED", synced.clone())])
         .await?;
     redis.restart().await?;
-    journal.add("stage", What::Healed);
+    journal.add("stage", EventKind::Healed);
 
     let note = format!("append-only file: {written} → {synced} bytes");
-    journal.add("witness", What::Fault(note.into()));
+    journal.add("witness", EventKind::Fault(note.into()));
     if written != synced && sold > 0 {
-        let confirmation = What::Landed {
+        let confirmation = EventKind::Landed {
             sold,
             waiting: 0,
             oversold: 0,
@@ -55,6 +55,6 @@ pub(super) async fn inject(redis: &Node, journal: &Journal) -> Result<(), LabErr
 }
 
 fn orders(journal: &Journal) -> i64 {
-    let is_order = |Event(_, _, what): &Event| matches!(what, What::Call(call) if call.answer == Answer::Booked);
+    let is_order = |Event(_, _, kind): &Event| matches!(kind, EventKind::Call(call) if call.answer == Answer::Booked);
     journal.events().into_iter().filter(is_order).count() as i64
 }

@@ -123,7 +123,7 @@ impl Measurement {
                 .filter_map(|&metric| Some((metric, metric.of(&history)?)))
                 .collect(),
             checks: check::worst(std::iter::once(&history)),
-            is_valid: !history.is_void() && (!has_fault || history.landed().is_some()),
+            is_valid: !history.is_void() && (!has_fault || history.confirmation().is_some()),
         }))
     }
 

@@ -6,10 +6,10 @@ use uuid::Uuid;
 use super::catalogue::{Load, Setup, SideEffect};
 use super::clients::{Clients, view_pages};
 use super::power_loss;
-use crate::harness::bench::journal::{Journal, Phase, What};
+use crate::harness::bench::final_state;
+use crate::harness::bench::journal::{EventKind, Journal, Phase};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::rest;
-use crate::harness::bench::shop::{Limits, Sale, Shop};
+use crate::harness::bench::services::{Limits, Sale, Services};
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::service::control::stock_key;
 
@@ -64,10 +64,10 @@ impl Testbed<'_> {
         if gate.is_some() {
             shop.settle(sale.activity, usize::MAX).await;
         }
-        shop.rest().await;
-        rest::read(&url, std::slice::from_ref(&sale)).await?;
+        shop.stop().await;
+        final_state::read(&url, std::slice::from_ref(&sale)).await?;
         if let Some(redis) = gate {
-            rest::read_gate(&redis.url(), &sale).await?;
+            final_state::read_gate(&redis.url(), &sale).await?;
         }
         Ok(journal)
     }
@@ -77,7 +77,7 @@ impl Testbed<'_> {
         url: &str,
         setup: &Setup,
         trial: &Trial,
-    ) -> Result<Shop, LabError> {
+    ) -> Result<Services, LabError> {
         let mut env = vec![(self.database.kind.option, url.to_string())];
         env.extend(self.redis.map(|redis| (redis.kind.option, redis.url())));
         env.extend(setup.flaw.map(|flaw| ("FLASHLOCK_FLAW", flaw.to_string())));
@@ -89,7 +89,7 @@ impl Testbed<'_> {
         let limits = setup
             .admitted_per_s
             .map_or(Limits::Off, |rate_per_s| Limits::PerSku { rate_per_s });
-        Ok(Shop::start(self.lab, SERVICES, &env)
+        Ok(Services::start(self.lab, SERVICES, &env)
             .await?
             .with_limits(limits))
     }
@@ -97,7 +97,7 @@ impl Testbed<'_> {
     async fn apply(
         &self,
         load: &Load,
-        shop: &Shop,
+        shop: &Services,
         sale: &Sale<'_>,
         trial: &Trial,
     ) -> Result<(), LabError> {
@@ -122,10 +122,10 @@ impl Testbed<'_> {
         shop.count_work(journal, &[self.database]).await;
         let impatient = shop.with_timeout(load.timeout)?;
         let clients = Clients::connect(&impatient, sale, trial, load.retry_delay).await;
-        journal.add("buyers", What::Phase(Phase::Selling));
+        journal.add("buyers", EventKind::Phase(Phase::Selling));
         let ((), result) = join(clients.buy(), side_effect).await;
         shop.count_work(journal, &[self.database]).await;
-        journal.add("buyers", What::Phase(Phase::Over));
+        journal.add("buyers", EventKind::Phase(Phase::Over));
         result
     }
 }

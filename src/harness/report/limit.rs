@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use super::baseline::counterpart;
-use crate::harness::bench::figure;
+use crate::harness::bench::metrics;
 use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
 
 /// A condition that fails a run, such as `redis-lua.selling_rate_per_s < 0.9 * baseline`.
@@ -58,7 +58,7 @@ impl Limit {
         Some(Self {
             source: source.to_string(),
             subject: subject.to_string(),
-            metric: figure::all().find(|known| known.name == metric)?.name,
+            metric: metrics::all().find(|known| known.name == metric)?.name,
             operator,
             threshold: Threshold::parse(right)?,
         })
@@ -116,12 +116,14 @@ impl Limit {
     fn applies_to(&self, row: &Row) -> bool {
         let trial = &row.trial;
         let is_representative = match trial.lasts_ms {
-            None if trial.is_whole_flow => figure::FLOW.iter().any(|flow| flow.name == self.metric),
+            None if trial.is_whole_flow => {
+                metrics::FLOW.iter().any(|flow| flow.name == self.metric)
+            }
             None => trial.pay_window_s.is_none(),
             // A capacity ramp ends in overload, so its other metrics are not representative.
             Some(_) => {
                 trial.load_percent == Some(TYPICAL_LOAD_PERCENT)
-                    || self.metric == figure::CAPACITY.name
+                    || self.metric == metrics::CAPACITY.name
             }
         };
         let matches_strategy = trial.qualified_strategy() == self.subject && is_representative;

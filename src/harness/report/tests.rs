@@ -5,7 +5,7 @@ use strum::IntoEnumIterator;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::CHECKS;
 use crate::harness::bench::fault::{FaultPlan, Profile};
-use crate::harness::bench::figure;
+use crate::harness::bench::metrics;
 use crate::harness::text::by_id;
 
 #[test]
@@ -20,12 +20,12 @@ fn every_id_has_a_message_that_matches_its_definition() {
         assert_eq!(by_id::invariant(check.id).to_string(), check.promise);
     }
     for metric in [
-        figure::SPEED,
-        figure::LATENCY,
-        figure::COST,
-        figure::FLOW,
-        figure::CHECKOUT,
-        figure::ANSWERS,
+        metrics::SPEED,
+        metrics::LATENCY,
+        metrics::COST,
+        metrics::FLOW,
+        metrics::CHECKOUT,
+        metrics::ANSWERS,
     ]
     .concat()
     {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::history::History;
 
 /// The parts of a scenario's name, `FAULT.STRATEGY.GUARD.POINT`.
 #[derive(Debug, Clone, Copy)]
@@ -61,8 +61,8 @@ impl<'a> ScenarioId<'a> {
 }
 
 impl Confirmation {
-    pub(super) fn of(history: &Seen) -> Option<Self> {
-        let (expected_oversold, is_response_expected) = history.landed()?;
+    pub(super) fn of(history: &History) -> Option<Self> {
+        let (expected_oversold, is_response_expected) = history.confirmation()?;
         Some(Self {
             expected_oversold,
             is_response_expected,

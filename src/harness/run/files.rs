@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{self, Event};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::seen::Seen;
 
 /// The content of one journal file.
 pub(crate) struct StoredJournal {
@@ -38,8 +38,8 @@ impl StoredJournal {
         })
     }
 
-    pub(crate) fn history(&self) -> Seen<'_> {
-        Seen::new(&self.trial, &self.events)
+    pub(crate) fn history(&self) -> History<'_> {
+        History::new(&self.trial, &self.events)
     }
 }
 

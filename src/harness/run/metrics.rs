@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::value::Value;
-use crate::harness::bench::figure::{self, Figure, Part, slice};
+use crate::harness::bench::history::History;
+use crate::harness::bench::metrics::{self, Metric, Part, slice};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
 
 /// The name of the metric for orders per second under closed-loop load.
@@ -24,9 +24,9 @@ pub(super) struct Metrics {
 
 impl Metrics {
     /// Takes each metric from the `slices` that measure it, or else from the other `trials`.
-    pub(super) fn of(trials: &[Seen], slices: &[Seen]) -> Self {
+    pub(super) fn of(trials: &[History], slices: &[History]) -> Self {
         let mut metrics = Self::default();
-        for metric in figure::all().filter(|metric| is_meaningful(metric, trials[0].trial)) {
+        for metric in metrics::all().filter(|metric| is_meaningful(metric, trials[0].trial)) {
             let mut sources: Vec<_> = slices
                 .iter()
                 .filter(|history| history.is_whole() && slice::measures(history, metric))
@@ -40,7 +40,7 @@ impl Metrics {
         metrics
     }
 
-    fn add(&mut self, metric: &Figure, sources: &[&Seen]) {
+    fn add(&mut self, metric: &Metric, sources: &[&History]) {
         let parts: Vec<_> = sources.iter().map(|history| (metric.of)(history)).collect();
         let samples = std::iter::zip(sources, &parts)
             .filter_map(|(history, part)| Some((history.trial.block, sample(part)?)))
@@ -64,7 +64,7 @@ fn sample(part: &Part) -> Option<f64> {
 }
 
 /// Returns whether the load of `trial` can measure `metric`.
-fn is_meaningful(metric: &Figure, trial: &Trial) -> bool {
+fn is_meaningful(metric: &Metric, trial: &Trial) -> bool {
     // The buyers' time at the checkout would determine the throughput.
     if trial.has_checkout() && metric.name == THROUGHPUT {
         return false;
@@ -73,7 +73,7 @@ fn is_meaningful(metric: &Figure, trial: &Trial) -> bool {
         // Under open-loop load, throughput only reflects the arrival rate.
         Some(_) => metric.name != THROUGHPUT,
         // Under closed-loop load, coordinated omission would hide stalls from the latencies.
-        None => figure::LATENCY
+        None => metrics::LATENCY
             .iter()
             .all(|latency| latency.name != metric.name),
     }

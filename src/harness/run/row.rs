@@ -17,10 +17,10 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
 use crate::harness::bench::compare::PAUSE_UNDER_LOAD;
 use crate::harness::bench::fault::is_standalone;
-use crate::harness::bench::figure;
-use crate::harness::bench::journal::{self, Answer, Event, What};
+use crate::harness::bench::history::History;
+use crate::harness::bench::journal::{self, Answer, Event, EventKind};
+use crate::harness::bench::metrics;
 use crate::harness::bench::plan::{CONTROL, Trial};
-use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
 use crate::harness::text::Text;
 
@@ -198,7 +198,7 @@ impl Row {
             sold_out_in: valid().filter(|history| history.is_sold_out()).count(),
             void: histories.len() - valid().count(),
             slices: slices.len(),
-            is_disturbed: all.iter().any(Seen::is_void),
+            is_disturbed: all.iter().any(History::is_void),
             confirmation: Confirmation::of(first),
             fault_note: first.fault().map(String::from),
             scenario: first.cell().cloned(),
@@ -210,7 +210,7 @@ impl Row {
                 .into_iter()
                 .map(|(x, y)| Point { x, y })
                 .collect(),
-            latency_curve: latency_curve(valid().flat_map(Seen::waits).collect()),
+            latency_curve: latency_curve(valid().flat_map(History::waits).collect()),
         }
     }
 
@@ -226,7 +226,7 @@ impl Row {
 
     /// Returns the highest sustainable orders per second, if this row is a capacity ramp.
     pub(crate) fn capacity(&self) -> Option<Value> {
-        self.metric(figure::CAPACITY.name)
+        self.metric(metrics::CAPACITY.name)
     }
 
     /// Returns the ratio of this row's throughput to `other`'s, paired by block.
@@ -364,23 +364,23 @@ impl Row {
 }
 
 /// Returns whether the fault interrupted a known step of one request, as a timeline requires.
-fn has_injection_point(history: &Seen) -> bool {
+fn has_injection_point(history: &History) -> bool {
     history.cell().is_none_or(|scenario| {
         !scenario.name.starts_with(PAUSE_UNDER_LOAD) && !is_standalone(&scenario.name)
     })
 }
 
 /// Counts the service processes, each of which is sampled once before the first phase.
-fn count_processes(history: &Seen) -> usize {
+fn count_processes(history: &History) -> usize {
     history
         .events
         .iter()
-        .take_while(|Event(_, _, what)| !matches!(what, What::Phase(_)))
-        .filter(|Event(_, by, what)| by == "flashlock" && matches!(what, What::Work(_)))
+        .take_while(|Event(_, _, kind)| !matches!(kind, EventKind::Phase(_)))
+        .filter(|Event(_, by, kind)| by == "flashlock" && matches!(kind, EventKind::Work(_)))
         .count()
 }
 
-fn has_oversold(history: &Seen) -> bool {
+fn has_oversold(history: &History) -> bool {
     CHECKS.iter().any(|check| {
         check.id == NO_OVERSELLING && check.judge(history).verdict == Verdict::Violated
     })

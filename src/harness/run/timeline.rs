@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use super::fault::ScenarioId;
 use crate::domain::activity::Guard;
+use crate::harness::bench::history::History;
 use crate::harness::bench::impact::struck;
-use crate::harness::bench::journal::{self, Answer, Event, StockWrite, What};
-use crate::harness::bench::seen::Seen;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::bench::journal::{self, Answer, Event, EventKind, StockWrite};
+use crate::harness::lab::proxy::ABORTED;
 
 /// The user whose purchase the fault interrupts.
 const VICTIM_USER: &str = "victim";
@@ -69,7 +69,7 @@ pub(crate) enum Action {
 
 /// Collects the steps of one history.
 struct Builder<'a> {
-    history: &'a Seen<'a>,
+    history: &'a History<'a>,
     scenario: ScenarioId<'a>,
     fault_ns: Range<u64>,
     window_ns: Range<u64>,
@@ -78,7 +78,7 @@ struct Builder<'a> {
 
 impl Timeline {
     /// Returns `None` unless `history` contains both the injection and the end of a fault.
-    pub(super) fn of(history: &Seen) -> Option<Self> {
+    pub(super) fn of(history: &History) -> Option<Self> {
         let (start_ns, end_ns) = struck(history)?;
         // One order is confirmed before the fault, and the first phase begins after it.
         let first_order_ns = history
@@ -88,7 +88,7 @@ impl Timeline {
         let load_ns = history
             .events
             .iter()
-            .find_map(|Event(at, _, what)| matches!(what, What::Phase(_)).then_some(*at));
+            .find_map(|Event(at, _, kind)| matches!(kind, EventKind::Phase(_)).then_some(*at));
 
         let mut builder = Builder {
             history,
@@ -129,8 +129,10 @@ impl Builder<'_> {
     fn add_leases(&mut self) {
         let is_fenced = self.history.trial.guard == Guard::Fence.to_string();
         let mut rival = None;
-        for Event(at, by, what) in self.history.events {
-            let What::Lock(lock) = what else { continue };
+        for Event(at, by, kind) in self.history.events {
+            let EventKind::Lock(lock) = kind else {
+                continue;
+            };
             // The rival takes the lock first, for the order that precedes the fault.
             let process = if *rival.get_or_insert(by) == by {
                 Process::Rival
@@ -152,8 +154,8 @@ impl Builder<'_> {
 
     /// Returns when the lease of `owner` expired, or `None` if its hold ended before that.
     fn expiry_ns(&self, owner: &str, mut deadline_ns: u64) -> Option<u64> {
-        for Event(at, _, what) in self.history.events {
-            let lock = what.try_as_lock_ref().filter(|lock| lock.owner == owner);
+        for Event(at, _, kind) in self.history.events {
+            let lock = kind.try_as_lock_ref().filter(|lock| lock.owner == owner);
             match lock.map(|lock| &lock.step) {
                 Some(journal::Step::Renewed { valid_until }) => deadline_ns = *valid_until,
                 Some(journal::Step::Released | journal::Step::Lost) if *at <= deadline_ns => {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::harness::bench::figure::Part;
+use crate::harness::bench::metrics::Part;
 use crate::harness::bench::stats;
 
 /// The value of a metric, aggregated over blocks.

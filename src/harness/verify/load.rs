@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::record::{
     Action, Check, CheckResult, Defect, Event, Finding, Performance, Process, Record,
 };
-use super::rig::{RETRY_DELAY, validity_ns};
+use super::testbed::{RETRY_DELAY, validity_ns};
 use crate::harness::bench::holds::{Hold, overtaking};
 use crate::harness::bench::journal::now;
 use crate::service::strategy::adapter::protocol::{Acquired, Done, HoldState, Operation};

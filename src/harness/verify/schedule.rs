@@ -9,19 +9,19 @@ use tokio::time::sleep;
 use super::check;
 use super::record::Process::{A, B};
 use super::record::{Check, CheckResult, Finding, Group, LockOperation, Position, Record};
-use super::rig::{Rig, SETTLE, Site, Stop};
+use super::testbed::{AdapterTestbed, SETTLE, Site, Stop};
 use crate::harness::bench::progress::Progress;
-use crate::harness::lab::tap::Tap;
+use crate::harness::lab::proxy::Proxy;
 use crate::service::strategy::adapter::protocol::Backend;
 use crate::service::strategy::adapter::{AdapterError, Problem};
 
 /// The number of checks that run concurrently. They spend most of their time waiting for leases.
-const RIGS_MAX: usize = 5;
+const TESTBEDS_MAX: usize = 5;
 /// The lease of each attempt at a check, as a multiple of the usual one. A longer lease leaves a
 /// busy machine more time.
 const LEASE_FACTORS: [u64; 2] = [1, 2];
 const TRACED_CYCLES: usize = 3;
-/// The delay between the starts of two rigs, so that their adapters do not all start together.
+/// The delay between the starts of two testbeds, so that their adapters do not all start together.
 const STAGGER: Duration = Duration::from_millis(200);
 
 /// Runs the checks of `groups` and appends each result to `record` as it arrives.
@@ -41,9 +41,9 @@ pub(super) async fn run(
         checks.push(Check::StaleRelease { owner: A });
     }
 
-    let mut first_rig = None;
+    let mut first_testbed = None;
     if groups.contains(&Group::LostReply) || groups.contains(&Group::Interleaving) {
-        match trace(site, &mut first_rig).await {
+        match trace(site, &mut first_testbed).await {
             Ok(positions) => {
                 for kind in [Check::PauseBefore, Check::PauseAfter, Check::LostReply] {
                     checks.extend(positions.iter().copied().map(kind));
@@ -57,14 +57,14 @@ pub(super) async fn run(
                 }),
                 finding,
                 lease_ms: record.lease_ms,
-                timeline: first_rig
+                timeline: first_testbed
                     .take()
-                    .map(|rig| rig.take_timeline())
+                    .map(|testbed| testbed.take_timeline())
                     .unwrap_or_default(),
             }),
         }
     }
-    // This comes last, because it uses up its rig.
+    // This comes last, because it uses up its testbed.
     checks.push(Check::Crash);
     checks.retain(|check| groups.contains(&check.group()));
     if checks.is_empty() {
@@ -72,31 +72,34 @@ pub(super) async fn run(
     }
 
     let progress = Progress::start("Lock checks", checks.len());
-    let rigs = checks.len().min(RIGS_MAX) as u32;
+    let testbeds = checks.len().min(TESTBEDS_MAX) as u32;
     let queue = RefCell::new(checks.into_iter());
     let next = || queue.borrow_mut().next();
     let results = RefCell::new(&mut record.checks);
-    let work = async |number: u32, mut rig| {
+    let work = async |number: u32, mut testbed| {
         sleep(STAGGER * number).await;
         while let Some(check) = next() {
-            let result = run_with_retries(site, &mut rig, check).await?;
+            let result = run_with_retries(site, &mut testbed, check).await?;
             results.borrow_mut().push(result);
             progress.advance();
         }
         Ok::<(), AdapterError>(())
     };
-    try_join_all((0..rigs).map(|number| work(number, first_rig.take()))).await?;
+    try_join_all((0..testbeds).map(|number| work(number, first_testbed.take()))).await?;
     progress.finish();
     Ok(())
 }
 
 /// Observes the library without faults, and returns the position of each command that it sends.
-async fn trace<'a>(site: Site<'a>, slot: &mut Option<Rig<'a>>) -> Result<Vec<Position>, Stop> {
-    let rig = prepare(site, slot, site.launch.hello.lease_ms).await?;
+async fn trace<'a>(
+    site: Site<'a>,
+    slot: &mut Option<AdapterTestbed<'a>>,
+) -> Result<Vec<Position>, Stop> {
+    let testbed = prepare(site, slot, site.launch.hello.lease_ms).await?;
     let sent_within = async |time| {
         sleep(time).await;
         // A RedLock client may leave out some of the servers.
-        let commands = rig.taps.iter().map(Tap::take_commands);
+        let commands = testbed.proxies.iter().map(Proxy::take_commands);
         commands.max_by_key(Vec::len).unwrap_or_default()
     };
 
@@ -104,19 +107,19 @@ async fn trace<'a>(site: Site<'a>, slot: &mut Option<Rig<'a>>) -> Result<Vec<Pos
     let mut releases = [0; TRACED_CYCLES];
     sent_within(Duration::ZERO).await;
     for (acquire, release) in acquires.iter_mut().zip(&mut releases) {
-        let hold = rig.acquire_free(A).await?;
+        let hold = testbed.acquire_free(A).await?;
         *acquire = sent_within(SETTLE).await.len();
-        rig.release(hold).await?;
+        testbed.release(hold).await?;
         *release = sent_within(SETTLE).await.len();
     }
 
     let mut renewal = 0;
-    let has_sessions = matches!(rig.backend(), Backend::Zookeeper | Backend::Etcd);
-    if rig.adapter(A).library.capabilities.renewal && !has_sessions {
-        let hold = rig.acquire_free(A).await?;
+    let has_sessions = matches!(testbed.backend(), Backend::Zookeeper | Backend::Etcd);
+    if testbed.adapter(A).library.capabilities.renewal && !has_sessions {
+        let hold = testbed.acquire_free(A).await?;
         sent_within(SETTLE).await;
-        renewal = renewal_length(&sent_within(rig.lease).await);
-        rig.release(hold).await?;
+        renewal = renewal_length(&sent_within(testbed.lease).await);
+        testbed.release(hold).await?;
     }
 
     // An adapter that bypasses the proxy gets one check, which is then inconclusive.
@@ -152,24 +155,24 @@ fn renewal_length(commands: &[String]) -> usize {
         .count()
 }
 
-/// Returns the rig in `slot` with a new lock. Starts one if the slot is empty.
+/// Returns the testbed in `slot` with a new lock. Starts one if the slot is empty.
 async fn prepare<'a, 'b>(
     site: Site<'a>,
-    slot: &'b mut Option<Rig<'a>>,
+    slot: &'b mut Option<AdapterTestbed<'a>>,
     lease_ms: u64,
-) -> Result<&'b Rig<'a>, Stop> {
-    let rig = match slot {
-        Some(rig) => rig,
-        None => slot.insert(Rig::start(site, lease_ms).await?),
+) -> Result<&'b AdapterTestbed<'a>, Stop> {
+    let testbed = match slot {
+        Some(testbed) => testbed,
+        None => slot.insert(AdapterTestbed::start(site, lease_ms).await?),
     };
-    rig.reset().await?;
-    Ok(rig)
+    testbed.reset().await?;
+    Ok(testbed)
 }
 
-/// Repeats an inconclusive check. The rig stays in `slot` only if it is fit for the next check.
+/// Repeats an inconclusive check. The testbed stays in `slot` only if it is fit for the next check.
 async fn run_with_retries<'a>(
     site: Site<'a>,
-    slot: &mut Option<Rig<'a>>,
+    slot: &mut Option<AdapterTestbed<'a>>,
     check: Check,
 ) -> Result<CheckResult, AdapterError> {
     let mut factors = LEASE_FACTORS.into_iter();
@@ -191,9 +194,14 @@ async fn run_with_retries<'a>(
             },
         };
 
-        slot.as_ref().map(Rig::check_adapters).transpose()?;
-        let timeline = slot.as_ref().map(Rig::take_timeline).unwrap_or_default();
-        slot.take_if(|rig| finding != Finding::Pass || factor > 1 || rig.has_killed.get());
+        slot.as_ref()
+            .map(AdapterTestbed::check_adapters)
+            .transpose()?;
+        let timeline = slot
+            .as_ref()
+            .map(AdapterTestbed::take_timeline)
+            .unwrap_or_default();
+        slot.take_if(|testbed| finding != Finding::Pass || factor > 1 || testbed.has_killed.get());
         if !may_retry {
             return Ok(CheckResult {
                 check,

@@ -6,8 +6,13 @@
 mod client;
 pub mod journal;
 mod per_sku;
-pub mod plant;
 pub(crate) mod record;
+pub mod seeded_bug;
+
+/// The earlier name of [`seeded_bug`].
+pub mod plant {
+    pub use super::seeded_bug::{PLANTED, SeededBug as Plant};
+}
 
 use std::fmt::Debug;
 use std::time::Instant;

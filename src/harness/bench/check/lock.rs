@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 
 use super::{Verdict, Violations};
+use crate::harness::bench::history::History;
 use crate::harness::bench::holds::{holds_by_lock, overtaking};
-use crate::harness::bench::journal::{Event, LockStep, Step, What};
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::journal::{Event, EventKind, LockStep, Step};
 use crate::harness::text::text;
 
 /// The allowance for scheduling delays on a busy machine.
@@ -19,15 +19,15 @@ struct AcquireCall<'a> {
 }
 
 /// L3: fencing tokens increase from one holder to the next.
-pub(super) fn non_monotonic_tokens(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn non_monotonic_tokens(history: &History) -> Result<Violations, Verdict> {
     let locks = holds_by_lock(history);
     if locks.iter().flatten().all(|hold| hold.token.is_none()) {
         return Err(Verdict::NotTried);
     }
 
     let out_of_order: Vec<_> = locks.iter().flat_map(|holds| overtaking(holds)).collect();
-    let is_evidence = |Event(at, _, what): &Event| {
-        matches!(what, What::Lock(_)) && out_of_order.iter().any(|hold| hold.granted == *at)
+    let is_evidence = |Event(at, _, kind): &Event| {
+        matches!(kind, EventKind::Lock(_)) && out_of_order.iter().any(|hold| hold.granted == *at)
     };
     let summary = text!("finding-token-order", count = out_of_order.len());
     Ok(Violations {
@@ -40,7 +40,7 @@ pub(super) fn non_monotonic_tokens(history: &Seen) -> Result<Violations, Verdict
 }
 
 /// L4: in commit order, no write has an older fencing token than an earlier write of the same SKU.
-pub(super) fn stale_writes(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn stale_writes(history: &History) -> Result<Violations, Verdict> {
     let mut highest: HashMap<&str, ([i64; 2], usize)> = HashMap::new();
     let mut count: i64 = 0;
     let mut events = Vec::new();
@@ -72,12 +72,12 @@ pub(super) fn stale_writes(history: &Seen) -> Result<Violations, Verdict> {
 ///
 /// A call that never returned counts only if its process recorded an event after the deadline,
 /// because the process may have been killed.
-pub(super) fn missed_deadlines(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn missed_deadlines(history: &History) -> Result<Violations, Verdict> {
     let mut calls = Vec::new();
     let mut returned = HashMap::new();
     let mut last_event = HashMap::new();
-    for (n, Event(at, by, what)) in history.events.iter().enumerate() {
-        let What::Lock(LockStep { owner, step, .. }) = what else {
+    for (n, Event(at, by, kind)) in history.events.iter().enumerate() {
+        let EventKind::Lock(LockStep { owner, step, .. }) = kind else {
             continue;
         };
         last_event.insert(by.as_ref(), *at);

@@ -4,15 +4,15 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::{Verdict, Violations, abbreviate};
 use crate::domain::order::OrderState;
+use crate::harness::bench::history::{History, Order};
 use crate::harness::bench::journal::Answer::{
     Accepted, AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
 use crate::harness::bench::journal::{Call, Change};
-use crate::harness::bench::seen::{Order, Seen};
 use crate::harness::text::text;
 
 /// S3: each user has at most one live order.
-pub(super) fn duplicate_orders(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn duplicate_orders(history: &History) -> Result<Violations, Verdict> {
     let mut orders: HashMap<&str, Vec<usize>> = HashMap::new();
     for order in history.orders().filter(|order| order.is_live) {
         orders.entry(order.user).or_default().push(order.at);
@@ -34,7 +34,7 @@ pub(super) fn duplicate_orders(history: &Seen) -> Result<Violations, Verdict> {
 }
 
 /// S4: every confirmed order exists, with the right user and quantity.
-pub(super) fn lost_orders(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn lost_orders(history: &History) -> Result<Violations, Verdict> {
     let orders: HashMap<_, _> = history.orders().map(|order| (order.id, order)).collect();
     let mut changes: HashMap<&str, Vec<&Change>> = HashMap::new();
     for (_, change) in history
@@ -72,7 +72,7 @@ pub(super) fn lost_orders(history: &Seen) -> Result<Violations, Verdict> {
 }
 
 /// S5: every live order belongs to a purchase that was confirmed or has an indeterminate outcome.
-pub(super) fn phantoms(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn phantoms(history: &History) -> Result<Violations, Verdict> {
     // A final "busy" response rules out an order only if no earlier attempt of the purchase was
     // indeterminate.
     let mut confirmed = HashSet::new();
@@ -116,7 +116,7 @@ pub(super) fn phantoms(history: &Seen) -> Result<Violations, Verdict> {
 }
 
 /// S6: each state transition of an order has exactly one event, delivered or in the outbox.
-pub(super) fn event_mismatch(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn event_mismatch(history: &History) -> Result<Violations, Verdict> {
     let mut deliveries: HashMap<&str, i64> = HashMap::new();
     for (_, change) in history.changes().filter(|(_, change)| change.is_delivery()) {
         if let Some((_, purchase)) = change.order.split_once('.') {
@@ -143,7 +143,7 @@ pub(super) fn event_mismatch(history: &Seen) -> Result<Violations, Verdict> {
 }
 
 /// A1: every response conforms to the API contract.
-pub(super) fn unexpected_responses(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn unexpected_responses(history: &History) -> Result<Violations, Verdict> {
     let answers = history
         .calls()
         .filter(|(_, _, call)| call.answer == Unexpected);
@@ -158,7 +158,7 @@ pub(super) fn unexpected_responses(history: &Seen) -> Result<Violations, Verdict
 /// Returns whether the order that `call` confirmed belongs to its user, and is in the state that its
 /// changes explain.
 fn has_matching_order(
-    history: &Seen,
+    history: &History,
     call: &Call,
     orders: &HashMap<&str, Order>,
     changes: &HashMap<&str, Vec<&Change>>,

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::ops::RangeInclusive;
 
 use super::{Verdict, Violations, abbreviate};
+use crate::harness::bench::history::{Deduction, History};
 use crate::harness::bench::journal::Answer::{AlreadyBought, Booked, Open, SoldOut};
-use crate::harness::bench::journal::{Call, Event, Phase, What};
-use crate::harness::bench::seen::{Deduction, Seen};
+use crate::harness::bench::journal::{Call, Event, EventKind, Phase};
 use crate::harness::text::{Text, text};
 
 /// A change in the number of units sold. At equal times, returns sort before sales.
@@ -25,7 +25,7 @@ struct LostUpdate {
 }
 
 /// S1: the units sold never exceed the stock, during the sale or at its end.
-pub(super) fn oversold(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn oversold(history: &History) -> Result<Violations, Verdict> {
     let (total, _) = history.stock().ok_or(Verdict::Unknown)?;
     let live: Vec<_> = history.orders().filter(|order| order.is_live).collect();
     let sold: i64 = live.iter().map(|order| order.units).sum();
@@ -76,7 +76,7 @@ pub(super) fn oversold(history: &Seen) -> Result<Violations, Verdict> {
 }
 
 /// S2: available and ordered units add up to the total, and the gate agrees with the database.
-pub(super) fn stock_mismatch(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn stock_mismatch(history: &History) -> Result<Violations, Verdict> {
     let (total, available) = history.stock().ok_or(Verdict::Unknown)?;
     let sold: i64 = history
         .orders()
@@ -86,7 +86,7 @@ pub(super) fn stock_mismatch(history: &Seen) -> Result<Violations, Verdict> {
     let stock = history
         .events
         .iter()
-        .position(|Event(_, _, what)| matches!(what, What::Stock { .. }));
+        .position(|Event(_, _, kind)| matches!(kind, EventKind::Stock { .. }));
 
     let mut mismatched = (total - available - sold).abs();
     let mut summary = text!(
@@ -111,7 +111,7 @@ pub(super) fn stock_mismatch(history: &Seen) -> Result<Violations, Verdict> {
 ///
 /// No purchase that starts after the first such response succeeds until stock is returned. At the
 /// end, the only available units are those returned after the last rejected purchase was sent.
-pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
+pub(super) fn false_sold_out(history: &History) -> Result<Violations, Verdict> {
     let (_, left) = history.stock().ok_or(Verdict::Unknown)?;
     if history.orders().next().is_none() && history.calls().next().is_some() {
         return Ok(Violations {
@@ -188,7 +188,7 @@ pub(super) fn false_sold_out(history: &Seen) -> Result<Violations, Verdict> {
 /// to their user's other purchase. A gate rightly refuses those units until they are released.
 ///
 /// Neither a version check nor two separate processes book in order of admission.
-fn reserved_by_duplicates(history: &Seen, period: RangeInclusive<u64>) -> usize {
+fn reserved_by_duplicates(history: &History, period: RangeInclusive<u64>) -> usize {
     if !history.trial.has_gate() {
         return 0;
     }
@@ -202,7 +202,7 @@ fn reserved_by_duplicates(history: &Seen, period: RangeInclusive<u64>) -> usize 
 
 /// Counts the purchases that the services sent past a slow gate before any stock was returned. Each
 /// may have taken a unit that the gate had already reserved, and so refused to others.
-fn gate_fallbacks(history: &Seen) -> usize {
+fn gate_fallbacks(history: &History) -> usize {
     [Phase::Selling, Phase::Refusing]
         .into_iter()
         .filter_map(|phase| history.work(phase, &["flashlock"], "flashlock_gate_fallbacks_total"))
@@ -210,7 +210,7 @@ fn gate_fallbacks(history: &Seen) -> usize {
 }
 
 /// Returns the payments that got a unit although an earlier one had been refunded for lack of stock.
-fn payments_after_a_shortage(history: &Seen) -> Vec<usize> {
+fn payments_after_a_shortage(history: &History) -> Vec<usize> {
     let closed: HashSet<_> = history.returns().map(|(_, change)| &change.order).collect();
     let shortage_at = history
         .changes()
@@ -227,7 +227,7 @@ fn payments_after_a_shortage(history: &Seen) -> Vec<usize> {
 
 /// Finds the first write that left more stock than its orders justify, and the earlier writes that
 /// it overwrote.
-fn first_lost_update(history: &Seen) -> Option<LostUpdate> {
+fn first_lost_update(history: &History) -> Option<LostUpdate> {
     let writes: Vec<_> = history.writes().collect();
     let n = writes
         .iter()

@@ -2,7 +2,7 @@
 
 use super::deployment::Deployment;
 use super::record::Record;
-use crate::harness::bench::figure;
+use crate::harness::bench::metrics;
 use crate::harness::bench::plan::{Arrivals, Trial, UNLIMITED_STOCK};
 use crate::harness::lab::LabError;
 
@@ -58,7 +58,7 @@ pub(super) async fn run(
             ..base.clone()
         };
         let record = deployment.sell(ramp).await?;
-        capacity = record.measure(figure::capacity).filter(|rate| *rate > 0.0);
+        capacity = record.measure(metrics::capacity).filter(|rate| *rate > 0.0);
         records = vec![record];
         if capacity.is_some() {
             break;

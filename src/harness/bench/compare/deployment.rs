@@ -12,7 +12,7 @@ use crate::harness::bench::plan::{
     Database, Parameter, Plan, Servers, Trial, kinds_of, servers_of,
 };
 use crate::harness::bench::run_directory::{Environment, SKIPPED_SECTION, describe_with};
-use crate::harness::bench::shop::Shop;
+use crate::harness::bench::services::Services;
 use crate::harness::bench::testbed::replace_ip;
 use crate::harness::lab::distance::Distance;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
@@ -54,7 +54,7 @@ pub(super) struct Deployment {
     servers: Vec<Vec<Node>>,
     /// The proxies that add network latency.
     pub(super) distance: Distance,
-    pub(super) shop: Shop,
+    pub(super) shop: Services,
     pub(super) tables: Tables,
     /// The environment of the service processes.
     pub(super) env: Vec<Variable>,
@@ -109,7 +109,7 @@ impl Deployment {
             }
         }
         describe_with(out, &servers, environment).await?;
-        let shop = Shop::start(lab, plan.services_max(SERVICES), &env).await?;
+        let shop = Services::start(lab, plan.services_max(SERVICES), &env).await?;
 
         // The trigger needs the tables, which the services create at startup.
         if varied == Some(Parameter::HoldMs) {
@@ -133,7 +133,7 @@ impl Deployment {
     /// Restarts the services on empty tables, so that results do not depend on earlier stages.
     pub(super) async fn reset(&self) -> Result<(), LabError> {
         self.distance.set_round_trip(0.0);
-        self.shop.rest().await;
+        self.shop.stop().await;
         self.tables.clear().await?;
         self.shop.revive().await
     }

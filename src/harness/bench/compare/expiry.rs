@@ -3,7 +3,7 @@
 use super::record::Record;
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::shop::Shop;
+use crate::harness::bench::services::Services;
 use crate::harness::lab::LabError;
 
 /// This stock sells out before the first order expires, even on a busy machine.
@@ -11,7 +11,7 @@ const STOCK: u32 = 12;
 const PAY_WINDOW_S: u32 = 5;
 
 /// Sells a small stock, waits for the unpaid orders to expire, and sells the returned units.
-pub(super) async fn run(shop: &Shop, base: Trial) -> Result<Record, LabError> {
+pub(super) async fn run(shop: &Services, base: Trial) -> Result<Record, LabError> {
     let trial = Trial {
         stock: STOCK,
         crowd: 2,

@@ -18,10 +18,10 @@ use uuid::Uuid;
 use super::deployment::Deployment;
 use super::record::Record;
 use crate::harness::bench::buyers::Buyers;
-use crate::harness::bench::journal::{Change, Event, What, now, then};
+use crate::harness::bench::journal::{Change, Event, EventKind, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::shop::{Limits, SALE_MAX, Shop};
+use crate::harness::bench::services::{Limits, SALE_MAX, Services};
 use crate::harness::lab::{Lab, LabError};
 
 /// A paid order has the events `order.created` and `order.paid`.
@@ -68,7 +68,7 @@ pub(super) async fn run(
     let routes = Router::new().route("/", post(receive)).with_state(sender);
     let _receiver =
         AbortOnDropHandle::new(tokio::spawn(axum::serve(listener, routes).into_future()));
-    let shop = Shop::start(lab, deployment.shop.services.len(), &env)
+    let shop = Services::start(lab, deployment.shop.services.len(), &env)
         .await?
         .with_limits(Limits::On);
 
@@ -95,7 +95,7 @@ pub(super) async fn run(
 
 /// Sells out, and waits for the events so that their delivery does not slow the next trial.
 async fn sell(
-    shop: &Shop,
+    shop: &Services,
     trial: Trial,
     deliveries: &mut watch::Receiver<Deliveries>,
 ) -> Result<Record, LabError> {
@@ -136,6 +136,6 @@ async fn receive(
         all.entry(activity)
             .or_default()
             .entry(headers.get("webhook-id").cloned())
-            .or_insert(Event(now(), "receiver".into(), What::Change(delivery)));
+            .or_insert(Event(now(), "receiver".into(), EventKind::Change(delivery)));
     });
 }

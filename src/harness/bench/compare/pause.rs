@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep};
 use super::deployment::Deployment;
 use super::record::Record;
 use crate::harness::bench::buyers::Buyers;
-use crate::harness::bench::journal::{Cell, Event, Journal, What, now};
+use crate::harness::bench::journal::{Cell, Event, EventKind, Journal, now};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::shop::SALE_MAX;
+use crate::harness::bench::services::SALE_MAX;
 use crate::harness::lab::{LabError, Node};
 
 /// The name of the fault in journals.
@@ -27,7 +27,7 @@ const CLIENTS: u16 = 16;
 /// fall between two purchases.
 pub(super) async fn run(deployment: &Deployment, base: Trial) -> Result<Record, LabError> {
     let record = attempt(deployment, base.clone()).await?;
-    let is_confirmation = |Event(_, _, what): &Event| matches!(what, What::Landed { .. });
+    let is_confirmation = |Event(_, _, kind): &Event| matches!(kind, EventKind::Landed { .. });
     if record.journal.events().iter().any(is_confirmation) {
         return Ok(record);
     }
@@ -51,7 +51,7 @@ async fn attempt(deployment: &Deployment, base: Trial) -> Result<Record, LabErro
         ..base
     };
     let record = Record::new(deployment.open(&trial).await?, trial);
-    record.journal.add("stage", What::Cell(scenario));
+    record.journal.add("stage", EventKind::Cell(scenario));
 
     let sale = record.sale();
     let buyers = Buyers::new(&deployment.shop, &sale, &record.trial);
@@ -59,7 +59,7 @@ async fn attempt(deployment: &Deployment, base: Trial) -> Result<Record, LabErro
     let ((), paused_at) = join(buyers.sell_out(&[]), pause(victim, &record.journal)).await;
 
     if paused_at.is_some_and(|at| has_interrupted_purchase(&record.journal, at)) {
-        let confirmation = What::Landed {
+        let confirmation = EventKind::Landed {
             sold: 0,
             waiting: 0,
             oversold: 0,
@@ -73,26 +73,26 @@ async fn attempt(deployment: &Deployment, base: Trial) -> Result<Record, LabErro
 /// Pauses `victim` after the first response. Returns when it did, if the kernel confirms the pause.
 async fn pause(victim: &Node, journal: &Journal) -> Option<u64> {
     let started = Instant::now();
-    let is_response = |Event(_, _, what): &Event| matches!(what, What::Call(_));
+    let is_response = |Event(_, _, kind): &Event| matches!(kind, EventKind::Call(_));
     while !journal.events().iter().any(is_response) && started.elapsed() < SALE_MAX {
         sleep(POLL_INTERVAL).await;
     }
 
     victim.process.pause().await;
     let paused_at = now();
-    journal.add("stage", What::Struck);
+    journal.add("stage", EventKind::Struck);
     sleep(PAUSE).await;
 
     let is_paused = victim.process.is_paused();
     victim.process.resume();
-    journal.add("stage", What::Healed);
+    journal.add("stage", EventKind::Healed);
     is_paused.then_some(paused_at)
 }
 
 /// Returns whether a purchase was in flight for the whole pause.
 fn has_interrupted_purchase(journal: &Journal, paused_at: u64) -> bool {
     let resumed_at = paused_at + PAUSE.as_nanos() as u64;
-    journal.events().iter().any(|Event(at, _, what)| {
-        matches!(what, What::Call(call) if call.sent < paused_at && *at > resumed_at)
+    journal.events().iter().any(|Event(at, _, kind)| {
+        matches!(kind, EventKind::Call(call) if call.sent < paused_at && *at > resumed_at)
     })
 }

@@ -7,11 +7,11 @@ use uuid::Uuid;
 
 use super::deployment::Deployment;
 use crate::harness::bench::buyers::Buyers;
+use crate::harness::bench::final_state;
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Event, Journal};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::rest;
-use crate::harness::bench::seen::Seen;
-use crate::harness::bench::shop::{Sale, Shop};
+use crate::harness::bench::services::{Sale, Services};
 use crate::harness::lab::LabError;
 
 /// A trial with its activity, and a journal that is not written yet.
@@ -38,9 +38,9 @@ impl Record {
     }
 
     /// Computes a metric from the events so far, unless a process died.
-    pub(super) fn measure(&self, metric: fn(&Seen) -> Option<f64>) -> Option<f64> {
+    pub(super) fn measure(&self, metric: fn(&History) -> Option<f64>) -> Option<f64> {
         let events = self.journal.events();
-        let history = Seen::new(&self.trial, &events);
+        let history = History::new(&self.trial, &events);
         metric(&history).filter(|_| !history.is_void())
     }
 
@@ -49,7 +49,7 @@ impl Record {
         self.journal
             .events()
             .iter()
-            .filter_map(|Event(_, _, what)| what.try_as_change_ref())
+            .filter_map(|Event(_, _, kind)| kind.try_as_change_ref())
             .filter(|change| change.is_payment() && change.is_done)
             .count()
     }
@@ -74,13 +74,13 @@ impl Deployment {
     }
 
     /// Stops the services of `shop`, so that nothing changes the final state of `records`.
-    pub(super) async fn stop(&self, shop: &Shop, records: &[Record]) {
+    pub(super) async fn stop(&self, shop: &Services, records: &[Record]) {
         self.distance.set_round_trip(0.0);
 
         // A gate can be briefly out of date, and only a running service reconciles it.
         let gated = records.iter().filter(|record| record.trial.has_gate());
         join_all(gated.map(|record| shop.settle(record.activity, usize::MAX))).await;
-        shop.rest().await;
+        shop.stop().await;
     }
 
     /// Reads the final state after [`Self::stop`], and writes the journals as the block `name`.
@@ -91,10 +91,10 @@ impl Deployment {
         name: &str,
     ) -> Result<(), LabError> {
         let sales: Vec<_> = records.iter().map(Record::sale).collect();
-        rest::read(&self.database_url, &sales).await?;
+        final_state::read(&self.database_url, &sales).await?;
         for (index, record) in records.iter().enumerate() {
             if record.trial.has_gate() {
-                rest::read_gate(&self.redis_url, &record.sale()).await?;
+                final_state::read_gate(&self.redis_url, &record.sale()).await?;
             }
             record.write(out, name, index)?;
         }

@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep};
 
 use super::deployment::Deployment;
 use super::record::Record;
-use crate::harness::bench::journal::{Phase, What, now};
+use crate::harness::bench::journal::{EventKind, Phase, now};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::shop::{SALE_MAX, Shop, count_own_cpu};
+use crate::harness::bench::services::{SALE_MAX, Services, count_own_cpu};
 use crate::harness::lab::{LabError, Node};
 
 /// Reading the servers' CPU time is slow, so only one in this many blocks does it.
@@ -35,7 +35,7 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
 
     sample_cpu(&record, &nodes);
     count_own_cpu(journal);
-    journal.add("buyers", What::Phase(Phase::Selling));
+    journal.add("buyers", EventKind::Phase(Phase::Selling));
     let started = Instant::now();
     // Every client buys at least once, however long it takes to start them all.
     let first_wave = warm_up + usize::from(record.trial.crowd);
@@ -48,9 +48,9 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     journal.add("database", stock);
     sample_cpu(&record, &nodes);
     for node in nodes.iter().filter(|node| node.process.ended().is_some()) {
-        journal.add(node.kind.name, What::Died);
+        journal.add(node.kind.name, EventKind::Died);
     }
-    journal.add("buyers", What::Phase(Phase::Over));
+    journal.add("buyers", EventKind::Phase(Phase::Over));
 
     shop.revive().await?;
     shop.close(record.activity).await;
@@ -58,7 +58,7 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
 }
 
 /// Lets the numbered `buyers` buy one unit each, and returns how many were given an order.
-async fn buy(shop: &Shop, record: &Record, buyers: impl Iterator<Item = usize>) -> usize {
+async fn buy(shop: &Services, record: &Record, buyers: impl Iterator<Item = usize>) -> usize {
     stream::iter(buyers)
         .map(|buyer| buy_one(shop, record, buyer))
         .buffer_unordered(record.trial.crowd.into())
@@ -68,7 +68,7 @@ async fn buy(shop: &Shop, record: &Record, buyers: impl Iterator<Item = usize>) 
 }
 
 /// Returns the id of the order, if the purchase was booked or accepted.
-async fn buy_one(shop: &Shop, record: &Record, buyer: usize) -> Option<String> {
+async fn buy_one(shop: &Services, record: &Record, buyer: usize) -> Option<String> {
     let user = format!("u{buyer}");
     let sku = buyer % usize::from(record.trial.skus.max(1));
     let (_, order) = shop
@@ -79,13 +79,17 @@ async fn buy_one(shop: &Shop, record: &Record, buyer: usize) -> Option<String> {
 
 /// Waits until the database has deducted `sold` units, and returns its stock. Otherwise the backlog
 /// of async booking would slow the next slice. Gives up after [`SALE_MAX`].
-async fn drain(deployment: &Deployment, record: &Record, sold: usize) -> Result<What, LabError> {
+async fn drain(
+    deployment: &Deployment,
+    record: &Record,
+    sold: usize,
+) -> Result<EventKind, LabError> {
     let total = i64::from(record.trial.stock);
     let started = Instant::now();
     loop {
         let available = deployment.tables.available(record.activity).await?;
         if total - available >= sold as i64 || started.elapsed() > SALE_MAX {
-            return Ok(What::Stock { total, available });
+            return Ok(EventKind::Stock { total, available });
         }
         sleep(DRAIN_POLL_INTERVAL).await;
     }
@@ -95,7 +99,9 @@ fn sample_cpu(record: &Record, nodes: &[&Node]) {
     if record.trial.block.is_multiple_of(CPU_EVERY) {
         for node in nodes {
             let counters = BTreeMap::from([("cpu_us".into(), node.process.cpu_us())]);
-            record.journal.add(node.kind.name, What::Work(counters));
+            record
+                .journal
+                .add(node.kind.name, EventKind::Work(counters));
         }
     }
 }

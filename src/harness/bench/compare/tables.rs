@@ -6,9 +6,9 @@ use sqlx::any::{AnyPoolOptions, AnyRow};
 use sqlx::{AnyPool, AssertSqlSafe, Row};
 use uuid::Uuid;
 
+use crate::harness::bench::final_state::driver_url;
 use crate::harness::bench::plan::Database;
-use crate::harness::bench::rest::driver_url;
-use crate::harness::bench::shop::ID_MARKER;
+use crate::harness::bench::services::ID_MARKER;
 use crate::service::store::text;
 
 /// The tables that a sale writes, each with the column that starts with the activity's id.

@@ -1,7 +1,7 @@
 //! A wall clock jumps forward by a minute, which expires any lease that is measured against it.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 /// The tested locks whose servers expire leases by wall-clock time.
 const WALL_CLOCK_LOCKS: Strategies = Only(&[RedisSetNx, DbUniqueInsert, Redlock]);
@@ -59,7 +59,7 @@ pub(super) const CLOCK_STEP_SERVICE: Fault = Fault {
     ..CLOCK_STEP
 };
 
-async fn step_majority(testbed: &Stage) -> Result<(), LabError> {
+async fn step_majority(testbed: &FaultTestbed) -> Result<(), LabError> {
     let clocked = testbed.clocked();
     testbed.step_clocks(&clocked[..=clocked.len() / 2]).await
 }

@@ -6,10 +6,10 @@ use futures::join;
 use super::scenario::Injection;
 use super::*;
 use crate::harness::bench::buyers::Buyers;
-use crate::harness::bench::journal::{Journal, What, now};
+use crate::harness::bench::final_state;
+use crate::harness::bench::journal::{EventKind, Journal, now};
 use crate::harness::bench::plan::{Trial, servers_of};
-use crate::harness::bench::rest;
-use crate::harness::bench::shop::{Sale, Shop};
+use crate::harness::bench::services::{Sale, Services};
 use crate::harness::lab::{self, Lab, Node};
 use crate::harness::server::postgres::STANDBY;
 
@@ -82,7 +82,7 @@ pub(super) async fn sell(
     }
 
     let env: Vec<_> = servers.iter().map(|nodes| lab::option(nodes)).collect();
-    let shop = Shop::start(lab, 1, &env).await?;
+    let shop = Services::start(lab, 1, &env).await?;
     let sale = Sale {
         activity: shop.open(trial).await?,
         journal,
@@ -108,20 +108,20 @@ pub(super) async fn sell(
     }
 
     if query(standby, "SELECT pg_is_in_recovery()").await?.trim() == "f" {
-        let landed = What::Landed {
+        let landed = EventKind::Landed {
             sold: 0,
             waiting: 0,
             oversold: if is_synchronous { 0 } else { BUYERS },
             is_answer_right: true,
         };
         journal.add("stage", landed);
-        journal.add("stage", What::Fault(cell.of.why.into()));
-        journal.add("witness", What::Fault("standby → primary".into()));
+        journal.add("stage", EventKind::Fault(cell.of.why.into()));
+        journal.add("witness", EventKind::Fault("standby → primary".into()));
     }
 
     Buyers::new(&shop, &sale, trial).sell_out(&[]).await;
-    shop.rest().await;
-    rest::read(
+    shop.stop().await;
+    final_state::read(
         &format!("postgres://flashlock@{}/flashlock", writer.ip),
         &[sale],
     )
@@ -129,11 +129,11 @@ pub(super) async fn sell(
 }
 
 async fn promote(primary: &Node, standby: &Node, journal: &Journal) -> Result<(), LabError> {
-    journal.add("stage", What::Struck);
+    journal.add("stage", EventKind::Struck);
     primary.process.kill();
     standby.restart().await?;
     query(standby, "SELECT pg_promote()").await?;
-    journal.add("stage", What::Healed);
+    journal.add("stage", EventKind::Healed);
     Ok(())
 }
 

@@ -25,7 +25,7 @@ pub(super) const DB_RESTART: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn restart_database(testbed: &Stage) -> Result<(), LabError> {
+async fn restart_database(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.database.process.kill();
     testbed.tap.cut();
     testbed.database.restart().await

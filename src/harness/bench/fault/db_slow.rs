@@ -21,21 +21,21 @@ pub(super) const DB_SLOW: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn commit_delay(testbed: &Stage) -> Result<String, LabError> {
+async fn commit_delay(testbed: &FaultTestbed) -> Result<String, LabError> {
     testbed
         .database
         .sh("psql -h $IP -U flashlock postgres -XAtc 'SHOW commit_delay'")
         .await
 }
 
-async fn delay_commits(testbed: &Stage) -> Result<(), LabError> {
+async fn delay_commits(testbed: &FaultTestbed) -> Result<(), LabError> {
     let delay = "psql -h $IP -U flashlock postgres -XAt \
         -c 'ALTER SYSTEM SET commit_siblings = 0' \
         -c \"ALTER SYSTEM SET commit_delay = 100000\" -c 'SELECT pg_reload_conf()'";
     testbed.database.sh(delay).await.map(drop)
 }
 
-async fn reset_delay(testbed: &Stage) -> Result<(), LabError> {
+async fn reset_delay(testbed: &FaultTestbed) -> Result<(), LabError> {
     let reset = "psql -h $IP -U flashlock postgres -XAt \
         -c 'ALTER SYSTEM RESET ALL' -c 'SELECT pg_reload_conf()'";
     testbed.database.sh(reset).await.map(drop)

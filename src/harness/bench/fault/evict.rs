@@ -1,7 +1,7 @@
 //! Redis reaches its memory limit and evicts arbitrary keys, including the victim's lock.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 /// Evicts keys until the activity has none left. Fails if it had none to begin with.
 const EVICT: &str = r#"cli="redis-cli -h $IP"

@@ -20,9 +20,9 @@ use self::scenario::Observed;
 use super::Setup;
 use crate::domain::activity::Guard;
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::shop::Shop;
-use crate::harness::bench::testbed::Stage;
-use crate::harness::lab::tap::Tap;
+use crate::harness::bench::services::Services;
+use crate::harness::bench::testbed::FaultTestbed;
+use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::service::logging::print_notice;
 use crate::service::strategy::adapter::protocol::Backend;
@@ -66,12 +66,12 @@ pub(crate) async fn proxied(
     lab: &Lab,
     launch: &Launch,
     servers: &[Node],
-) -> io::Result<(Launch, Vec<Tap>)> {
+) -> io::Result<(Launch, Vec<Proxy>)> {
     let mut launch = direct(launch, &[]);
     let mut taps = Vec::new();
     for node in servers {
         let ip = lab.address()?;
-        taps.push(Tap::by_command(ip, node.ip, node.kind.port).await?);
+        taps.push(Proxy::by_command(ip, node.ip, node.kind.port).await?);
         launch
             .hello
             .servers
@@ -125,7 +125,7 @@ async fn run_group(
     let warn = |error| print_notice(format_args!("A testbed failed: {error}"));
     let mut launch = launch.clone();
     launch.hello.lease_ms = group[0].lease_ms(launch.hello.lease_ms);
-    let testbed = Stage::open(lab, group[0].strategy.into(), group[0].fault.setup).await;
+    let testbed = FaultTestbed::open(lab, group[0].strategy.into(), group[0].fault.setup).await;
     let Ok(mut testbed) = testbed.map_err(warn) else {
         return Ok(());
     };
@@ -142,7 +142,7 @@ async fn run_group(
     };
     let work = async {
         install(lab, &mut testbed, &launch).await?;
-        let shop = Shop::of(vec![
+        let shop = Services::of(vec![
             Arc::clone(&testbed.victim),
             Arc::clone(&testbed.rival),
         ])?;
@@ -165,7 +165,7 @@ async fn run_group(
 }
 
 /// Restarts both services with the adapter. The victim's gets proxies that carry no other traffic.
-async fn install(lab: &Lab, testbed: &mut Stage, launch: &Launch) -> Result<(), LabError> {
+async fn install(lab: &Lab, testbed: &mut FaultTestbed, launch: &Launch) -> Result<(), LabError> {
     let rival = direct(launch, testbed.clocked());
     let (mut victim, taps) = proxied(lab, launch, testbed.clocked()).await?;
     victim.environment.extend(testbed.victim.clock_env());
@@ -184,8 +184,8 @@ async fn install(lab: &Lab, testbed: &mut Stage, launch: &Launch) -> Result<(), 
 /// Runs a scenario until it is conclusive. Adapters can be slow to start, so the testbed is reset
 /// only if its processes differ from the `intact` ones.
 async fn run_with_retries(
-    testbed: &mut Stage,
-    shop: &Shop,
+    testbed: &mut FaultTestbed,
+    shop: &Services,
     scenario: &Scenario,
     intact: &mut Vec<u32>,
     out: &Path,
@@ -206,7 +206,7 @@ async fn run_with_retries(
     Ok(())
 }
 
-fn process_ids(testbed: &Stage) -> Vec<u32> {
+fn process_ids(testbed: &FaultTestbed) -> Vec<u32> {
     let nodes = testbed.clocked().iter().chain([&*testbed.victim]);
     let running = nodes.filter(|node| node.process.ended().is_none());
     running.map(|node| node.process.id()).collect()

@@ -2,7 +2,7 @@
 //! database stays reachable.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 /// Locks outside the database. Only these can be unreachable while the stock is reachable.
 const REMOTE_LOCKS: Strategies =
@@ -27,12 +27,12 @@ pub(super) const LOCK_BLACKHOLE: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn partition(testbed: &Stage) -> Result<(), LabError> {
+async fn partition(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.lock_taps.iter().for_each(|tap| tap.silence());
     Ok(())
 }
 
-async fn reconnect(testbed: &Stage) -> Result<(), LabError> {
+async fn reconnect(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.lock_taps.iter().for_each(|tap| tap.open());
     Ok(())
 }

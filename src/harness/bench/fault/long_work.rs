@@ -1,7 +1,7 @@
 //! The victim's critical section lasts three times as long as its lease. Nothing else fails.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 const UNRENEWED_LOCKS: Strategies =
     Matching(|spec| spec.family == Family::Lock && spec.renewal == Renewal::None);

@@ -25,7 +25,7 @@ pub(super) const NODE_HANG: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn server_state(testbed: &Stage) -> Result<String, LabError> {
+async fn server_state(testbed: &FaultTestbed) -> Result<String, LabError> {
     Ok(if testbed.lock_servers[0].process.is_paused() {
         "paused"
     } else {
@@ -34,7 +34,7 @@ async fn server_state(testbed: &Stage) -> Result<String, LabError> {
     .to_string())
 }
 
-async fn pause_server(testbed: &Stage) -> Result<(), LabError> {
+async fn pause_server(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.lock_servers[0].process.pause().await;
     Ok(())
 }

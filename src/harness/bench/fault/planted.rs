@@ -3,7 +3,7 @@
 use super::holder_pause::{HOLDER_PAUSE, READ};
 use super::*;
 use crate::domain::strategy::Fencing;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 /// Locks outside the database that issue their own fencing tokens.
 const REMOTE_TOKEN_LOCKS: Strategies =
@@ -62,7 +62,7 @@ pub(super) const CONSTANT_TOKEN: Fault = Fault {
     ..HOLDER_PAUSE
 };
 
-async fn available_stock(testbed: &Stage) -> Result<String, LabError> {
+async fn available_stock(testbed: &FaultTestbed) -> Result<String, LabError> {
     // A change confirms the fault: others wrote the stock during the victim's critical section.
     testbed
         .ask("SELECT available || ' left' FROM activity_sku WHERE activity_id = $1")

@@ -15,9 +15,9 @@ use self::testbed::{Testbed, Topology};
 use super::scenario::Injection;
 use super::*;
 use crate::harness::bench::buyers::Buyers;
-use crate::harness::bench::journal::{Answer, Event, Journal, What, now};
+use crate::harness::bench::journal::{Answer, Event, EventKind, Journal, now};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::shop::Sale;
+use crate::harness::bench::services::Sale;
 use crate::harness::lab::Lab;
 
 /// The number of buyers in each group.
@@ -137,18 +137,18 @@ impl QueueFault {
             while answered_buyers(journal) < 2 * GROUP {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
-            journal.add("stage", What::Struck);
+            journal.add("stage", EventKind::Struck);
             testbed.inject().await
         };
         let aftermath = join!(injected, buy_group(&testbed, &sale, "second")).0?;
-        journal.add("stage", What::Healed);
+        journal.add("stage", EventKind::Healed);
 
         testbed.shop.settle(sale.activity, usize::MAX).await;
         let unbooked = poll_accepted(&testbed, &sale).await?;
         if aftermath.before != aftermath.after {
             journal.add(
                 "stage",
-                What::Landed {
+                EventKind::Landed {
                     sold: 0,
                     waiting: 0,
                     oversold: 0,
@@ -157,9 +157,9 @@ impl QueueFault {
             );
         }
         let outcome = format!("{unbooked} accepted orders not booked: {}", cell.of.why);
-        journal.add("stage", What::Fault(outcome.into()));
+        journal.add("stage", EventKind::Fault(outcome.into()));
         let change = format!("{} → {}", aftermath.before, aftermath.after);
-        journal.add("witness", What::Fault(change.into()));
+        journal.add("witness", EventKind::Fault(change.into()));
 
         Buyers::new(&testbed.shop, &sale, trial).sell_out(&[]).await;
         testbed.read_final_state(&aftermath.consumer, sale).await
@@ -178,8 +178,8 @@ async fn buy_group(testbed: &Testbed<'_>, sale: &Sale<'_>, name: &str) {
 
 fn answered_buyers(journal: &Journal) -> usize {
     let events = journal.events();
-    let users = events.iter().filter_map(|Event(_, _, what)| match what {
-        What::Call(call) => Some(&call.user),
+    let users = events.iter().filter_map(|Event(_, _, kind)| match kind {
+        EventKind::Call(call) => Some(&call.user),
         _ => None,
     });
     users.collect::<HashSet<_>>().len()
@@ -190,8 +190,8 @@ async fn poll_accepted(testbed: &Testbed<'_>, sale: &Sale<'_>) -> Result<usize, 
     let buyers = testbed.buyers().await?;
     let events = sale.journal.events().to_vec();
     let mut unbooked = 0;
-    for Event(_, _, what) in &events {
-        if let What::Call(call) = what
+    for Event(_, _, kind) in &events {
+        if let EventKind::Call(call) = kind
             && let (Answer::Accepted, Some(order)) = (call.answer, &call.order)
         {
             let is_booked = buyers.contains(&call.user)

@@ -25,7 +25,7 @@ pub(super) const REDIS_DOWN: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn kill_redis(testbed: &Stage) -> Result<(), LabError> {
+async fn kill_redis(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.lock_servers[0].process.kill();
     Ok(())
 }

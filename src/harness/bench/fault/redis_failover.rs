@@ -1,7 +1,7 @@
 //! The Redis master crashes, and its replica is promoted.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 /// Fails over after the victim's lock has been replicated.
 pub(super) const REDIS_FAILOVER: Fault = Fault {
@@ -45,20 +45,20 @@ pub(super) const REDIS_FAILOVER_STALE: Fault = Fault {
 
 /// Kills the master and promotes the replica. The replica also binds the master's address, so
 /// clients need no reconfiguration.
-pub(super) async fn promote_replica(testbed: &Stage) -> Result<(), LabError> {
+pub(super) async fn promote_replica(testbed: &FaultTestbed) -> Result<(), LabError> {
     let promote = r#"redis-cli -h $IP replicaof no one
         redis-cli -h $IP config set bind "$IP $MASTER""#;
     testbed.lock_servers[0].process.kill();
     testbed.on_replica(promote).await.map(drop)
 }
 
-async fn wait_for_replication(testbed: &Stage) -> Result<(), LabError> {
+async fn wait_for_replication(testbed: &FaultTestbed) -> Result<(), LabError> {
     let wait = "until redis-cli -h $IP info replication | grep -q link_status:up
         do sleep 0.02; done";
     testbed.on_replica(wait).await.map(drop)
 }
 
-async fn fail_over_with_lock(testbed: &Stage) -> Result<(), LabError> {
+async fn fail_over_with_lock(testbed: &FaultTestbed) -> Result<(), LabError> {
     // After the initial sync, a master may wait a second before it streams further writes.
     let wait = r#"until [ "$(redis-cli -h $IP exists "flashlock:lock:{$ACTIVITY}:lock")" = 1 ]
         do sleep 0.02; done"#;
@@ -66,7 +66,7 @@ async fn fail_over_with_lock(testbed: &Stage) -> Result<(), LabError> {
     promote_replica(testbed).await
 }
 
-async fn detach_replica(testbed: &Stage) -> Result<(), LabError> {
+async fn detach_replica(testbed: &FaultTestbed) -> Result<(), LabError> {
     wait_for_replication(testbed).await?;
     // Pointing the replica at a closed port stops replication but keeps its data.
     testbed
@@ -75,7 +75,7 @@ async fn detach_replica(testbed: &Stage) -> Result<(), LabError> {
         .map(drop)
 }
 
-async fn fail_over_without_lock(testbed: &Stage) -> Result<(), LabError> {
+async fn fail_over_without_lock(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed
         .on_replica(r#"[ "$(redis-cli -h $IP exists "flashlock:lock:{$ACTIVITY}:lock")" = 0 ]"#)
         .await?;

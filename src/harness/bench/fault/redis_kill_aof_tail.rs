@@ -2,7 +2,7 @@
 //! lock.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 /// Truncates the append-only file at the last mention of the activity's lock or reservations.
 const TRUNCATE_LOG: &str = r#"
@@ -36,7 +36,7 @@ pub(super) const REDIS_KILL_AOF_TAIL: Fault = Fault {
     ..STATE_LOSS
 };
 
-async fn restart_with_truncated_log(testbed: &Stage) -> Result<(), LabError> {
+async fn restart_with_truncated_log(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.lock_servers[0].process.kill();
     testbed.beside_lock(0, TRUNCATE_LOG).await?;
     testbed.lock_servers[0].restart().await

@@ -2,7 +2,7 @@
 //! are trusted to grant locks again immediately.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 pub(super) const REDLOCK_AMNESIA: Fault = Fault {
     name: "redlock_amnesia",
@@ -21,7 +21,7 @@ pub(super) const REDLOCK_AMNESIA: Fault = Fault {
     ..STATE_LOSS
 };
 
-async fn restart_majority_empty(testbed: &Stage) -> Result<(), LabError> {
+async fn restart_majority_empty(testbed: &FaultTestbed) -> Result<(), LabError> {
     for (n, node) in testbed.lock_servers.iter().enumerate().take(3) {
         node.process.kill();
         testbed.beside_lock(n, "rm -r appendonlydir").await?;

@@ -35,7 +35,7 @@ pub(super) const RENEWAL_FAIL_ONCE: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn failed_connections(testbed: &Stage) -> Result<String, LabError> {
+async fn failed_connections(testbed: &FaultTestbed) -> Result<String, LabError> {
     let lost = testbed.lock_taps.iter().filter(|tap| tap.is_cut()).count();
     let ended = testbed
         .database
@@ -44,7 +44,7 @@ async fn failed_connections(testbed: &Stage) -> Result<String, LabError> {
     Ok(format!("{lost} connections lost, {} ended", ended.trim()))
 }
 
-async fn drop_renewal(testbed: &Stage) -> Result<(), LabError> {
+async fn drop_renewal(testbed: &FaultTestbed) -> Result<(), LabError> {
     if testbed.lock_taps.is_empty() {
         return testbed.database.sh(END_RENEWAL).await.map(drop);
     }

@@ -81,12 +81,12 @@ pub(super) const REPLY_DROP: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn response_state(testbed: &Stage) -> Result<String, LabError> {
+async fn response_state(testbed: &FaultTestbed) -> Result<String, LabError> {
     let state = if testbed.is_cut() { "dropped" } else { "held" };
     Ok(format!("response {state}"))
 }
 
-async fn drop_response(testbed: &Stage) -> Result<(), LabError> {
+async fn drop_response(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.check_done().await?;
     testbed.cut();
     Ok(())

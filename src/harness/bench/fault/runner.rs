@@ -13,7 +13,7 @@ use crate::harness::bench::progress::Progress;
 use crate::harness::bench::run_directory::{
     MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, begin, describe_with,
 };
-use crate::harness::bench::testbed::{Setup, Stage};
+use crate::harness::bench::testbed::{FaultTestbed, Setup};
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::REDIS;
@@ -150,18 +150,18 @@ async fn run_group(
         return Ok(());
     }
 
-    let mut testbed = match Stage::open_with(lab, group.strategy, group.variant, group.setup).await
-    {
-        Ok(testbed) => testbed,
-        Err(error) => {
-            // These cells get the verdict "unknown", and the other groups still run.
-            for job in &group.jobs {
-                give_up(&job.cell, &error, &job.journal)?;
-                progress.advance();
+    let mut testbed =
+        match FaultTestbed::open_with(lab, group.strategy, group.variant, group.setup).await {
+            Ok(testbed) => testbed,
+            Err(error) => {
+                // These cells get the verdict "unknown", and the other groups still run.
+                for job in &group.jobs {
+                    give_up(&job.cell, &error, &job.journal)?;
+                    progress.advance();
+                }
+                return Ok(());
             }
-            return Ok(());
-        }
-    };
+        };
 
     for Job { cell, journal } in &group.jobs {
         let is_confirmed = testbed.play_to_file(cell, plan.spare, journal).await?;

@@ -13,13 +13,13 @@ use super::{CLOSE, Cell, Expect, OTHER_SKU, PAY};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, Server};
 use crate::harness::bench::buyers::Buyers;
-use crate::harness::bench::journal::{self, Change, Event, Journal, What, now};
+use crate::harness::bench::final_state;
+use crate::harness::bench::journal::{self, Change, Event, EventKind, Journal, now};
 use crate::harness::bench::plan::{Trial, Variant, guard_name};
-use crate::harness::bench::rest;
-use crate::harness::bench::shop::{Sale, Shop};
-use crate::harness::bench::testbed::{ScenarioState, Stage};
+use crate::harness::bench::services::{Sale, Services};
+use crate::harness::bench::testbed::{FaultTestbed, ScenarioState};
 use crate::harness::lab::LabError;
-use crate::harness::lab::tap::{NOTHING, Tap};
+use crate::harness::lab::proxy::{NOTHING, Proxy};
 use crate::service::store::STATEMENT_MAX;
 
 /// The shortest session timeout that ZooKeeper grants.
@@ -133,7 +133,7 @@ pub(super) fn begin(cell: &Cell) -> (Trial, Journal) {
     let duration = Duration::from_millis(lease_ms(cell)) * cell.fault.leases.max(1);
     journal.add(
         "stage",
-        What::Cell(journal::Cell {
+        EventKind::Cell(journal::Cell {
             name: cell.name().into(),
             breaks: oversold
                 .iter()
@@ -149,13 +149,16 @@ pub(super) fn begin(cell: &Cell) -> (Trial, Journal) {
 
 pub(super) fn record_failure(cell: &Cell, journal: &Journal, why: &str) {
     crate::service::logging::print_notice(format_args!("{}: {why}", cell.name()));
-    journal.add("stage", What::Fault(format!("could not run: {why}").into()));
+    journal.add(
+        "stage",
+        EventKind::Fault(format!("could not run: {why}").into()),
+    );
 }
 
 /// Orders a unit, and pays for it if only that deducts it. Returns the order's id.
 async fn take_unit(
     cell: &Cell,
-    shop: &Shop,
+    shop: &Services,
     sale: &Sale<'_>,
     user: &str,
     sku: usize,
@@ -167,7 +170,7 @@ async fn take_unit(
     Some(order)
 }
 
-impl Stage {
+impl FaultTestbed {
     /// Runs `cell`, writes its journal to `file`, and returns whether the fault was confirmed. If
     /// `is_spared` is set, the fault is not injected.
     ///
@@ -196,7 +199,7 @@ impl Stage {
             Err(elapsed) => record_failure(cell, &journal, &elapsed.to_string()),
         }
 
-        self.taps().for_each(Tap::open);
+        self.taps().for_each(Proxy::open);
         journal.write(file, &trial)?;
         if let Err(why) = self.revive().await {
             crate::service::logging::print_notice(format_args!("{}: {why}", cell.name()));
@@ -205,7 +208,7 @@ impl Stage {
         Ok(journal
             .events()
             .iter()
-            .any(|Event(_, _, what)| matches!(what, What::Landed { .. })))
+            .any(|Event(_, _, kind)| matches!(kind, EventKind::Landed { .. })))
     }
 
     async fn run_cell(
@@ -215,8 +218,8 @@ impl Stage {
         journal: &Journal,
         injection: Injection,
     ) -> Result<(), LabError> {
-        let both = Shop::of(vec![Arc::clone(&self.victim), Arc::clone(&self.rival)])?;
-        let rivals = Shop::of(vec![Arc::clone(&self.rival)])?;
+        let both = Services::of(vec![Arc::clone(&self.victim), Arc::clone(&self.rival)])?;
+        let rivals = Services::of(vec![Arc::clone(&self.rival)])?;
         let sale = Sale {
             activity: rivals.open(trial).await?,
             journal,
@@ -260,19 +263,19 @@ impl Stage {
 
         for service in [&self.victim, &self.rival] {
             if service.process.ended().is_none() {
-                journal.add("stage", What::Work(service.work().await));
+                journal.add("stage", EventKind::Work(service.work().await));
             }
         }
-        both.rest().await;
+        both.stop().await;
         self.collect_events(&sale, trial).await?;
-        rest::read(&self.database.url(), &[sale]).await
+        final_state::read(&self.database.url(), &[sale]).await
     }
 
     /// Waits for the victim to reach the injection point, then injects the fault and ends it.
     async fn run_fault(
         &mut self,
         cell: &Cell,
-        rivals: &Shop,
+        rivals: &Services,
         sale: &Sale<'_>,
         injection: Injection,
     ) -> Result<(), LabError> {
@@ -280,7 +283,7 @@ impl Stage {
         self.current.held_since = Instant::now();
 
         let witness_before = (cell.fault.witness)(self).await?;
-        sale.journal.add("stage", What::Struck);
+        sale.journal.add("stage", EventKind::Struck);
         if injection == Injection::Enabled {
             (cell.fault.strike)(self).await?;
         }
@@ -309,10 +312,10 @@ impl Stage {
         };
         let witness_after = (cell.fault.witness)(self).await?;
         (cell.fault.heal)(self).await?;
-        journal.add("stage", What::Healed);
+        journal.add("stage", EventKind::Healed);
 
         let is_in_time = self.current.held_since.elapsed() < STATEMENT_MAX;
-        let responses = join_all(self.tapped().map(Tap::release)).await;
+        let responses = join_all(self.tapped().map(Proxy::release)).await;
         let response = responses.first().map_or(NOTHING, String::as_str);
 
         let observation = Observation {
@@ -398,7 +401,7 @@ impl Observation {
                 has_expected_response && (cell.of.expect != Expect::KeepsOut || sold == 0);
             journal.add(
                 "stage",
-                What::Landed {
+                EventKind::Landed {
                     sold,
                     waiting,
                     oversold,
@@ -413,13 +416,13 @@ impl Observation {
             format!(", not {}", cell.of.answer)
         };
         let outcome = format!("{}{mismatch}: {}", self.response, cell.of.why);
-        journal.add("stage", What::Fault(outcome.into()));
+        journal.add("stage", EventKind::Fault(outcome.into()));
 
         let change = format!(
             "{} → {}",
             self.witness_before.trim(),
             self.witness_after.trim()
         );
-        journal.add("witness", What::Fault(change.into()));
+        journal.add("witness", EventKind::Fault(change.into()));
     }
 }

@@ -20,13 +20,13 @@ pub(super) const SCRIPT_FLUSH: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn flush_count(testbed: &Stage) -> Result<String, LabError> {
+async fn flush_count(testbed: &FaultTestbed) -> Result<String, LabError> {
     let command = "redis-cli -h $IP info commandstats | \
         grep -o 'cmdstat_script|flush:calls=[0-9]*' || echo none";
     testbed.lock_servers[0].sh(command).await
 }
 
-async fn flush_scripts(testbed: &Stage) -> Result<(), LabError> {
+async fn flush_scripts(testbed: &FaultTestbed) -> Result<(), LabError> {
     for n in 0..testbed.lock_servers.len() {
         testbed.on_lock(n, "redis-cli -h $IP script flush").await?;
     }

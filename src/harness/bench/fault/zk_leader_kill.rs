@@ -19,7 +19,7 @@ pub(super) const ZK_LEADER_KILL: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn kill_leader(testbed: &Stage) -> Result<(), LabError> {
+async fn kill_leader(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.lock_servers[testbed.leader().await].process.kill();
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! An operator deletes the ZooKeeper node that represents the victim's lock.
 
 use super::*;
-use crate::harness::lab::tap::ABORTED;
+use crate::harness::lab::proxy::ABORTED;
 
 pub(super) const ZK_NODE_DELETED: Fault = Fault {
     name: "zk_node_deleted",

@@ -2,18 +2,18 @@
 
 use sqlx::Row;
 
-use super::{Stage, lab_error};
+use super::{FaultTestbed, lab_error};
 use crate::domain::activity::sku_lock_id;
-use crate::harness::bench::journal::{Event, StockWrite, What, now};
+use crate::harness::bench::journal::{Event, EventKind, StockWrite, now};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::shop::{Sale, sku_name};
+use crate::harness::bench::services::{Sale, sku_name};
 use crate::harness::lab::LabError;
 
 const WRITES: &str = "SELECT sku, seen::text,
     (EXTRACT(EPOCH FROM clock_timestamp() - at) * 1e9)::bigint AS age_ns
     FROM stock_write WHERE activity_id = $1 ORDER BY n";
 
-impl Stage {
+impl FaultTestbed {
     /// Copies the activity's lock events and stock writes into its journal.
     pub(crate) async fn collect_events(
         &self,
@@ -48,7 +48,7 @@ impl Stage {
             let age_ns = u64::try_from(row.get::<i64, _>("age_ns")).unwrap_or_default();
             let at = now().saturating_sub(age_ns);
             sale.journal
-                .add_event(Event(at, observer.into(), What::Write(write)));
+                .add_event(Event(at, observer.into(), EventKind::Write(write)));
         }
         Ok(())
     }

@@ -6,9 +6,9 @@ use futures::future::{join_all, try_join_all};
 use tokio::time::sleep;
 use zookeeper_client::Client;
 
-use super::{Stage, lab_error};
+use super::{FaultTestbed, lab_error};
 use crate::domain::strategy::Server;
-use crate::harness::lab::tap::Tap;
+use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{LabError, Node};
 use crate::harness::server::says;
 
@@ -24,7 +24,7 @@ const ETCD_HOLDER: &str = r#"key=$(printf %s "flashlock:lock:$ACTIVITY/" | base6
         -d "{\"key\":\"$key\",\"range_end\":\"$end\",\"sort_target\":\"CREATE\",\"limit\":1}" |
         grep -o '"create_revision":"[0-9]*"'; true"#;
 
-impl Stage {
+impl FaultTestbed {
     /// Runs a query that selects one text column and returns one line per row. `$1` is the
     /// activity's id.
     pub async fn ask(&self, sql: &'static str) -> Result<String, LabError> {
@@ -98,12 +98,12 @@ impl Stage {
 
     /// Closes the held connections, which discards the held messages.
     pub fn cut(&self) {
-        self.tapped().for_each(Tap::cut);
+        self.tapped().for_each(Proxy::cut);
     }
 
     /// Returns whether all held connections have been closed.
     pub fn is_cut(&self) -> bool {
-        self.tapped().all(Tap::is_cut)
+        self.tapped().all(Proxy::is_cut)
     }
 
     /// Returns the number of whole leases for which the victim has been held.

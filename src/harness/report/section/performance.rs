@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::harness::bench::figure::{ANSWERS, COST, FLOW, Figure, LATENCY, SPEED};
+use crate::harness::bench::metrics::{ANSWERS, COST, FLOW, LATENCY, Metric, SPEED};
 use crate::harness::report::document::{Cell, LineChart, MISSING, Plot, Section, Series, Table};
 use crate::harness::run::{
     Difference, Incomparable, Point, Row, Run, TYPICAL_LOAD_PERCENT, format_number,
@@ -261,13 +261,13 @@ fn latency_cell(row: &Row, percentiles: &[u8]) -> Cell {
 }
 
 /// Tabulates `metrics` for each row, after a column that counts its sold-out trials.
-pub(super) fn metrics_table(metrics: &[Figure], rows: &[&Row]) -> Table {
+pub(super) fn metrics_table(metrics: &[Metric], rows: &[&Row]) -> Table {
     let mut headings = vec![text!("sold-out-heading")];
     headings.extend(metrics.iter().map(|metric| by_id::metric(metric.name)));
     Table::new(headings, rows.iter().map(|row| metrics_row(metrics, row)))
 }
 
-fn metrics_row(metrics: &[Figure], row: &Row) -> Vec<Cell> {
+fn metrics_row(metrics: &[Metric], row: &Row) -> Vec<Cell> {
     let mut sold_out = vec![text!(
         "count-of-total",
         count = row.sold_out_in,

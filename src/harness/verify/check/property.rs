@@ -13,7 +13,9 @@ use crate::harness::bench::journal::now;
 use crate::harness::verify::expiry::Key;
 use crate::harness::verify::record::Process::{A, B, C};
 use crate::harness::verify::record::{Action, Defect, Finding, Limit, Process};
-use crate::harness::verify::rig::{Hold, RETRY_DELAY, Reply, Rig, SETTLE, Stop, inconclusive};
+use crate::harness::verify::testbed::{
+    AdapterTestbed, Hold, RETRY_DELAY, Reply, SETTLE, Stop, inconclusive,
+};
 use crate::service::strategy::adapter::protocol::Backend;
 
 /// How long an interference gets to take effect, if it does not finish sooner.
@@ -28,34 +30,37 @@ const ETCD_LEASED_KEYS: &str = r#"keys=$(curl -fs http://$IP:2379/v3/kv/range \
     -d '{"key":"AA==","range_end":"AA=="}') && { grep -o '"lease"' <<<"$keys" || true; }"#;
 
 /// Returns the time after which an abandoned lock is overdue.
-pub(super) fn patience(rig: &Rig<'_>) -> Duration {
-    if rig.redis.is_empty() {
-        BLIND_PATIENCE.max(overdue(rig))
+pub(super) fn patience(testbed: &AdapterTestbed<'_>) -> Duration {
+    if testbed.redis.is_empty() {
+        BLIND_PATIENCE.max(overdue(testbed))
     } else {
-        overdue(rig)
+        overdue(testbed)
     }
 }
 
-fn overdue(rig: &Rig<'_>) -> Duration {
-    rig.lease.mul_f64(2.5)
+fn overdue(testbed: &AdapterTestbed<'_>) -> Duration {
+    testbed.lease.mul_f64(2.5)
 }
 
 /// Has `process` acquire the lock that A has stopped renewing. If that fails, A is killed, to tell
 /// a lock that never expires from one that ends with its connection.
-pub(super) async fn take_over(rig: &Rig<'_>, process: Process) -> Result<Hold, Stop> {
-    let mut grant = pin!(rig.acquire(process));
-    if let Ok(hold) = timeout(overdue(rig), &mut grant).await {
+pub(super) async fn take_over(
+    testbed: &AdapterTestbed<'_>,
+    process: Process,
+) -> Result<Hold, Stop> {
+    let mut grant = pin!(testbed.acquire(process));
+    if let Ok(hold) = timeout(overdue(testbed), &mut grant).await {
         return hold;
     }
     if process == A {
         return Err(Stop::Found(Finding::Limit(Limit::BoundToHolder)));
     }
 
-    rig.kill_victim();
+    testbed.kill_victim();
     let killed = now();
-    let next = becomes_free(rig, grant, patience(rig) - overdue(rig)).await?;
+    let next = becomes_free(testbed, grant, patience(testbed) - overdue(testbed)).await?;
     let stall = Duration::from_nanos(next.granted - killed);
-    if rig.backend() == Backend::Postgres && stall < rig.lease / 2 {
+    if testbed.backend() == Backend::Postgres && stall < testbed.lease / 2 {
         return Err(Stop::Found(Finding::Limit(Limit::BoundToHolder)));
     }
     Err(lease_too_long())
@@ -63,7 +68,7 @@ pub(super) async fn take_over(rig: &Rig<'_>, process: Process) -> Result<Hold, S
 
 /// Waits for the `grant` of a lock that nobody claims to hold.
 pub(super) async fn becomes_free(
-    rig: &Rig<'_>,
+    testbed: &AdapterTestbed<'_>,
     grant: impl Future<Output = Result<Hold, Stop>>,
     patience: Duration,
 ) -> Result<Hold, Stop> {
@@ -72,24 +77,24 @@ pub(super) async fn becomes_free(
         return hold;
     }
 
-    let keys = rig.new_keys().await?;
-    confirm_taken(rig, grant).await?;
-    if may_still_expire(rig, &keys).await? {
+    let keys = testbed.new_keys().await?;
+    confirm_taken(testbed, grant).await?;
+    if may_still_expire(testbed, &keys).await? {
         return Err(lease_too_long());
     }
     if let Some(key) = keys.into_iter().find(|key| key.expires_by.is_none()) {
-        rig.note(A, Action::KeyWithoutExpiry { key: key.name });
+        testbed.note(A, Action::KeyWithoutExpiry { key: key.name });
     }
     Err(Defect::NeverExpires.into())
 }
 
 /// Fails unless the lock itself is the reason why `grant` is overdue, and not a slow machine.
 pub(super) async fn confirm_taken(
-    rig: &Rig<'_>,
+    testbed: &AdapterTestbed<'_>,
     grant: impl Future<Output = Result<Hold, Stop>>,
 ) -> Result<(), Stop> {
-    if rig.is_working(C).await?
-        && matches!(rig.attempt(C).await?, Reply::Refused)
+    if testbed.is_working(C).await?
+        && matches!(testbed.attempt(C).await?, Reply::Refused)
         && timeout(LAST_CHANCE, grant).await.is_err()
     {
         return Ok(());
@@ -100,19 +105,22 @@ pub(super) async fn confirm_taken(
 }
 
 /// Returns whether the server is going to expire the lock. Keys that are being renewed are not.
-async fn may_still_expire(rig: &Rig<'_>, keys: &[Key]) -> Result<bool, Stop> {
-    if rig.backend() == Backend::Etcd {
-        return Ok(!rig.site.shared[0].sh(ETCD_LEASED_KEYS).await?.is_empty());
+async fn may_still_expire(testbed: &AdapterTestbed<'_>, keys: &[Key]) -> Result<bool, Stop> {
+    if testbed.backend() == Backend::Etcd {
+        return Ok(!testbed.site.shared[0]
+            .sh(ETCD_LEASED_KEYS)
+            .await?
+            .is_empty());
     }
     let Some(expiry) = keys.iter().filter_map(|key| key.expires_by).max() else {
         return Ok(false);
     };
     let remaining = Duration::from_nanos(expiry.saturating_sub(now()));
-    if remaining > rig.lease {
+    if remaining > testbed.lease {
         return Ok(true);
     }
     sleep(remaining + RETRY_DELAY).await;
-    let current = rig.new_keys().await?;
+    let current = testbed.new_keys().await?;
     Ok(!keys.iter().all(|key| key.is_in(&current)))
 }
 
@@ -122,21 +130,21 @@ fn lease_too_long() -> Stop {
 
 /// Runs `interference` while `owner` holds the lock, and fails if the lease ends early or late.
 pub(super) async fn stays_with(
-    rig: &Rig<'_>,
+    testbed: &AdapterTestbed<'_>,
     owner: Hold,
     interference: impl Future<Output = Result<(), Stop>>,
 ) -> Result<(), Stop> {
     // A paused owner cannot renew, so any extension of its keys is the work of another process.
-    let is_paused = owner.process == B && !rig.redis.is_empty();
+    let is_paused = owner.process == B && !testbed.redis.is_empty();
     let mut keys = Vec::new();
     if is_paused {
-        rig.pause(B);
+        testbed.pause(B);
         sleep(SETTLE).await;
-        keys = rig.new_keys().await?;
+        keys = testbed.new_keys().await?;
     }
     // An extension moves the expiry by the time that has passed, so some has to pass.
-    sleep(rig.lease / 8).await;
-    if let Reply::Granted(other) = rig.attempt(C).await? {
+    sleep(testbed.lease / 8).await;
+    if let Reply::Granted(other) = testbed.attempt(C).await? {
         owner.check_excludes(other)?;
         return Err(too_slow());
     }
@@ -148,39 +156,39 @@ pub(super) async fn stays_with(
         Ok(())
     };
     let observation = async {
-        check_not_released(rig, owner, &effective_at).await?;
-        check_not_extended(rig, keys).await
+        check_not_released(testbed, owner, &effective_at).await?;
+        check_not_extended(testbed, keys).await
     };
     try_join!(interference, observation)?;
 
     if is_paused {
-        rig.resume(B);
-    } else if rig.adapter(B).library.capabilities.renewal
-        && let Reply::Granted(_) = rig.attempt(C).await?
+        testbed.resume(B);
+    } else if testbed.adapter(B).library.capabilities.renewal
+        && let Reply::Granted(_) = testbed.attempt(C).await?
     {
         return Err(inconclusive(
             "the owner lost its lock after its first lease",
         ));
     }
     // The next check uses another lock, so it need not wait for this reply.
-    rig.send_release(owner);
+    testbed.send_release(owner);
     Ok(())
 }
 
 /// Has C try the lock until the owner's lease ends. One refusal must follow `effective_at`.
 async fn check_not_released(
-    rig: &Rig<'_>,
+    testbed: &AdapterTestbed<'_>,
     owner: Hold,
     effective_at: &Cell<u64>,
 ) -> Result<(), Stop> {
     let mut is_tested = false;
     while now() < owner.valid_until {
         let asked = now();
-        match rig.attempt(C).await? {
+        match testbed.attempt(C).await? {
             Reply::Granted(hold) if hold.granted < owner.valid_until => {
                 return Err(Defect::ForeignRelease.into());
             }
-            Reply::Granted(hold) => rig.release(hold).await?,
+            Reply::Granted(hold) => testbed.release(hold).await?,
             Reply::Refused => is_tested |= asked > effective_at.get(),
             Reply::Failed => {}
         }
@@ -190,34 +198,34 @@ async fn check_not_released(
 }
 
 /// Fails if the paused owner's `keys` outlive their expiry on a majority and still exclude C.
-async fn check_not_extended(rig: &Rig<'_>, mut keys: Vec<Key>) -> Result<(), Stop> {
+async fn check_not_extended(testbed: &AdapterTestbed<'_>, mut keys: Vec<Key>) -> Result<(), Stop> {
     // Counters and queues last longer than a lease, and any process may extend them.
-    let horizon = now() + rig.lease.as_nanos() as u64 / 2;
+    let horizon = now() + testbed.lease.as_nanos() as u64 / 2;
     keys.retain(|key| key.expires_by.is_some_and(|at| at < horizon));
     let Some(expiry) = keys.iter().filter_map(|key| key.expires_by).max() else {
         return Ok(());
     };
     sleep(Duration::from_nanos(expiry.saturating_sub(now())) + RETRY_DELAY).await;
 
-    let current = rig.new_keys().await?;
+    let current = testbed.new_keys().await?;
     keys.retain(|key| key.is_in(&current));
     let servers: HashSet<usize> = keys.iter().map(|key| key.server).collect();
-    if servers.len() <= rig.redis.len() / 2 {
+    if servers.len() <= testbed.redis.len() / 2 {
         return Ok(());
     }
 
-    rig.note(
+    testbed.note(
         B,
         Action::KeyOutlivedLease {
             key: keys[0].name.clone(),
         },
     );
-    match rig.attempt(C).await? {
+    match testbed.attempt(C).await? {
         Reply::Refused => Err(Defect::ForeignExtension.into()),
         Reply::Granted(hold) => {
             // A key that is still there was not the lock.
-            let current = rig.new_keys().await?;
-            rig.release(hold).await?;
+            let current = testbed.new_keys().await?;
+            testbed.release(hold).await?;
             if keys[0].is_in(&current) {
                 Ok(())
             } else {

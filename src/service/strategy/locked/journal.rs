@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::record::{LockStep, Step, now};
-use super::{Held, Lock, plant};
+use super::{Held, Lock, seeded_bug};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::lock::{LockEvent, LockEventKind};
@@ -66,7 +66,7 @@ impl LockJournal {
                 fencing_token: token,
                 valid_until,
             } => Step::Granted {
-                token: plant::token(token),
+                token: seeded_bug::token(token),
                 valid_until: ns(valid_until),
             },
             LockEventKind::Renewed { valid_until } => Step::Renewed {

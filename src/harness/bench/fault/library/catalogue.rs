@@ -13,9 +13,9 @@ use crate::harness::bench::fault::{
     node_hang, redis_empty, redis_failover, redis_kill_aof_tail, redlock_amnesia, redlock_minority,
     renewal_fail_once, reply_drop, script_flush, zk_leader_kill, zk_node_deleted,
 };
-use crate::harness::bench::testbed::Stage;
+use crate::harness::bench::testbed::FaultTestbed;
 use crate::harness::lab::LabError;
-use crate::harness::lab::tap::{self, Tap};
+use crate::harness::lab::proxy::{self, Proxy};
 use crate::service::strategy::adapter::protocol::{Backend, Capabilities};
 
 /// One fault with one guard.
@@ -280,11 +280,11 @@ const ZNODE_DELETED: Fault = Fault {
     ..zk_node_deleted::ZK_NODE_DELETED
 };
 
-async fn on_first_server(testbed: &Stage, command: &str) -> Result<(), LabError> {
+async fn on_first_server(testbed: &FaultTestbed, command: &str) -> Result<(), LabError> {
     testbed.on_lock(0, command).await.map(drop)
 }
 
-async fn disrupted_proxies(testbed: &Stage) -> Result<String, LabError> {
+async fn disrupted_proxies(testbed: &FaultTestbed) -> Result<String, LabError> {
     let disrupted = testbed
         .lock_taps
         .iter()
@@ -293,20 +293,20 @@ async fn disrupted_proxies(testbed: &Stage) -> Result<String, LabError> {
 }
 
 /// Drops the next message to the lock servers. An idle holder sends only renewals.
-async fn drop_renewal(testbed: &Stage) -> Result<(), LabError> {
-    tap::hold_any_request(&testbed.lock_taps).await;
-    testbed.lock_taps.iter().for_each(Tap::cut);
+async fn drop_renewal(testbed: &FaultTestbed) -> Result<(), LabError> {
+    proxy::hold_any_request(&testbed.lock_taps).await;
+    testbed.lock_taps.iter().for_each(Proxy::cut);
     Ok(())
 }
 
-fn zookeeper(testbed: &Stage) -> &Client {
+fn zookeeper(testbed: &FaultTestbed) -> &Client {
     testbed
         .zookeeper
         .as_ref()
         .expect("the backend is ZooKeeper")
 }
 
-async fn ephemeral_nodes(testbed: &Stage) -> io::Result<Vec<String>> {
+async fn ephemeral_nodes(testbed: &FaultTestbed) -> io::Result<Vec<String>> {
     let mut found = Vec::new();
     let mut unvisited = vec!["/".to_string()];
     while let Some(path) = unvisited.pop() {

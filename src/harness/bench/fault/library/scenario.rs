@@ -13,12 +13,12 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::catalogue::{Course, Scenario};
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::fault::{WRITE, Way};
-use crate::harness::bench::journal::{Answer, Cell, Journal, Phase, What, now};
+use crate::harness::bench::final_state;
+use crate::harness::bench::journal::{Answer, Cell, EventKind, Journal, Phase, now};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::rest;
-use crate::harness::bench::shop::{Sale, Shop};
-use crate::harness::bench::testbed::Stage;
-use crate::harness::lab::tap::{self, Side, Tap};
+use crate::harness::bench::services::{Sale, Services};
+use crate::harness::bench::testbed::FaultTestbed;
+use crate::harness::lab::proxy::{self, Proxy, Side};
 use crate::harness::lab::{LabError, Node};
 use crate::service::logging::print_notice;
 use crate::service::store::STATEMENT_MAX;
@@ -43,8 +43,8 @@ pub(super) enum Observed {
 
 /// Runs `scenario` and writes its journal to `out`, replacing that of an earlier attempt.
 pub(super) async fn run(
-    testbed: &mut Stage,
-    both: &Shop,
+    testbed: &mut FaultTestbed,
+    both: &Services,
     scenario: &Scenario,
     previous: Observed,
     out: &Path,
@@ -67,7 +67,7 @@ pub(super) async fn run(
         recovery_ms_max: SCENARIO_TIMEOUT.as_millis() as u64,
         why: "".into(),
     };
-    journal.add("stage", What::Cell(cell));
+    journal.add("stage", EventKind::Cell(cell));
 
     let result = timeout(
         SCENARIO_TIMEOUT,
@@ -81,12 +81,12 @@ pub(super) async fn run(
             print_notice(format_args!("{fault}, guard {}: {error}", trial.guard));
             journal.add(
                 "stage",
-                What::Fault(format!("could not run: {error}").into()),
+                EventKind::Fault(format!("could not run: {error}").into()),
             );
             Observed::Nothing
         });
 
-    testbed.taps().for_each(Tap::open);
+    testbed.taps().for_each(Proxy::open);
     journal.write(
         &out.join(format!("fault-{fault}-{}.jsonl", trial.guard)),
         &trial,
@@ -96,8 +96,8 @@ pub(super) async fn run(
 
 /// Runs the sale until it is sold out. Returns whether the rival bought during the fault.
 async fn sell(
-    testbed: &mut Stage,
-    both: &Shop,
+    testbed: &mut FaultTestbed,
+    both: &Services,
     scenario: &Scenario,
     trial: &Trial,
     journal: &Journal,
@@ -124,14 +124,14 @@ async fn sell(
     let purchase = async { Ok(both.buy(&sale, 0, "victim", 0, now()).await) };
     let (has_rival_bought, _) = try_join!(inject(testbed, scenario, &rival, &sale), purchase)?;
 
-    journal.add("buyers", What::Phase(Phase::Selling));
+    journal.add("buyers", EventKind::Phase(Phase::Selling));
     Buyers::new(&rival, &sale, trial).buy_rest().await;
     if rival.buy(&sale, 0, "late", 0, now()).await.0 != Answer::SoldOut {
         return Err(failure("the sale did not resume after the fault"));
     }
-    journal.add("buyers", What::Phase(Phase::Over));
+    journal.add("buyers", EventKind::Phase(Phase::Over));
     testbed.collect_events(&sale, trial).await?;
-    rest::read(&testbed.database.url(), &[sale]).await?;
+    final_state::read(&testbed.database.url(), &[sale]).await?;
     Ok(has_rival_bought)
 }
 
@@ -150,7 +150,7 @@ fn confirm(
         return Observed::Unusual;
     }
 
-    let confirmation = What::Landed {
+    let confirmation = EventKind::Landed {
         sold: has_rival_bought.into(),
         waiting: 0,
         oversold: 0,
@@ -162,14 +162,14 @@ fn confirm(
 
 /// Holds the victim, injects the fault and ends it. Returns whether the rival bought in between.
 async fn inject(
-    testbed: &mut Stage,
+    testbed: &mut FaultTestbed,
     scenario: &Scenario,
-    rival: &Shop,
+    rival: &Services,
     sale: &Sale<'_>,
 ) -> Result<bool, LabError> {
     if scenario.course == Course::IsUncertain {
         testbed.current.way = Way::Locks(testbed.lock_taps.len());
-        tap::hold_command(&testbed.lock_taps, 0, Side::Reply).await;
+        proxy::hold_command(&testbed.lock_taps, 0, Side::Reply).await;
     } else {
         testbed.current.way = Way::Database;
         testbed.tap.keep(WRITE.point).await;
@@ -178,7 +178,7 @@ async fn inject(
     testbed.current.held_since = held_since;
 
     let before = (scenario.fault.witness)(testbed).await?;
-    sale.journal.add("stage", What::Struck);
+    sale.journal.add("stage", EventKind::Struck);
     (scenario.fault.strike)(testbed).await?;
 
     let deadline = match scenario.course {
@@ -198,14 +198,14 @@ async fn inject(
 
 /// Ends the fault and releases the victim. Fails unless the witness differs from `before`.
 async fn end_fault(
-    testbed: &Stage,
+    testbed: &FaultTestbed,
     scenario: &Scenario,
     journal: &Journal,
     before: &str,
 ) -> Result<(), LabError> {
     let after = (scenario.fault.witness)(testbed).await?;
     (scenario.fault.heal)(testbed).await?;
-    journal.add("stage", What::Healed);
+    journal.add("stage", EventKind::Healed);
 
     if before == after {
         return Err(failure("the fault had no observable effect"));
@@ -213,14 +213,17 @@ async fn end_fault(
     if !testbed.is_cut() && testbed.current.held_since.elapsed() >= STATEMENT_MAX {
         return Err(failure("the held write timed out"));
     }
-    journal.add("stage", What::Fault(testbed.tap.release().await.into()));
+    journal.add(
+        "stage",
+        EventKind::Fault(testbed.tap.release().await.into()),
+    );
     let change = format!("{} → {}", before.trim(), after.trim());
-    journal.add("witness", What::Fault(change.into()));
+    journal.add("witness", EventKind::Fault(change.into()));
     Ok(())
 }
 
 /// Returns a client for one service. It shares the HTTP client of `shop`, which is slow to create.
-fn only(shop: &Shop, service: &Arc<Node>) -> Shop {
+fn only(shop: &Services, service: &Arc<Node>) -> Services {
     let mut shop = shop.for_trial(&Trial::default());
     shop.services = vec![Arc::clone(service)];
     shop

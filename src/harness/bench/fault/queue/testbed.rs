@@ -9,11 +9,11 @@ use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::{COMMITTED, QueueFault, WRITE};
+use crate::harness::bench::final_state;
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::rest;
-use crate::harness::bench::shop::{Sale, Shop};
+use crate::harness::bench::services::{Sale, Services};
 use crate::harness::bench::testbed::replace_ip;
-use crate::harness::lab::tap::{NOTHING, Point, Tap};
+use crate::harness::lab::proxy::{NOTHING, Point, Proxy};
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::redis::{CLUSTER, REDIS, REPLICATED};
 use crate::harness::server::{flashlock::FLASHLOCK, postgres::POSTGRES, says};
@@ -34,7 +34,7 @@ pub(super) enum Topology {
 
 pub(super) struct Testbed<'a> {
     /// One process that accepts orders and does not consume them.
-    pub shop: Shop,
+    pub shop: Services,
     pub activity: Uuid,
     lab: &'a Lab,
     /// `None` in a dry run.
@@ -84,7 +84,7 @@ impl<'a> Testbed<'a> {
             redis_option.clone(),
             ("OPTIONS", options),
         ];
-        let shop = Shop::start(lab, 1, &env).await?;
+        let shop = Services::start(lab, 1, &env).await?;
         sqlx::any::install_default_drivers();
         let mut testbed = Self {
             activity: shop.open(trial).await?,
@@ -206,10 +206,10 @@ impl<'a> Testbed<'a> {
     }
 
     /// Starts a consumer behind a proxy, and holds its first booking at `point`.
-    async fn hold_consumer(&self, point: Point) -> Result<(Node, Tap), LabError> {
+    async fn hold_consumer(&self, point: Point) -> Result<(Node, Proxy), LabError> {
         let address = self.lab.address()?;
         let server = &self.database;
-        let tap = Tap::start(address, server.ip, POSTGRES.port).await?;
+        let tap = Proxy::start(address, server.ip, POSTGRES.port).await?;
         let url = replace_ip(&server.url(), &server.ip.to_string(), &address.to_string());
         let ((), victim) = join!(tap.keep(point), self.start_consumer(url));
         Ok((victim?, tap))
@@ -233,9 +233,9 @@ impl<'a> Testbed<'a> {
     /// Stops the services, and records the state of the database and of Redis.
     pub async fn read_final_state(&self, consumer: &Node, sale: Sale<'_>) -> Result<(), LabError> {
         self.shop.settle(self.activity, usize::MAX).await;
-        join!(self.shop.rest(), consumer.process.stop());
-        rest::read(&self.database.url(), std::slice::from_ref(&sale)).await?;
-        rest::read_gate(&self.redis_option.1, &sale).await
+        join!(self.shop.stop(), consumer.process.stop());
+        final_state::read(&self.database.url(), std::slice::from_ref(&sale)).await?;
+        final_state::read_gate(&self.redis_option.1, &sale).await
     }
 
     async fn find_master(&self) -> Result<usize, LabError> {

@@ -1,5 +1,5 @@
 //! Reads the final state of sales into their journals. The services must have stopped, so that the
-//! state is at rest.
+//! state no longer changes.
 
 use std::collections::HashMap;
 use std::io;
@@ -8,8 +8,8 @@ use std::time::Duration;
 use sqlx::any::AnyRow;
 use sqlx::{AnyConnection, AnyPool, AssertSqlSafe, Row, ValueRef};
 
-use crate::harness::bench::journal::{Change, Event, Journal, What, then};
-use crate::harness::bench::shop::Sale;
+use crate::harness::bench::journal::{Change, Event, EventKind, Journal, then};
+use crate::harness::bench::services::Sale;
 use crate::harness::lab::LabError;
 use crate::service::gate::{Gate, Redis, Server};
 use crate::service::store::text;
@@ -67,14 +67,14 @@ pub async fn read_gate(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
     let is_booked = |purchase: &str| {
         events
             .iter()
-            .any(|event| matches!(&event.2, What::Order { id, .. } if id == purchase))
+            .any(|event| matches!(&event.2, EventKind::Order { id, .. } if id == purchase))
     };
     let holds = snapshot
         .holds
         .iter()
         .filter(|hold| !is_booked(&hold.order.id.purchase.to_string()))
         .count() as i64;
-    sale.journal.add("redis", What::Gate { left, holds });
+    sale.journal.add("redis", EventKind::Gate { left, holds });
     Ok(())
 }
 
@@ -131,7 +131,7 @@ async fn read_stock(
 
     let sql = format!("SELECT activity_id, total, available, sku FROM activity_sku {filter}");
     for row in fetch_all(connection, sql).await? {
-        let stock = What::Stock {
+        let stock = EventKind::Stock {
             total: row.try_get(1)?,
             available: row.try_get::<i64, _>(2)? + in_buckets.get(&key(&row)?).unwrap_or(&0),
         };
@@ -193,10 +193,14 @@ async fn read_orders(
                 order: format!("{activity}.{id}"),
                 is_done: true,
             };
-            journal.add_event(Event(then(at), "database".into(), What::Change(change)));
+            journal.add_event(Event(
+                then(at),
+                "database".into(),
+                EventKind::Change(change),
+            ));
         }
 
-        let order = What::Order {
+        let order = EventKind::Order {
             user: text(&row, "user_id")?,
             state: text(&row, "state")?,
             is_live: !row.try_get_raw("live_key")?.is_null(),

@@ -1,4 +1,4 @@
-//! The metrics ("figures") of a report, and how each is computed from the history of a trial.
+//! The metrics of a report, and how each is computed from the history of a trial.
 
 mod checkout;
 mod cost;
@@ -8,19 +8,19 @@ pub(crate) mod slice;
 use std::collections::{BTreeMap, HashSet};
 
 use crate::harness::bench::buyers::{STAIR, rate_at};
+use crate::harness::bench::history::History;
 use crate::harness::bench::holds::HOLDS;
 use crate::harness::bench::impact::IMPACT;
 use crate::harness::bench::journal::Answer::{Accepted, Booked, Busy, Open, SoldOut, Unexpected};
-use crate::harness::bench::journal::{Answer, Call, Event, Phase, What};
+use crate::harness::bench::journal::{Answer, Call, Event, EventKind, Phase};
 use crate::harness::bench::metric::Part::{Count, Mean, Quantile};
 use crate::harness::bench::plan::Arrivals;
-use crate::harness::bench::seen::Seen;
 use crate::harness::bench::stats;
 
 pub(crate) use self::checkout::CHECKOUT;
 pub use self::cost::COST;
 pub(crate) use self::flow::FLOW;
-pub use crate::harness::bench::metric::{Figure, Part, row};
+pub use crate::harness::bench::metric::{Metric, Part, row};
 
 /// A rate is sustained only if the `SLO_QUANTILE` of latency is within this limit.
 const SLO_LATENCY_MS: f64 = 250.0;
@@ -32,7 +32,7 @@ const COMPLETED_MIN: f64 = 0.95;
 const SIMULTANEOUS_NS: u64 = 5_000_000;
 
 /// The throughput metrics of closed-loop trials.
-pub const SPEED: &[Figure] = &[
+pub const SPEED: &[Metric] = &[
     row("selling_rate_per_s", "Orders/s", |history| {
         Mean(throughput(history))
     }),
@@ -58,7 +58,7 @@ pub const SPEED: &[Figure] = &[
 
 /// The latency metrics of open-loop trials. In a closed loop, coordinated omission would hide
 /// stalls.
-pub const LATENCY: &[Figure] = &[
+pub const LATENCY: &[Metric] = &[
     row("offered_per_s", "Buyers/s", |history| {
         Mean(offered(history))
     }),
@@ -89,12 +89,12 @@ pub const LATENCY: &[Figure] = &[
 ];
 
 /// The highest sustained rate in a trial with a rising arrival rate.
-pub const CAPACITY: Figure = row("capacity_per_s", "orders/s at most", |history| {
+pub const CAPACITY: Metric = row("capacity_per_s", "orders/s at most", |history| {
     Mean(capacity(history))
 });
 
 /// Counts of failed requests, and the CPU usage of the load generator.
-pub const ANSWERS: &[Figure] = &[
+pub const ANSWERS: &[Metric] = &[
     row("busy", "Busy responses", |history| {
         Count(history.answers(Busy))
     }),
@@ -110,7 +110,7 @@ pub const ANSWERS: &[Figure] = &[
 ];
 
 /// Returns all metrics.
-pub fn all() -> impl Iterator<Item = &'static Figure> {
+pub fn all() -> impl Iterator<Item = &'static Metric> {
     [
         SPEED,
         LATENCY,
@@ -127,7 +127,7 @@ pub fn all() -> impl Iterator<Item = &'static Figure> {
 }
 
 /// Returns the orders per second in a slice, or until the stock sold out.
-pub(super) fn throughput(history: &Seen) -> Option<f64> {
+pub(super) fn throughput(history: &History) -> Option<f64> {
     if history.trial.is_slice() {
         return slice::throughput(history);
     }
@@ -135,7 +135,7 @@ pub(super) fn throughput(history: &Seen) -> Option<f64> {
 }
 
 /// Returns the average number of cores that the load generator used. It can use at most one.
-fn generator_cores(history: &Seen) -> Option<f64> {
+fn generator_cores(history: &History) -> Option<f64> {
     if history.trial.is_slice() {
         return slice::generator_cores(history);
     }
@@ -147,7 +147,7 @@ fn generator_cores(history: &Seen) -> Option<f64> {
 
 /// Returns the latencies in milliseconds of requests with this outcome, measured from the time that
 /// `from` selects.
-fn latencies_ms(history: &Seen, answer: Answer, from: fn(&Call) -> u64) -> Vec<f64> {
+fn latencies_ms(history: &History, answer: Answer, from: fn(&Call) -> u64) -> Vec<f64> {
     let calls = [Phase::Selling, Phase::Refusing]
         .into_iter()
         .flat_map(|phase| history.calls_in(phase));
@@ -157,16 +157,16 @@ fn latencies_ms(history: &Seen, answer: Answer, from: fn(&Call) -> u64) -> Vec<f
         .collect()
 }
 
-fn page_latencies_ms(history: &Seen) -> Vec<f64> {
-    let latency_ms = |Event(at, _, what): &Event| match what {
-        What::Look { sent } => Some((at - sent) as f64 / 1e6),
+fn page_latencies_ms(history: &History) -> Vec<f64> {
+    let latency_ms = |Event(at, _, kind): &Event| match kind {
+        EventKind::Look { sent } => Some((at - sent) as f64 / 1e6),
         _ => None,
     };
     history.events.iter().filter_map(latency_ms).collect()
 }
 
 /// Returns the rate at which a gate accepted purchases for asynchronous booking.
-fn accepted_per_s(history: &Seen) -> Option<f64> {
+fn accepted_per_s(history: &History) -> Option<f64> {
     let accepted = || {
         history
             .calls_in(Phase::Selling)
@@ -178,7 +178,7 @@ fn accepted_per_s(history: &Seen) -> Option<f64> {
 }
 
 /// Counts the buyers who were told "sold out" although a buyer who arrived later got a unit.
-fn overtaken_buyers(history: &Seen) -> Option<f64> {
+fn overtaken_buyers(history: &History) -> Option<f64> {
     // With several SKUs, the later buyer may have wanted another one.
     if !history.is_sold_out() || history.trial.skus > 1 {
         return None;
@@ -204,7 +204,7 @@ fn fairness(waits: &[f64]) -> Option<f64> {
 }
 
 /// Returns the offered load of an open-loop trial in purchases per second.
-fn offered(history: &Seen) -> Option<f64> {
+fn offered(history: &History) -> Option<f64> {
     let due = || history.calls_in(Phase::Selling).map(|(_, call)| call.due);
     let purchases: HashSet<_> = history
         .calls_in(Phase::Selling)
@@ -219,7 +219,7 @@ fn offered(history: &Seen) -> Option<f64> {
 }
 
 /// Returns the highest rate of a ramp at which latency met its limit and the queue did not grow.
-pub(super) fn capacity(history: &Seen) -> Option<f64> {
+pub(super) fn capacity(history: &History) -> Option<f64> {
     let rate = history
         .trial
         .rate
@@ -272,7 +272,7 @@ mod tests {
             Event(
                 at * 1_000_000,
                 "buyer".into(),
-                What::Call(Call {
+                EventKind::Call(Call {
                     due,
                     sent: due,
                     user,
@@ -282,7 +282,7 @@ mod tests {
                 }),
             )
         };
-        let phase = |phase| Event(0, "buyers".into(), What::Phase(phase));
+        let phase = |phase| Event(0, "buyers".into(), EventKind::Phase(phase));
         let start = [phase(Phase::Selling)].into_iter();
         start
             .chain(answers.iter().map(call))
@@ -302,7 +302,7 @@ mod tests {
         ];
         let trial = Trial::default();
         let events = sale(&answers);
-        let history = Seen::new(&trial, &events);
+        let history = History::new(&trial, &events);
         let mut waits = history.waits();
         waits.sort_by(f64::total_cmp);
         assert_eq!(waits, [10.0, 5010.0, f64::INFINITY]);
@@ -328,7 +328,7 @@ mod tests {
             ..Trial::default()
         };
         let events = sale(&buyers.collect::<Vec<_>>());
-        let capacity = capacity(&Seen::new(&trial, &events)).unwrap();
+        let capacity = capacity(&History::new(&trial, &events)).unwrap();
         assert!((capacity - 144.0).abs() < 1e-9, "{capacity}");
     }
 
@@ -343,7 +343,7 @@ mod tests {
             (4, 70, 90, SoldOut),
         ]);
         assert_eq!(
-            overtaken_buyers(&Seen::new(&Trial::default(), &events)),
+            overtaken_buyers(&History::new(&Trial::default(), &events)),
             Some(1.0)
         );
     }
@@ -359,14 +359,14 @@ mod tests {
             Event(
                 ms * 1_000_000,
                 "database".into(),
-                What::Stock {
+                EventKind::Stock {
                     total: 9,
                     available,
                 },
             )
         };
         events.push(stock(500, 7));
-        let history = Seen::new(&trial, &events);
+        let history = History::new(&trial, &events);
         assert_eq!(accepted_per_s(&history).map(f64::round), Some(20.0));
         assert_eq!(throughput(&history), Some(4.0));
     }

@@ -1,13 +1,13 @@
 //! The metrics of throughput slices.
 
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::Answer::Accepted;
-use crate::harness::bench::journal::{Event, Phase, What};
-use crate::harness::bench::metric::Figure;
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::journal::{Event, EventKind, Phase};
+use crate::harness::bench::metric::Metric;
 use crate::harness::server::flashlock::FLASHLOCK;
 
 /// Returns whether the slice `history` measures `metric`. Sell-out trials measure the others.
-pub(crate) fn measures(history: &Seen, metric: &Figure) -> bool {
+pub(crate) fn measures(history: &History, metric: &Metric) -> bool {
     match metric.name {
         "selling_rate_per_s" | "accepted_per_s" | "buyers_cores" => true,
         "cpu_us" | "service_cpu_us" | "database_cpu_us" | "lock_server_cpu_us" => history
@@ -18,12 +18,12 @@ pub(crate) fn measures(history: &Seen, metric: &Figure) -> bool {
 }
 
 /// Returns the number of orders that reached the database, without those of the warm-up.
-pub(super) fn orders(history: &Seen) -> Option<f64> {
+pub(super) fn orders(history: &History) -> Option<f64> {
     let (total, available) = history.stock()?;
     let warm_up = history
         .events
         .iter()
-        .map_while(|Event(_, _, what)| what.try_as_call_ref())
+        .map_while(|Event(_, _, kind)| kind.try_as_call_ref())
         .filter(|call| call.order.is_some())
         .count();
     Some((total - available - warm_up as i64).max(0) as f64)
@@ -31,12 +31,12 @@ pub(super) fn orders(history: &Seen) -> Option<f64> {
 
 /// Returns the orders per second until the last response or, if purchases were only accepted, until
 /// the stock showed that they were booked.
-pub(super) fn throughput(history: &Seen) -> Option<f64> {
+pub(super) fn throughput(history: &History) -> Option<f64> {
     let end = if history.answers(Accepted) > 0 {
         history
             .events
             .iter()
-            .find_map(|Event(at, _, what)| matches!(what, What::Stock { .. }).then_some(*at))
+            .find_map(|Event(at, _, kind)| matches!(kind, EventKind::Stock { .. }).then_some(*at))
     } else {
         history.calls_in(Phase::Selling).map(|(at, _)| at).max()
     };
@@ -44,7 +44,7 @@ pub(super) fn throughput(history: &Seen) -> Option<f64> {
 }
 
 /// Returns the cores that the load generator used until the last response.
-pub(super) fn generator_cores(history: &Seen) -> Option<f64> {
+pub(super) fn generator_cores(history: &History) -> Option<f64> {
     let end = history.calls_in(Phase::Selling).map(|(at, _)| at).max()?;
     Some(history.work(Phase::Selling, &["buyers"], "cpu_us")? / 1e6 / history.seconds_until(end)?)
 }

@@ -1,10 +1,10 @@
 //! The metrics of trials in which some buyers never pay: the cost of each time of deduction.
 
+use crate::harness::bench::history::{History, Order};
 use crate::harness::bench::metric::Part::{self, Mean};
-use crate::harness::bench::metric::{Figure, row};
-use crate::harness::bench::seen::{Order, Seen};
+use crate::harness::bench::metric::{Metric, row};
 
-pub(crate) const CHECKOUT: &[Figure] = &[
+pub(crate) const CHECKOUT: &[Metric] = &[
     row("paid_units", "Units paid for", |history| {
         units(history, |order| order.is_paid())
     }),
@@ -18,18 +18,18 @@ pub(crate) const CHECKOUT: &[Figure] = &[
     ),
 ];
 
-fn units(history: &Seen, select: fn(&Order) -> bool) -> Part {
+fn units(history: &History, select: fn(&Order) -> bool) -> Part {
     let units = history.orders().filter(select).map(|order| order.units);
     Mean(applies(history).then(|| units.sum::<i64>() as f64))
 }
 
-fn refunded_buyers(history: &Seen) -> Part {
+fn refunded_buyers(history: &History) -> Part {
     let refunds = history
         .changes()
         .filter(|(_, change)| change.is_refund_due());
     Mean(applies(history).then(|| refunds.count() as f64))
 }
 
-fn applies(history: &Seen) -> bool {
+fn applies(history: &History) -> bool {
     history.trial.has_checkout() && history.is_whole() && history.is_sold_out()
 }

@@ -17,7 +17,7 @@ pub(crate) use self::response::Limits;
 use self::response::{Body, Failure, is_settled, send, send_change, send_purchase};
 use self::terms::activity_terms;
 pub(super) use self::terms::sku_name;
-use crate::harness::bench::journal::{Answer, Call, Change, Event, Journal, What, now, then};
+use crate::harness::bench::journal::{Answer, Call, Change, Event, EventKind, Journal, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::flashlock::FLASHLOCK;
@@ -32,14 +32,14 @@ pub(super) const ID_MARKER: u32 = 0xf1a5_410c;
 
 /// A group of service processes and a client for them.
 #[derive(Debug)]
-pub struct Shop {
+pub struct Services {
     /// The processes that receive requests.
     pub services: Vec<Arc<Node>>,
     http: reqwest::Client,
     limits: Limits,
 }
 
-impl Shop {
+impl Services {
     /// Starts `count` service processes, at least one, with the environment `env`.
     pub async fn start(lab: &Lab, count: usize, env: &[Variable]) -> Result<Self, LabError> {
         let control = ("FLASHLOCK_ALLOW_CONTROL", "true".to_string());
@@ -241,7 +241,7 @@ impl Shop {
             answer,
             order: order.clone(),
         };
-        sale.journal.add("buyer", What::Call(call));
+        sale.journal.add("buyer", EventKind::Call(call));
         (answer, order)
     }
 
@@ -288,7 +288,7 @@ impl Shop {
             order: Some(order.to_string()),
         };
         sale.journal
-            .add_event(Event(at, "buyer".into(), What::Call(call)));
+            .add_event(Event(at, "buyer".into(), EventKind::Call(call)));
         answer == Answer::Booked
     }
 
@@ -296,7 +296,7 @@ impl Shop {
     pub async fn look(&self, sale: &Sale<'_>) {
         let sent = now();
         if self.load_page(sale.activity, 0).await.is_ok() {
-            sale.journal.add("buyer", What::Look { sent });
+            sale.journal.add("buyer", EventKind::Look { sent });
         }
     }
 
@@ -343,7 +343,7 @@ impl Shop {
                     order: order.to_string(),
                     is_done: failure.is_none(),
                 };
-                sale.journal.add("buyer", What::Change(change));
+                sale.journal.add("buyer", EventKind::Change(change));
                 return;
             }
             tokio::time::sleep(RETRY_DELAY).await;
@@ -351,8 +351,13 @@ impl Shop {
     }
 
     /// Stops all service processes, so that the final state can be read.
-    pub async fn rest(&self) {
+    pub async fn stop(&self) {
         join_all(self.services.iter().map(|node| node.process.stop())).await;
+    }
+
+    /// The earlier name of [`Self::stop`].
+    pub async fn rest(&self) {
+        self.stop().await;
     }
 
     /// Restarts the service processes that have exited.

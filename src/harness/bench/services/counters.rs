@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use rustix::time::{ClockId, clock_gettime};
 
-use super::Shop;
-use crate::harness::bench::journal::{Journal, What};
+use super::Services;
+use crate::harness::bench::journal::{EventKind, Journal};
 use crate::harness::lab::Node;
 use crate::harness::server::facts;
 use crate::harness::server::flashlock::FLASHLOCK;
@@ -27,7 +27,7 @@ pub(crate) enum Counters {
     CpuOnly,
 }
 
-impl Shop {
+impl Services {
     /// Records the resource counters of the load generator, the services and `servers`, and any
     /// process that has exited.
     pub async fn count_work(&self, journal: &Journal, servers: &[&Node]) {
@@ -50,10 +50,10 @@ impl Shop {
         let counters = join_all(nodes.iter().map(|node| self.query(node, counters))).await;
         for ((node, cpu_us), mut work) in nodes.into_iter().zip(cpu).zip(counters) {
             if node.process.ended().is_some() {
-                journal.add(node.kind.name, What::Died);
+                journal.add(node.kind.name, EventKind::Died);
             }
             work.insert("cpu_us".into(), cpu_us);
-            journal.add(node.kind.name, What::Work(work));
+            journal.add(node.kind.name, EventKind::Work(work));
         }
     }
 
@@ -89,6 +89,6 @@ pub(crate) fn count_own_cpu(journal: &Journal) {
     let cpu_us = time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1000;
     journal.add(
         "buyers",
-        What::Work(BTreeMap::from([("cpu_us".into(), cpu_us)])),
+        EventKind::Work(BTreeMap::from([("cpu_us".into(), cpu_us)])),
     );
 }

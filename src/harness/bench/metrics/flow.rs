@@ -1,10 +1,10 @@
 //! The metrics of whole-flow trials, in which buyers pay and events are delivered.
 
+use crate::harness::bench::history::History;
 use crate::harness::bench::metric::Part::{Mean, Quantile};
-use crate::harness::bench::metric::{Figure, row};
-use crate::harness::bench::seen::Seen;
+use crate::harness::bench::metric::{Metric, row};
 
-pub(crate) const FLOW: &[Figure] = &[
+pub(crate) const FLOW: &[Metric] = &[
     row("paid_per_s", "Paid orders/s", |history| {
         Mean(paid_per_s(history))
     }),
@@ -17,7 +17,7 @@ pub(crate) const FLOW: &[Figure] = &[
 ];
 
 /// Returns the paid orders per second, from the first purchase to the last payment.
-fn paid_per_s(history: &Seen) -> Option<f64> {
+fn paid_per_s(history: &History) -> Option<f64> {
     if !history.trial.is_whole_flow {
         return None;
     }
@@ -31,7 +31,7 @@ fn paid_per_s(history: &Seen) -> Option<f64> {
 }
 
 /// Returns the time from each event to its delivery. It is infinite for one left in the outbox.
-fn delivery_delays_ms(history: &Seen) -> Vec<f64> {
+fn delivery_delays_ms(history: &History) -> Vec<f64> {
     if !history.trial.is_whole_flow {
         return Vec::new();
     }

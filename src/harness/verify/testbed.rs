@@ -15,7 +15,7 @@ use super::record::Process::{A, B, C};
 use super::record::{Action, Defect, Event, Finding, Process};
 use crate::harness::bench::fault::library::{direct, proxied};
 use crate::harness::bench::journal::now;
-use crate::harness::lab::tap::Tap;
+use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::harness::server::{ServerKind, etcd, postgres, redis, zookeeper};
 use crate::service::strategy::adapter::protocol::{Acquired, Backend, Done, HoldState, Operation};
@@ -34,22 +34,22 @@ pub(super) enum Stop {
     Adapter(AdapterError),
 }
 
-/// What is needed to start a rig.
+/// What is needed to start a testbed.
 #[derive(Clone, Copy)]
 pub(super) struct Site<'a> {
     pub lab: &'a Lab,
     pub launch: &'a Launch,
-    /// The servers of all rigs, unless the backend is Redis.
+    /// The servers of all testbeds, unless the backend is Redis.
     pub shared: &'a [Node],
 }
 
-pub(super) struct Rig<'a> {
+pub(super) struct AdapterTestbed<'a> {
     pub site: Site<'a>,
     pub lease: Duration,
     adapters: [Adapter; 3],
     /// The proxies between A and each server.
-    pub taps: Vec<Tap>,
-    /// Redis servers are not shared, so that all their keys belong to this rig's locks.
+    pub proxies: Vec<Proxy>,
+    /// Redis servers are not shared, so that all their keys belong to this testbed's locks.
     pub redis: Vec<Node>,
     /// The keys that existed before the check, while the lock was free.
     idle_keys: Vec<Key>,
@@ -107,7 +107,7 @@ pub(super) fn inconclusive(reason: &str) -> Stop {
     Stop::Found(Finding::Inconclusive(reason.to_string()))
 }
 
-impl<'a> Rig<'a> {
+impl<'a> AdapterTestbed<'a> {
     pub(super) async fn start(site: Site<'a>, lease_ms: u64) -> Result<Self, Stop> {
         let mut launch = site.launch.clone();
         launch.hello.lease_ms = lease_ms;
@@ -122,7 +122,7 @@ impl<'a> Rig<'a> {
         } else {
             &redis
         };
-        let (victim, taps) = proxied(site.lab, &launch, servers).await?;
+        let (victim, proxies) = proxied(site.lab, &launch, servers).await?;
         let other = direct(&launch, servers);
         let adapters = try_join!(
             Adapter::start(&victim),
@@ -134,7 +134,7 @@ impl<'a> Rig<'a> {
             site,
             lease: Duration::from_millis(lease_ms),
             adapters: adapters.into(),
-            taps,
+            proxies,
             redis,
             idle_keys: Vec::new(),
             lock: String::new(),
@@ -147,7 +147,7 @@ impl<'a> Rig<'a> {
     /// Switches to a new lock, and has every process use it once to connect and load scripts.
     pub(super) async fn reset(&mut self) -> Result<(), Stop> {
         self.lock = Uuid::new_v4().to_string();
-        self.taps.iter().for_each(Tap::open);
+        self.proxies.iter().for_each(Proxy::open);
         for process in [A, B, C] {
             self.release(self.acquire_free(process).await?).await?;
         }
@@ -310,14 +310,14 @@ impl<'a> Rig<'a> {
     /// Kills A, and discards any message of it that a proxy holds.
     pub(super) fn kill_victim(&self) {
         self.adapter(A).signal(Signal::KILL);
-        self.taps.iter().for_each(Tap::cut);
+        self.proxies.iter().for_each(Proxy::cut);
         self.has_killed.set(true);
         self.note(A, Action::Killed);
     }
 
     /// Closes the connections on which a proxy holds a message of A.
     pub(super) fn disconnect_victim(&self) {
-        self.taps.iter().for_each(Tap::cut);
+        self.proxies.iter().for_each(Proxy::cut);
         self.note(A, Action::Disconnected);
     }
 

@@ -12,11 +12,11 @@ use crate::service::store::Store;
 use crate::service::strategy::{Applied, Strategy};
 
 /// The bug that this process runs with. It is set at startup, and only with `--allow-control`.
-pub static PLANTED: OnceLock<Plant> = OnceLock::new();
+pub static PLANTED: OnceLock<SeededBug> = OnceLock::new();
 
 /// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Plant {
+pub enum SeededBug {
     /// The lock is released before the transaction commits.
     ReleaseBeforeCommit,
     /// The stock is read before the lock is acquired.
@@ -29,7 +29,7 @@ pub enum Plant {
 #[derive(Debug)]
 pub(crate) struct WithBug<L> {
     pub lock: L,
-    pub bug: Plant,
+    pub bug: SeededBug,
 }
 
 /// What the critical section believes that it holds.
@@ -43,7 +43,7 @@ struct ApparentLock {
 impl<L: Lock> Strategy for WithBug<L> {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         let mut stale_counts = None;
-        if self.bug == Plant::ReadBeforeLock {
+        if self.bug == SeededBug::ReadBeforeLock {
             stale_counts = Some(store.stock(activity.id).await?.skus);
         }
 
@@ -52,7 +52,7 @@ impl<L: Lock> Strategy for WithBug<L> {
             token: token(real.token()),
             real: Some(real),
         };
-        if self.bug == Plant::ReleaseBeforeCommit {
+        if self.bug == SeededBug::ReleaseBeforeCommit {
             lock.release_real().await;
         }
 
@@ -69,7 +69,7 @@ impl<L: Lock> Strategy for WithBug<L> {
 
 /// Returns the token that this process uses in place of the one that was issued.
 pub(super) fn token(issued: Option<i64>) -> Option<i64> {
-    if PLANTED.get() == Some(&Plant::ConstantToken) {
+    if PLANTED.get() == Some(&SeededBug::ConstantToken) {
         Some(1)
     } else {
         issued

@@ -3,12 +3,14 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::harness::bench::journal::Answer::{Booked, Replayed, SoldOut};
-use crate::harness::bench::journal::{Answer, Call, Cell, Change, Event, Phase, StockWrite, What};
+use crate::harness::bench::journal::{
+    Answer, Call, Cell, Change, Event, EventKind, Phase, StockWrite,
+};
 use crate::harness::bench::plan::Trial;
 
 /// The history of one trial: an indexed view of its journal.
 #[derive(Debug)]
-pub struct Seen<'a> {
+pub struct History<'a> {
     /// The trial's parameters.
     pub trial: &'a Trial,
     /// The events in journal order. All event indices refer to this slice.
@@ -19,7 +21,7 @@ pub struct Seen<'a> {
     finals: HashMap<(&'a str, u8), (usize, &'a Call)>,
 }
 
-/// The final state of an order. See [`What::Order`] for the fields.
+/// The final state of an order. See [`EventKind::Order`] for the fields.
 #[derive(Debug, Clone, Copy)]
 pub struct Order<'a> {
     /// The event index.
@@ -48,7 +50,7 @@ pub(crate) struct Deduction<'a> {
     pub order: Option<&'a str>,
 }
 
-impl<'a> Seen<'a> {
+impl<'a> History<'a> {
     /// Indexes the events of a trial.
     pub fn new(trial: &'a Trial, events: &'a [Event]) -> Self {
         let mut history = Self {
@@ -68,20 +70,20 @@ impl<'a> Seen<'a> {
 
     /// Returns whether the journal is complete and includes the final stock.
     pub fn is_whole(&self) -> bool {
-        matches!(self.events.last(), Some(Event(_, _, What::End))) && self.stock().is_some()
+        matches!(self.events.last(), Some(Event(_, _, EventKind::End))) && self.stock().is_some()
     }
 
     /// Returns whether a process exited unexpectedly, which invalidates the measurements.
     pub fn is_void(&self) -> bool {
         self.events
             .iter()
-            .any(|Event(_, _, what)| matches!(what, What::Died))
+            .any(|Event(_, _, kind)| matches!(kind, EventKind::Died))
     }
 
     /// Returns every purchase attempt with its event index and response time.
     pub fn calls(&self) -> impl Iterator<Item = (usize, u64, &'a Call)> + use<'a> {
         let events = self.events.iter().enumerate();
-        events.filter_map(|(n, Event(at, _, what))| Some((n, *at, what.try_as_call_ref()?)))
+        events.filter_map(|(n, Event(at, _, kind))| Some((n, *at, kind.try_as_call_ref()?)))
     }
 
     /// Returns the purchase attempts that completed during `phase`, with their response times.
@@ -134,12 +136,12 @@ impl<'a> Seen<'a> {
         self.events
             .iter()
             .enumerate()
-            .filter_map(move |(event, Event(at, _, what))| {
-                let (sent, order) = match what {
-                    What::Call(call) if !is_on_payment && call.answer == Booked => {
+            .filter_map(move |(event, Event(at, _, kind))| {
+                let (sent, order) = match kind {
+                    EventKind::Call(call) if !is_on_payment && call.answer == Booked => {
                         (call.sent, call.order.as_deref())
                     }
-                    What::Change(change)
+                    EventKind::Change(change)
                         if is_on_payment && change.is_payment() && change.is_done =>
                     {
                         (change.sent, Some(change.order.as_str()))
@@ -165,7 +167,7 @@ impl<'a> Seen<'a> {
     pub(super) fn changes(&self) -> impl Iterator<Item = (u64, &'a Change)> {
         self.events
             .iter()
-            .filter_map(|Event(at, _, what)| Some((*at, what.try_as_change_ref()?)))
+            .filter_map(|Event(at, _, kind)| Some((*at, kind.try_as_change_ref()?)))
     }
 
     /// Returns the seconds from the first purchase of the selling phase until `end`.
@@ -182,28 +184,28 @@ impl<'a> Seen<'a> {
         self.events
             .iter()
             .enumerate()
-            .filter_map(|(n, Event(_, _, what))| Some((n, what.try_as_write_ref()?)))
+            .filter_map(|(n, Event(_, _, kind))| Some((n, kind.try_as_write_ref()?)))
     }
 
     /// Returns the fault scenario, if the trial ran one.
     pub fn cell(&self) -> Option<&'a Cell> {
         self.events
             .iter()
-            .find_map(|Event(_, _, what)| what.try_as_cell_ref())
+            .find_map(|Event(_, _, kind)| kind.try_as_cell_ref())
     }
 
     /// Returns the note that describes the outcome of the fault.
     pub fn fault(&self) -> Option<&'a str> {
         self.events
             .iter()
-            .find_map(|Event(_, _, what)| what.try_as_fault_ref())
+            .find_map(|Event(_, _, kind)| kind.try_as_fault_ref())
             .map(AsRef::as_ref)
     }
 
-    /// If the fault was confirmed, returns `oversold` and `is_answer_right` of [`What::Landed`].
-    pub fn landed(&self) -> Option<(i64, bool)> {
-        self.events.iter().find_map(|Event(_, _, what)| match what {
-            What::Landed {
+    /// If the fault was confirmed, returns `oversold` and `is_answer_right` of [`EventKind::Landed`].
+    pub fn confirmation(&self) -> Option<(i64, bool)> {
+        self.events.iter().find_map(|Event(_, _, kind)| match kind {
+            EventKind::Landed {
                 oversold,
                 is_answer_right,
                 ..
@@ -212,13 +214,18 @@ impl<'a> Seen<'a> {
         })
     }
 
+    /// The earlier name of [`Self::confirmation`].
+    pub fn landed(&self) -> Option<(i64, bool)> {
+        self.confirmation()
+    }
+
     /// Returns the final total and available units, summed over all SKUs.
     pub fn stock(&self) -> Option<(i64, i64)> {
         let skus = self
             .events
             .iter()
-            .filter_map(|Event(_, _, what)| match what {
-                What::Stock { total, available } => Some((*total, *available)),
+            .filter_map(|Event(_, _, kind)| match kind {
+                EventKind::Stock { total, available } => Some((*total, *available)),
                 _ => None,
             });
         skus.reduce(|all, sku| (all.0 + sku.0, all.1 + sku.1))
@@ -226,8 +233,8 @@ impl<'a> Seen<'a> {
 
     /// Returns the gate's final available units and its number of reservations without an order.
     pub fn gate(&self) -> Option<(i64, i64)> {
-        self.events.iter().find_map(|Event(_, _, what)| match what {
-            What::Gate { left, holds } => Some((*left, *holds)),
+        self.events.iter().find_map(|Event(_, _, kind)| match kind {
+            EventKind::Gate { left, holds } => Some((*left, *holds)),
             _ => None,
         })
     }
@@ -237,8 +244,8 @@ impl<'a> Seen<'a> {
         self.events
             .iter()
             .enumerate()
-            .filter_map(|(at, Event(_, _, what))| match what {
-                What::Order {
+            .filter_map(|(at, Event(_, _, kind))| match kind {
+                EventKind::Order {
                     id,
                     user,
                     state,
@@ -385,8 +392,8 @@ impl<'a> Seen<'a> {
 fn counter_samples(events: &[Event], processes: &[&str], counter: &str) -> Vec<u64> {
     events
         .iter()
-        .filter_map(|Event(_, by, what)| match what {
-            What::Work(counters) if processes.contains(&by.as_ref()) => {
+        .filter_map(|Event(_, by, kind)| match kind {
+            EventKind::Work(counters) if processes.contains(&by.as_ref()) => {
                 counters.get(counter).copied()
             }
             _ => None,

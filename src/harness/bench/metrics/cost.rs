@@ -4,17 +4,17 @@ use strum::IntoEnumIterator;
 
 use super::slice;
 use crate::domain::strategy::Server;
+use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Answer, Phase};
 use crate::harness::bench::metric::Part::{self, Mean};
-use crate::harness::bench::metric::{Figure, row};
+use crate::harness::bench::metric::{Metric, row};
 use crate::harness::bench::plan::Database;
-use crate::harness::bench::seen::Seen;
 use crate::harness::server::{flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES};
 
 const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name];
 
 /// Resource consumption per order or per rejected request.
-pub const COST: &[Figure] = &[
+pub const COST: &[Metric] = &[
     row("cpu_us", "Total CPU (µs)", total_cpu),
     row("service_cpu_us", "Service CPU (µs)", |history| {
         per_order(history, &[FLASHLOCK.name], "cpu_us")
@@ -38,7 +38,7 @@ pub const COST: &[Figure] = &[
 ];
 
 /// Returns whether every server of the trial reported its CPU time. External servers do not.
-fn has_all_cpu_counters(history: &Seen) -> bool {
+fn has_all_cpu_counters(history: &History) -> bool {
     let has_cpu = |names: &[&str]| history.work(Phase::Selling, names, "cpu_us").is_some();
     let has_lock_server = history.trial.server().is_some();
     (history.trial.database == Database::Sqlite || has_cpu(DATABASES))
@@ -46,7 +46,7 @@ fn has_all_cpu_counters(history: &Seen) -> bool {
 }
 
 /// Divides a resource counter by the number of orders, if the trial is a slice or sold out.
-fn per_order(history: &Seen, names: &[&str], unit: &str) -> Part {
+fn per_order(history: &History, names: &[&str], unit: &str) -> Part {
     let orders = if history.trial.is_slice() {
         slice::orders(history)
     } else {
@@ -66,14 +66,14 @@ fn all_processes() -> Vec<&'static str> {
     [&[FLASHLOCK.name], DATABASES, &lock_servers()].concat()
 }
 
-fn total_cpu(history: &Seen) -> Part {
+fn total_cpu(history: &History) -> Part {
     if !has_all_cpu_counters(history) {
         return Mean(None);
     }
     per_order(history, &all_processes(), "cpu_us")
 }
 
-fn lock_server_commands(history: &Seen) -> Part {
+fn lock_server_commands(history: &History) -> Part {
     let counter = match history.trial.server() {
         Some(Server::Zookeeper) => "zk_packets_received",
         Some(Server::Etcd) => "grpc_received",
@@ -82,7 +82,7 @@ fn lock_server_commands(history: &Seen) -> Part {
     per_order(history, &lock_servers(), counter)
 }
 
-fn log_syncs(history: &Seen) -> Part {
+fn log_syncs(history: &History) -> Part {
     match history.lasts_s(Phase::Selling) {
         // PostgreSQL backends publish statistics at most once per second, so a short trial would
         // include the syncs of earlier trials.
@@ -91,7 +91,7 @@ fn log_syncs(history: &Seen) -> Part {
     }
 }
 
-fn refusal_cpu(history: &Seen) -> Part {
+fn refusal_cpu(history: &History) -> Part {
     let rejected = history
         .calls_in(Phase::Refusing)
         .filter(|(_, call)| call.answer == Answer::SoldOut)
