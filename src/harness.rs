@@ -4,6 +4,7 @@
 pub mod advise;
 pub mod bench;
 pub(crate) mod demo;
+mod document;
 pub(crate) mod incident;
 pub mod lab;
 pub(crate) mod program;

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
@@ -15,6 +16,7 @@ use crate::harness::lab;
 use crate::harness::report;
 use crate::harness::server;
 use crate::harness::verify;
+use crate::harness::verify::adapter::AdapterLock;
 use crate::service::config::{self, LogFormat, Options};
 use crate::service::legacy;
 use crate::service::logging;
@@ -184,10 +186,8 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     match command {
         Command::Demo(demo) => demo.run().await?,
         Command::Doctor(doctor) => doctor.run().await?,
-        Command::Serve(options) => {
-            serve::run_with(*options, Role::Api(axum::Router::new())).await?
-        }
-        Command::Worker(options) => serve::run_with(*options, Role::Worker).await?,
+        Command::Serve(options) => run_service(*options, Role::Api(axum::Router::new())).await?,
+        Command::Worker(options) => run_service(*options, Role::Worker).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Compare {
             plan,
@@ -250,6 +250,18 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         Command::Reconcile(command) => command.run().await?,
     }
     Ok(())
+}
+
+async fn run_service(options: Options, role: Role) -> Result<(), Box<dyn std::error::Error>> {
+    let mut instruments = options.instruments()?;
+    if let Some(launch) = &options.lock_adapter {
+        if !options.config.allow_control {
+            return Err("--lock-adapter needs --allow-control".into());
+        }
+        let lock = AdapterLock::start(launch, instruments.journal.clone()).await?;
+        instruments.lock = Some(Arc::new(lock));
+    }
+    serve::run_with(options, role, instruments).await
 }
 
 async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {

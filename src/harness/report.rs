@@ -5,11 +5,9 @@
 
 mod baseline;
 mod check;
-mod document;
 pub(crate) mod excerpt;
 mod export;
 mod incident;
-mod library;
 mod limit;
 mod section;
 #[cfg(test)]
@@ -19,14 +17,15 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 pub use self::check::check;
-use self::document::{CHARTS_DIRECTORY, Document};
 use self::export::{csv, html, json, markdown, svg, terminal};
 pub use self::limit::Limit;
+use crate::harness::document::{CHARTS_DIRECTORY, Document};
 use crate::harness::incident::Results;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
 use crate::harness::run::{file_error, load_without_slices};
 pub use crate::harness::text::Language;
 use crate::harness::text::text;
+use crate::harness::verify;
 use crate::harness::verify::results::Verification;
 
 /// The presentation options of a report.
@@ -61,28 +60,32 @@ pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
 
 /// Reports like [`report`], optionally with the full tables.
 pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
-    if let Some(results) = Verification::load(dir)? {
-        return library::present(dir, &results, presentation);
-    }
-
     let language = presentation.options.lang;
-    let incidents = Results::load(dir)?;
+    let mut is_detailed = presentation.verbose;
+    let mut defects = Vec::new();
+
     // The files come first, so that they exist even if standard output is closed early.
-    let (document, outcome) = match &incidents {
-        Some(results) => {
-            write(dir, "report.json", &serde_json::to_vec_pretty(results)?)?;
-            (incident::document(results, dir), results.outcome)
-        }
-        None => {
-            let run = load(dir)?;
-            write_data(dir, &run)?;
-            (section::document(&run, dir), run.outcome)
-        }
+    let (document, outcome) = if let Some(results) = Verification::load(dir)? {
+        write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
+        defects = verify::report::defects(&results);
+        (verify::report::document(&results), results.outcome)
+    } else if let Some(results) = Results::load(dir)? {
+        write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
+        is_detailed = true;
+        (incident::document(&results, dir), results.outcome)
+    } else {
+        let run = load(dir)?;
+        write_data(dir, &run)?;
+        (section::document(&run, dir), run.outcome)
     };
     write_pages(dir, &document, language)?;
 
-    if presentation.verbose || incidents.is_some() {
+    if is_detailed {
         print!("{}", terminal::details(&document, language));
+    } else {
+        for defect in &defects {
+            println!("{}", terminal::section(defect, language));
+        }
     }
     println!("{}", terminal::summary(&document.summary, language));
     let path = dir.join("report.html").display().to_string();

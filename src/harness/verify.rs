@@ -4,14 +4,17 @@
 //! |---|---|---|
 //! | Load | [`load`] | Is the lock exclusive without faults, and how fast is it? |
 //! | Lock checks | [`schedule`], [`check`] | Does the library have a defect? |
-//! | Fault matrix | [`library`] | Does a sale under this lock oversell? |
+//! | Fault matrix | [`faults`] | Does a sale under this lock oversell? |
 
+pub(crate) mod adapter;
 pub(crate) mod builtin;
 mod check;
 mod expiry;
+mod faults;
 mod load;
 mod plan;
-pub(crate) mod record;
+mod record;
+pub(crate) mod report;
 pub(crate) mod results;
 mod schedule;
 mod testbed;
@@ -25,7 +28,6 @@ use tokio::time::{Instant, timeout_at};
 pub(crate) use self::plan::VerifyPlan;
 use self::record::{Group, Record};
 use crate::harness::bench::compare::{begin, describe};
-use crate::harness::bench::fault::library;
 use crate::harness::lab::Lab;
 use crate::service::logging::print_notice;
 
@@ -40,7 +42,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
     let launch = plan.launch()?;
     let lab = Lab::new()?;
     let servers = [lab.start(testbed::server_kind(plan.backend), &[]).await?];
-    let direct = library::direct(&launch, &servers[0]);
+    let direct = faults::direct(&launch, &servers[0]);
 
     // A faulty adapter fails here, which leaves `out` usable for the next attempt.
     let adapter = load::smoke_test(&direct).await?;
@@ -77,7 +79,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         };
         schedule::run(site, &groups, &mut record).await?;
         if !scenarios.is_empty() {
-            library::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
+            faults::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
         }
         Ok::<(), Box<dyn Error>>(())
     };

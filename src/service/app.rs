@@ -35,7 +35,6 @@ use uuid::Uuid;
 use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
-use crate::service::control::Flaw;
 use crate::service::gate;
 pub use crate::service::sink::Receiver;
 use crate::service::store::{Payment, PaymentOutcome, Store};
@@ -83,7 +82,7 @@ pub struct App {
     consumer_name: Option<String>,
     /// The current activities with async booking.
     queued_sales: Mutex<Vec<Arc<OpenSale>>>,
-    flaw: Option<Flaw>,
+    handler: Box<dyn purchase::Handler>,
 }
 
 impl App {
@@ -97,6 +96,10 @@ impl App {
         Self {
             reads: reads::Reads::new(store.clone()),
             payments: payments::Payments::new(store.clone()),
+            handler: match servers.instruments.flaw {
+                Some(flaw) => Box::new(flaw),
+                None => Box::new(purchase::Checkout),
+            },
             store,
             servers,
             receiver,
@@ -112,7 +115,6 @@ impl App {
             consumer_name: Some(Uuid::now_v7().to_string()),
             queued_sales: Mutex::default(),
             relay: None,
-            flaw: None,
         }
         .with_relay(&[])
     }

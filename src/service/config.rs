@@ -12,9 +12,9 @@ use clap::{Args, ValueEnum};
 
 use crate::service::app::QueueOptions;
 use crate::service::auth::{Scope, Tokens};
-use crate::service::control::Flaw;
 pub use crate::service::redis_health::AllRedis;
 use crate::service::sink::{Receiver, signing_keys};
+use crate::service::strategy::Flaw;
 pub use crate::service::strategy::Servers;
 use crate::service::strategy::locked::seeded_bug::SeededBug;
 pub use secret::parse;

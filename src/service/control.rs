@@ -15,21 +15,7 @@ use crate::domain::activity::Activity;
 use crate::domain::order::{Change, NewOrder};
 use crate::service::store::Store;
 use crate::service::strategy::db_for_update::ForUpdate;
-use crate::service::strategy::{Applied, Servers, Strategy};
-
-/// A flawed way to handle every purchase, whatever the activity's strategy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, strum::Display)]
-#[strum(serialize_all = "kebab-case")]
-pub(crate) enum Flaw {
-    /// Redis is the only stock check, with `GET` and then `DECRBY`.
-    CheckThenDecrement,
-    /// Redis is the only stock check, with one Lua script.
-    TrustRedis,
-    /// Every request takes a connection from the common pool to wait for `FOR UPDATE`.
-    UnboundedWaiters,
-    /// Every request makes one version check, and leaves the retry to its client.
-    ClientRetries,
-}
+use crate::service::strategy::{Applied, Flaw, Servers, Strategy};
 
 impl Flaw {
     /// Books one order. `store` must not be isolated to a workload.

@@ -15,7 +15,7 @@ use crate::service::diagnosis;
 use crate::service::http::{self, Access, ConnectionLimit};
 use crate::service::legacy::OrderIds;
 use crate::service::store::Store;
-use crate::service::strategy::locked::seeded_bug::PLANTED;
+use crate::service::strategy::Instruments;
 
 /// The time that work in progress gets at shutdown: twice the response deadline of a purchase.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -36,31 +36,35 @@ pub async fn run(
     config: Config,
     extra_routes: Router<Arc<App>>,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    run_with(config.into(), Role::Api(extra_routes)).await
+    let options = Options::from(config);
+    options.check()?;
+    let instruments = options.instruments()?;
+    instruments.publish();
+    run_with(options, Role::Api(extra_routes), instruments).await
 }
 
 /// Does the same as [`run`], with all options.
 pub(crate) async fn run_with(
     options: Options,
     role: Role,
+    instruments: Instruments,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let config = &options.config;
     match role {
         Role::Api(_) => options.check()?,
         Role::Worker => options.check_worker()?,
     }
-    if let Some(plant) = config.plant {
-        tracing::warn!(?plant, "running with a seeded locking bug");
-        let _first = PLANTED.set(plant);
+    if let Some(bug) = instruments.seeded_bug {
+        tracing::warn!(?bug, "running with a seeded locking bug");
     }
-    if let Some(launch) = &options.lock_adapter {
-        crate::service::strategy::adapter::install(launch, config.allow_control).await?;
+    if let Some(flaw) = instruments.flaw {
+        tracing::warn!(%flaw, "handling purchases with a deliberate design flaw");
     }
 
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;
     let store = Store::open(&config.database_url, config.database_connections_max).await?;
-    let mut servers = Servers::with_options(&options).await?;
+    let mut servers = Servers::with_instruments(&options, instruments).await?;
     servers.is_multi_writer = diagnosis::is_multi_writer(&config.database_url).await?;
     servers.all_redis.check().await?;
     let receiver = config.receiver(&servers)?;
@@ -72,7 +76,6 @@ pub(crate) async fn run_with(
     tokio::spawn(servers.all_redis.clone().watch());
     servers.monitor.start();
     let app = App::new(store, servers, receiver, retention)
-        .with_flaw(options.flaw)
         .with_queues(options.queue, config.without_jobs);
     let app = Arc::new(match app.servers.amqp.clone() {
         Some(broker) => app.with_sink(Some(broker)),

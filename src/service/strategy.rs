@@ -1,11 +1,11 @@
 //! The concurrency control strategies, one critical section per file.
 
-pub(crate) mod adapter;
 pub mod db_advisory;
 mod db_buckets;
 pub mod db_conditional_update;
 pub mod db_for_update;
 pub mod db_version;
+mod instruments;
 pub mod locked;
 pub mod no_lock;
 pub mod redis_lua;
@@ -27,8 +27,7 @@ pub use crate::domain::strategy::{
 };
 use crate::service::gate::{Admit, Enqueue};
 use crate::service::store::Store;
-use locked::journal::Journaled;
-use locked::seeded_bug::{PLANTED, WithBug};
+pub(crate) use instruments::{Flaw, Instruments};
 pub use servers::Servers;
 
 /// The orders that a critical section wrote, with `None` for each purchase that it left out.
@@ -66,8 +65,9 @@ impl StrategyKind {
             Family::Database | Family::Lock => {}
         }
 
-        if let Some(adapter) = adapter::installed().filter(|_| self.spec().family == Family::Lock) {
-            return Ok(under_lock(adapter));
+        let instruments = &servers.instruments;
+        if let (Family::Lock, Some(lock)) = (self.spec().family, &instruments.lock) {
+            return Ok(instruments.under_lock(Arc::clone(lock)));
         }
         Ok(match self {
             Self::DbConditionalUpdate | Self::RedisLua | Self::RedisWatch => {
@@ -81,9 +81,9 @@ impl StrategyKind {
             | Self::Redlock
             | Self::Zookeeper
             | Self::Etcd
-            | Self::DbUniqueInsert => under_lock(servers.lock(self)?),
-            Self::Rslock => under_lock(servers.rslock(self)?),
-            Self::NoLock => under_lock(no_lock::NoLock::default()),
+            | Self::DbUniqueInsert => instruments.under_lock(servers.lock(self)?),
+            Self::Rslock => instruments.under_lock(servers.rslock(self)?),
+            Self::NoLock => instruments.under_lock(no_lock::NoLock::default()),
         })
     }
 
@@ -98,15 +98,5 @@ impl StrategyKind {
             Self::RedisWatch => Some(&redis_watch::Watch),
             _ => None,
         }
-    }
-}
-
-/// Builds the locked critical section, with the journal and the seeded bug that the harness may
-/// have enabled.
-fn under_lock(lock: impl locked::Lock + 'static) -> Arc<dyn Strategy> {
-    let lock = Journaled(lock);
-    match PLANTED.get() {
-        Some(&bug) => Arc::new(WithBug { lock, bug }),
-        None => Arc::new(locked::Locked(lock)),
     }
 }

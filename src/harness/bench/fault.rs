@@ -5,7 +5,6 @@
 //! injects the fault, lets other clients (the *rivals*) buy through a second process, and then lets
 //! the victim continue.
 
-pub(crate) mod library;
 mod plan;
 mod runner;
 pub(super) mod scenario;
@@ -13,29 +12,29 @@ mod standalone;
 mod strategies;
 
 // Each of these modules defines faults that are listed in `ALL`.
-mod clock_step;
+pub(crate) mod clock_step;
 mod db_failover;
-mod db_restart;
+pub(crate) mod db_restart;
 mod db_slow;
-mod evict;
-mod holder_kill;
-mod holder_pause;
-mod lock_blackhole;
-mod long_work;
-mod node_hang;
+pub(crate) mod evict;
+pub(crate) mod holder_kill;
+pub(crate) mod holder_pause;
+pub(crate) mod lock_blackhole;
+pub(crate) mod long_work;
+pub(crate) mod node_hang;
 mod planted;
 mod queue;
 mod redis_down;
-mod redis_empty;
-mod redis_failover;
-mod redis_kill_aof_tail;
-mod redlock_amnesia;
-mod redlock_minority;
-mod renewal_fail_once;
-mod reply_drop;
-mod script_flush;
-mod zk_leader_kill;
-mod zk_node_deleted;
+pub(crate) mod redis_empty;
+pub(crate) mod redis_failover;
+pub(crate) mod redis_kill_aof_tail;
+pub(crate) mod redlock_amnesia;
+pub(crate) mod redlock_minority;
+pub(crate) mod renewal_fail_once;
+pub(crate) mod reply_drop;
+pub(crate) mod script_flush;
+pub(crate) mod zk_leader_kill;
+pub(crate) mod zk_node_deleted;
 
 use std::time::Duration;
 
@@ -252,7 +251,7 @@ const ANY_RESPONSE: &str = "";
 /// The pre-check, during which the victim holds nothing that could block others.
 const PRE_CHECK: Place = in_database("look", Point::Request(&[tag::FIND_ORDERS]));
 /// The stock write of a purchase.
-const WRITE: Place = in_database("write", Point::Request(&[tag::WRITE_STOCK]));
+pub(crate) const WRITE: Place = in_database("write", Point::Request(&[tag::WRITE_STOCK]));
 /// The stock write of a cancellation. At this point the victim cancels an order instead of buying.
 pub const CLOSE: Place = in_database("close", WRITE.point);
 /// The victim has sent COMMIT, but the database has not received it.

@@ -13,7 +13,7 @@ use crate::harness::server::ServerKind;
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::REDIS;
 use crate::harness::text::{Text, text};
-use crate::service::control::Flaw;
+use crate::service::strategy::Flaw;
 
 /// The options of `flashlock incident`.
 #[derive(Debug, Default, clap::Args, Serialize, Deserialize)]

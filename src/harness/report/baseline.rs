@@ -6,8 +6,8 @@
 
 use std::collections::HashSet;
 
-use super::document::{Cell, Section, Table};
 use crate::harness::bench::stats::{self, LogMean};
+use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Difference, Outcome, Row, Run, THROUGHPUT, Value};
 use crate::harness::server;
 use crate::harness::text::{Text, text};

@@ -4,12 +4,13 @@ use std::io;
 use std::path::Path;
 
 use super::export::terminal;
-use super::{incident, library};
+use super::incident;
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::explain::explain;
 use crate::harness::incident::Results;
 use crate::harness::run::{Outcome, Row, StoredJournal};
 use crate::harness::text::{Language, Text, by_id, text};
+use crate::harness::verify;
 use crate::harness::verify::results::Verification;
 
 /// Checks the invariants and prints each violation with the events that show it.
@@ -46,7 +47,7 @@ pub fn check(dir: &Path) -> io::Result<Outcome> {
     if let Some(results) = Verification::load(dir)? {
         print!(
             "{}",
-            terminal::summary(&library::summary(&results), Language::En)
+            terminal::summary(&verify::report::summary(&results), Language::En)
         );
         return Ok(results.outcome);
     }

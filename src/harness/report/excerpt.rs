@@ -5,11 +5,11 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::document::{Cell, Chart, LineChart, Plot, Section, Series, Status};
 use super::export::svg;
 use super::incident;
 use super::section::faults;
 use crate::domain::activity::Guard;
+use crate::harness::document::{Cell, Chart, LineChart, Plot, Section, Series, Status};
 use crate::harness::incident::Results;
 use crate::harness::run::{Point, load};
 use crate::harness::text::{Language, Text, text};

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use super::document::{Cell, Chapter, Document, Section, Status, Summary, Table};
 use super::section::{finding_cell, shell_word};
 use crate::harness::bench::check::{CHECKS, Verdict};
+use crate::harness::document::{Cell, Chapter, Document, Section, Status, Summary, Table};
 use crate::harness::incident::{Conclusion, IncidentResult, Measurement, Results, Version};
 use crate::harness::run::format_number;
 use crate::harness::text::{Text, by_id, text};

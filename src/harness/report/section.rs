@@ -13,7 +13,7 @@ mod summary;
 use std::path::Path;
 
 pub(super) use self::safety::finding_cell;
-use super::document::{Chapter, Document, Section};
+use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, text};
 

@@ -9,16 +9,16 @@ use serde_json::{Value, json};
 use sqlx::any::AnyPoolOptions;
 use tokio::sync::mpsc;
 
+use crate::harness::verify::adapter::protocol::{
+    Acquired, Backend, Capabilities, Done, Hello, HoldState, Library, Notification, Operation,
+    Request, VERSION,
+};
 use crate::lock::database::Database;
 use crate::lock::etcd::{ConnectOptions, Etcd};
 use crate::lock::redis::Redis;
 use crate::lock::redlock::RedLock;
 use crate::lock::zookeeper::ZooKeeper;
 use crate::lock::{AcquireError, LockClient, LockGuard, LockOptions};
-use crate::service::strategy::adapter::protocol::{
-    Acquired, Backend, Capabilities, Done, Hello, HoldState, Library, Notification, Operation,
-    Request, VERSION,
-};
 
 const PREFIX: &str = "verify:";
 const TIMEOUT: Duration = Duration::from_secs(1);

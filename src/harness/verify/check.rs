@@ -14,8 +14,8 @@ use super::testbed::{
     ATTEMPT_WAIT_MS, AdapterTestbed, Attempt, Hold, RETRY_DELAY, Reply, SETTLE, Stop, inconclusive,
 };
 use crate::harness::lab::proxy::{self, Proxy, Side};
-use crate::service::strategy::adapter::Pending;
-use crate::service::strategy::adapter::protocol::{Done, Operation};
+use crate::harness::verify::adapter::Pending;
+use crate::harness::verify::adapter::protocol::{Done, Operation};
 
 /// The wait of an interrupted `acquire`. It leaves the library time to retry.
 const INTERRUPTED_WAIT_MS: u64 = 1000;

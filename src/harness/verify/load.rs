@@ -13,8 +13,8 @@ use super::record::{
 use super::testbed::{RETRY_DELAY, validity_ns};
 use crate::harness::bench::holds::{Hold, overtaking};
 use crate::harness::bench::journal::now;
-use crate::service::strategy::adapter::protocol::{Acquired, Done, HoldState, Operation};
-use crate::service::strategy::adapter::{Adapter, AdapterError, Launch, Problem};
+use crate::harness::verify::adapter::protocol::{Acquired, Done, HoldState, Operation};
+use crate::harness::verify::adapter::{Adapter, AdapterError, Launch, Problem};
 
 const CLIENTS_PER_PROCESS: usize = 4;
 const WARM_UP: Duration = Duration::from_millis(300);

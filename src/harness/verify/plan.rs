@@ -7,9 +7,9 @@ use serde::Serialize;
 use strum::IntoEnumIterator;
 
 use super::record::Group;
-use crate::harness::bench::fault::library::{self, Scenario};
-use crate::service::strategy::adapter::Launch;
-use crate::service::strategy::adapter::protocol::{Backend, Capabilities, Hello, VERSION};
+use crate::harness::verify::adapter::Launch;
+use crate::harness::verify::adapter::protocol::{Backend, Capabilities, Hello, VERSION};
+use crate::harness::verify::faults::{self, Scenario};
 
 /// The shortest lease that etcd grants.
 const LEASE_MS: u64 = 2000;
@@ -76,7 +76,7 @@ impl VerifyPlan {
 
     /// Returns the selected fault scenarios that apply to the library.
     pub(super) fn scenarios(&self, capabilities: Capabilities) -> Vec<Scenario> {
-        let mut scenarios = library::scenarios(self.backend, capabilities);
+        let mut scenarios = faults::scenarios(self.backend, capabilities);
         scenarios.retain(|scenario| self.selects(ALL_FAULTS, scenario.fault.name));
         scenarios
     }
@@ -90,7 +90,7 @@ impl VerifyPlan {
             renewal: true,
             ..Capabilities::default()
         };
-        let scenarios = library::scenarios(self.backend, capabilities);
+        let scenarios = faults::scenarios(self.backend, capabilities);
         let mut known = vec![ALL_CHECKS, ALL_FAULTS];
         known.extend(Group::iter().map(<&str>::from));
         known.extend(scenarios.iter().map(|scenario| scenario.fault.name));

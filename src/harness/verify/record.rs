@@ -6,9 +6,9 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use crate::domain::activity::Guard;
-use crate::harness::bench::fault::library::{Risk, Scenario};
 use crate::harness::run::file_error;
-use crate::service::strategy::adapter::protocol::{Backend, Library};
+use crate::harness::verify::adapter::protocol::{Backend, Library};
+use crate::harness::verify::faults::{Risk, Scenario};
 
 const FILE: &str = "verify.json";
 

@@ -9,10 +9,10 @@ use serde::Serialize;
 use super::record::{Finding, Group, PlannedScenario, Record};
 use crate::domain::activity::Guard;
 use crate::harness::bench::check::Verdict;
-use crate::harness::bench::fault::library::Risk;
 use crate::harness::run::timeline::Timeline;
 use crate::harness::run::{self, NO_OVERSELLING, Outcome, Row};
 use crate::harness::server::Facts;
+use crate::harness::verify::faults::Risk;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Verification {

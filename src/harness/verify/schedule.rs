@@ -12,8 +12,8 @@ use super::record::{Check, CheckResult, Finding, Group, LockOperation, Position,
 use super::testbed::{AdapterTestbed, SETTLE, Site, Stop};
 use crate::harness::bench::progress::Progress;
 use crate::harness::lab::proxy::Proxy;
-use crate::service::strategy::adapter::protocol::Backend;
-use crate::service::strategy::adapter::{AdapterError, Problem};
+use crate::harness::verify::adapter::protocol::Backend;
+use crate::harness::verify::adapter::{AdapterError, Problem};
 
 /// The number of checks that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 5;

@@ -13,13 +13,13 @@ use uuid::Uuid;
 use super::expiry::{self, Key};
 use super::record::Process::{A, B, C};
 use super::record::{Action, Defect, Event, Finding, Process};
-use crate::harness::bench::fault::library::{direct, proxied};
 use crate::harness::bench::journal::now;
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::harness::server::{ServerKind, etcd, postgres, redis, zookeeper};
-use crate::service::strategy::adapter::protocol::{Acquired, Backend, Done, HoldState, Operation};
-use crate::service::strategy::adapter::{Adapter, AdapterError, Launch, Pending, Problem};
+use crate::harness::verify::adapter::protocol::{Acquired, Backend, Done, HoldState, Operation};
+use crate::harness::verify::adapter::{Adapter, AdapterError, Launch, Pending, Problem};
+use crate::harness::verify::faults::{direct, proxied};
 
 /// The wait of one attempt. It is short, so that the start of a granted lease is known closely.
 pub(super) const ATTEMPT_WAIT_MS: u64 = 100;

@@ -1,34 +1,32 @@
-//! Routes purchases to a flawed handler, in a process that reproduces an incident.
+//! The handler of purchases in a process that runs with a deliberate design flaw.
 
 use std::sync::Arc;
+
+use async_trait::async_trait;
 
 use super::App;
 use super::booking::Outcome;
 use super::open_sale::OpenSale;
+use super::purchase::{Handler, check_cart};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::service::control::Flaw;
+use crate::service::strategy::Flaw;
 
-impl App {
-    /// Handles every purchase with `flaw`, if there is one.
-    pub(crate) fn with_flaw(mut self, flaw: Option<Flaw>) -> Self {
-        if let Some(flaw) = flaw {
-            tracing::warn!(%flaw, "handling purchases with a deliberate design flaw");
-        }
-        self.flaw = flaw;
-        self
-    }
-
+#[async_trait]
+impl Handler for Flaw {
     /// Like any purchase, this continues if its client disconnects.
-    pub(super) async fn buy_with_flaw(
+    async fn buy(
         &self,
-        flaw: Flaw,
+        app: &App,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
     ) -> Result<Outcome, Refusal> {
-        let store = self.store.clone();
-        let servers = self.servers.clone();
-        let purchase = self.tasks.spawn(async move {
+        check_cart(&sale.activity, &order)?;
+
+        let flaw = *self;
+        let store = app.store.clone();
+        let servers = app.servers.clone();
+        let purchase = app.tasks.spawn(async move {
             let mut booked = flaw.book(&store, &servers, &sale.activity, &order).await?;
             if let Some(booked) = booked.pop().flatten() {
                 return Ok(Outcome::Booked(booked));

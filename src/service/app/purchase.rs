@@ -1,9 +1,11 @@
 //! The steps of a purchase: validation, limits, pre-check, reservation in Redis, and booking in the
 //! database.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::Instrument;
@@ -20,6 +22,53 @@ use crate::service::strategy::check_control;
 /// After this time the buyer receives `outcome-unknown`, while the purchase continues.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Decides the purchases of a service. It is chosen once, at startup.
+#[async_trait]
+pub(super) trait Handler: Debug + Send + Sync {
+    async fn buy(
+        &self,
+        app: &App,
+        sale: Arc<OpenSale>,
+        order: Arc<NewOrder>,
+    ) -> Result<Outcome, Refusal>;
+}
+
+/// The handler that takes every step of a purchase.
+#[derive(Debug)]
+pub(super) struct Checkout;
+
+#[async_trait]
+impl Handler for Checkout {
+    async fn buy(
+        &self,
+        app: &App,
+        sale: Arc<OpenSale>,
+        order: Arc<NewOrder>,
+    ) -> Result<Outcome, Refusal> {
+        if sale.activity.is_control() {
+            check_control(&app.servers)?;
+        }
+        check_cart(&sale.activity, &order)?;
+        sale.rate_limiter.check_user(&order.user).await?;
+
+        // The pre-check also refuses an id that the database cannot store, before Redis could
+        // accept it. It keeps replays and refusals from using up a SKU's rate limit, too.
+        let can_skip = sale.precheck.can_skip()
+            && (sale.is_async() || !sale.rate_limiter.limits_skus())
+            && app.store.can_encode(order.user.as_ref());
+        if !can_skip && let Some(original) = sale.precheck.check_on_arrival(&order).await? {
+            return Ok(Outcome::Replayed(original));
+        }
+        sale.rate_limiter.check_skus(&order.lines).await?;
+
+        let result = app.spawn_purchase(Arc::clone(&sale), order).await;
+        if let Ok(Ok(Outcome::Accepted(_))) = result {
+            app.wake_consumer(&sale);
+        }
+        result.unwrap_or(Err(Refusal::OutcomeUnknown))
+    }
+}
+
 impl App {
     /// Makes a purchase. It is idempotent: the same order id buys at most once, in any process.
     ///
@@ -27,9 +76,12 @@ impl App {
     pub async fn purchase(&self, order: NewOrder) -> Result<Outcome, Refusal> {
         let sale = self.sale(order.id.activity).await?;
         let strategy = sale.activity.strategy;
-        let result = timeout(RESPONSE_TIMEOUT, self.check_and_buy(sale, Arc::new(order)))
-            .await
-            .unwrap_or(Err(Refusal::OutcomeUnknown));
+        let result = timeout(
+            RESPONSE_TIMEOUT,
+            self.handler.buy(self, sale, Arc::new(order)),
+        )
+        .await
+        .unwrap_or(Err(Refusal::OutcomeUnknown));
 
         let outcome = match &result {
             Ok(Outcome::Booked(_)) => "booked",
@@ -40,38 +92,6 @@ impl App {
         let labels = [("strategy", strategy.into()), ("outcome", outcome)];
         metrics::counter!("flashlock_purchases_total", &labels).increment(1);
         result
-    }
-
-    async fn check_and_buy(
-        &self,
-        sale: Arc<OpenSale>,
-        order: Arc<NewOrder>,
-    ) -> Result<Outcome, Refusal> {
-        if let Some(flaw) = self.flaw {
-            check_cart(&sale.activity, &order)?;
-            return Box::pin(self.buy_with_flaw(flaw, sale, order)).await;
-        }
-        if sale.activity.is_control() {
-            check_control(&self.servers)?;
-        }
-        check_cart(&sale.activity, &order)?;
-        sale.rate_limiter.check_user(&order.user).await?;
-
-        // The pre-check also refuses an id that the database cannot store, before Redis could
-        // accept it. It keeps replays and refusals from using up a SKU's rate limit, too.
-        let can_skip = sale.precheck.can_skip()
-            && (sale.is_async() || !sale.rate_limiter.limits_skus())
-            && self.store.can_encode(order.user.as_ref());
-        if !can_skip && let Some(original) = sale.precheck.check_on_arrival(&order).await? {
-            return Ok(Outcome::Replayed(original));
-        }
-        sale.rate_limiter.check_skus(&order.lines).await?;
-
-        let result = self.spawn_purchase(Arc::clone(&sale), order).await;
-        if let Ok(Ok(Outcome::Accepted(_))) = result {
-            self.wake_consumer(&sale);
-        }
-        result.unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 
     /// Units may be reserved from here on, so the purchase must finish even if the buyer
@@ -85,7 +105,7 @@ impl App {
     }
 }
 
-fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Refusal> {
+pub(super) fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Refusal> {
     for line in &order.lines {
         if !activity.skus.iter().any(|stock| stock.sku == line.sku) {
             return Err(Refusal::invalid(format!(

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::error::Error;
-use std::path::Path;
 use std::sync::Arc;
 
 use redis::ConnectionInfo;
@@ -22,9 +21,9 @@ use crate::service::gate::{Redis, Server};
 use crate::service::redis_health::{AllRedis, REDIS_TIMEOUT};
 use crate::service::sink::Amqp;
 use crate::service::store::{Connector, Dialect};
-use crate::service::strategy::Servers;
-use crate::service::strategy::locked::journal::{JOURNAL, LockJournal};
+use crate::service::strategy::locked::journal::LockJournal;
 use crate::service::strategy::rslock::Rslock;
+use crate::service::strategy::{Instruments, Servers};
 use crate::service::tls;
 
 const LOCK_PREFIX: &str = "flashlock:lock:";
@@ -34,15 +33,31 @@ impl Servers {
     /// Creates the clients. They connect on first use, so an unavailable server affects only the
     /// strategies that need it. Unlike `serve`, this does not query the database to detect Galera.
     pub async fn new(config: &Config) -> Result<Self, Box<dyn Error>> {
-        Self::with_options(&config.clone().into()).await
+        let servers = Self::with_options(&config.clone().into()).await?;
+        servers.instruments.publish();
+        Ok(servers)
     }
 
-    /// Does the same as [`Self::new`], with all options.
+    /// Does the same as [`Self::new`], with all options. Of the test hooks, it enables only the
+    /// journal, because the others can oversell.
     pub(crate) async fn with_options(options: &Options) -> Result<Self, Box<dyn Error>> {
+        let instruments = Instruments {
+            journal: options.instruments()?.journal,
+            ..Instruments::default()
+        };
+        Self::with_instruments(options, instruments).await
+    }
+
+    /// Does the same as [`Self::with_options`], with the given test hooks.
+    pub(crate) async fn with_instruments(
+        options: &Options,
+        instruments: Instruments,
+    ) -> Result<Self, Box<dyn Error>> {
         let config = &options.config;
         let mut servers = Self {
             amqp: None,
             monitor: Monitor::default(),
+            instruments,
             is_multi_writer: false,
             redis: None,
             locks: HashMap::new(),
@@ -65,9 +80,7 @@ impl Servers {
             servers.add_amqp(tls::AmqpBroker::parse(url)?, &options.amqp_exchange);
         }
 
-        if let Some(path) = &config.lock_journal {
-            servers.journal_locks(path)?;
-        }
+        servers.journal_locks();
         Ok(servers)
     }
 
@@ -160,14 +173,31 @@ impl Servers {
         Ok(())
     }
 
-    fn journal_locks(&self, path: &Path) -> Result<(), String> {
-        let journal =
-            LockJournal::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
-        let journal = JOURNAL.get_or_init(|| journal);
+    fn journal_locks(&self) {
         for client in self.locks.values() {
-            client.observe(|event| journal.add(event));
+            if let Some(journal) = self.instruments.journal.clone() {
+                client.observe(move |event| journal.add(event));
+            }
         }
-        Ok(())
+    }
+}
+
+impl Options {
+    /// Returns the test hooks that the options enable, except for the lock adapter. Opens the lock
+    /// journal.
+    pub(crate) fn instruments(&self) -> Result<Instruments, String> {
+        let seeded_bug = self.config.plant;
+        let journal = self.config.lock_journal.as_ref().map(|path| {
+            LockJournal::open(path)
+                .map(|journal| journal.with_bug(seeded_bug))
+                .map_err(|error| format!("{}: {error}", path.display()))
+        });
+        Ok(Instruments {
+            seeded_bug,
+            journal: journal.transpose()?,
+            lock: None,
+            flaw: self.flaw,
+        })
     }
 }
 

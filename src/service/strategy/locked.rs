@@ -15,6 +15,7 @@ pub mod plant {
 }
 
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
@@ -36,6 +37,13 @@ pub struct Locked<L>(pub L);
 pub trait Lock: Debug + Send + Sync {
     /// Acquires the activity's lock, or returns `Busy` if others hold it for the whole wait.
     async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal>;
+}
+
+#[async_trait]
+impl Lock for Arc<dyn Lock> {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+        self.as_ref().acquire(activity).await
+    }
 }
 
 /// An acquired lock. The default methods describe one without a token or a lease.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use super::instruments::Instruments;
 use super::rslock::Rslock;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
@@ -25,6 +26,7 @@ pub struct Servers {
     pub(crate) is_multi_writer: bool,
     /// Monitors every server other than Redis.
     pub(crate) monitor: Monitor,
+    pub(crate) instruments: Instruments,
     /// Whether configurations that oversell on purpose are allowed.
     pub allow_control: bool,
     /// Monitors the version and settings of every Redis.

@@ -7,7 +7,7 @@ use crate::harness::lab::proxy::ABORTED;
 const WALL_CLOCK_LOCKS: Strategies = Only(&[RedisSetNx, DbUniqueInsert, Redlock]);
 
 /// Steps the clocks of a majority of the lock servers.
-pub(super) const CLOCK_STEP: Fault = Fault {
+pub(crate) const CLOCK_STEP: Fault = Fault {
     name: "clock_step",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.
@@ -33,7 +33,7 @@ pub(super) const CLOCK_STEP: Fault = Fault {
 };
 
 /// Steps the clock of one RedLock node.
-pub(super) const CLOCK_STEP_MINORITY: Fault = Fault {
+pub(crate) const CLOCK_STEP_MINORITY: Fault = Fault {
     name: "clock_step_minority",
     #[rustfmt::skip]
     cells: &[
@@ -45,7 +45,7 @@ pub(super) const CLOCK_STEP_MINORITY: Fault = Fault {
 };
 
 /// Steps the clock of the victim's process.
-pub(super) const CLOCK_STEP_SERVICE: Fault = Fault {
+pub(crate) const CLOCK_STEP_SERVICE: Fault = Fault {
     name: "clock_step_service",
     #[rustfmt::skip]
     cells: &[

@@ -4,7 +4,7 @@ use super::*;
 
 const START_TIME: &str = "SELECT 'since ' || pg_postmaster_start_time() WHERE $1 <> ''";
 
-pub(super) const DB_RESTART: Fault = Fault {
+pub(crate) const DB_RESTART: Fault = Fault {
     name: "db_restart",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

@@ -10,7 +10,7 @@ const EVICT: &str = r#"cli="redis-cli -h $IP"
     while has_keys; do sleep 0.01; done
     $cli config set maxmemory-policy noeviction maxmemory 0"#;
 
-pub(super) const EVICTION: Fault = Fault {
+pub(crate) const EVICTION: Fault = Fault {
     name: "evict",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

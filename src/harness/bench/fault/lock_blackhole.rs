@@ -8,7 +8,7 @@ use crate::harness::lab::proxy::ABORTED;
 const REMOTE_LOCKS: Strategies =
     Matching(|spec| spec.family == Family::Lock && spec.server.is_some());
 
-pub(super) const LOCK_BLACKHOLE: Fault = Fault {
+pub(crate) const LOCK_BLACKHOLE: Fault = Fault {
     name: "lock_blackhole",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

@@ -7,7 +7,7 @@ const UNRENEWED_LOCKS: Strategies =
     Matching(|spec| spec.family == Family::Lock && spec.renewal == Renewal::None);
 
 /// Runs with the watchdog enabled, so locks that support renewal keep their lease.
-pub(super) const LONG_WORK: Fault = Fault {
+pub(crate) const LONG_WORK: Fault = Fault {
     name: "long_work",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.
@@ -29,7 +29,7 @@ pub(super) const LONG_WORK: Fault = Fault {
 };
 
 /// Runs with the watchdog disabled, so every lease expires.
-pub(super) const LONG_WORK_UNRENEWED: Fault = Fault {
+pub(crate) const LONG_WORK_UNRENEWED: Fault = Fault {
     name: "long_work_unrenewed",
     #[rustfmt::skip]
     cells: &[

@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) const NODE_HANG: Fault = Fault {
+pub(crate) const NODE_HANG: Fault = Fault {
     name: "node_hang",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

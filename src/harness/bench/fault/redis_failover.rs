@@ -4,7 +4,7 @@ use super::*;
 use crate::harness::lab::proxy::ABORTED;
 
 /// Fails over after the victim's lock has been replicated.
-pub(super) const REDIS_FAILOVER: Fault = Fault {
+pub(crate) const REDIS_FAILOVER: Fault = Fault {
     name: "redis_failover",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.
@@ -25,7 +25,7 @@ pub(super) const REDIS_FAILOVER: Fault = Fault {
 };
 
 /// Fails over to a replica that has not received the victim's lock.
-pub(super) const REDIS_FAILOVER_STALE: Fault = Fault {
+pub(crate) const REDIS_FAILOVER_STALE: Fault = Fault {
     name: "redis_failover_stale",
     #[rustfmt::skip]
     cells: &[
@@ -45,7 +45,7 @@ pub(super) const REDIS_FAILOVER_STALE: Fault = Fault {
 
 /// Kills the master and promotes the replica. The replica also binds the master's address, so
 /// clients need no reconfiguration.
-pub(super) async fn promote_replica(testbed: &FaultTestbed) -> Result<(), LabError> {
+pub(crate) async fn promote_replica(testbed: &FaultTestbed) -> Result<(), LabError> {
     let promote = r#"redis-cli -h $IP replicaof no one
         redis-cli -h $IP config set bind "$IP $MASTER""#;
     testbed.lock_servers[0].process.kill();

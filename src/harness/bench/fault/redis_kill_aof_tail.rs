@@ -10,7 +10,7 @@ const TRUNCATE_LOG: &str = r#"
     at=$(grep -abo "$ACTIVITY\(}:lock\|:holds\)" "$log" | tail -n 1 | cut -d: -f1)
     [ -n "$at" ] && truncate -s "$at" "$log""#;
 
-pub(super) const REDIS_KILL_AOF_TAIL: Fault = Fault {
+pub(crate) const REDIS_KILL_AOF_TAIL: Fault = Fault {
     name: "redis_kill_aof_tail",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

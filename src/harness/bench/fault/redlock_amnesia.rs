@@ -4,7 +4,7 @@
 use super::*;
 use crate::harness::lab::proxy::ABORTED;
 
-pub(super) const REDLOCK_AMNESIA: Fault = Fault {
+pub(crate) const REDLOCK_AMNESIA: Fault = Fault {
     name: "redlock_amnesia",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

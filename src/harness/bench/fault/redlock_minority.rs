@@ -4,7 +4,7 @@ use super::*;
 use crate::harness::lab::Node;
 
 /// Two nodes crash and stay down until the sale is over.
-pub(super) const REDLOCK_MINORITY: Fault = Fault {
+pub(crate) const REDLOCK_MINORITY: Fault = Fault {
     name: "redlock_minority",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.
@@ -23,7 +23,7 @@ pub(super) const REDLOCK_MINORITY: Fault = Fault {
 };
 
 /// Three nodes crash and restart before the victim continues.
-pub(super) const REDLOCK_MAJORITY: Fault = Fault {
+pub(crate) const REDLOCK_MAJORITY: Fault = Fault {
     name: "redlock_majority",
     #[rustfmt::skip]
     cells: &[

@@ -16,7 +16,7 @@ const END_RENEWAL: &str = "psql -h $IP -U flashlock flashlock -c 'DO $$ BEGIN
         END LOOP;
     END $$'";
 
-pub(super) const RENEWAL_FAIL_ONCE: Fault = Fault {
+pub(crate) const RENEWAL_FAIL_ONCE: Fault = Fault {
     name: "renewal_fail_once",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

@@ -44,7 +44,7 @@ const ADMIT: Place = Place {
     point: Point::Answer(&["EVALSHA"]),
 };
 
-pub(super) const REPLY_DROP: Fault = Fault {
+pub(crate) const REPLY_DROP: Fault = Fault {
     name: "reply_drop",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) const SCRIPT_FLUSH: Fault = Fault {
+pub(crate) const SCRIPT_FLUSH: Fault = Fault {
     name: "script_flush",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

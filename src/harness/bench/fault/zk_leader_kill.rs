@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) const ZK_LEADER_KILL: Fault = Fault {
+pub(crate) const ZK_LEADER_KILL: Fault = Fault {
     name: "zk_leader_kill",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

@@ -3,7 +3,7 @@
 use super::*;
 use crate::harness::lab::proxy::ABORTED;
 
-pub(super) const ZK_NODE_DELETED: Fault = Fault {
+pub(crate) const ZK_NODE_DELETED: Fault = Fault {
     name: "zk_node_deleted",
     // Columns: profile, strategies, guards, injection point, expected outcome, the server's reply
     // to the interrupted process (the victim), and the explanation.

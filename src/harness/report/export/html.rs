@@ -3,7 +3,7 @@
 use minijinja::{Environment, Value, context};
 
 use super::svg;
-use crate::harness::report::document::{Cell, Chapter, Chart, Document, Section, Summary, Table};
+use crate::harness::document::{Cell, Chapter, Chart, Document, Section, Summary, Table};
 use crate::harness::text::{Language, Text, text};
 use crate::service::console::{BASE_STYLE, CHART_STYLE};
 

@@ -2,7 +2,7 @@
 
 use comfy_table::presets::ASCII_MARKDOWN;
 
-use crate::harness::report::document::{Cell, Chart, Document, Section, Table};
+use crate::harness::document::{Cell, Chart, Document, Section, Table};
 use crate::harness::text::{Language, Text};
 
 /// A document as a list of blocks, which blank lines will separate.

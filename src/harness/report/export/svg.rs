@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use minijinja::HtmlEscape;
 
-use crate::harness::report::document::{Chart, Plot};
+use crate::harness::document::{Chart, Plot};
 use crate::harness::text::{Language, Text};
 use crate::service::console::CHART_STYLE;
 

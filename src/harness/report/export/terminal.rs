@@ -2,7 +2,7 @@
 
 use comfy_table::ContentArrangement;
 
-use crate::harness::report::document::{Cell, Document, Section, Summary, Table};
+use crate::harness::document::{Cell, Document, Section, Summary, Table};
 use crate::harness::text::{Language, Text, text};
 
 /// A `comfy_table` preset whose only border is a rule under the headings.

@@ -1,7 +1,7 @@
 //! The decision table, and the stalls that a paused process causes.
 
 use crate::harness::bench::check::Verdict;
-use crate::harness::report::document::{Cell, Section, Status, Table};
+use crate::harness::document::{Cell, Section, Status, Table};
 use crate::harness::run::{Row, Run, Stall};
 use crate::harness::text::{Text, by_id, text};
 

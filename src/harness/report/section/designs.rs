@@ -4,7 +4,7 @@ use super::decision::rate_cell;
 use super::performance::{interpret_ratio, metrics_table};
 use crate::harness::bench::buyers::{CHECKOUT_TIME, NON_PAYER_EVERY};
 use crate::harness::bench::metrics::CHECKOUT;
-use crate::harness::report::document::{Cell, Section, Table};
+use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Design, Run};
 use crate::harness::text::{Text, by_id, text};
 

@@ -2,7 +2,7 @@
 
 use super::{distinct, shell_word};
 use crate::domain::activity::Guard;
-use crate::harness::report::document::{Cell, Plot, Section, Status, Table, Visibility};
+use crate::harness::document::{Cell, Plot, Section, Status, Table, Visibility};
 use crate::harness::run::{Expectation, FaultVerdict, Row, Run};
 use crate::harness::text::{Text, text};
 

@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 
 use super::shell_word;
 use crate::domain::activity::Guard;
-use crate::harness::report::document::{Cell, Section, Table};
+use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
 use crate::harness::text::{Text, by_id, text};
 

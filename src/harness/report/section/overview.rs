@@ -4,7 +4,7 @@ use super::decision::{rate_cell, safety_problem, servers_cell, shortlist, stall_
 use super::distinct;
 use crate::domain::activity::Booking;
 use crate::harness::advise::recommend;
-use crate::harness::report::document::{Bar, Cell, Chart, Plot, Status, Table};
+use crate::harness::document::{Bar, Cell, Chart, Plot, Status, Table};
 use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::bench::metrics::{ANSWERS, COST, FLOW, LATENCY, Metric, SPEED};
-use crate::harness::report::document::{Cell, LineChart, MISSING, Plot, Section, Series, Table};
+use crate::harness::document::{Cell, LineChart, MISSING, Plot, Section, Series, Table};
 use crate::harness::run::{
     Difference, Incomparable, Point, Row, Run, TYPICAL_LOAD_PERCENT, format_number,
 };

@@ -2,7 +2,7 @@
 
 use crate::domain::activity::Guard;
 use crate::harness::bench::check::{CHECKS, Finding, Verdict};
-use crate::harness::report::document::{Cell, Section, Status, Table};
+use crate::harness::document::{Cell, Section, Status, Table};
 use crate::harness::run::{Expectation, NO_OVERSELLING, Outcome, Row, Run};
 use crate::harness::text::{by_id, text};
 

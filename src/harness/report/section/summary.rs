@@ -7,7 +7,7 @@ use super::overview::{self, rate};
 use crate::domain::activity::Booking;
 use crate::harness::advise::{Requirements, rank, recommend};
 use crate::harness::bench::check::Verdict;
-use crate::harness::report::document::Summary;
+use crate::harness::document::Summary;
 use crate::harness::run::{ACCEPTANCE, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::text::{Text, by_id, text};
 

@@ -10,13 +10,13 @@ use futures::try_join;
 use tokio::time::{sleep, timeout};
 
 use crate::harness::bench::journal::now;
+use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::expiry::Key;
 use crate::harness::verify::record::Process::{A, B, C};
 use crate::harness::verify::record::{Action, Defect, Finding, Limit, Process};
 use crate::harness::verify::testbed::{
     AdapterTestbed, Hold, RETRY_DELAY, Reply, SETTLE, Stop, inconclusive,
 };
-use crate::service::strategy::adapter::protocol::Backend;
 
 /// How long an interference gets to take effect, if it does not finish sooner.
 const EFFECT_NS: u64 = 400_000_000;

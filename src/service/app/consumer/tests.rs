@@ -79,6 +79,7 @@ async fn the_invariant_holds_in_seeded_interleavings() {
         amqp: None,
         is_multi_writer: false,
         monitor: Default::default(),
+        instruments: Default::default(),
         is_sqlite: true,
         allow_control: false,
         all_redis: Default::default(),

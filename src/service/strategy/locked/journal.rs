@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,12 +12,17 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::record::{LockStep, Step, now};
-use super::{Held, Lock, seeded_bug};
+use super::seeded_bug::{self, SeededBug};
+use super::{Held, Lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::lock::{LockEvent, LockEventKind};
 
-/// The journal of this process, set at startup if it is enabled.
+/// The journal of every service in this process that has none of its own. [`serve::run`] and
+/// [`Servers::new`] set it from their configuration.
+///
+/// [`serve::run`]: crate::serve::run
+/// [`Servers::new`]: crate::strategy::Servers::new
 pub static JOURNAL: OnceLock<LockJournal> = OnceLock::new();
 
 /// Even with a shorter wait, a lock makes one request, which may take this long.
@@ -39,10 +44,11 @@ const WAIT_MIN: Duration = Duration::from_secs(1);
 /// The name is the activity's id. An owner is granted the lock at most once, and holds it until
 /// `released`, `lost` or its last `valid_until`. Each `acquire` call has a separate owner id,
 /// because it may queue locally and make several requests.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct LockJournal {
-    file: File,
+    file: Arc<File>,
     process_id: String,
+    seeded_bug: Option<SeededBug>,
 }
 
 impl LockJournal {
@@ -50,9 +56,15 @@ impl LockJournal {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::options().create(true).append(true).open(path)?;
         Ok(Self {
-            file,
+            file: Arc::new(file),
             process_id: std::process::id().to_string(),
+            seeded_bug: None,
         })
+    }
+
+    /// Records the tokens that holders use with `seeded_bug`, instead of those that were issued.
+    pub(crate) fn with_bug(self, seeded_bug: Option<SeededBug>) -> Self {
+        Self { seeded_bug, ..self }
     }
 
     /// Appends an event of the lock library.
@@ -66,7 +78,7 @@ impl LockJournal {
                 fencing_token: token,
                 valid_until,
             } => Step::Granted {
-                token: seeded_bug::token(token),
+                token: seeded_bug::token(self.seeded_bug, token),
                 valid_until: ns(valid_until),
             },
             LockEventKind::Renewed { valid_until } => Step::Renewed {
@@ -84,7 +96,7 @@ impl LockJournal {
             serde_json::to_string(&(now(), &self.process_id, serde_json::json!({"lock": lock})));
         let written = line
             .map_err(io::Error::from)
-            .and_then(|line| (&self.file).write_all((line + "\n").as_bytes()));
+            .and_then(|line| (&*self.file).write_all((line + "\n").as_bytes()));
         if let Err(error) = written {
             tracing::error!(%error, "cannot write to the lock journal");
         }
@@ -94,13 +106,16 @@ impl LockJournal {
 /// Wraps a lock, and journals the deadline and the return of each `acquire` if the journal is
 /// enabled.
 #[derive(Debug)]
-pub(crate) struct Journaled<L>(pub L);
+pub(crate) struct Journaled<L> {
+    pub lock: L,
+    pub journal: Option<LockJournal>,
+}
 
 #[async_trait]
 impl<L: Lock> Lock for Journaled<L> {
     async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
-        let Some(journal) = JOURNAL.get() else {
-            return self.0.acquire(activity).await;
+        let Some(journal) = &self.journal else {
+            return self.lock.acquire(activity).await;
         };
         let name = activity.id.to_string();
         let call = Uuid::new_v4().simple().to_string();
@@ -108,7 +123,7 @@ impl<L: Lock> Lock for Journaled<L> {
         let answer_by = now() + wait.as_nanos() as u64;
 
         journal.write(name.clone(), call.clone(), Step::Called { answer_by });
-        let result = self.0.acquire(activity).await;
+        let result = self.lock.acquire(activity).await;
         journal.write(name, call, Step::Returned);
         result
     }

@@ -11,7 +11,10 @@ use crate::domain::order::Change;
 use crate::service::store::Store;
 use crate::service::strategy::{Applied, Strategy};
 
-/// The bug that this process runs with. It is set at startup, and only with `--allow-control`.
+/// The bug of every service in this process that has none of its own. [`serve::run`] sets it from
+/// its configuration.
+///
+/// [`serve::run`]: crate::serve::run
 pub static PLANTED: OnceLock<SeededBug> = OnceLock::new();
 
 /// A seeded bug.
@@ -49,7 +52,7 @@ impl<L: Lock> Strategy for WithBug<L> {
 
         let real = self.lock.acquire(activity).await?;
         let mut lock = ApparentLock {
-            token: token(real.token()),
+            token: token(Some(self.bug), real.token()),
             real: Some(real),
         };
         if self.bug == SeededBug::ReleaseBeforeCommit {
@@ -67,9 +70,9 @@ impl<L: Lock> Strategy for WithBug<L> {
     }
 }
 
-/// Returns the token that this process uses in place of the one that was issued.
-pub(super) fn token(issued: Option<i64>) -> Option<i64> {
-    if PLANTED.get() == Some(&SeededBug::ConstantToken) {
+/// Returns the token that a holder with `bug` uses in place of the one that was issued.
+pub(super) fn token(bug: Option<SeededBug>, issued: Option<i64>) -> Option<i64> {
+    if bug.or(PLANTED.get().copied()) == Some(SeededBug::ConstantToken) {
         Some(1)
     } else {
         issued

@@ -1,7 +1,7 @@
 //! A horizontal bar chart with confidence intervals.
 
 use super::{Canvas, ticks};
-use crate::harness::report::document::{Bar, Status};
+use crate::harness::document::{Bar, Status};
 use crate::harness::run::format_number;
 use crate::harness::text::{Language, Text, text};
 

@@ -1,7 +1,7 @@
 //! A line chart with linear axes from zero and a two-column legend.
 
 use super::{Canvas, ticks};
-use crate::harness::report::document::{LineChart, Series};
+use crate::harness::document::{LineChart, Series};
 use crate::harness::text::Language;
 
 const WIDTH: f64 = 640.0;

@@ -1,4 +1,4 @@
-//! Runs another lock library behind the [`Lock`] trait, for `flashlock verify`.
+//! Runs another lock library behind the [`Lock`] trait of the service.
 //!
 //! An *adapter* is a child process that wraps the library and speaks the protocol of
 //! `docs/verify.md`. Waiting, retries and renewal are left to the library.
@@ -7,7 +7,7 @@ mod client;
 mod group;
 pub(crate) mod protocol;
 
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use tokio::runtime::Handle;
@@ -15,11 +15,11 @@ use uuid::Uuid;
 
 pub(crate) use self::client::{Adapter, AdapterError, Launch, Pending, Problem};
 use self::protocol::{Acquired, Done, HoldState, Operation};
-use super::locked::journal::JOURNAL;
-use super::locked::record::{Step, now};
-use super::locked::{Held, Lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
+use crate::service::strategy::locked::journal::LockJournal;
+use crate::service::strategy::locked::record::{Step, now};
+use crate::service::strategy::locked::{Held, Lock};
 
 /// The file in the service's working directory that says why its adapter failed.
 pub(crate) const FAILURE_FILE: &str = "adapter-failure";
@@ -28,26 +28,32 @@ const UNAVAILABLE: Refusal = Refusal::Unavailable {
     server: "the lock adapter",
 };
 
-static INSTALLED: OnceLock<Adapter> = OnceLock::new();
-
-/// Starts the adapter that `launch` describes in JSON. It replaces the lock of every lock strategy.
-pub(crate) async fn install(
-    launch: &str,
-    allow_control: bool,
-) -> Result<(), Box<dyn std::error::Error>> {
-    if !allow_control {
-        return Err("--lock-adapter needs --allow-control".into());
-    }
-    let adapter = Adapter::start(&serde_json::from_str(launch)?).await;
-    let adapter = adapter.inspect_err(record_failure)?;
-    let adapter = INSTALLED.get_or_init(|| adapter);
-    tokio::spawn(async { record_failure(&adapter.failed().await) });
-    Ok(())
+/// The lock of a service process that runs with `--lock-adapter`.
+#[derive(Debug, Clone)]
+pub(crate) struct AdapterLock {
+    adapter: Arc<Adapter>,
+    journal: Option<LockJournal>,
 }
 
-/// Returns the adapter that was installed at startup, if any.
-pub(super) fn installed() -> Option<&'static Adapter> {
-    INSTALLED.get()
+impl AdapterLock {
+    /// Starts the adapter that `launch` describes in JSON.
+    pub(crate) async fn start(
+        launch: &str,
+        journal: Option<LockJournal>,
+    ) -> Result<Self, Box<dyn std::error::Error>> {
+        let adapter = Adapter::start(&serde_json::from_str(launch)?).await;
+        let adapter = Arc::new(adapter.inspect_err(record_failure)?);
+        let watched = Arc::clone(&adapter);
+        tokio::spawn(async move { record_failure(&watched.failed().await) });
+        Ok(Self { adapter, journal })
+    }
+
+    fn record(&self, activity: Uuid, hold: u64, step: Step) {
+        if let Some(journal) = &self.journal {
+            let owner = format!("{}-{hold}", std::process::id());
+            journal.write(activity.to_string(), owner, step);
+        }
+    }
 }
 
 fn record_failure(failure: &AdapterError) {
@@ -58,7 +64,7 @@ fn record_failure(failure: &AdapterError) {
 
 /// A lock that the adapter holds. Dropping it sends the release without awaiting the reply.
 struct Hold {
-    adapter: &'static Adapter,
+    lock: AdapterLock,
     activity: Uuid,
     id: u64,
     token: Option<i64>,
@@ -66,25 +72,22 @@ struct Hold {
 }
 
 #[async_trait]
-impl Lock for &'static Adapter {
+impl Lock for AdapterLock {
     async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
         let wait_ms = activity.lock.unwrap_or_default().wait_ms.unsigned_abs();
         // Runs in a spawned task so that a grant is released even if the caller is cancelled.
-        let hold = tokio::spawn(Hold::acquire(self, activity.id, wait_ms)).await;
+        let hold = tokio::spawn(Hold::acquire(self.clone(), activity.id, wait_ms)).await;
         Ok(Box::new(hold.unwrap_or(Err(Refusal::Internal))?))
     }
 }
 
 impl Hold {
-    async fn acquire(
-        adapter: &'static Adapter,
-        activity: Uuid,
-        wait_ms: u64,
-    ) -> Result<Self, Refusal> {
+    async fn acquire(lock: AdapterLock, activity: Uuid, wait_ms: u64) -> Result<Self, Refusal> {
+        let adapter = &lock.adapter;
         let name = activity.to_string();
         let pending = adapter.send(Operation::Acquire { name, wait_ms });
         let id = pending.id;
-        journal(activity, id, Step::Asked);
+        lock.record(activity, id, Step::Asked);
 
         let reply = pending.reply::<Acquired>().await.map_err(|error| {
             tracing::warn!(%error, "cannot acquire the lock");
@@ -102,9 +105,9 @@ impl Hold {
         } else {
             now() + adapter.lease.as_nanos() as u64
         };
-        journal(activity, id, Step::Granted { token, valid_until });
+        lock.record(activity, id, Step::Granted { token, valid_until });
         Ok(Self {
-            adapter,
+            lock,
             activity,
             id,
             token,
@@ -114,8 +117,8 @@ impl Hold {
 
     fn send_release(&mut self) -> Pending {
         self.is_released = true;
-        journal(self.activity, self.id, Step::Released);
-        self.adapter.send(Operation::Release { hold: self.id })
+        self.lock.record(self.activity, self.id, Step::Released);
+        self.lock.adapter.send(Operation::Release { hold: self.id })
     }
 }
 
@@ -126,7 +129,7 @@ impl Held for Hold {
     }
 
     fn is_held(&self) -> bool {
-        let pending = self.adapter.send(Operation::IsHeld { hold: self.id });
+        let pending = self.lock.adapter.send(Operation::IsHeld { hold: self.id });
         tokio::task::block_in_place(|| Handle::current().block_on(pending.reply::<HoldState>()))
             .is_ok_and(|state| state.held)
     }
@@ -143,12 +146,5 @@ impl Drop for Hold {
         if !self.is_released {
             self.send_release();
         }
-    }
-}
-
-fn journal(activity: Uuid, hold: u64, step: Step) {
-    if let Some(journal) = JOURNAL.get() {
-        let owner = format!("{}-{hold}", std::process::id());
-        journal.write(activity.to_string(), owner, step);
     }
 }

@@ -17,16 +17,16 @@ use tokio::time::sleep;
 
 pub(crate) use self::catalogue::{Risk, Scenario, scenarios};
 use self::scenario::Observed;
-use super::Setup;
 use crate::domain::activity::Guard;
+use crate::harness::bench::fault::Setup;
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::services::Services;
 use crate::harness::bench::testbed::FaultTestbed;
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node};
+use crate::harness::verify::adapter::protocol::Backend;
+use crate::harness::verify::adapter::{FAILURE_FILE, Launch};
 use crate::service::logging::print_notice;
-use crate::service::strategy::adapter::protocol::Backend;
-use crate::service::strategy::adapter::{FAILURE_FILE, Launch};
 
 /// The lease under faults of servers and clocks. It outlasts them, so expiry cannot be the cause of
 /// their outcome.

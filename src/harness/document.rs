@@ -5,17 +5,17 @@ use crate::harness::run::{Point, Value};
 use crate::harness::text::{Language, Text};
 
 /// The placeholder for a value that was not measured or does not apply.
-pub(super) const MISSING: &str = "–";
-pub(super) const CHARTS_DIRECTORY: &str = "charts";
+pub(crate) const MISSING: &str = "–";
+pub(crate) const CHARTS_DIRECTORY: &str = "charts";
 
-pub(super) struct Document {
+pub(crate) struct Document {
     pub title: Text,
     pub summary: Summary,
     pub chapters: Vec<Chapter>,
 }
 
 /// The first screen of a report, which is all that the terminal shows by default.
-pub(super) struct Summary {
+pub(crate) struct Summary {
     /// The command, the database, the load and the machine.
     pub setup: Text,
     pub headline: Text,
@@ -27,13 +27,13 @@ pub(super) struct Summary {
 }
 
 /// A group of sections with an entry in the navigation.
-pub(super) struct Chapter {
+pub(crate) struct Chapter {
     pub anchor: &'static str,
     pub title: Text,
     pub sections: Vec<Section>,
 }
 
-pub(super) struct Section {
+pub(crate) struct Section {
     pub title: Text,
     /// The paragraph that introduces the chart and the table.
     pub note: Text,
@@ -46,7 +46,7 @@ pub(super) struct Section {
 
 #[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Visibility {
+pub(crate) enum Visibility {
     Open,
     /// HTML shows only the title until the reader expands the section.
     Collapsed,
@@ -56,12 +56,12 @@ pub(super) enum Visibility {
 
 /// A table whose first column holds the row labels.
 #[derive(Default)]
-pub(super) struct Table {
+pub(crate) struct Table {
     pub headings: Vec<Text>,
     pub rows: Vec<Vec<Cell>>,
 }
 
-pub(super) enum Cell {
+pub(crate) enum Cell {
     /// The value was not measured or does not apply.
     Missing,
     Number(Value),
@@ -81,47 +81,47 @@ pub(super) enum Cell {
 
 #[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Status {
+pub(crate) enum Status {
     Good,
     Unknown,
     Bad,
 }
 
-pub(super) struct Chart {
+pub(crate) struct Chart {
     /// The HTML anchor and the stem of the SVG file. It never contains text from a journal.
     pub id: String,
     pub title: Text,
     pub plot: Plot,
 }
 
-pub(super) enum Plot {
+pub(crate) enum Plot {
     Bars(Vec<Bar>),
     Lines(LineChart),
     Timeline(Timeline),
 }
 
-pub(super) struct Bar {
+pub(crate) struct Bar {
     pub label: Text,
     pub value: Value,
     /// `Good` marks the recommendation, and `Bad` a configuration that is ruled out.
     pub status: Option<Status>,
 }
 
-pub(super) struct LineChart {
+pub(crate) struct LineChart {
     pub x_label: Text,
     pub y_label: Text,
     pub series: Vec<Series>,
 }
 
 /// One line of a chart.
-pub(super) struct Series {
+pub(crate) struct Series {
     pub name: Text,
     pub points: Vec<Point>,
 }
 
 impl Document {
     /// Returns the charts that Markdown embeds.
-    pub(super) fn charts(&self) -> impl Iterator<Item = &Chart> {
+    pub(crate) fn charts(&self) -> impl Iterator<Item = &Chart> {
         let sections = self.chapters.iter().flat_map(Chapter::listed_sections);
         self.summary
             .chart
@@ -132,7 +132,7 @@ impl Document {
 
 impl Chapter {
     /// Returns the sections that formats without links show.
-    pub(super) fn listed_sections(&self) -> impl Iterator<Item = &Section> {
+    pub(crate) fn listed_sections(&self) -> impl Iterator<Item = &Section> {
         self.sections
             .iter()
             .filter(|section| section.visibility != Visibility::Linked)
@@ -141,13 +141,13 @@ impl Chapter {
 
 impl Chart {
     /// Returns the path of the chart's file, relative to the run directory.
-    pub(super) fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         format!("{CHARTS_DIRECTORY}/{}.svg", self.id)
     }
 }
 
 impl Status {
-    pub(super) fn symbol(self) -> char {
+    pub(crate) fn symbol(self) -> char {
         match self {
             Self::Good => '✓',
             Self::Unknown => '?',
@@ -157,7 +157,7 @@ impl Status {
 }
 
 impl Section {
-    pub(super) fn new(title: Text, note: Text, table: Table) -> Self {
+    pub(crate) fn new(title: Text, note: Text, table: Table) -> Self {
         Self {
             title,
             note,
@@ -168,12 +168,12 @@ impl Section {
         }
     }
 
-    pub(super) fn collapsed(mut self) -> Self {
+    pub(crate) fn collapsed(mut self) -> Self {
         self.visibility = Visibility::Collapsed;
         self
     }
 
-    pub(super) fn with_chart(mut self, id: impl Into<String>, plot: Plot) -> Self {
+    pub(crate) fn with_chart(mut self, id: impl Into<String>, plot: Plot) -> Self {
         self.chart = Some(Chart {
             id: id.into(),
             title: self.title.clone(),
@@ -187,7 +187,7 @@ impl Table {
     /// Builds a table, omitting the columns in which every cell is missing.
     ///
     /// Each row starts with its label. `headings` names the columns after the label.
-    pub(super) fn new(
+    pub(crate) fn new(
         headings: impl IntoIterator<Item = Text>,
         rows: impl IntoIterator<Item = Vec<Cell>>,
     ) -> Self {
@@ -208,11 +208,11 @@ impl Table {
 }
 
 impl Cell {
-    pub(super) fn text(text: impl Into<Text>) -> Self {
+    pub(crate) fn text(text: impl Into<Text>) -> Self {
         Self::Text(text.into())
     }
 
-    pub(super) fn status(status: Status, text: Text) -> Self {
+    pub(crate) fn status(status: Status, text: Text) -> Self {
         Self::Status {
             status,
             text,
@@ -221,17 +221,17 @@ impl Cell {
     }
 
     /// Builds a cell that shows a value with its confidence interval.
-    pub(super) fn value(value: Option<Value>) -> Self {
+    pub(crate) fn value(value: Option<Value>) -> Self {
         value.map_or(Self::Missing, Self::Number)
     }
 
     /// Builds a cell that shows a number without a confidence interval.
-    pub(super) fn number(number: Option<f64>) -> Self {
+    pub(crate) fn number(number: Option<f64>) -> Self {
         Self::value(number.map(Value::without_interval))
     }
 
     /// Builds a comma-separated list, or a missing cell if there are no items.
-    pub(super) fn list(items: Vec<impl Into<Text>>) -> Self {
+    pub(crate) fn list(items: Vec<impl Into<Text>>) -> Self {
         if items.is_empty() {
             Self::Missing
         } else {
@@ -239,7 +239,7 @@ impl Cell {
         }
     }
 
-    pub(super) fn render(&self, language: Language) -> String {
+    pub(crate) fn render(&self, language: Language) -> String {
         match self {
             Self::Missing => MISSING.to_string(),
             Self::Number(value) => value.to_string(),

@@ -16,7 +16,7 @@ use crate::harness::bench::fault::{
 use crate::harness::bench::testbed::FaultTestbed;
 use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{self, Proxy};
-use crate::service::strategy::adapter::protocol::{Backend, Capabilities};
+use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
 
 /// One fault with one guard.
 #[derive(Debug, Clone, Copy)]

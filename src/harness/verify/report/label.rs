@@ -1,12 +1,12 @@
 //! The wording of checks, findings and timeline events.
 
-use crate::harness::report::document::{Cell, Status};
+use crate::harness::document::{Cell, Status};
 use crate::harness::text::{Text, text};
+use crate::harness::verify::adapter::protocol::Capabilities;
 use crate::harness::verify::record::{
     Action, Check, Defect, Finding, Group, Limit, Position, Process,
 };
 use crate::harness::verify::results::{FaultResult, SaleVerdict};
-use crate::service::strategy::adapter::protocol::Capabilities;
 
 pub(super) fn capabilities(capabilities: Capabilities) -> Text {
     let declared = [

@@ -2,50 +2,28 @@
 
 mod label;
 
-use std::io;
-use std::path::Path;
-
 use strum::IntoEnumIterator;
 
-use super::document::{Cell, Chapter, Document, Plot, Section, Summary, Table, Visibility};
-use super::export::terminal;
-use super::{Presentation, write, write_pages};
 use crate::domain::activity::Guard;
-use crate::harness::bench::fault::library::LONG_LEASE_MS;
+use crate::harness::document::{
+    Cell, Chapter, Document, Plot, Section, Summary, Table, Visibility,
+};
 use crate::harness::run::{Outcome, format_number};
 use crate::harness::text::{Text, by_id, text};
+use crate::harness::verify::faults::LONG_LEASE_MS;
 use crate::harness::verify::record::{CheckResult, Finding, Group, Process, Record};
 use crate::harness::verify::results::{FaultResult, Issuer, SaleVerdict, Verification};
 
 /// The most inconclusive checks that the summary explains.
 const REASONS_MAX: usize = 3;
 
-/// Writes the report files of the run in `dir`, and prints a timeline of each kind of defect and the
-/// summary.
-pub(super) fn present(
-    dir: &Path,
-    results: &Verification,
-    presentation: &Presentation,
-) -> io::Result<Outcome> {
-    let language = presentation.options.lang;
-    let document = document(results);
-    write(dir, "report.json", &serde_json::to_vec_pretty(results)?)?;
-    write_pages(dir, &document, language)?;
-
-    if presentation.verbose {
-        print!("{}", terminal::details(&document, language));
-    } else {
-        for defect in distinct_defects(&results.record) {
-            println!("{}", terminal::section(&check_section(defect), language));
-        }
-    }
-    println!("{}", terminal::summary(&document.summary, language));
-    let path = dir.join("report.html").display().to_string();
-    println!("{}", text!("summary-path", path = path).render(language));
-    Ok(results.outcome)
+/// Returns a timeline of each kind of defect that was found.
+pub(crate) fn defects(results: &Verification) -> Vec<Section> {
+    let defects = distinct_defects(&results.record);
+    defects.into_iter().map(check_section).collect()
 }
 
-fn document(results: &Verification) -> Document {
+pub(crate) fn document(results: &Verification) -> Document {
     let record = &results.record;
     let chapter = |anchor, title, sections| Chapter {
         anchor,
@@ -95,7 +73,7 @@ fn distinct_defects(record: &Record) -> Vec<&CheckResult> {
     defects
 }
 
-pub(super) fn summary(results: &Verification) -> Summary {
+pub(crate) fn summary(results: &Verification) -> Summary {
     let record = &results.record;
     let undecided = record
         .checks

@@ -1,0 +1,59 @@
+//! Everything that the harness can change inside a service process.
+
+use std::sync::Arc;
+
+use super::Strategy;
+use super::locked::journal::{JOURNAL, Journaled, LockJournal};
+use super::locked::seeded_bug::{PLANTED, SeededBug, WithBug};
+use super::locked::{Lock, Locked};
+
+/// The test hooks of one service. The default has none, as in production.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Instruments {
+    /// A bug in the critical section of the lock strategies.
+    pub seeded_bug: Option<SeededBug>,
+    /// Records every lock event.
+    pub journal: Option<LockJournal>,
+    /// Replaces the lock of every lock strategy.
+    pub lock: Option<Arc<dyn Lock>>,
+    /// Replaces the handler of purchases.
+    pub flaw: Option<Flaw>,
+}
+
+/// A flawed way to handle every purchase, whatever the activity's strategy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, strum::Display)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Flaw {
+    /// Redis is the only stock check, with `GET` and then `DECRBY`.
+    CheckThenDecrement,
+    /// Redis is the only stock check, with one Lua script.
+    TrustRedis,
+    /// Every request takes a connection from the common pool to wait for `FOR UPDATE`.
+    UnboundedWaiters,
+    /// Every request makes one version check, and leaves the retry to its client.
+    ClientRetries,
+}
+
+impl Instruments {
+    /// Builds the critical section under `lock`, with the journal and the seeded bug, if any.
+    ///
+    /// A program that embeds the service can still enable both through the released statics.
+    pub(super) fn under_lock(&self, lock: impl Lock + 'static) -> Arc<dyn Strategy> {
+        let journal = self.journal.as_ref().or(JOURNAL.get()).cloned();
+        let lock = Journaled { lock, journal };
+        match self.seeded_bug.or(PLANTED.get().copied()) {
+            Some(bug) => Arc::new(WithBug { lock, bug }),
+            None => Arc::new(Locked(lock)),
+        }
+    }
+
+    /// Sets the released statics, which a program that embeds the service may read.
+    pub(crate) fn publish(&self) {
+        if let Some(journal) = &self.journal {
+            JOURNAL.get_or_init(|| journal.clone());
+        }
+        if let Some(bug) = self.seeded_bug {
+            PLANTED.get_or_init(|| bug);
+        }
+    }
+}
