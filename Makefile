@@ -13,7 +13,7 @@ LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
 .PHONY: servers test-topologies release results results-compare results-faults results-publish
-.PHONY: demo browser test-browser
+.PHONY: mysql demo browser test-browser
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
@@ -36,9 +36,13 @@ help:
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
 	@echo 'make lab       Start servers and print their URLs until Ctrl-C (ARGS="--only redis,postgres")'
 	@echo 'make deps      Install missing servers'
+	@echo 'make mysql     Install MySQL from conda-forge, for --database mysql'
 
 deps:
 	@bash compose/deps.sh
+
+mysql:
+	@bash compose/mysql.sh
 
 # A comparison skips the servers that could not be installed.
 servers:
@@ -127,6 +131,7 @@ test: deps lint-python lint-js lint-adapters
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) browser & browser=$$!; $(MAKE) check && wait $$browser && wait
 	$(CARGO) test --lib --test all --locked $(ARGS)
+	$(CARGO) test --test all --locked -- --ignored every_fault_meets_its_prediction_on_postgres
 	$(CARGO) test --test all --locked -- --ignored an_exhausted_pool_stalls_pages
 	$(BROWSER_TESTS)
 

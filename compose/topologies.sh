@@ -35,14 +35,15 @@ create_tools_directory() {
 }
 
 install_conda_packages() {
-    if [ ! -x "$tools/conda/bin/mysqld" ] || [ ! -x "$tools/conda/bin/docker-compose" ]; then
+    TOPOLOGY_TOOLS=$tools bash compose/mysql.sh
+    if [ ! -x "$tools/conda/bin/docker-compose" ]; then
         local conda
         conda=$(command -v micromamba || command -v mamba || command -v conda) ||
-            fail "installing MySQL needs micromamba, mamba or conda"
+            fail "installing Compose needs micromamba, mamba or conda"
         "$conda" create --yes --quiet --prefix "$tools/conda" --override-channels -c conda-forge \
-            mysql-server=8.4 docker-compose
+            docker-compose
     fi
-    ln -sf "$tools"/conda/bin/{mysqld,docker-compose} "$tools/bin"
+    ln -sf "$tools/conda/bin/docker-compose" "$tools/bin"
 }
 
 # With this directory first in PATH, the lab starts MySQL wherever a test asks for MariaDB.
@@ -69,7 +70,7 @@ build_released() {
     echo "Building release $released in $source" >&2
     mkdir -p "$source"
     git archive "$1" | tar -x -C "$source"
-    (cd "$source" && CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target)
+    (cd "$source" && RUSTC_WORKSPACE_WRAPPER= CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target)
     mv "$source/target/debug/flashlock" "$2"
     rm -rf "$source"
 }
@@ -111,6 +112,9 @@ case $* in
 esac
 
 PATH=$tools/bin:$PATH run_tests --include-ignored service::topology::
+
+echo "Running the fault scenarios. They have deadlines, so the tests run one at a time."
+RUST_TEST_THREADS=1 run_tests --ignored --skip _on_postgres compare::run::faults::
 
 echo "Running the service and lock tests with MySQL in place of MariaDB."
 # These are the modules that use MariaDB, except those that need its own dumps or SQL modes

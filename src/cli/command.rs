@@ -59,7 +59,7 @@ enum Command {
     /// Compare the strategies' correctness, throughput and latency under the same load
     Compare {
         #[command(flatten)]
-        plan: bench::plan::Plan,
+        options: bench::plan::CompareOptions,
         /// A new directory for the journals and the report
         #[arg(long, default_value_os_t = report::new_folder("compare"))]
         out: PathBuf,
@@ -69,7 +69,7 @@ enum Command {
     /// Inject faults during a purchase and check for overselling
     Faults {
         #[command(flatten)]
-        plan: bench::fault::FaultPlan,
+        options: bench::fault::FaultOptions,
         /// A new directory for the journals and the report
         #[arg(long, default_value_os_t = report::new_folder("faults"))]
         out: PathBuf,
@@ -190,19 +190,19 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         Command::Worker(options) => run_service(*options, Role::Worker).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Compare {
-            plan,
+            options,
             out,
             presentation,
         } => {
-            bench::compare::compare(&plan, &out).await?;
+            bench::compare::compare_on(&options.plan, options.product, &out).await?;
             report::present(&out, &presentation)?.exit();
         }
         Command::Faults {
-            plan,
+            options,
             out,
             presentation,
         } => {
-            bench::fault::run(&plan, &out).await?;
+            bench::fault::run_on(&options.plan, options.database, &out).await?;
             report::present(&out, &presentation)?.exit();
         }
         Command::Incident { plan, out, options } => {

@@ -5,7 +5,8 @@
 //!
 //! | Step | Modules |
 //! |---|---|
-//! | Choose and run the trials | [`plan`], [`compare`], [`fault`], [`testbed`] |
+//! | Choose and run the trials | [`plan`], [`compare`], [`fault`] |
+//! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
 //! | Generate load | [`buyers`], [`services`] |
 //! | Record the history and the final state | [`journal`], [`final_state`] |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
@@ -25,15 +26,18 @@ pub mod metrics;
 pub mod plan;
 pub mod services;
 pub mod stats;
-pub mod testbed;
 
 pub(crate) mod installed;
+pub(crate) mod lifecycle;
 mod metric;
 pub(crate) mod progress;
+pub(crate) mod record;
 mod released;
 mod run_directory;
+pub(crate) mod testbed;
+pub(crate) mod topology;
 
 pub use self::released::{figure, rest, seen, shop, stage};
 pub(crate) use self::run_directory::{
-    DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION,
+    DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, STAND_IN_FIELD,
 };

@@ -14,18 +14,17 @@ use std::io;
 use std::path::Path;
 
 use clap::ValueEnum;
-use futures::future::try_join;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 pub(crate) use self::catalogue::{Incident, IncidentPlan, Version};
 pub(crate) use self::result::{Conclusion, IncidentResult, Measurement, Results};
-use self::sale::Testbed;
+use self::sale::IncidentSale;
 use crate::harness::bench::compare::{begin, describe};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::progress::Progress;
+use crate::harness::bench::testbed::Servers;
+use crate::harness::bench::topology::{Server, Topology};
 use crate::harness::lab::{Lab, LabError};
-use crate::harness::server::postgres::POSTGRES;
-use crate::harness::server::redis::REDIS;
 
 /// Runs the plan in a new lab and writes its journals to `out`, which must be empty or absent.
 pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError> {
@@ -41,21 +40,14 @@ pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError>
     begin(out, &plan)?;
 
     let lab = Lab::new()?;
-    let redis = async {
-        if plan.incidents.iter().any(|incident| incident.needs_redis()) {
-            lab.start(&REDIS, &[]).await.map(Some)
-        } else {
-            Ok(None)
-        }
+    let kinds = plan.incidents.iter().map(|incident| incident.servers());
+    let kinds = kinds.max_by_key(|kinds| kinds.len()).unwrap_or_default();
+    let topology = Topology {
+        servers: kinds.iter().map(|kind| Server::new(kind)).collect(),
+        ..Topology::default()
     };
-    let (database, redis) = try_join(lab.start(&POSTGRES, &[]), redis).await?;
-    let servers: Vec<_> = [database].into_iter().chain(redis).collect();
-    describe(out, &servers).await?;
-    let testbed = Testbed {
-        lab: &lab,
-        database: &servers[0][0],
-        redis: servers.get(1).map(|nodes| &nodes[0]),
-    };
+    let servers = Servers::start(&lab, &topology).await?;
+    describe(out, &servers.nodes).await?;
 
     for &incident in &plan.incidents {
         let mut spec = incident.spec();
@@ -63,10 +55,10 @@ pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError>
         let progress = Progress::start(incident.into(), Version::BOTH.len());
         for version in Version::BOTH {
             let trial = spec.trial(incident, version);
-            let journal = testbed
-                .sell(&spec.load, spec.setup(version), &trial)
+            let file = incident.journal(version, out);
+            IncidentSale::new(&lab, &servers, &spec, version)
+                .sell(trial, file)
                 .await?;
-            journal.write(&incident.journal(version, out), &trial)?;
             progress.advance();
         }
         progress.finish();

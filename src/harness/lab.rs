@@ -6,6 +6,7 @@
 
 pub mod distance;
 mod node;
+pub(crate) mod partition;
 mod platform;
 pub mod process;
 pub mod proxy;
@@ -91,6 +92,13 @@ pub enum LabError {
     /// An HTTP request to the service under test failed.
     #[error("request to the service failed: {0}")]
     Http(#[from] reqwest::Error),
+}
+
+impl LabError {
+    /// Wraps a message, or an error of a server's client.
+    pub(crate) fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        io::Error::other(error).into()
+    }
 }
 
 impl Lab {
@@ -203,16 +211,25 @@ impl Lab {
         kind: &'static ServerKind,
         env: &[Variable],
     ) -> Result<Vec<Node>, LabError> {
-        let ips = (0..kind.nodes).map(|_| self.address());
-        let ips: Vec<Ipv4Addr> = ips.collect::<io::Result<_>>()?;
-        let all: Vec<String> = ips.iter().map(Ipv4Addr::to_string).collect();
+        self.start_at(kind, &self.addresses(kind.nodes)?, env).await
+    }
 
+    fn addresses(&self, count: u8) -> io::Result<Vec<Ipv4Addr>> {
+        (0..count).map(|_| self.address()).collect()
+    }
+
+    async fn start_at(
+        &self,
+        kind: &'static ServerKind,
+        ips: &[Ipv4Addr],
+        env: &[Variable],
+    ) -> Result<Vec<Node>, LabError> {
         let mut nodes = Vec::new();
-        for (ip, n) in ips.into_iter().zip(1..) {
+        for (&ip, n) in ips.iter().zip(1..) {
             let node_env = [
                 ("IP", ip.to_string()),
                 ("N", n.to_string()),
-                ("ALL", all.join(" ")),
+                ("ALL", address_list(ips)),
             ];
             let env: Vec<_> = env.iter().cloned().chain(node_env).collect();
             let dir = self.dir.join(format!("{}-{ip}", kind.name));
@@ -232,6 +249,12 @@ impl Lab {
         }
         Ok(nodes)
     }
+}
+
+/// Joins addresses with spaces, for the scripts of a [`ServerKind`].
+fn address_list(ips: &[Ipv4Addr]) -> String {
+    let ips: Vec<String> = ips.iter().map(Ipv4Addr::to_string).collect();
+    ips.join(" ")
 }
 
 /// Returns the environment variable that points the service at `nodes`, which must not be empty.

@@ -37,8 +37,9 @@ pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
 use crate::domain::activity::{Booking, Guard};
 pub(crate) use crate::harness::bench::DURABILITY_FIELD;
+use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
-use crate::harness::bench::plan::Database;
+use crate::harness::bench::plan::{Database, Product};
 use crate::harness::server::{Durability, Facts};
 
 /// The checked and aggregated results of one `compare` or `faults` command.
@@ -87,7 +88,12 @@ fn assemble(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
         faults: Vec::new(),
     };
 
-    for row in rows {
+    let version = run.database_fact("version");
+    let in_mysql_family = version.map(Product::of_mysql_family);
+    for mut row in rows {
+        if row.trial.database == Database::Mariadb {
+            row.product = in_mysql_family.unwrap_or(row.product);
+        }
         if row.trial.fault.is_some() {
             run.faults.push(row);
         } else if row.trial.varied.is_some() {
@@ -214,6 +220,25 @@ impl Run {
             "fsync" => Some(Durability::Fsync),
             _ => None,
         }
+    }
+
+    /// Returns the database that the run used, unless it has no journals.
+    pub(crate) fn product(&self) -> Option<Product> {
+        let mut rows = self.rows_without_faults().chain(&self.faults);
+        rows.next().map(|row| row.product)
+    }
+
+    /// Returns whether MariaDB ran because MySQL was requested and not installed.
+    pub(crate) fn has_stand_in(&self) -> bool {
+        self.database_fact(STAND_IN_FIELD).is_some()
+    }
+
+    /// Returns a field of the database's section in `environment.json`.
+    pub(crate) fn database_fact(&self, name: &str) -> Option<&str> {
+        let families = [Database::Postgres, Database::Mariadb];
+        let mut sections = families.iter();
+        let facts = sections.find_map(|family| self.environment.get(&family.to_string()))?;
+        facts.get(name).map(String::as_str)
     }
 
     /// Returns whether slices measured the throughput.

@@ -1,4 +1,4 @@
-//! Purchase handlers with well-known design flaws, which `flashlock incident` runs.
+//! Purchase handlers with well-known design flaws, which incidents and seeded bugs run.
 //!
 //! Each handles one request on its own, as a first version of a shop would: without the pre-check,
 //! limits, batching or a per-activity share of the connection pool.
@@ -9,12 +9,18 @@ mod version_retry;
 use std::slice::from_ref;
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 pub(crate) use self::redis_counter::stock_key;
 use self::redis_counter::{Counter, Decrement};
 use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder};
+use crate::service::gate::{Admission, Admit, Gate};
 use crate::service::store::Store;
+use crate::service::strategy::db_conditional_update::ConditionalUpdate;
 use crate::service::strategy::db_for_update::ForUpdate;
+use crate::service::strategy::redis_lua::Lua;
 use crate::service::strategy::{Applied, Flaw, Servers, Strategy};
 
 impl Flaw {
@@ -30,6 +36,10 @@ impl Flaw {
         let decrement = match self {
             Self::UnboundedWaiters => return ForUpdate.apply(store, activity, &change).await,
             Self::ClientRetries => return version_retry::book(store, activity, &change).await,
+            Self::LeakReservation => {
+                reserve_under_new_id(servers, activity, order).await?;
+                return ConditionalUpdate.apply(store, activity, &change).await;
+            }
             Self::CheckThenDecrement => Decrement::TwoCommands,
             Self::TrustRedis => Decrement::Script,
         };
@@ -38,5 +48,19 @@ impl Flaw {
             decrement,
         };
         counter.book(store, activity, order).await
+    }
+}
+
+async fn reserve_under_new_id(
+    servers: &Servers,
+    activity: &Activity,
+    order: &NewOrder,
+) -> Result<(), Refusal> {
+    let mut reservation = order.clone();
+    reservation.id.purchase = Uuid::new_v4();
+    let gate = Gate::new(activity.id, servers.redis(activity.strategy)?);
+    match Lua.admit(&gate, &[Arc::new(reservation)]).await?.as_deref() {
+        Some([Admission::Admitted]) => Ok(()),
+        _ => Err(Refusal::Busy),
     }
 }

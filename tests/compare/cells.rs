@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use flashlock::bench::journal::{Answer, Call, Cell, Journal, Phase, What};
-use flashlock::bench::plan::Trial;
+use flashlock::bench::plan::{Database, Trial};
 use flashlock::report::{Options, Outcome, report};
 use serde_json::Value;
 
@@ -169,6 +169,73 @@ fn a_scenario_passes_only_with_the_predicted_outcome() {
         Outcome::Violated,
         "an order is lost as well"
     );
+}
+
+fn unconfirmed(mut events: Vec<What>) -> Vec<What> {
+    events.retain(|what| !matches!(what, What::Landed { .. }));
+    events
+}
+
+/// Returns a confirmed scenario that is predicted to oversell nothing, and does not.
+fn safe_cell() -> Vec<What> {
+    let mut events = cell(0, true);
+    events.retain(|what| match what {
+        What::Call(Call { user, .. }) | What::Order { user, .. } => user != "u3",
+        _ => true,
+    });
+    events
+}
+
+#[test]
+fn a_violation_counts_even_if_its_fault_was_not_confirmed() {
+    let attempts = |first: &dyn Fn() -> Vec<What>, last: &dyn Fn() -> Vec<What>| {
+        let Reported {
+            outcome, faults, ..
+        } = report_on(|dir| {
+            write(dir, "cell.attempt-1.jsonl", Some("pause"), first());
+            write(dir, "cell.jsonl", Some("pause"), last());
+        });
+        assert_eq!(faults[0]["retries"], 1);
+        (outcome, faults[0]["verdict"].as_str().unwrap().to_string())
+    };
+    let missed = || unconfirmed(safe_cell());
+    let surprise = || unconfirmed(cell(0, true));
+    let predicted = || unconfirmed(cell(1, true));
+    let oversold = |outcome| (outcome, "violated(1)".to_string());
+
+    assert_eq!(attempts(&missed, &safe_cell), (Outcome::Held, "ok".into()));
+    assert_eq!(attempts(&missed, &missed).0, Outcome::Unknown);
+    assert_eq!(attempts(&surprise, &safe_cell), oversold(Outcome::Violated));
+    assert_eq!(attempts(&surprise, &missed), oversold(Outcome::Violated));
+    assert_eq!(attempts(&missed, &surprise), oversold(Outcome::Violated));
+    assert_eq!(attempts(&predicted, &predicted), oversold(Outcome::Unknown));
+    assert_eq!(
+        attempts(&predicted, &|| cell(1, true)),
+        oversold(Outcome::Held)
+    );
+}
+
+#[test]
+fn only_mariadb_bounds_the_stall_of_an_open_transaction() {
+    let worst_stall = |version: &str| {
+        let Reported { report, .. } = report_on(|dir| {
+            let environment = serde_json::json!({"mariadb": {"version": version}});
+            std::fs::write(dir.join("environment.json"), environment.to_string()).unwrap();
+            let trial = Trial {
+                strategy: "db-for-update".to_string(),
+                database: Database::Mariadb,
+                ..Trial::default()
+            };
+            let journal = Journal::default();
+            for what in sale(&["u1", "u2"]) {
+                journal.add("buyer", what);
+            }
+            journal.write(&dir.join("sale.jsonl"), &trial).unwrap();
+        });
+        report["results"][0]["stall"]["worst"].clone()
+    };
+    assert_eq!(worst_stall("10.11.14-MariaDB")["seconds"], 12.0);
+    assert_eq!(worst_stall("8.4.2")["kind"], "unbounded");
 }
 
 #[test]

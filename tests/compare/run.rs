@@ -1,5 +1,6 @@
 //! End-to-end tests of the harness commands on real servers: their output and exit codes.
 
+mod faults;
 mod incident;
 mod recorded;
 mod stages;
@@ -11,6 +12,9 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::service::api::check_schema;
+
+/// `make test` keeps temporary files in memory, where a database is reported as not durable.
+const ON_DISK: &str = "/var/tmp";
 
 /// A finished command.
 struct Finished {
@@ -55,7 +59,8 @@ fn only_the_control_and_unguarded_locks_oversell() {
         "--out",
         out_path,
     ];
-    let Finished { code, output } = flashlock(&run);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_flashlock"));
+    let Finished { code, output } = finish(command.args(run).env("TMPDIR", ON_DISK));
     assert_eq!(
         code,
         Some(0),
@@ -185,118 +190,4 @@ fn unknown_names_and_missing_servers_are_usage_errors() {
         code == Some(2) && output.contains("needs FLASHLOCK_DATABASE_URL"),
         "{output}"
     );
-}
-
-/// `--spare` runs the scenarios without injecting their faults.
-#[test]
-fn a_fault_that_is_not_injected_is_never_confirmed() {
-    let out = tempfile::tempdir().unwrap();
-    let out_path = out.path().to_str().unwrap();
-    let run = ["faults", "--spare", "--out", out_path];
-    // A server whose data is on tmpfs must be reported as not durable.
-    let process = Command::new(env!("CARGO_BIN_EXE_flashlock"))
-        .args(run)
-        .env("TMPDIR", "/dev/shm")
-        .output()
-        .unwrap();
-    let output = String::from_utf8_lossy(&process.stdout);
-    assert_eq!(process.status.code(), Some(3), "{output}");
-    let report = report_json(out.path());
-    assert!(
-        report["faults"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .all(|row| row["landed"].is_null()),
-        "{output}"
-    );
-    assert_eq!(
-        report["environment"]["postgres"]["an answer survives"],
-        "memory"
-    );
-}
-
-/// A misused or expired lock oversells exactly the units that other clients bought meanwhile.
-/// Fencing prevents this unless the stock was read before the lock was acquired.
-#[test]
-fn seeded_bugs_oversell_as_predicted() {
-    let out = tempfile::tempdir().unwrap();
-    let faults = [
-        "release_before_commit",
-        "read_before_lock",
-        "constant_token",
-        "long_work_unrenewed",
-        "holder_pause",
-    ];
-    let cells = faults.map(|fault| format!("{fault}.db-unique-insert"));
-    let cells: Vec<&str> = cells.iter().map(String::as_str).collect();
-    let out_path = out.path().to_str().unwrap();
-    let Finished { code, output } =
-        flashlock(&[&["faults", "--out", out_path], &cells[..]].concat());
-    assert_eq!(code, Some(0), "{output}");
-    let rows: Value =
-        serde_json::from_slice(&std::fs::read(out.path().join("faults.json")).unwrap()).unwrap();
-    let mut verdicts: Vec<_> = rows
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|row| {
-            let text = |name: &str| row[name].as_str().unwrap();
-            let refused = format!("{} refused", row["refused_by_fence"]);
-            [
-                text("fault"),
-                text("guard"),
-                text("point"),
-                text("verdict"),
-                &refused,
-            ]
-            .join(" ")
-        })
-        .collect();
-    verdicts.sort();
-    let expected = [
-        "constant_token fence write violated 1.0 refused",
-        "holder_pause fence write ok 1.0 refused",
-        "holder_pause none close violated(3) 0.0 refused",
-        "holder_pause none write violated(3) 0.0 refused",
-        "long_work_unrenewed none write violated(3) 0.0 refused",
-        "read_before_lock fence read violated(3) 0.0 refused",
-        "read_before_lock none read violated(3) 0.0 refused",
-        "release_before_commit fence write ok 1.0 refused",
-        "release_before_commit none write violated(3) 0.0 refused",
-    ];
-    assert_eq!(verdicts, expected, "{output}");
-    assert!(output.contains("Seeded bugs detected"), "{output}");
-    // `check` shows the writes that caused a violation.
-    let Finished { output, .. } = flashlock(&["check", out_path]);
-    assert!(
-        output.contains("FAULT INJECTED")
-            && output.contains("overwriting the purchases of rival0, rival1, rival2"),
-        "{output}"
-    );
-}
-
-#[test]
-fn each_design_meets_its_prediction_under_a_fault() {
-    let out = tempfile::tempdir().unwrap();
-    let scenarios = [
-        "long_work.redis-set-nx+sku-locks",
-        "redis_empty.db-version+gate",
-        "holder_pause.db-buckets",
-        "holder_pause.db-conditional-update+deduct-on-payment",
-        "node_hang.db-conditional-update+shared-limits",
-    ];
-    let command = ["faults", "--out", out.path().to_str().unwrap()];
-    let Finished { code, output } = flashlock(&[&command[..], &scenarios].concat());
-    assert_eq!(code, Some(0), "{output}");
-
-    let report = report_json(out.path());
-    let rows = report["faults"].as_array().unwrap();
-    assert_eq!(rows.len(), scenarios.len());
-    let metric = |variant: &str, name: &str| {
-        let row = rows.iter().find(|row| row["trial"]["variant"] == variant)?;
-        row["figures"][name]["value"].as_f64()
-    };
-    assert_eq!(metric("deduct-on-payment", "refunded_buyers"), Some(1.0));
-    assert!(metric("sku-locks", "selling_rate_during") > Some(0.0));
 }

@@ -343,35 +343,3 @@ async fn nobody_bypasses_a_redis_that_lacks_its_counts_or_has_missed_a_cancellat
         assert_eq!(fixture.click(activity, "late").await, "409 sold-out");
     }
 }
-
-#[test]
-fn queue_faults_lose_only_the_orders_that_redis_lost() {
-    let out = tempfile::tempdir().unwrap();
-    let losses = [
-        ("queue_consumer_kill", 0),
-        ("queue_ack_lost", 0),
-        ("queue_duplicate", 0),
-        ("queue_aof_tail", 5),
-        ("queue_failover", 5),
-        ("queue_failover_wait", 0),
-    ];
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_flashlock"))
-        .arg("faults")
-        .args(losses.map(|(fault, _)| fault))
-        .arg("--out")
-        .arg(out.path())
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
-
-    let report = std::fs::read_to_string(out.path().join("report.md")).unwrap();
-    for (fault, lost) in losses {
-        let name = format!("{fault}.redis-lua");
-        let row = report
-            .lines()
-            .find(|line| line.starts_with('|') && line.replace('\\', "").contains(&name))
-            .unwrap();
-        assert_eq!(row.contains("orders lost"), lost > 0, "{row}");
-        assert!(lost == 0 || row.contains(&format!("lost: {lost}")), "{row}");
-    }
-}

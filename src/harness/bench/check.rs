@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::harness::bench::history::History;
-use crate::harness::bench::journal::FIRST_EVENT_LINE;
+use crate::harness::bench::journal::{Evidence, FIRST_EVENT_LINE};
 use crate::harness::text::{Text, text};
 
 /// An invariant and the function that checks it.
@@ -19,6 +19,8 @@ pub struct Check {
     pub id: &'static str,
     /// The name of the invariant, as shown in the report.
     pub promise: &'static str,
+    /// What the check reads besides the responses, the stock and the orders.
+    evidence: Option<Evidence>,
     evaluate: fn(&History) -> Result<Violations, Verdict>,
 }
 
@@ -28,7 +30,8 @@ pub struct Check {
 pub enum Verdict {
     /// The invariant held.
     Ok,
-    /// The history contains nothing that could have violated the invariant.
+    /// The history contains nothing that could have violated the invariant, or the release that
+    /// wrote it did not record what the check needs.
     NotTried,
     /// The history lacks the data that the check needs.
     Unknown,
@@ -69,56 +72,67 @@ pub const CHECKS: &[Check] = &[
     Check {
         id: "S1",
         promise: "No overselling",
+        evidence: None,
         evaluate: stock::oversold,
     },
     Check {
         id: "S2",
         promise: "Stock matches orders",
+        evidence: Some(Evidence::Gate),
         evaluate: stock::stock_mismatch,
     },
     Check {
         id: "S3",
         promise: "One live order per user",
+        evidence: None,
         evaluate: orders::duplicate_orders,
     },
     Check {
         id: "S4",
         promise: "No lost orders",
+        evidence: None,
         evaluate: orders::lost_orders,
     },
     Check {
         id: "S5",
         promise: "No phantom orders",
+        evidence: None,
         evaluate: orders::phantoms,
     },
     Check {
         id: "S6",
         promise: "One event per order transition",
+        evidence: None,
         evaluate: orders::event_mismatch,
     },
     Check {
         id: "S7",
         promise: "No false sold-out responses",
+        evidence: None,
         evaluate: stock::false_sold_out,
     },
     Check {
         id: "L3",
         promise: "Fencing tokens increase",
+        evidence: Some(Evidence::LockEvents),
         evaluate: lock::non_monotonic_tokens,
     },
     Check {
         id: "L4",
         promise: "No writes with stale tokens",
+        evidence: Some(Evidence::StockWrites),
         evaluate: lock::stale_writes,
     },
     Check {
         id: "L7",
         promise: "Lock requests meet their deadline",
+        evidence: Some(Evidence::LockEvents),
         evaluate: lock::missed_deadlines,
     },
     Check {
         id: API_CONTRACT,
         promise: "Responses follow the API contract",
+        evidence: None,
         evaluate: orders::unexpected_responses,
     },
 ];
@@ -148,9 +162,14 @@ impl Check {
             };
         }
 
+        // A violation stands even if other evidence is missing.
+        let without_violation = |verdict| {
+            self.missing_evidence(history)
+                .unwrap_or_else(|| Evaluation::new(verdict, Text::EMPTY))
+        };
         match (self.evaluate)(history) {
-            Err(verdict) => Evaluation::new(verdict, Text::EMPTY),
-            Ok(Violations { count: ..=0, .. }) => Evaluation::new(Verdict::Ok, Text::EMPTY),
+            Err(verdict) => without_violation(verdict),
+            Ok(Violations { count: ..=0, .. }) => without_violation(Verdict::Ok),
             Ok(violations) => {
                 let events = violations.events.iter().take(SHOWN_MAX);
                 let mut evaluation = Evaluation::new(Verdict::Violated, violations.summary);
@@ -159,6 +178,31 @@ impl Check {
                 evaluation
             }
         }
+    }
+
+    /// Returns the verdict for a history that lacks the evidence of this check, if it does.
+    fn missing_evidence(&self, history: &History) -> Option<Evaluation> {
+        let evidence = self.evidence.filter(|it| !history.contains(*it))?;
+        if history.requires(evidence) {
+            let description = match evidence {
+                Evidence::Gate => text!("finding-missing-gate"),
+                Evidence::StockWrites => text!("finding-missing-writes"),
+                Evidence::LockEvents => text!("finding-missing-lock-events"),
+            };
+            return Some(Evaluation::new(Verdict::Unknown, description));
+        }
+
+        // Earlier releases did not read the gate in most fault scenarios. Their runs keep their
+        // outcome, but do not claim that the invariant held.
+        let is_gate = evidence == Evidence::Gate && history.trial.has_gate();
+        is_gate.then(|| Evaluation::new(Verdict::NotTried, text!("finding-gate-not-recorded")))
+    }
+}
+
+impl Finding {
+    /// Returns whether the check did not apply because an earlier release did not record the gate.
+    pub(crate) fn lacks_gate(&self) -> bool {
+        self.verdict == Verdict::NotTried && !self.says.is_empty()
     }
 }
 
@@ -176,7 +220,7 @@ impl Evaluation {
         }
     }
 
-    fn is_worse_than(&self, other: &Self) -> bool {
+    pub(crate) fn is_worse_than(&self, other: &Self) -> bool {
         (self.finding.verdict, self.finding.count) > (other.finding.verdict, other.finding.count)
     }
 }

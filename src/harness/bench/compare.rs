@@ -10,7 +10,6 @@ mod expiry;
 mod external;
 mod flow;
 mod pause;
-mod record;
 mod slice;
 mod tables;
 
@@ -21,13 +20,14 @@ use std::time::Duration;
 use futures::future::{try_join, try_join_all};
 use tokio::time::Instant;
 
-use self::deployment::Deployment;
-use self::record::Record;
+use self::deployment::{Deployment, journal_file, write_block};
 use crate::domain::strategy::Family;
 use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::{Database, Plan, Servers};
+use crate::harness::bench::plan::{Database, Plan, Product, Servers};
 use crate::harness::bench::progress::Progress;
+use crate::harness::bench::record::Record;
+use crate::harness::bench::run_directory::planned_scenarios;
 use crate::harness::bench::{metrics, stats};
 use crate::harness::lab::{Lab, LabError};
 
@@ -47,13 +47,35 @@ const BLOCKS_PER_RESET: u16 = 25;
 ///
 /// A plan that names no strategies skips the servers that are not installed.
 pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
+    compare_on(plan, plan.database.into(), out).await
+}
+
+/// Like [`compare`], on a particular product of the plan's database family.
+pub(crate) async fn compare_on(plan: &Plan, product: Product, out: &Path) -> Result<(), LabError> {
     let mut selection = Selection::new()?;
+    let product = match plan.servers {
+        Servers::Lab => selection.database(product),
+        Servers::Config => product,
+    };
     let plan = &selection.plan(plan);
+    // Without PostgreSQL, the default plan has fallen back to another family.
+    let product = if product.family() == plan.database {
+        product
+    } else {
+        plan.database.into()
+    };
     begin(out, plan)?;
     let lab = Lab::new()?;
 
+    // Load alone never pauses a lock holder, so it cannot show whether a lock is safe.
+    let can_hold_requests =
+        plan.database != Database::Sqlite && plan.vary.is_none() && plan.servers == Servers::Lab;
+    let faults = can_hold_requests.then(|| FaultPlan::holder_pause(plan.subjects()));
+    let mut environment = selection.environment();
+    environment.extend(faults.iter().map(|it| planned_scenarios(it.cells().len())));
+
     let progress = Progress::start("Starting servers", 1);
-    let deployment = Deployment::start(&lab, plan, out, selection.skipped).await?;
+    let deployment = Deployment::start(&lab, plan, product, out, environment).await?;
     progress.advance();
     progress.finish();
 
@@ -84,13 +106,11 @@ pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
         comparison.run_capacity_trials().await?;
     }
 
-    if plan.database == Database::Postgres && plan.vary.is_none() && plan.servers == Servers::Lab {
-        // Load alone never pauses a lock holder, so it cannot show whether a lock is safe.
-        let faults = FaultPlan::holder_pause(plan.subjects());
+    if let Some(faults) = faults {
         // Expiry trials and faults mostly wait, so they can run concurrently.
         try_join(
             comparison.run_expiry_trials(),
-            fault::play(&lab, &faults, out),
+            fault::play_on(&lab, &faults, product, out),
         )
         .await?;
         Ok(())
@@ -119,7 +139,7 @@ impl Comparison<'_> {
         for block in blocks {
             let started = Instant::now();
             let trials = self.plan.trials(block);
-            self.deployment.shop.revive().await?;
+            self.deployment.testbed.services.revive().await?;
             let _warm_up = self.deployment.sell(trials[0].clone()).await?;
 
             let mut records = Vec::new();
@@ -152,14 +172,15 @@ impl Comparison<'_> {
             for (index, trial) in self.plan.slices(block).into_iter().enumerate() {
                 let record = slice::run(&self.deployment, trial).await?;
                 self.note_rate(&record);
-                record.write(self.out, &format!("slice-{block:03}"), index)?;
+                let name = format!("slice-{block:03}");
+                record.write(&journal_file(self.out, &name, index))?;
             }
             progress.advance_within(self.time_left(share));
             if started.elapsed() > self.time_left(share) {
                 break;
             }
         }
-        self.deployment.stop(&self.deployment.shop, &[]).await;
+        self.deployment.testbed.finish(&[]).await?;
         progress.finish();
         Ok(())
     }
@@ -204,29 +225,27 @@ impl Comparison<'_> {
         let progress = Progress::start("Process pauses", trials.len());
         self.deployment.reset().await?;
 
-        let mut records = Vec::new();
-        for trial in trials {
-            records.push(pause::run(&self.deployment, trial).await?);
+        for (index, trial) in trials.into_iter().enumerate() {
+            let file = journal_file(self.out, "pause", index);
+            pause::run(&self.deployment.testbed, trial, file).await?;
             progress.advance();
         }
         progress.finish();
-        self.end_block(&records, "pause").await
+        Ok(())
     }
 
     /// Runs one expiry trial per strategy, all concurrently.
     async fn run_expiry_trials(&self) -> Result<(), LabError> {
         self.deployment.reset().await?;
-        let shop = &self.deployment.shop;
+        let testbed = &self.deployment.testbed;
         let trials = self.plan.defaults(0).into_iter();
-        let records = try_join_all(trials.map(|trial| expiry::run(shop, trial))).await?;
+        let records = try_join_all(trials.map(|trial| expiry::run(testbed, trial))).await?;
         self.end_block(&records, "unpaid").await
     }
 
     async fn end_block(&self, records: &[Record], name: &str) -> Result<(), LabError> {
-        self.deployment.stop(&self.deployment.shop, records).await;
-        self.deployment
-            .write_journals(records, self.out, name)
-            .await
+        self.deployment.testbed.finish(records).await?;
+        Ok(write_block(records, self.out, name)?)
     }
 
     fn note_rate(&mut self, record: &Record) {

@@ -5,104 +5,38 @@
 //! injects the fault, lets other clients (the *rivals*) buy through a second process, and then lets
 //! the victim continue.
 
+pub(crate) mod catalogue;
+mod place;
 mod plan;
 mod runner;
 pub(super) mod scenario;
-mod standalone;
 mod strategies;
-
-// Each of these modules defines faults that are listed in `ALL`.
-pub(crate) mod clock_step;
-mod db_failover;
-pub(crate) mod db_restart;
-mod db_slow;
-pub(crate) mod evict;
-pub(crate) mod holder_kill;
-pub(crate) mod holder_pause;
-pub(crate) mod lock_blackhole;
-pub(crate) mod long_work;
-pub(crate) mod node_hang;
-mod planted;
-mod queue;
-mod redis_down;
-pub(crate) mod redis_empty;
-pub(crate) mod redis_failover;
-pub(crate) mod redis_kill_aof_tail;
-pub(crate) mod redlock_amnesia;
-pub(crate) mod redlock_minority;
-pub(crate) mod renewal_fail_once;
-pub(crate) mod reply_drop;
-pub(crate) mod script_flush;
-pub(crate) mod zk_leader_kill;
-pub(crate) mod zk_node_deleted;
+mod testbed;
+mod workload;
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use self::Expect::{Holds, KeepsOut, Oversells, Survives};
-use self::Profile::{Full, Quick};
-use self::queue::QueueFault;
+use self::catalogue::Definition;
 use self::strategies::Strategies::{self, Except, Matching, Only, With};
-use self::strategies::{ALL_GATES, ALL_LOCKS, IN_DATABASE, RENEWED_LOCKS};
-use crate::domain::activity::Guard::{self, Fence, Lease, None as Unguarded};
-use crate::domain::strategy::StrategyKind::{
-    self, DbAdvisory, DbBuckets, DbConditionalUpdate, DbForUpdate, DbUniqueInsert, DbVersion,
-    RedisLua, RedisSetNx, RedisWatch, Redlock, Zookeeper,
-};
-use crate::domain::strategy::{Family, Renewal, Spec};
-use crate::harness::bench::plan::Variant::{self, DeductOnPayment, Gate, SharedLimits, SkuLocks};
-use crate::harness::bench::plan::guard_name;
+use self::workload::Workload;
+use crate::domain::activity::Guard::{self, Fence, None as Unguarded};
+use crate::domain::strategy::{Spec, StrategyKind};
+use crate::harness::bench::plan::{Database, Variant, guard_name};
 use crate::harness::lab::LabError;
-use crate::harness::lab::proxy::{NOTHING, Point};
-use crate::service::store::tag;
+use crate::harness::lab::proxy::{ABORTED, Point};
 
+pub use self::place::CLOSE;
+pub(crate) use self::place::WRITE;
+pub(crate) use self::plan::FaultOptions;
 pub use self::plan::FaultPlan;
 pub use self::runner::{play, run};
+pub(crate) use self::runner::{play_on, run_on};
 pub use self::strategies::{GATES, LOCKS};
-pub use crate::harness::bench::testbed::{FaultTestbed, Setup, Way};
-
-/// All faults, in the order in which they run.
-const ALL: &[&Fault] = &[
-    &holder_pause::HOLDER_PAUSE,
-    &holder_pause::LONG_PAUSE,
-    &long_work::LONG_WORK,
-    &long_work::LONG_WORK_UNRENEWED,
-    &holder_kill::HOLDER_KILL,
-    &reply_drop::REPLY_DROP,
-    &renewal_fail_once::RENEWAL_FAIL_ONCE,
-    &lock_blackhole::LOCK_BLACKHOLE,
-    &redis_empty::REDIS_EMPTY,
-    &redis_kill_aof_tail::REDIS_KILL_AOF_TAIL,
-    &redis_failover::REDIS_FAILOVER,
-    &redis_failover::REDIS_FAILOVER_STALE,
-    &evict::EVICTION,
-    &script_flush::SCRIPT_FLUSH,
-    &redlock_amnesia::REDLOCK_AMNESIA,
-    &redlock_minority::REDLOCK_MINORITY,
-    &redlock_minority::REDLOCK_MAJORITY,
-    &node_hang::NODE_HANG,
-    &redis_down::REDIS_DOWN,
-    &zk_node_deleted::ZK_NODE_DELETED,
-    &zk_leader_kill::ZK_LEADER_KILL,
-    &clock_step::CLOCK_STEP,
-    &clock_step::CLOCK_STEP_MINORITY,
-    &clock_step::CLOCK_STEP_SERVICE,
-    &db_restart::DB_RESTART,
-    &db_slow::DB_SLOW,
-    &db_failover::DB_FAILOVER,
-    &db_failover::DB_FAILOVER_SYNC,
-    QueueFault::ConsumerKill.definition(),
-    QueueFault::AckLost.definition(),
-    QueueFault::Duplicate.definition(),
-    QueueFault::AofTail.definition(),
-    QueueFault::Failover.definition(),
-    QueueFault::FailoverWithWait.definition(),
-    &planted::RELEASE_BEFORE_COMMIT,
-    &planted::READ_BEFORE_LOCK,
-    &planted::CONSTANT_TOKEN,
-];
+pub use self::testbed::{FaultTestbed, Setup, Way};
+pub(crate) use self::testbed::{Injection, topology};
 
 /// A fault, with the hooks that inject it and the outcomes that are expected.
 #[derive(Debug)]
@@ -141,30 +75,6 @@ pub struct Fault {
 
 type HookFuture<'a, T> = BoxFuture<'a, Result<T, LabError>>;
 
-/// The settings that most faults share.
-const DEFAULTS: Fault = Fault {
-    name: "",
-    cells: &[],
-    setup: Setup::Plain,
-    lease_ms: 1000,
-    breaks: &[],
-    is_renewed: true,
-    leases: 0,
-    recovery: Duration::from_secs(4),
-    keeps_units: Duration::ZERO,
-    prepare: |_| Box::pin(async { Ok(()) }),
-    witness: |testbed| Box::pin(testbed.holder()),
-    strike: |_| Box::pin(async { Ok(()) }),
-    heal: |_| Box::pin(async { Ok(()) }),
-};
-
-/// The defaults for faults in which a lock server loses state. The long lease lets the scenario
-/// finish before the first renewal, which would detect the loss.
-const STATE_LOSS: Fault = Fault {
-    lease_ms: 10_000,
-    ..DEFAULTS
-};
-
 /// The expected outcome of a fault for every combination of some strategies and guards.
 #[derive(Debug)]
 pub struct Cells {
@@ -178,8 +88,29 @@ pub struct Cells {
     /// The expected response to the held request, as a PostgreSQL command tag, or several joined by
     /// ` or `. If empty, any response is accepted.
     pub answer: &'static str,
+    /// The response on MariaDB and MySQL, if [`Self::answer_on`] cannot derive it.
+    mysql_answer: Option<&'static str>,
     /// The reason for the outcome, as shown in the report.
     pub why: &'static str,
+}
+
+impl Cells {
+    /// Sets the response on MariaDB and MySQL, where a booking takes several statements.
+    const fn on_mysql(mut self, answer: &'static str) -> Self {
+        self.mysql_answer = Some(answer);
+        self
+    }
+
+    /// Returns the expected response to the held request on `database`.
+    fn answer_on(&self, database: Database) -> &'static str {
+        match (database, self.mysql_answer) {
+            (Database::Postgres | Database::Sqlite, _) => self.answer,
+            (Database::Mariadb, Some(answer)) => answer,
+            // Only PostgreSQL's one-statement booking reports a failed condition as an error.
+            (Database::Mariadb, None) if self.answer == ABORTED => "UPDATE 0",
+            (Database::Mariadb, None) => self.answer,
+        }
+    }
 }
 
 /// The part of the matrix to run.
@@ -217,57 +148,6 @@ pub struct Place {
     pub point: Point,
 }
 
-const fn cells(
-    profile: Profile,
-    strategies: Strategies,
-    guards: &'static [Guard],
-    at: Place,
-    expect: Expect,
-    answer: &'static str,
-    why: &'static str,
-) -> Cells {
-    Cells {
-        profile,
-        strategies,
-        guards,
-        at,
-        expect,
-        answer,
-        why,
-    }
-}
-
-const fn in_database(name: &'static str, point: Point) -> Place {
-    Place {
-        name,
-        on: Way::Database,
-        point,
-    }
-}
-
-/// The value of [`Cells::answer`] that accepts every response.
-const ANY_RESPONSE: &str = "";
-
-/// The pre-check, during which the victim holds nothing that could block others.
-const PRE_CHECK: Place = in_database("look", Point::Request(&[tag::FIND_ORDERS]));
-/// The stock write of a purchase.
-pub(crate) const WRITE: Place = in_database("write", Point::Request(&[tag::WRITE_STOCK]));
-/// The stock write of a cancellation. At this point the victim cancels an order instead of buying.
-pub const CLOSE: Place = in_database("close", WRITE.point);
-/// The victim has sent COMMIT, but the database has not received it.
-const COMMIT: Place = in_database("commit", Point::Request(&[tag::WRITE_STOCK, tag::COMMIT]));
-/// The database has committed, but the victim has not received the response.
-const COMMITTED: Place = in_database("committed", Point::Answer(&[tag::WRITE_STOCK, tag::COMMIT]));
-
-/// The stock write of a purchase, while the rivals buy another SKU.
-const OTHER_SKU: Place = in_database("other_sku", WRITE.point);
-
-/// The stock write of a payment, while the rivals pay for the last units.
-const PAY: Place = in_database("pay", WRITE.point);
-
-/// The database has committed a payment, but the victim has not received the response.
-const PAID: Place = in_database("paid", COMMITTED.point);
-
 /// One scenario of the fault matrix.
 #[derive(Debug, Clone, Copy)]
 pub struct Cell {
@@ -302,7 +182,7 @@ impl Cell {
 
 fn all() -> impl Iterator<Item = Cell> {
     let mut cells = Vec::new();
-    for &fault in ALL {
+    for Definition { fault, .. } in catalogue::all() {
         for of in fault.cells {
             for strategy in of.strategies.resolve() {
                 cells.extend(of.guards.iter().map(|&guard| Cell {
@@ -319,11 +199,13 @@ fn all() -> impl Iterator<Item = Cell> {
 
 /// Returns whether the named cell disturbs a whole topology, instead of holding one request.
 pub(crate) fn is_standalone(name: &str) -> bool {
-    all().any(|cell| standalone::includes(&cell) && cell.name() == name)
+    let fault = name.split('.').next();
+    catalogue::all()
+        .any(|known| Some(known.fault.name) == fault && known.workload != Workload::HeldRequest)
 }
 
 /// Returns the names of the quick cells in which `strategy`, with its default guard, must not
-/// oversell.
+/// oversell or lose track of its stock.
 pub fn cells_that_hold(strategy: StrategyKind) -> Vec<String> {
     let guard = guard_name(if strategy.has_lock() {
         Fence
@@ -332,7 +214,10 @@ pub fn cells_that_hold(strategy: StrategyKind) -> Vec<String> {
     });
     let is_evidence = |cell: &Cell| {
         let is_default = cell.strategy == <&str>::from(strategy) && cell.guard == guard;
-        is_default && cell.of.profile == Profile::Quick && cell.of.expect != Expect::Oversells
+        is_default
+            && cell.of.profile == Profile::Quick
+            && cell.of.expect != Expect::Oversells
+            && !cell.fault.breaks.contains(&"S2")
     };
     all().filter(is_evidence).map(|cell| cell.name()).collect()
 }

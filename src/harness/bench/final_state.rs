@@ -5,12 +5,14 @@ use std::collections::HashMap;
 use std::io;
 use std::time::Duration;
 
+use redis::AsyncCommands;
 use sqlx::any::AnyRow;
 use sqlx::{AnyConnection, AnyPool, AssertSqlSafe, Row, ValueRef};
 
 use crate::harness::bench::journal::{Change, Event, EventKind, Journal, then};
 use crate::harness::bench::services::Sale;
 use crate::harness::lab::LabError;
+use crate::service::control::stock_key;
 use crate::service::gate::{Gate, Redis, Server};
 use crate::service::store::text;
 use crate::service::tls;
@@ -35,31 +37,18 @@ pub async fn read(url: &str, sales: &[Sale<'_>]) -> Result<(), LabError> {
 /// Reads the state of a sale's gate from the Redis at `url`. Call [`read`] first, because this
 /// needs the orders.
 ///
-/// Several comma-separated URLs denote a Redis Cluster.
+/// Several comma-separated URLs denote a Redis Cluster. If Redis has no count for the sale, nothing
+/// is recorded, because an absent gate must not pass for one that has sold out.
 pub async fn read_gate(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
-    let urls: Vec<String> = url.split(',').map(String::from).collect();
-    let server = match tls::redis_servers(&urls)
-        .map_err(io::Error::other)?
-        .as_slice()
-    {
-        [one] => Server::One(Box::new(one.clone())),
-        _ => Server::Cluster(Box::new(
-            tls::redis_cluster(&urls).map_err(io::Error::other)?,
-        )),
+    let gate = Gate::new(sale.activity, connect(url)?);
+    let snapshot = gate.picture().await.map_err(io::Error::other)?;
+    let Some(left) = snapshot
+        .counts()
+        .into_values()
+        .reduce(|sum, units| sum + units)
+    else {
+        return Ok(());
     };
-    let redis = Redis::new(server, REDIS_TIMEOUT);
-    let snapshot = Gate::new(sale.activity, redis)
-        .picture()
-        .await
-        .map_err(io::Error::other)?;
-
-    // Fields that end in `#` count the updates of a SKU and are not stock.
-    let left = snapshot
-        .left
-        .iter()
-        .filter(|(sku, _)| !sku.ends_with('#'))
-        .map(|(_, units)| units)
-        .sum();
 
     // The service responds before it updates the gate, so a booked order may still have a
     // reservation. Those are not counted.
@@ -76,6 +65,31 @@ pub async fn read_gate(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
         .count() as i64;
     sale.journal.add("redis", EventKind::Gate { left, holds });
     Ok(())
+}
+
+/// Like [`read_gate`], for the counter that a flawed handler uses in place of the gate.
+pub(super) async fn read_counter(url: &str, sale: &Sale<'_>) -> Result<(), LabError> {
+    let count: Option<i64> = connect(url)?
+        .get(stock_key(sale.activity))
+        .await
+        .map_err(io::Error::other)?;
+    if let Some(left) = count {
+        let gate = EventKind::Gate { left, holds: 0 };
+        sale.journal.add("redis", gate);
+    }
+    Ok(())
+}
+
+fn connect(url: &str) -> io::Result<Redis> {
+    let urls: Vec<String> = url.split(',').map(String::from).collect();
+    let nodes = tls::redis_servers(&urls).map_err(io::Error::other)?;
+    let server = match nodes.as_slice() {
+        [one] => Server::One(Box::new(one.clone())),
+        _ => Server::Cluster(Box::new(
+            tls::redis_cluster(&urls).map_err(io::Error::other)?,
+        )),
+    };
+    Ok(Redis::new(server, REDIS_TIMEOUT))
 }
 
 /// Translates the options that only the service understands.

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use crate::harness::bench::journal::Answer::{Booked, Replayed, SoldOut};
 use crate::harness::bench::journal::{
-    Answer, Call, Cell, Change, Event, EventKind, Phase, StockWrite,
+    Answer, Call, Cell, Change, Event, EventKind, Evidence, Phase, REQUIRED, StockWrite,
 };
 use crate::harness::bench::plan::Trial;
 
@@ -71,6 +71,20 @@ impl<'a> History<'a> {
     /// Returns whether the journal is complete and includes the final stock.
     pub fn is_whole(&self) -> bool {
         matches!(self.events.last(), Some(Event(_, _, EventKind::End))) && self.stock().is_some()
+    }
+
+    /// Returns whether the journal declares that it must contain `evidence`.
+    pub(crate) fn requires(&self, evidence: Evidence) -> bool {
+        !counter_samples(self.events, &[REQUIRED], evidence.into()).is_empty()
+    }
+
+    /// Returns whether the journal contains any event of this kind of evidence.
+    pub(crate) fn contains(&self, evidence: Evidence) -> bool {
+        self.events.iter().any(|Event(_, _, kind)| match evidence {
+            Evidence::Gate => matches!(kind, EventKind::Gate { .. }),
+            Evidence::StockWrites => matches!(kind, EventKind::Write(_)),
+            Evidence::LockEvents => matches!(kind, EventKind::Lock(_)),
+        })
     }
 
     /// Returns whether a process exited unexpectedly, which invalidates the measurements.

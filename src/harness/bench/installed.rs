@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use strum::IntoEnumIterator;
 
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::plan::{Database, Plan, Servers, servers_of};
+use crate::harness::bench::plan::{Database, Plan, Product, Servers, servers_of};
+use crate::harness::bench::run_directory::{Environment, SKIPPED_SECTION, STAND_IN_FIELD};
 use crate::harness::lab::LabError;
 use crate::harness::server::etcd::ETCD;
 use crate::harness::server::mariadb::MARIADB;
+use crate::harness::server::mysql;
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
@@ -31,6 +33,8 @@ pub(crate) struct Selection {
     missing: Vec<&'static str>,
     /// The packages that would install each skipped server, by the server's name.
     pub(crate) skipped: Facts,
+    /// Whether MariaDB runs although MySQL was requested.
+    has_stand_in: bool,
 }
 
 impl Selection {
@@ -46,6 +50,7 @@ impl Selection {
         Ok(Self {
             missing: missing.collect(),
             skipped: Facts::new(),
+            has_stand_in: false,
         })
     }
 
@@ -55,6 +60,29 @@ impl Selection {
             Some(kind) => Err(LabError::NotInstalled(kind)),
             None => Ok(()),
         }
+    }
+
+    /// Returns the product that the lab runs for `requested`. MariaDB stands in for MySQL.
+    pub(crate) fn database(&mut self, requested: Product) -> Product {
+        if requested != Product::Mysql || mysql::program().is_some() {
+            return requested;
+        }
+        print_notice(format_args!(
+            "MariaDB stands in for MySQL, which is not installed. To install it, run `make mysql`, \
+             or put MySQL's mysqld in PATH."
+        ));
+        self.has_stand_in = true;
+        Product::Mariadb
+    }
+
+    /// Returns the sections of `environment.json` that record what was skipped or replaced.
+    pub(crate) fn environment(&self) -> Environment {
+        let mut environment = Environment::from([(SKIPPED_SECTION, self.skipped.clone())]);
+        if self.has_stand_in {
+            let stand_in = (STAND_IN_FIELD.to_string(), Product::Mysql.to_string());
+            environment.insert(MARIADB.name, [stand_in].into());
+        }
+        environment
     }
 
     /// Returns the part of `plan` that can run. A plan that names its strategies is not changed, so
@@ -122,6 +150,7 @@ mod tests {
         Selection {
             missing: REQUIREMENTS.iter().map(|(kind, _)| kind.name).collect(),
             skipped: Facts::new(),
+            has_stand_in: false,
         }
     }
 

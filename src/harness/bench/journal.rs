@@ -90,6 +90,18 @@ pub enum EventKind {
     End,
 }
 
+/// Events that only some trials record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum Evidence {
+    Gate,
+    StockWrites,
+    LockEvents,
+}
+
+/// The observer of the entries that [`Journal::require`] adds.
+pub(super) const REQUIRED: &str = "required";
+
 /// A phase of the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -169,6 +181,12 @@ pub struct Cell {
     pub why: Text,
 }
 
+impl Cell {
+    pub(crate) fn predicts_violation(&self, invariant: &str) -> bool {
+        self.breaks.iter().any(|id| id == invariant)
+    }
+}
+
 /// A committed update of the available stock.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct StockWrite {
@@ -236,6 +254,15 @@ impl Journal {
             .lock()
             .expect("the mutex is not poisoned")
             .push(event);
+    }
+
+    /// Declares that the journal must contain `evidence`. Otherwise, a check could not tell missing
+    /// events from events that the trial, or an earlier release, does not record.
+    ///
+    /// The entry is a counter, because [`EventKind`] is released and cannot gain a variant.
+    pub(crate) fn require(&self, evidence: Evidence) {
+        let name = <&str>::from(evidence).into();
+        self.add(REQUIRED, EventKind::Work([(name, 1)].into()));
     }
 
     /// Returns a copy of the events in insertion order.

@@ -1,5 +1,6 @@
 //! The options of a comparison, and the trials that they expand to.
 
+mod product;
 mod stages;
 mod trial;
 mod variant;
@@ -18,6 +19,7 @@ use crate::harness::server::etcd::ETCD;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
+pub(crate) use self::product::{CompareOptions, Product};
 pub(crate) use self::stages::UNLIMITED_STOCK;
 pub use self::trial::Trial;
 pub use self::variant::Variant;
@@ -36,7 +38,7 @@ pub fn servers_of(strategy: StrategyKind) -> &'static [&'static ServerKind] {
 }
 
 /// Returns the lab's definition of `server`, if there is a server.
-pub(super) fn kinds_of(server: Option<Server>) -> &'static [&'static ServerKind] {
+pub(crate) fn kinds_of(server: Option<Server>) -> &'static [&'static ServerKind] {
     match server {
         Some(Server::Redis) => &[&REDIS],
         Some(Server::Redlock) => &[&REDLOCK],
@@ -80,7 +82,7 @@ pub enum Servers {
     Config,
 }
 
-/// The database that stores the orders.
+/// The family of the database that stores the orders.
 #[derive(
     Debug,
     Clone,
@@ -98,6 +100,7 @@ pub enum Servers {
 pub enum Database {
     #[default]
     Postgres,
+    /// MariaDB or MySQL. A run's `environment.json` names the product.
     Mariadb,
     Sqlite,
 }

@@ -6,8 +6,11 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use crate::harness::bench::plan::Product;
 use crate::harness::lab::{LabError, Node};
-use crate::harness::server::{self, Facts};
+use crate::harness::server::mariadb::MARIADB;
+use crate::harness::server::mysql::MYSQL;
+use crate::harness::server::{self, Facts, ServerKind};
 
 /// The field of `environment.json` that holds a server's durability class.
 pub(crate) const DURABILITY_FIELD: &str = "an answer survives";
@@ -17,9 +20,13 @@ pub(crate) const SKIPPED_SECTION: &str = "skipped";
 pub(crate) const MATRIX_SECTION: &str = "matrix";
 /// The field of [`MATRIX_SECTION`] that holds the number of scenarios which the plan selected.
 pub(crate) const SCENARIOS_FIELD: &str = "scenarios";
+/// The field of the section `mariadb` that tells MariaDB from MySQL, which share that section.
+const PRODUCT_FIELD: &str = "product";
+/// The field of the section `mariadb` that names the product which was requested instead.
+pub(crate) const STAND_IN_FIELD: &str = "stands_in_for";
 
 /// The sections of `environment.json`, by name.
-pub(super) type Environment = BTreeMap<&'static str, Facts>;
+pub(crate) type Environment = BTreeMap<&'static str, Facts>;
 
 /// Creates the run directory `out` and writes `plan.json` to it.
 ///
@@ -57,8 +64,32 @@ pub(super) async fn describe_with(
     let machine = server::facts(&String::from_utf8_lossy(&machine.stdout));
     environment.insert("machine", machine);
     for nodes in servers {
-        environment.insert(nodes[0].kind.name, nodes[0].shown().await);
+        let facts = nodes[0].shown().await;
+        let section = environment.entry(section_of(nodes[0].kind));
+        section.or_default().extend(facts);
+    }
+    if let Some(facts) = environment.get_mut(MARIADB.name)
+        && let Some(version) = facts.get("version")
+    {
+        let product = Product::of_mysql_family(version);
+        facts.insert(PRODUCT_FIELD.to_string(), product.to_string());
     }
     let environment = serde_json::to_vec_pretty(&environment).map_err(io::Error::other)?;
     Ok(std::fs::write(out.join("environment.json"), environment)?)
+}
+
+/// Returns the section of `environment.json` that describes a server. That of a database is named
+/// after its family, as the database is in journals and reports.
+pub(super) fn section_of(kind: &ServerKind) -> &'static str {
+    if kind.name == MYSQL.name {
+        MARIADB.name
+    } else {
+        kind.name
+    }
+}
+
+/// Returns the section that records how many fault scenarios a run has planned.
+pub(super) fn planned_scenarios(count: usize) -> (&'static str, Facts) {
+    let field = (SCENARIOS_FIELD.to_string(), count.to_string());
+    (MATRIX_SECTION, [field].into())
 }

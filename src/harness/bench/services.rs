@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 pub(super) const ID_MARKER: u32 = 0xf1a5_410c;
 
 /// A group of service processes and a client for them.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Services {
     /// The processes that receive requests.
     pub services: Vec<Arc<Node>>,
@@ -59,14 +59,16 @@ impl Services {
 
     /// Creates a client for running services. Retries rotate through them in this order.
     pub fn of(services: Vec<Arc<Node>>) -> Result<Self, LabError> {
-        let http = crate::service::tls::http_client()
-            .timeout(REQUEST_TIMEOUT)
-            .build()?;
         Ok(Self {
             services,
-            http,
+            http: http_client(REQUEST_TIMEOUT)?,
             limits: Limits::Off,
         })
+    }
+
+    /// Returns the processes that receive requests.
+    pub(crate) fn processes(&self) -> &[Arc<Node>] {
+        &self.services
     }
 
     /// Sets the rate limits of the activities that this client creates.
@@ -78,9 +80,7 @@ impl Services {
     pub(crate) fn with_timeout(&self, timeout: Duration) -> reqwest::Result<Self> {
         Ok(Self {
             services: self.services.clone(),
-            http: crate::service::tls::http_client()
-                .timeout(timeout)
-                .build()?,
+            http: http_client(timeout)?,
             limits: self.limits,
         })
     }
@@ -88,8 +88,13 @@ impl Services {
     /// Returns a client for the processes that `trial` uses. It shares this client's connections.
     pub(super) fn for_trial(&self, trial: &Trial) -> Self {
         let count = trial.processes.map_or(self.services.len(), usize::from);
+        self.through(&self.services[..count])
+    }
+
+    /// Returns a client for other processes. It shares this client's connections.
+    pub(crate) fn through(&self, processes: &[Arc<Node>]) -> Self {
         Self {
-            services: self.services[..count].to_vec(),
+            services: processes.to_vec(),
             http: self.http.clone(),
             limits: self.limits,
         }
@@ -99,21 +104,23 @@ impl Services {
     ///
     /// If the strategy has a gate, waits until it is loaded, as it would be for a scheduled sale.
     pub async fn open(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
-        let id = self.create(trial).await?;
+        let id = marked_id();
+        self.create(id, trial).await?;
         if trial.has_gate() {
             self.settle(id, usize::MAX).await;
         }
         Ok(id)
     }
 
-    /// Like [`Self::open`], but loads the gate instead of waiting for the job that does so.
-    pub(crate) async fn open_now(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
-        let id = self.create(trial).await?;
+    /// Like [`Self::open`], but with a given id, and it loads the gate instead of waiting for the
+    /// job that does so.
+    pub(crate) async fn open_as(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
+        self.create(id, trial).await?;
         if trial.has_gate() {
             let _left_to_the_job = self.operate(id, "reconciliation").await;
             self.settle(id, usize::MAX).await;
         }
-        Ok(id)
+        Ok(())
     }
 
     /// Ends an activity, so that background jobs stop maintaining it.
@@ -129,9 +136,8 @@ impl Services {
         send(self.http.post(url).json(&json!({}))).await
     }
 
-    async fn create(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
-        // A client-chosen id makes it safe to retry after a lost response.
-        let id = marked_id();
+    /// The client chooses the id, which makes it safe to retry after a lost response.
+    async fn create(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
         let terms = activity_terms(id, trial, self.limits);
         let url = format!("{}/v1/activities", self.services[0].url());
 
@@ -144,7 +150,7 @@ impl Services {
                 Failure::Transient => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
-        Ok(id)
+        Ok(())
     }
 
     /// Waits until the activity's gate agrees with its stock and no SKU has more than
@@ -387,8 +393,18 @@ pub(crate) struct Purchase<'a> {
     pub sku: usize,
 }
 
+/// The services use plain HTTP on loopback, so the client needs neither a proxy nor the system's
+/// certificates, which are slow to load.
+fn http_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
+    crate::service::tls::http_client()
+        .no_proxy()
+        .tls_certs_only([])
+        .timeout(timeout)
+        .build()
+}
+
 /// Returns a random activity id that contains [`ID_MARKER`].
-fn marked_id() -> Uuid {
+pub(super) fn marked_id() -> Uuid {
     let mut bytes = Uuid::new_v4().into_bytes();
     bytes[10..14].copy_from_slice(&ID_MARKER.to_be_bytes());
     Uuid::from_bytes(bytes)

@@ -2,28 +2,26 @@
 
 use std::path::PathBuf;
 
-use futures::future::try_join_all;
 use strum::IntoEnumIterator;
 
 use crate::domain::strategy::{Feature, StrategyKind};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::plan::{Database, servers_of};
-use crate::harness::bench::services::Services;
-use crate::harness::lab::{self, Lab, LabError, Node};
+use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
+use crate::harness::bench::topology::{Server, Service, Topology};
+use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::{mariadb::MARIADB, postgres::POSTGRES};
 use crate::service::logging::print_notice;
 
 const SERVICES: usize = 2;
 
 pub(super) struct Deployment {
-    pub shop: Services,
+    pub testbed: Testbed,
     pub database: Database,
-    pub database_url: String,
     /// The strategies that the servers support.
     pub strategies: Vec<StrategyKind>,
     /// A directory that is deleted with the lab.
     pub scratch: PathBuf,
-    _servers: Vec<Vec<Node>>,
 }
 
 impl Deployment {
@@ -54,22 +52,22 @@ impl Deployment {
         print_notice(format_args!(
             "Starting the servers and {SERVICES} service processes on {database}."
         ));
-        let servers = try_join_all(kinds.into_iter().map(|kind| lab.start(kind, &[]))).await?;
-        let mut env: Vec<_> = servers.iter().map(|nodes| lab::option(nodes)).collect();
-        let database_url = if database == Database::Sqlite {
-            format!("sqlite:{}", lab.dir.join("sale.db").display())
-        } else {
-            servers[0][0].url()
+        let mut topology = Topology {
+            servers: kinds.into_iter().map(Server::new).collect(),
+            services: vec![Service::default(); SERVICES],
+            keeps_running: true,
+            ..Topology::default()
         };
-        env.push(("FLASHLOCK_DATABASE_URL", database_url.clone()));
+        if database == Database::Sqlite {
+            let url = format!("sqlite:{}", lab.dir.join("sale.db").display());
+            topology.external.push((DATABASE_URL, url));
+        }
 
         Ok(Self {
-            shop: Services::start(lab, SERVICES, &env).await?,
+            testbed: Testbed::start(lab, topology).await?,
             database,
-            database_url,
             strategies,
             scratch: lab.dir.clone(),
-            _servers: servers,
         })
     }
 }

@@ -16,11 +16,11 @@ use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, StrategyKind};
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::check::{self, Verdict};
-use crate::harness::bench::final_state;
 use crate::harness::bench::history::History;
-use crate::harness::bench::journal::{EventKind, Journal};
+use crate::harness::bench::journal::EventKind;
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::services::{Sale, Services};
+use crate::harness::bench::record::Record;
+use crate::harness::bench::services::Services;
 use crate::harness::lab::LabError;
 use crate::harness::report::excerpt::{Localized, sales_chart};
 use crate::harness::run::{NO_OVERSELLING, Point};
@@ -63,8 +63,7 @@ struct Reconciliation {
 }
 
 struct Lane {
-    trial: Trial,
-    activity: Uuid,
+    record: Record,
     standing: RefCell<Standing>,
 }
 
@@ -75,7 +74,7 @@ pub(super) async fn run(
     stock: u32,
     publish: impl Fn(Standings),
 ) -> Result<(), LabError> {
-    deployment.shop.revive().await?;
+    deployment.testbed.services.revive().await?;
     let strategies = strategies.iter().chain([&StrategyKind::NoLock]);
     let lanes = strategies.map(|&strategy| Lane::open(deployment, strategy, stock));
     let lanes = try_join_all(lanes).await?;
@@ -137,10 +136,11 @@ impl Lane {
             batch_max: 1,
             ..Trial::default()
         };
-        let activity = deployment.shop.open(&trial).await?;
+        let record = Record::new(trial);
+        deployment.testbed.open(&record).await?;
         let standing = Standing {
-            name: trial.way(),
-            activity,
+            name: record.trial.way(),
+            activity: record.activity,
             stock,
             balance: Balance {
                 available: stock,
@@ -150,53 +150,54 @@ impl Lane {
             ..Standing::default()
         };
         Ok(Self {
-            trial,
-            activity,
+            record,
             standing: RefCell::new(standing),
         })
     }
 
     async fn sell(&self, deployment: &Deployment) -> Result<(), LabError> {
-        let shop = &deployment.shop;
-        let journal = Journal::default();
-        let sale = Sale {
-            activity: self.activity,
-            journal: &journal,
-        };
+        let services = &deployment.testbed.services;
+        let sale = self.record.sale();
         // The usual time limits assume that a trial has the machine to itself.
         let load = Trial {
             lasts_ms: Some(DURATION_MAX_MS),
-            ..self.trial.clone()
+            ..self.record.trial.clone()
         };
-        let buyers = Buyers::new(shop, &sale, &load);
+        let buyers = Buyers::new(services, &sale, &load);
 
         let started = Instant::now();
         tokio::select! {
             () = sell_stock(&buyers) => {}
-            () = self.keep_sampling(shop, started) => {}
+            () = self.keep_sampling(services, started) => {}
         }
-        self.sample(shop, started).await?;
-        shop.close(self.activity).await;
+        self.sample(services, started).await?;
 
-        final_state::read(&deployment.database_url, std::slice::from_ref(&sale)).await?;
-        journal.add("journal", EventKind::End);
-        let events = journal.events();
-        let findings = check::worst(std::iter::once(&History::new(&self.trial, &events)));
+        // Closing the activity comes last, because it removes the gate.
+        let records = std::slice::from_ref(&self.record);
+        deployment.testbed.finish(records).await?;
+        services.close(sale.activity).await;
+
+        sale.journal.add("journal", EventKind::End);
+        let events = sale.journal.events();
+        let findings = check::worst(std::iter::once(&History::new(&self.record.trial, &events)));
         self.standing.borrow_mut().verdict = Some(findings[NO_OVERSELLING].verdict);
         Ok(())
     }
 
-    async fn keep_sampling(&self, shop: &Services, started: Instant) {
+    async fn keep_sampling(&self, services: &Services, started: Instant) {
         loop {
             sleep(SAMPLE_INTERVAL).await;
-            let _repeated_soon = self.sample(shop, started).await;
+            let _repeated_soon = self.sample(services, started).await;
         }
     }
 
-    async fn sample(&self, shop: &Services, started: Instant) -> reqwest::Result<()> {
-        let service = shop.services[0].url();
-        let url = format!("{service}/v1/activities/{}/reconciliation", self.activity);
-        let Reconciliation { stock: [balance] } = shop.get(&url).await?;
+    async fn sample(&self, services: &Services, started: Instant) -> reqwest::Result<()> {
+        let service = services.processes()[0].url();
+        let url = format!(
+            "{service}/v1/activities/{}/reconciliation",
+            self.record.activity
+        );
+        let Reconciliation { stock: [balance] } = services.get(&url).await?;
         let point = Point {
             x: started.elapsed().as_secs_f64(),
             y: balance.live_orders.into(),

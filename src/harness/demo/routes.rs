@@ -62,8 +62,8 @@ pub(super) fn router(
             .timeout(PROXY_TIMEOUT)
             .build()?,
         service_urls: deployment
-            .shop
-            .services
+            .testbed
+            .processes
             .iter()
             .map(|node| node.url())
             .collect(),

@@ -100,7 +100,7 @@ pub(super) enum SideEffect {
 
 /// The configuration of the service and the activity.
 pub(super) struct Setup {
-    strategy: StrategyKind,
+    pub strategy: StrategyKind,
     guard: Guard,
     renewal: Renewal,
     pub flaw: Option<Flaw>,
@@ -262,7 +262,7 @@ impl Incident {
         }
     }
 
-    pub(super) fn needs_redis(self) -> bool {
+    fn needs_redis(self) -> bool {
         self.spec().fix.strategy.spec().server.is_some()
     }
 

@@ -15,7 +15,7 @@ const VISIT_INTERVAL_MS: usize = 100;
 const RELOAD_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) struct Clients<'a> {
-    shop: &'a Services,
+    services: &'a Services,
     sale: &'a Sale<'a>,
     trial: &'a Trial,
     retry_delay: Duration,
@@ -26,14 +26,15 @@ pub(super) struct Clients<'a> {
 impl<'a> Clients<'a> {
     /// Opens the clients' connections by viewing the product page, as buyers do before a sale.
     pub(super) async fn connect(
-        shop: &'a Services,
+        services: &'a Services,
         sale: &'a Sale<'a>,
         trial: &'a Trial,
         retry_delay: Duration,
     ) -> Self {
-        join_all((0..trial.crowd.into()).map(|client| shop.load_page(sale.activity, client))).await;
+        join_all((0..trial.crowd.into()).map(|client| services.load_page(sale.activity, client)))
+            .await;
         Self {
-            shop,
+            services,
             sale,
             trial,
             retry_delay,
@@ -71,7 +72,7 @@ impl<'a> Clients<'a> {
             sku: 0,
         };
         loop {
-            let (answer, _) = self.shop.attempt(self.sale, client, &purchase).await;
+            let (answer, _) = self.services.attempt(self.sale, client, &purchase).await;
             if answer.is_retryable() {
                 // Jitter keeps the retries from arriving in waves.
                 sleep(self.retry_delay.mul_f64(rand::random_range(0.5..1.5))).await;
@@ -88,20 +89,20 @@ impl<'a> Clients<'a> {
 }
 
 /// Requests the page of `sale` on a fixed schedule, so that a stall cannot suppress its own samples.
-pub(super) async fn view_pages(shop: &Services, sale: &Sale<'_>, duration_ms: u64) {
+pub(super) async fn view_pages(services: &Services, sale: &Sale<'_>, duration_ms: u64) {
     let schedule = (0..duration_ms).step_by(VISIT_INTERVAL_MS).enumerate();
     join_all(schedule.map(async |(visitor, due_ms)| {
         sleep(Duration::from_millis(due_ms)).await;
-        view_page(shop, sale, visitor).await;
+        view_page(services, sale, visitor).await;
     }))
     .await;
 }
 
 /// Records the time until the page has loaded, including reloads after errors.
-async fn view_page(shop: &Services, sale: &Sale<'_>, visitor: usize) {
+async fn view_page(services: &Services, sale: &Sale<'_>, visitor: usize) {
     let sent = now();
     let reloading = async {
-        while shop.load_page(sale.activity, visitor).await.is_err() {
+        while services.load_page(sale.activity, visitor).await.is_err() {
             sleep(RELOAD_DELAY).await;
         }
     };

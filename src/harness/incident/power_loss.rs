@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::harness::bench::journal::{Answer, Event, EventKind, Journal};
+use crate::harness::bench::lifecycle::{Effect, HARNESS, Observation};
 use crate::harness::bench::services::SALE_MAX;
 use crate::harness::lab::{LabError, Node};
 
@@ -18,9 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const FIND_LOG: &str =
     "log=$(ls -v appendonly.aof appendonlydir/*.incr.aof 2>/dev/null | tail -n 1)";
 
-/// Strikes a second after the first order. The fault is confirmed if the file got shorter, and
+/// Cuts the power a second after the first order. The fault is confirmed if the file got shorter, and
 /// orders were booked in the second that it lost.
-pub(super) async fn inject(redis: &Node, journal: &Journal) -> Result<(), LabError> {
+pub(super) async fn inject(redis: &Node, journal: &Journal) -> Result<Observation, LabError> {
     let started = Instant::now();
     while orders(journal) == 0 && started.elapsed() < SALE_MAX {
         sleep(POLL_INTERVAL).await;
@@ -31,27 +32,22 @@ pub(super) async fn inject(redis: &Node, journal: &Journal) -> Result<(), LabErr
     sleep(FSYNC_INTERVAL).await;
 
     redis.process.kill();
-    journal.add("stage", EventKind::Struck);
+    journal.add(HARNESS, EventKind::Struck);
     let sold = orders(journal) - orders_before;
     let truncate = format!("{print_length} && truncate -s $SYNCED $log");
     let written = redis
         .sh_at_rest(&truncate, &[("SYNCED", synced.clone())])
         .await?;
     redis.restart().await?;
-    journal.add("stage", EventKind::Healed);
+    journal.add(HARNESS, EventKind::Healed);
 
-    let note = format!("append-only file: {written} → {synced} bytes");
-    journal.add("witness", EventKind::Fault(note.into()));
-    if written != synced && sold > 0 {
-        let confirmation = EventKind::Landed {
-            sold,
-            waiting: 0,
-            oversold: 0,
-            is_answer_right: true,
-        };
-        journal.add("stage", confirmation);
-    }
-    Ok(())
+    let length = |bytes| format!("append-only file of {bytes} bytes");
+    let mut observation = Observation::new(&length(written), &length(synced));
+    observation.effect = (sold > 0).then(|| Effect {
+        sold,
+        ..Effect::default()
+    });
+    Ok(observation)
 }
 
 fn orders(journal: &Journal) -> i64 {

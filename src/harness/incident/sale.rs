@@ -1,131 +1,159 @@
 //! Runs one trial of an incident, on new service processes and an empty database.
 
-use futures::future::join;
-use uuid::Uuid;
+use std::path::PathBuf;
+use std::time::Duration;
 
-use super::catalogue::{Load, Setup, SideEffect};
+use futures::future::join;
+
+use super::catalogue::{Load, Setup, SideEffect, Spec, Version};
 use super::clients::{Clients, view_pages};
 use super::power_loss;
-use crate::harness::bench::final_state;
-use crate::harness::bench::journal::{EventKind, Journal, Phase};
+use crate::harness::bench::journal::{EventKind, Phase};
+use crate::harness::bench::lifecycle::{Experiment, Observation, Scenario};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::services::{Limits, Sale, Services};
+use crate::harness::bench::record::Record;
+use crate::harness::bench::services::{Limits, Sale};
+use crate::harness::bench::testbed::{Servers, Testbed};
+use crate::harness::bench::topology::{Service, Topology};
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::service::control::stock_key;
 
+/// This exceeds the sum of the time limits of the load, of settling and of stopping.
+const TIMEOUT: Duration = Duration::from_secs(180);
 const SERVICES: usize = 2;
 
-/// Makes every insert of orders in the database `$URL` take `$WORK_MS` longer. That is within a
+/// Makes every insert of orders take `$WORK_MS` longer. That is within a
 /// lock or `FOR UPDATE`, and before the stock is written.
-const INSTALL_WORK: &str = r#"psql "$URL" -Xq -v ON_ERROR_STOP=1 <<END
+const INSTALL_WORK: &str = r#"psql -h $IP -U flashlock flashlock -Xq -v ON_ERROR_STOP=1 <<END
     CREATE FUNCTION work() RETURNS trigger LANGUAGE plpgsql AS
         'BEGIN PERFORM pg_sleep($WORK_MS / 1000.0); RETURN NEW; END';
     CREATE TRIGGER work BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION work();
 END"#;
 
-pub(super) struct Testbed<'a> {
-    pub lab: &'a Lab,
-    pub database: &'a Node,
-    pub redis: Option<&'a Node>,
+/// Replaces the database with an empty one. No service may be running.
+const EMPTY_DATABASE: &str =
+    "dropdb -h $IP -U flashlock --force flashlock && createdb -h $IP -U flashlock flashlock";
+
+pub(super) struct IncidentSale<'a> {
+    lab: &'a Lab,
+    servers: &'a Servers,
+    load: &'a Load,
+    setup: &'a Setup,
+    testbed: Option<Testbed>,
 }
 
-impl Testbed<'_> {
-    /// Returns the trial's journal, including the final state.
-    pub(super) async fn sell(
-        &self,
-        load: &Load,
-        setup: &Setup,
-        trial: &Trial,
-    ) -> Result<Journal, LabError> {
-        let name = format!("sale_{}", Uuid::new_v4().simple());
-        let url = self.database.create_database(&name).await?;
-        let shop = self.start_services(&url, setup, trial).await?;
-        if trial.hold_ms > 0.0 {
-            let env = [("URL", url.clone()), ("WORK_MS", trial.hold_ms.to_string())];
-            self.database.sh_with(INSTALL_WORK, &env).await?;
+impl<'a> IncidentSale<'a> {
+    pub(super) fn new(
+        lab: &'a Lab,
+        servers: &'a Servers,
+        spec: &'a Spec,
+        version: Version,
+    ) -> Self {
+        Self {
+            lab,
+            servers,
+            load: &spec.load,
+            setup: spec.setup(version),
+            testbed: None,
         }
+    }
 
-        let journal = Journal::default();
-        let sale = Sale {
-            activity: shop.open_now(trial).await?,
-            journal: &journal,
+    /// Runs `trial`, and writes its journal to `file`.
+    pub(super) async fn sell(mut self, trial: Trial, file: PathBuf) -> Result<(), LabError> {
+        let scenario = Scenario {
+            trial,
+            prediction: None,
+            attempts_max: 1,
+            timeout: TIMEOUT,
+            file,
         };
-        let gate = self.redis.filter(|_| trial.kind().has_gate());
-        if let Some(redis) = gate.filter(|_| setup.flaw.is_some()) {
-            let key = stock_key(sale.activity);
-            redis
-                .sh(&format!("redis-cli -h $IP set {key} {}", trial.stock))
-                .await?;
-        }
-
-        self.apply(load, &shop, &sale, trial).await?;
-
-        let gate = gate.filter(|_| setup.flaw.is_none());
-        if gate.is_some() {
-            shop.settle(sale.activity, usize::MAX).await;
-        }
-        shop.stop().await;
-        final_state::read(&url, std::slice::from_ref(&sale)).await?;
-        if let Some(redis) = gate {
-            final_state::read_gate(&redis.url(), &sale).await?;
-        }
-        Ok(journal)
+        scenario.run(&mut self).await?.into_result()
     }
 
-    async fn start_services(
-        &self,
-        url: &str,
-        setup: &Setup,
-        trial: &Trial,
-    ) -> Result<Services, LabError> {
-        let mut env = vec![(self.database.kind.option, url.to_string())];
-        env.extend(self.redis.map(|redis| (redis.kind.option, redis.url())));
-        env.extend(setup.flaw.map(|flaw| ("FLASHLOCK_FLAW", flaw.to_string())));
-        // The jobs would repair the damage, so they run only for a gate, which depends on them.
-        if setup.flaw.is_some() || !trial.kind().has_gate() {
-            env.push(("FLASHLOCK_WITHOUT_JOBS", "true".to_string()));
-        }
-
-        let limits = setup
-            .admitted_per_s
-            .map_or(Limits::Off, |rate_per_s| Limits::PerSku { rate_per_s });
-        Ok(Services::start(self.lab, SERVICES, &env)
-            .await?
-            .with_limits(limits))
+    fn database(&self) -> &Node {
+        &self.servers.nodes[0][0]
     }
 
-    async fn apply(
+    /// Panics unless the incident lists Redis among its servers.
+    fn redis(&self) -> &Node {
+        &self.servers.nodes[1][0]
+    }
+
+    /// Runs what happens besides the purchases. `unrelated` is another activity.
+    async fn side_effect(
         &self,
-        load: &Load,
-        shop: &Services,
-        sale: &Sale<'_>,
+        testbed: &Testbed,
+        unrelated: &Sale<'_>,
         trial: &Trial,
-    ) -> Result<(), LabError> {
-        let journal = sale.journal;
+    ) -> Result<Option<Observation>, LabError> {
+        match self.load.side_effect {
+            Some(SideEffect::RedisPowerLoss) => {
+                return Ok(Some(
+                    power_loss::inject(self.redis(), unrelated.journal).await?,
+                ));
+            }
+            Some(SideEffect::UnrelatedPageViews) => {
+                let duration_ms = trial.lasts_ms.unwrap_or_default();
+                view_pages(&testbed.services, unrelated, duration_ms).await;
+            }
+            None => {}
+        }
+        Ok(None)
+    }
+}
+
+impl Experiment for IncidentSale<'_> {
+    async fn prepare(&mut self) -> Result<Testbed, LabError> {
+        let Setup { strategy, flaw, .. } = *self.setup;
+        let service = Service {
+            // The jobs would repair the damage, so they run only for a gate, which depends on them.
+            has_jobs: flaw.is_none() && strategy.has_gate(),
+            ..Service::default()
+        };
+        let admitted = self.setup.admitted_per_s;
+        let topology = Topology {
+            services: vec![service; SERVICES],
+            limits: admitted.map_or(Limits::Off, |rate_per_s| Limits::PerSku { rate_per_s }),
+            flaw,
+            ..Topology::default()
+        };
+
+        self.database().sh(EMPTY_DATABASE).await?;
+        let testbed = Testbed::start_on(self.lab, self.servers.clone(), topology).await?;
+        Ok(self.testbed.insert(testbed).clone())
+    }
+
+    async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
+        let testbed = self.testbed.as_ref().expect("the testbed is prepared");
+        let Record { trial, journal, .. } = record;
+        if trial.hold_ms > 0.0 {
+            let env = [("WORK_MS", trial.hold_ms.to_string())];
+            self.database().sh_with(INSTALL_WORK, &env).await?;
+        }
+        if self.setup.flaw.is_some() && trial.has_gate() {
+            let key = stock_key(record.activity);
+            let set = format!("redis-cli -h $IP set {key} {}", trial.stock);
+            self.redis().sh(&set).await?;
+        }
+
+        let other = Record::new(trial.clone());
+        testbed.open(&other).await?;
         let unrelated = Sale {
-            activity: shop.open_now(trial).await?,
+            activity: other.activity,
             journal,
         };
-        let side_effect = async {
-            match (load.side_effect, self.redis, trial.lasts_ms) {
-                (Some(SideEffect::RedisPowerLoss), Some(redis), _) => {
-                    power_loss::inject(redis, journal).await?;
-                }
-                (Some(SideEffect::UnrelatedPageViews), _, Some(duration_ms)) => {
-                    view_pages(shop, &unrelated, duration_ms).await;
-                }
-                _ => {}
-            }
-            Ok(())
-        };
 
-        shop.count_work(journal, &[self.database]).await;
-        let impatient = shop.with_timeout(load.timeout)?;
-        let clients = Clients::connect(&impatient, sale, trial, load.retry_delay).await;
+        let services = &testbed.services;
+        services.count_work(journal, &[self.database()]).await;
+        let impatient = services.with_timeout(self.load.timeout)?;
+        let sale = record.sale();
+        let clients = Clients::connect(&impatient, &sale, trial, self.load.retry_delay).await;
+
         journal.add("buyers", EventKind::Phase(Phase::Selling));
-        let ((), result) = join(clients.buy(), side_effect).await;
-        shop.count_work(journal, &[self.database]).await;
+        let side_effect = self.side_effect(testbed, &unrelated, trial);
+        let ((), observation) = join(clients.buy(), side_effect).await;
+        services.count_work(journal, &[self.database()]).await;
         journal.add("buyers", EventKind::Phase(Phase::Over));
-        result
+        observation
     }
 }

@@ -1,5 +1,6 @@
 // Advances one process's wall clock by the number of seconds in the file $HOME/ahead_s. The lab
 // compiles this library and loads it with LD_PRELOAD. $CLOCK_HOME overrides $HOME.
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +24,10 @@ static time_t ahead_s(void) {
 
 int clock_gettime(clockid_t clock, struct timespec *now) {
     int failed = syscall(SYS_clock_gettime, clock, now);
+    // The file may not exist, and callers such as MariaDB's client read errno after the clock.
+    int error = errno;
     if (!failed && clock == CLOCK_REALTIME) now->tv_sec += ahead_s();
+    errno = error;
     return failed;
 }
 

@@ -23,8 +23,8 @@ const COMMAND_NOT_FOUND: i32 = 127;
 /// The key of the durability class. Saved runs contain it, so it must not change.
 const DURABILITY_KEY: &str = "an answer survives";
 
-/// A standalone server or one member of a cluster. Dropping it terminates the process.
-#[derive(Debug)]
+/// A standalone server or one member of a cluster. Dropping its last clone terminates the process.
+#[derive(Debug, Clone)]
 pub struct Node {
     /// The definition from which the node was started.
     pub kind: &'static ServerKind,
@@ -43,15 +43,32 @@ impl Node {
         self.database_url(DATABASE)
     }
 
+    /// Like [`Self::url`], but names this node alone, even if clients are given the whole cluster.
+    pub(crate) fn own_url(&self) -> String {
+        expand_url(self.kind, self.ip, &self.ip.to_string(), DATABASE)
+    }
+
+    /// Returns whether the process has not exited. It may be paused.
+    pub(crate) fn is_running(&self) -> bool {
+        self.process.ended().is_none()
+    }
+
+    /// Describes the state of the process, as the kernel reports it.
+    pub(crate) fn describe_state(&self) -> String {
+        match self.process.ended() {
+            Some(status) => format!("exited with {status}"),
+            None if self.process.is_paused() => "paused".to_string(),
+            None => "running".to_string(),
+        }
+    }
+
     fn database_url(&self, name: &str) -> String {
         let all = self
             .env
             .iter()
             .find(|(name, _)| *name == "ALL")
             .map_or("", |(_, all)| all);
-        let url = self.kind.url.replace("$IP", &self.ip.to_string());
-        url.replace("$ALL", &all.replace(' ', ","))
-            .replace("$DATABASE", name)
+        expand_url(self.kind, self.ip, all, name)
     }
 
     /// Creates an empty database on this server and returns its URL.
@@ -195,4 +212,13 @@ impl Node {
             said: output,
         }
     }
+}
+
+/// Fills in the URL template of `kind`. The addresses in `all` are separated by spaces.
+fn expand_url(kind: &ServerKind, ip: Ipv4Addr, all: &str, database: &str) -> String {
+    kind.url
+        .replace("$IP", &ip.to_string())
+        .replace("$FIRST", all.split(' ').next().unwrap_or_default())
+        .replace("$ALL", &all.replace(' ', ","))
+        .replace("$DATABASE", database)
 }

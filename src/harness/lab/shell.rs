@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use super::Variable;
 use crate::harness::program;
 use crate::harness::server::ServerKind;
+use crate::harness::server::mysql::{self, MYSQL};
 
 /// The ID of the user `nobody` and of the group `nogroup`.
 const NOBODY: u32 = 65534;
@@ -38,6 +39,9 @@ pub(super) fn prepare_server(
     }
 
     let mut command = bash(&launcher, kind.run, dir, env);
+    if kind.packages == MYSQL.packages {
+        command.envs(mysql::program().map(|program| ("MYSQLD", program)));
+    }
     command.stdout(log.try_clone()?).stderr(log);
     Ok(command)
 }

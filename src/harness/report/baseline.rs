@@ -79,6 +79,10 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
         .filter(|name| machine_property(run, name) != machine_property(baseline, name));
     let mut differences: Vec<_> = options.chain(hardware).copied().collect();
 
+    if run.product() != baseline.product() && !differences.contains(&"database") {
+        differences.push("database");
+    }
+
     let durability_differs = run.rows_without_faults().any(|row| {
         counterpart(row, baseline)
             .is_some_and(|old| run.durability(row) != baseline.durability(old))

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use super::export::terminal;
-use super::incident;
+use super::{incident, section};
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::explain::explain;
 use crate::harness::incident::Results;
@@ -31,6 +31,10 @@ pub fn check(dir: &Path) -> io::Result<Outcome> {
         "{}",
         text!("check-count", journals = journals, events = events)
     );
+
+    if let Some(note) = section::unrecorded_gates(rows.iter()) {
+        println!("{note}");
+    }
 
     if let [row] = rows.as_slice()
         && dir.is_file()

@@ -12,6 +12,7 @@ mod summary;
 
 use std::path::Path;
 
+pub(super) use self::notes::unrecorded_gates;
 pub(super) use self::safety::finding_cell;
 use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::{Row, Run};

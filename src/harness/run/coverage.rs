@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::{Row, Run};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup, is_standalone};
+use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
 use crate::harness::bench::plan::{Database, Servers};
 use crate::harness::bench::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
 use crate::harness::server::Facts;
@@ -22,6 +22,13 @@ static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| {
     };
     everything.cells()
 });
+
+/// The faults of the release 222d87d, whose runs did not record their number of scenarios.
+const FIRST_FAULTS: &str = "holder_pause long_pause long_work long_work_unrenewed holder_kill \
+    reply_drop renewal_fail_once lock_blackhole redis_empty redis_kill_aof_tail redis_failover \
+    redis_failover_stale evict script_flush redlock_amnesia redlock_minority redlock_majority \
+    node_hang redis_down zk_node_deleted zk_leader_kill clock_step clock_step_minority \
+    clock_step_service db_restart db_slow release_before_commit read_before_lock constant_token";
 
 /// The options in `plan.json` that decide whether a comparison ends with fault scenarios.
 #[derive(Deserialize)]
@@ -54,22 +61,31 @@ impl Run {
             && plan.servers != Servers::Config
             && plan.vary.is_none();
         let faults = FaultPlan::holder_pause(self.results.iter().map(Row::kind).collect());
-        let lacks_faults = plans_faults && self.faults.len() < faults.cells().len();
+        // Releases that did not record the number ran these scenarios only on PostgreSQL.
+        let unrecorded = if plans_faults {
+            faults.cells().len()
+        } else {
+            0
+        };
+        let lacks_faults = self.faults.len() < self.recorded_scenarios().unwrap_or(unrecorded);
 
         self.results.is_empty() || lacks_expiry_trials || lacks_faults
     }
 
     /// Returns how many scenarios `plan` selected when it ran. The matrix may have grown since.
     fn planned_scenarios(&self, plan: &FaultPlan) -> usize {
-        let matrix = self.environment.get(MATRIX_SECTION);
-        let recorded = matrix.and_then(|matrix| matrix.get(SCENARIOS_FIELD)?.parse().ok());
-        // Releases that did not record the number had none of these scenarios.
         let existed = |cell: &&Cell| {
             let is_new_design =
                 cell.variant().is_some() || cell.strategy.parse() == Ok(StrategyKind::DbBuckets);
-            !is_new_design && !is_standalone(&cell.name())
+            !is_new_design && FIRST_FAULTS.split(' ').any(|name| name == cell.fault.name)
         };
-        recorded.unwrap_or_else(|| plan.cells().iter().filter(existed).count())
+        self.recorded_scenarios()
+            .unwrap_or_else(|| plan.cells().iter().filter(existed).count())
+    }
+
+    fn recorded_scenarios(&self) -> Option<usize> {
+        let matrix = self.environment.get(MATRIX_SECTION)?;
+        matrix.get(SCENARIOS_FIELD)?.parse().ok()
     }
 
     /// Returns the servers that were skipped because they are not installed, with their packages.

@@ -1,9 +1,11 @@
 //! The types that describe the result of a fault scenario.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Serialize, Serializer};
 
+use crate::harness::bench::check::{self, Evaluation, Verdict};
 use crate::harness::bench::history::History;
 
 /// The parts of a scenario's name, `FAULT.STRATEGY.GUARD.POINT`.
@@ -46,6 +48,27 @@ pub(crate) enum FaultVerdict {
     Oversold {
         units: i64,
     },
+}
+
+/// Adds the violations of a scenario's `retried` attempts to the `evaluations` of its `last` one.
+///
+/// A predicted violation is left out if the last attempt was confirmed, because its count must then
+/// match that attempt's prediction.
+pub(super) fn add_violations<'a>(
+    evaluations: &mut BTreeMap<&'static str, Evaluation>,
+    retried: &'a [History<'a>],
+    last: &History,
+) {
+    let confirmed = last.cell().filter(|_| last.confirmation().is_some());
+    for attempt in retried {
+        for (id, earlier) in check::worst_evaluations(std::iter::once(attempt)) {
+            let counts = earlier.finding.verdict == Verdict::Violated
+                && !confirmed.is_some_and(|cell| cell.predicts_violation(id));
+            if counts && earlier.is_worse_than(&evaluations[id]) {
+                evaluations.insert(id, earlier);
+            }
+        }
+    }
 }
 
 impl<'a> ScenarioId<'a> {

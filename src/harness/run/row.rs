@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
-use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId};
+use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId, add_violations};
 use super::files::StoredJournal;
 use super::metrics::{Metrics, Samples, THROUGHPUT};
 use super::timeline::Timeline;
@@ -20,7 +20,7 @@ use crate::harness::bench::fault::is_standalone;
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{self, Answer, Event, EventKind};
 use crate::harness::bench::metrics;
-use crate::harness::bench::plan::{CONTROL, Trial};
+use crate::harness::bench::plan::{CONTROL, Product, Trial};
 use crate::harness::bench::stats;
 use crate::harness::text::Text;
 
@@ -53,6 +53,11 @@ pub struct Row {
     pub sold_out_in: usize,
     /// The number of trials in which a server died unexpectedly. Metrics exclude these.
     pub void: usize,
+    /// The number of earlier attempts at a fault scenario that were checked too.
+    pub(crate) retries: usize,
+    /// The database, as far as the run's environment tells MariaDB from MySQL.
+    #[serde(skip)]
+    pub(crate) product: Product,
     /// The number of throughput slices.
     pub(crate) slices: usize,
     /// Whether a server died unexpectedly during a trial or a slice.
@@ -164,6 +169,11 @@ impl Row {
         let (trials, slices) =
             all.split_at(all.partition_point(|history| !history.trial.is_slice()));
         let histories = if trials.is_empty() { slices } else { trials };
+        // The journals of a fault scenario are attempts, of which the last one stands for the row.
+        let (retried, histories) = match histories[0].cell() {
+            Some(_) => histories.split_at(histories.len() - 1),
+            None => histories.split_at(0),
+        };
         let first = &histories[0];
         let middle = &histories[histories.len() / 2];
         let valid = || histories.iter().filter(|history| !history.is_void());
@@ -174,11 +184,12 @@ impl Row {
         let faulty_slices = slices.iter().filter(|slice| {
             !slice.is_whole() || !slice.is_slice_balanced() || slice.answers(Answer::Unexpected) > 0
         });
-        let (checks, descriptions) =
-            check::worst_evaluations(histories.iter().chain(faulty_slices))
-                .into_iter()
-                .map(|(id, worst)| ((id, worst.finding), (id, worst.description)))
-                .unzip();
+        let mut evaluations = check::worst_evaluations(histories.iter().chain(faulty_slices));
+        add_violations(&mut evaluations, retried, first);
+        let (checks, descriptions) = evaluations
+            .into_iter()
+            .map(|(id, worst)| ((id, worst.finding), (id, worst.description)))
+            .unzip();
         let damaged_journals = std::iter::zip(&journals, &all)
             .filter(|(_, history)| !history.is_whole())
             .filter_map(|(journal, _)| Some(journal.path.file_name()?.display().to_string()));
@@ -197,6 +208,8 @@ impl Row {
                 .count(),
             sold_out_in: valid().filter(|history| history.is_sold_out()).count(),
             void: histories.len() - valid().count(),
+            retries: retried.len(),
+            product: first.trial.database.into(),
             slices: slices.len(),
             is_disturbed: all.iter().any(History::is_void),
             confirmation: Confirmation::of(first),
@@ -285,6 +298,11 @@ impl Row {
         self.is_control() && self.has_guard(Guard::None) && self.oversold_in == self.trials
     }
 
+    /// Returns whether a journal of an earlier release lacks the final state of the gate.
+    pub(crate) fn lacks_gate(&self) -> bool {
+        self.checks.values().any(Finding::lacks_gate)
+    }
+
     pub(crate) fn scenario_id(&self) -> Option<ScenarioId<'_>> {
         ScenarioId::parse(&self.scenario.as_ref()?.name)
     }
@@ -294,12 +312,13 @@ impl Row {
         self.confirmation.is_some()
     }
 
-    /// Returns the worst verdict of a fault scenario, which is unknown unless it was confirmed.
+    /// Returns the worst verdict of a fault scenario, which is at best unknown unless its fault was
+    /// confirmed.
     pub(super) fn worst_under_fault(&self) -> Verdict {
         if self.is_fault_confirmed() {
             self.worst()
         } else {
-            Verdict::Unknown
+            self.worst().max(Verdict::Unknown)
         }
     }
 
@@ -330,7 +349,18 @@ impl Row {
 
     /// Compares the result of the row's fault scenario with its prediction.
     pub(crate) fn expectation(&self) -> Expectation {
-        let Some((confirmation, scenario)) = self.confirmation.zip(self.scenario.as_ref()) else {
+        let Some(scenario) = &self.scenario else {
+            return Expectation::Undecided;
+        };
+        // This counts even if the fault was not confirmed.
+        let has_surprise = self.checks.iter().any(|(id, finding)| {
+            finding.verdict == Verdict::Violated && !scenario.predicts_violation(id)
+        });
+        if has_surprise {
+            return Expectation::WrongResult;
+        }
+
+        let Some(confirmation) = self.confirmation else {
             return Expectation::Undecided;
         };
         if self
@@ -349,8 +379,7 @@ impl Row {
         }
 
         let violations_match = self.checks.iter().all(|(id, finding)| {
-            let is_predicted = scenario.breaks.iter().any(|predicted| predicted == id);
-            is_predicted == (finding.verdict == Verdict::Violated)
+            scenario.predicts_violation(id) == (finding.verdict == Verdict::Violated)
         });
         if violations_match
             && confirmation.is_response_expected

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::Row;
 use crate::domain::activity::LockTerms;
-use crate::domain::strategy::{Family, StrategyKind};
-use crate::harness::bench::plan::Database;
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::plan::Product;
 
 /// The idle transaction timeout that the service sets on each database connection.
 const IDLE_TRANSACTION_TIMEOUT_S: f64 = 12.0;
@@ -29,21 +29,34 @@ pub(crate) enum Stall {
 impl Row {
     /// Returns the stall if a process pauses just before it writes the stock.
     pub(crate) fn stall_before_write(&self) -> Stall {
+        // The transaction already holds SQLite's only write lock.
+        if self.product == Product::Sqlite {
+            return Stall::Unbounded;
+        }
+
+        // There is no wildcard, so that a new strategy must be classified.
         match self.kind() {
-            // The transaction already holds SQLite's only write lock.
-            _ if self.trial.database == Database::Sqlite => Stall::Unbounded,
-            StrategyKind::DbForUpdate | StrategyKind::DbAdvisory => self.worst_stall(),
-            // The last units are sold with all buckets locked.
-            StrategyKind::DbBuckets => self.worst_stall(),
+            // These hold a lock in the database. The last buckets are sold with all of them locked.
+            StrategyKind::DbForUpdate | StrategyKind::DbAdvisory | StrategyKind::DbBuckets => {
+                self.worst_stall()
+            }
             StrategyKind::Zookeeper => Stall::Bounded {
                 seconds: ZOOKEEPER_SESSION_TIMEOUT_S,
                 setting: "sessionTimeout",
             },
-            kind if kind.spec().family == Family::Lock => Stall::Bounded {
+            StrategyKind::RedisSetNx
+            | StrategyKind::Redlock
+            | StrategyKind::Rslock
+            | StrategyKind::Etcd
+            | StrategyKind::DbUniqueInsert => Stall::Bounded {
                 seconds: LockTerms::default().ttl_ms as f64 / 1e3,
                 setting: "lock.ttl_ms",
             },
-            _ => Stall::None,
+            StrategyKind::DbConditionalUpdate
+            | StrategyKind::DbVersion
+            | StrategyKind::RedisLua
+            | StrategyKind::RedisWatch
+            | StrategyKind::NoLock => Stall::None,
         }
     }
 
@@ -51,10 +64,11 @@ impl Row {
     /// holds the stock's row lock, which outlasts any default lease. Strategies that book in one
     /// statement still need a transaction to cancel or expire an order.
     pub(crate) fn worst_stall(&self) -> Stall {
-        let setting = match self.trial.database {
-            Database::Postgres => "idle_in_transaction_session_timeout",
-            Database::Mariadb => "idle_transaction_timeout",
-            Database::Sqlite => return Stall::Unbounded,
+        let setting = match self.product {
+            Product::Postgres => "idle_in_transaction_session_timeout",
+            Product::Mariadb => "idle_transaction_timeout",
+            // MySQL has no timeout for an idle transaction.
+            Product::Mysql | Product::Sqlite => return Stall::Unbounded,
         };
         Stall::Bounded {
             seconds: IDLE_TRANSACTION_TIMEOUT_S,

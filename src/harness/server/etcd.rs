@@ -1,8 +1,10 @@
 //! The lab's definition of etcd.
 
-use super::{Durability, ServerKind};
+use serde_json::Value;
 
-/// A single etcd member. Increase `nodes` to get a cluster.
+use super::{Consensus, Durability, ServerKind};
+
+/// A single etcd member.
 pub const ETCD: ServerKind = ServerKind {
     name: "etcd",
     option: "FLASHLOCK_ETCD_URLS",
@@ -11,11 +13,12 @@ pub const ETCD: ServerKind = ServerKind {
     user: None,
     port: 2379,
     conf: "",
-    run: "n=0; for ip in $ALL; do all=$all,n$((++n))=http://$ip:2380; done
+    run: "peers=(${PEERS:-$ALL})
+          n=0; for ip in ${peers[@]}; do all=$all,n$((++n))=http://$ip:2380; done
           exec etcd --name n$N --data-dir data --initial-cluster ${all#,} \
               --listen-client-urls http://$IP:2379 --advertise-client-urls http://$IP:2379 \
               --listen-peer-urls http://$IP:2380 \
-              --initial-advertise-peer-urls http://$IP:2380 $OPTIONS",
+              --initial-advertise-peer-urls http://${peers[N - 1]}:2380 $OPTIONS",
     ask: "curl -fs http://$IP:2379/health &&
           curl -fs http://$IP:2379/version | tr ',{}' '\\n\\n\\n' &&
           curl -fs http://$IP:2379/metrics |
@@ -28,3 +31,17 @@ pub const ETCD: ServerKind = ServerKind {
     work: &["grpc_received"],
     durability: |_| Durability::Fsync,
 };
+
+/// A cluster of three members.
+pub(crate) const CONSENSUS: Consensus = Consensus {
+    kind: &ServerKind { nodes: 3, ..ETCD },
+    peer_ports: &[2380],
+    status_request: "POST /v3/maintenance/status HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}",
+    is_leader,
+};
+
+fn is_leader(response: &str) -> bool {
+    let (_headers, body) = response.split_once("\r\n\r\n").unwrap_or_default();
+    let status: Value = serde_json::from_str(body).unwrap_or_default();
+    status["leader"].is_string() && status["leader"] == status["header"]["member_id"]
+}

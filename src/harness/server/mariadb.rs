@@ -29,6 +29,17 @@ pub const MARIADB: ServerKind = ServerKind {
     },
 };
 
+/// A primary and an asynchronous replica. The URL names the primary, which needs `--log-bin`.
+pub(crate) const REPLICATED: ServerKind = ServerKind {
+    nodes: 2,
+    join: "mariadb --no-defaults -h ${ALL#* } -u root -e \"
+               SET GLOBAL server_id = 2, rpl_semi_sync_slave_enabled = ON;
+               CHANGE MASTER TO MASTER_HOST = '$IP', MASTER_USER = 'root';
+               START REPLICA\"",
+    url: "mysql://root@$FIRST/$DATABASE",
+    ..MARIADB
+};
+
 /// A Galera cluster of two nodes, both of which accept writes.
 pub const GALERA: ServerKind = ServerKind {
     name: "galera",

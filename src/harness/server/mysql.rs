@@ -1,10 +1,16 @@
-//! The lab's definition of MySQL.
+//! The lab's definition of MySQL, and the search for its server program.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+use std::{env, fs};
 
 use super::ServerKind;
-use super::mariadb::MARIADB;
+use super::mariadb::{self, MARIADB};
 
-/// A MySQL server with default settings, whose `root` user has no password. MySQL's `mysqld` must
-/// precede MariaDB's in `PATH`. It is queried with MariaDB's client.
+/// A MySQL server with default settings, whose `root` user has no password. It is queried with
+/// MariaDB's client.
 pub const MYSQL: ServerKind = ServerKind {
     name: "mysql",
     packages: "mysql-server mariadb-client",
@@ -12,3 +18,45 @@ pub const MYSQL: ServerKind = ServerKind {
     run: include_str!("conf/mysql.sh"),
     ..MARIADB
 };
+
+/// A primary and an asynchronous replica. The URL names the primary.
+pub(crate) const REPLICATED: ServerKind = ServerKind {
+    nodes: 2,
+    join: "mariadb --no-defaults -h ${ALL#* } -u root -e \"
+               INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so';
+               SET GLOBAL server_id = 2, rpl_semi_sync_replica_enabled = ON;
+               CHANGE REPLICATION SOURCE TO SOURCE_HOST = '$IP', SOURCE_USER = 'root';
+               START REPLICA\"",
+    url: mariadb::REPLICATED.url,
+    ..MYSQL
+};
+
+/// Returns MySQL's `mysqld`, if it is in `PATH` or where `make mysql` installs it. MariaDB's
+/// program of the same name does not count.
+pub(crate) fn program() -> Option<&'static Path> {
+    static PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
+        let path = env::var_os("PATH").unwrap_or_default();
+        env::split_paths(&path)
+            .chain([PathBuf::from("/usr/sbin")])
+            .chain(tools_directory().map(|tools| tools.join("bin")))
+            // The server finds its plugins relative to its own path, so links are resolved.
+            .filter_map(|dir| dir.join("mysqld").canonicalize().ok())
+            .find(|program| is_mysql(program))
+    });
+    PROGRAM.as_deref()
+}
+
+/// Returns the directory of `compose/mysql.sh`, unless another user could have created it.
+fn tools_directory() -> Option<PathBuf> {
+    let user = rustix::process::geteuid().as_raw();
+    let default = || format!("/var/tmp/flashlock-topologies-{user}").into();
+    let tools = env::var_os("TOPOLOGY_TOOLS").map_or_else(default, PathBuf::from);
+    (fs::symlink_metadata(&tools).ok()?.uid() == user).then_some(tools)
+}
+
+fn is_mysql(program: &Path) -> bool {
+    let output = Command::new(program).arg("--version").output();
+    output.is_ok_and(|output| {
+        output.status.success() && !String::from_utf8_lossy(&output.stdout).contains("MariaDB")
+    })
+}

@@ -1,8 +1,11 @@
 //! The lab's definitions of ZooKeeper.
 
-use super::{Durability, ServerKind};
+use super::{Consensus, Durability, ServerKind};
 
-/// A standalone ZooKeeper server.
+const QUORUM_PORT: u16 = 2888;
+pub(crate) const ELECTION_PORT: u16 = 3888;
+
+/// A standalone ZooKeeper server. `$OPTIONS` holds further settings, as `name=value`.
 pub const ZOOKEEPER: ServerKind = ServerKind {
     name: "zookeeper",
     option: "FLASHLOCK_ZOOKEEPER_URL",
@@ -12,8 +15,9 @@ pub const ZOOKEEPER: ServerKind = ServerKind {
     port: 2181,
     conf: include_str!("conf/zookeeper.conf"),
     run: "mkdir -p data; echo $N >data/myid
-          { cat conf; echo clientPortAddress=$IP
-            n=0; for ip in $ALL; do echo server.$((++n))=$ip:2888:3888; done; } >zoo.cfg
+          peers=(${PEERS:-$ALL}); peers[N - 1]=$IP
+          { cat conf; printf '%s\\n' clientPortAddress=$IP $OPTIONS
+            n=0; for ip in ${peers[@]}; do echo server.$((++n))=$ip:2888:3888; done; } >zoo.cfg
           exec java -cp /usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar -Xmx256m \
               -Dzookeeper.forceSync=yes \
               org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg",
@@ -32,4 +36,12 @@ pub const ENSEMBLE: ServerKind = ServerKind {
     name: "zookeeper-ensemble",
     nodes: 3,
     ..ZOOKEEPER
+};
+
+/// The ensemble, as a cluster that can be partitioned.
+pub(crate) const CONSENSUS: Consensus = Consensus {
+    kind: &ENSEMBLE,
+    peer_ports: &[QUORUM_PORT, ELECTION_PORT],
+    status_request: "srvr",
+    is_leader: |status| status.contains("Mode: leader"),
 };

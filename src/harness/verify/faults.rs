@@ -8,7 +8,6 @@ mod scenario;
 
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -16,12 +15,11 @@ use futures::future::try_join_all;
 use tokio::time::sleep;
 
 pub(crate) use self::catalogue::{Risk, Scenario, scenarios};
-use self::scenario::Observed;
+use self::scenario::Runner;
 use crate::domain::activity::Guard;
-use crate::harness::bench::fault::Setup;
+use crate::harness::bench::fault::{FaultTestbed, Setup, topology};
+use crate::harness::bench::plan::{Product, Trial};
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::services::Services;
-use crate::harness::bench::testbed::FaultTestbed;
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::harness::verify::adapter::protocol::Backend;
@@ -31,7 +29,6 @@ use crate::service::logging::print_notice;
 /// The lease under faults of servers and clocks. It outlasts them, so expiry cannot be the cause of
 /// their outcome.
 pub(crate) const LONG_LEASE_MS: u64 = 6000;
-const ATTEMPTS_MAX: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What the scenarios on one testbed have in common.
@@ -68,16 +65,16 @@ pub(crate) async fn proxied(
     servers: &[Node],
 ) -> io::Result<(Launch, Vec<Proxy>)> {
     let mut launch = direct(launch, &[]);
-    let mut taps = Vec::new();
+    let mut proxies = Vec::new();
     for node in servers {
         let ip = lab.address()?;
-        taps.push(Proxy::by_command(ip, node.ip, node.kind.port).await?);
+        proxies.push(Proxy::by_command(ip, node.ip, node.kind.port).await?);
         launch
             .hello
             .servers
             .push(server_address(launch.hello.backend, ip));
     }
-    Ok((launch, taps))
+    Ok((launch, proxies))
 }
 
 /// Writes one journal per scenario to `out`. Fails if an adapter exits or violates the protocol.
@@ -125,7 +122,7 @@ async fn run_group(
     let warn = |error| print_notice(format_args!("A testbed failed: {error}"));
     let mut launch = launch.clone();
     launch.hello.lease_ms = group[0].lease_ms(launch.hello.lease_ms);
-    let testbed = FaultTestbed::open(lab, group[0].strategy.into(), group[0].fault.setup).await;
+    let testbed = start(lab, group[0]).await;
     let Ok(mut testbed) = testbed.map_err(warn) else {
         return Ok(());
     };
@@ -142,13 +139,9 @@ async fn run_group(
     };
     let work = async {
         install(lab, &mut testbed, &launch).await?;
-        let shop = Services::of(vec![
-            Arc::clone(&testbed.victim),
-            Arc::clone(&testbed.rival),
-        ])?;
-        let mut intact = process_ids(&testbed);
+        let mut runner = Runner::new(&mut testbed);
         for scenario in group {
-            run_with_retries(&mut testbed, &shop, scenario, &mut intact, out).await?;
+            runner.run(scenario, out).await?;
             progress.advance();
         }
         Ok(())
@@ -164,12 +157,23 @@ async fn run_group(
     failure.map_or(Ok(()), |reason| Err(io::Error::other(reason)))
 }
 
+async fn start(lab: &Lab, scenario: &Scenario) -> Result<FaultTestbed, LabError> {
+    let subject = Trial {
+        strategy: scenario.strategy.to_string(),
+        ..Trial::default()
+    };
+    let mut topology = topology(lab, Product::Postgres, &subject, scenario.fault.setup)?;
+    // Adapters can be slow to start.
+    topology.keeps_running = true;
+    FaultTestbed::start(lab, Product::Postgres, topology).await
+}
+
 /// Restarts both services with the adapter. The victim's gets proxies that carry no other traffic.
 async fn install(lab: &Lab, testbed: &mut FaultTestbed, launch: &Launch) -> Result<(), LabError> {
     let rival = direct(launch, testbed.clocked());
-    let (mut victim, taps) = proxied(lab, launch, testbed.clocked()).await?;
+    let (mut victim, proxies) = proxied(lab, launch, testbed.clocked()).await?;
     victim.environment.extend(testbed.victim.clock_env());
-    testbed.lock_taps = taps;
+    testbed.lock_taps = proxies;
     testbed.current.lease = Duration::from_millis(launch.hello.lease_ms);
 
     // They start one after the other, because an adapter may create a table.
@@ -179,35 +183,4 @@ async fn install(lab: &Lab, testbed: &mut FaultTestbed, launch: &Launch) -> Resu
         node.restart().await?;
     }
     Ok(())
-}
-
-/// Runs a scenario until it is conclusive. Adapters can be slow to start, so the testbed is reset
-/// only if its processes differ from the `intact` ones.
-async fn run_with_retries(
-    testbed: &mut FaultTestbed,
-    shop: &Services,
-    scenario: &Scenario,
-    intact: &mut Vec<u32>,
-    out: &Path,
-) -> Result<(), LabError> {
-    let mut observed = Observed::Nothing;
-    for _ in 0..ATTEMPTS_MAX {
-        if process_ids(testbed) != *intact {
-            testbed.revive().await?;
-            *intact = process_ids(testbed);
-        }
-        observed = scenario::run(testbed, shop, scenario, observed, out).await?;
-        match observed {
-            Observed::Confirmed => break,
-            Observed::Unusual => {}
-            Observed::Nothing => intact.clear(),
-        }
-    }
-    Ok(())
-}
-
-fn process_ids(testbed: &FaultTestbed) -> Vec<u32> {
-    let nodes = testbed.clocked().iter().chain([&*testbed.victim]);
-    let running = nodes.filter(|node| node.process.ended().is_none());
-    running.map(|node| node.process.id()).collect()
 }

@@ -89,16 +89,14 @@ impl Verification {
 
 impl FaultResult {
     fn new(planned: PlannedScenario, rows: &[Row]) -> Self {
-        let row = rows
-            .iter()
-            .filter(|row| row.is_fault_confirmed())
-            .find(|row| {
-                row.scenario
-                    .as_ref()
-                    .is_some_and(|cell| cell.name == planned.name)
-            });
+        let row = rows.iter().find(|row| {
+            row.scenario
+                .as_ref()
+                .is_some_and(|cell| cell.name == planned.name)
+        });
+        // An oversell counts even if the fault was not confirmed.
         let verdict = match row.map(|row| row.checks[NO_OVERSELLING].verdict) {
-            Some(Verdict::Ok) => SaleVerdict::Safe,
+            Some(Verdict::Ok) if row.is_some_and(Row::is_fault_confirmed) => SaleVerdict::Safe,
             Some(Verdict::Violated) => match (planned.guard, planned.risk) {
                 (Guard::Fence, _) | (_, Risk::None) => SaleVerdict::Unexplained,
                 (_, Risk::LeaseExpiry) => SaleVerdict::LeaseLimit,

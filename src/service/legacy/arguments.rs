@@ -70,9 +70,6 @@ fn translate(arguments: Vec<OsString>, variable: impl Fn(&str) -> Option<String>
             line.rename("--concurrency", "--crowd");
             line.rename("--guard", "--guards");
             line.remove_if("--limits", "off");
-            if line.remove_if("--database", "mysql") {
-                line.add("--database=mariadb");
-            }
         }
         Some("lab") if line.word(2) == Some("up") => {
             line.0.remove(2);
@@ -194,11 +191,11 @@ mod tests {
         for (old, current) in [
             (
                 "compare --database mysql --guard=lease",
-                "compare --database=mariadb --guards=lease",
+                "compare --database mysql --guards=lease",
             ),
             (
                 "compare --concurrency 8 --database=mysql --limits off",
-                "compare --database=mariadb --crowd 8",
+                "compare --crowd 8 --database=mysql",
             ),
             (
                 "migrate --redis-url redis://a --database-url sqlite:a",

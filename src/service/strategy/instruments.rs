@@ -32,6 +32,8 @@ pub(crate) enum Flaw {
     UnboundedWaiters,
     /// Every request makes one version check, and leaves the retry to its client.
     ClientRetries,
+    /// Every request reserves in the gate under a new id, which its order then never confirms.
+    LeakReservation,
 }
 
 impl Instruments {
@@ -55,5 +57,33 @@ impl Instruments {
         if let Some(bug) = self.seeded_bug {
             PLANTED.get_or_init(|| bug);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::strategy::no_lock::NoLock;
+
+    #[test]
+    fn the_released_statics_apply_to_a_service_without_hooks_of_its_own() {
+        let describe = |seeded_bug| {
+            let instruments = Instruments {
+                seeded_bug,
+                ..Instruments::default()
+            };
+            format!("{:?}", instruments.under_lock(NoLock::default()))
+        };
+        assert!(describe(Some(SeededBug::ReadBeforeLock)).contains("ReadBeforeLock"));
+        assert!(!describe(None).contains("WithBug"));
+
+        let file = tempfile::NamedTempFile::new().unwrap();
+        JOURNAL
+            .set(LockJournal::open(file.path()).unwrap())
+            .unwrap();
+        PLANTED.set(SeededBug::ConstantToken).unwrap();
+        let strategy = describe(None);
+        assert!(strategy.contains("ConstantToken") && strategy.contains("LockJournal"));
+        assert!(describe(Some(SeededBug::ReadBeforeLock)).contains("ReadBeforeLock"));
     }
 }

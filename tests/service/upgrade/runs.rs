@@ -70,10 +70,35 @@ fn a_comparison_of_a54a5ab_gives_the_recorded_results() {
     assert_recorded_results(RELEASE_A54A5AB, &RELEASE_A54A5AB.json("report.json"));
 }
 
+#[test]
+fn a_fault_journal_of_a54a5ab_shows_its_gate_as_not_recorded() {
+    let workspace = Workspace::with(RELEASE_A54A5AB, &["faults"]);
+    let finding = &workspace.report("faults", 0)["faults"][0]["checks"]["S2"];
+    assert_eq!(finding["verdict"], "not_tried");
+    assert_eq!(finding["says"], "gate not recorded");
+
+    let page = crate::docs::read(workspace.0.path().join("faults/report.md"));
+    assert!(page.contains("gate not recorded"), "{page}");
+    for command in ["report", "check"] {
+        let output = workspace.flashlock(&[command, "faults"], 0);
+        assert!(output.contains("gate is not recorded"), "{output}");
+    }
+}
+
 /// Asserts what `report`, `advise` and `check` find in the release's comparison.
 fn assert_recorded_results(release: Fixture, report: &Value) {
     let workspace = Workspace::with(release, &["run"]);
-    assert_includes(&workspace.report("run", 0), report, "report");
+    let mut report = report.clone();
+    // Both releases reported S2 as ok in fault scenarios whose gate they had not read.
+    for row in report["faults"].as_array_mut().expect("an array") {
+        if row["trial"]["strategy"] == "redis-lua" {
+            row["checks"]["S2"]["verdict"] = "not_tried".into();
+            if let Some(says) = row["checks"]["S2"].get_mut("says") {
+                *says = "gate not recorded".into();
+            }
+        }
+    }
+    assert_includes(&workspace.report("run", 0), &report, "report");
 
     let requirements = release.path("requirements.toml").display().to_string();
     let advise = [

@@ -1,9 +1,9 @@
 //! Finds a configuration's capacity with a ramp, then measures latency at fractions of it.
 
 use super::deployment::Deployment;
-use super::record::Record;
 use crate::harness::bench::metrics;
 use crate::harness::bench::plan::{Arrivals, Trial, UNLIMITED_STOCK};
+use crate::harness::bench::record::Record;
 use crate::harness::lab::LabError;
 
 /// The longest duration of a ramp.

@@ -1,29 +1,23 @@
 //! Starts the servers and service processes that a comparison needs.
 
 use std::io;
-use std::path::Path;
-
-use futures::future::try_join_all;
-use uuid::Uuid;
+use std::path::{Path, PathBuf};
 
 use super::external;
 use super::tables::Tables;
+use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::plan::{
-    Database, Parameter, Plan, Servers, Trial, kinds_of, servers_of,
+    Database, Parameter, Plan, Product, Servers, Trial, kinds_of, servers_of,
 };
-use crate::harness::bench::run_directory::{Environment, SKIPPED_SECTION, describe_with};
-use crate::harness::bench::services::Services;
-use crate::harness::bench::testbed::replace_ip;
-use crate::harness::lab::distance::Distance;
-use crate::harness::lab::{self, Lab, LabError, Node, Variable};
-use crate::harness::server::{
-    Facts, ServerKind, mariadb::MARIADB, postgres::POSTGRES, redis::REDIS,
-};
+use crate::harness::bench::record::Record;
+use crate::harness::bench::run_directory::{Environment, describe_with, section_of};
+use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
+use crate::harness::bench::topology::{Server, Service, Topology};
+use crate::harness::lab::{Lab, LabError, Node, Variable};
+use crate::harness::server::ServerKind;
 
 /// The default number of service processes.
 const SERVICES: usize = 2;
-/// The environment variable that holds the URL of the database, whatever its kind.
-const DATABASE_URL: &str = POSTGRES.option;
 
 /// Installs a trigger that sleeps while the stock row is locked, to simulate a longer critical
 /// section.
@@ -46,116 +40,77 @@ END";
 const SET_DELAY: &str = r#"psql -h $IP -U flashlock flashlock -Xq -v of="$ACTIVITY" -v s="$S" \
     <<<"INSERT INTO comparison_delay VALUES (:'of', :s)""#;
 
+/// The testbed of a comparison, with direct access to its tables.
 pub(super) struct Deployment {
-    pub(super) database_url: String,
-    /// Empty if no selected strategy uses a single Redis server.
-    pub(super) redis_url: String,
-    /// The nodes of each server that the lab started, beginning with the database.
-    servers: Vec<Vec<Node>>,
-    /// The proxies that add network latency.
-    pub(super) distance: Distance,
-    pub(super) shop: Services,
+    pub(super) testbed: Testbed,
     pub(super) tables: Tables,
-    /// The environment of the service processes.
-    pub(super) env: Vec<Variable>,
 }
 
 impl Deployment {
-    /// Starts everything, and describes it in `out` together with the `skipped` servers.
+    /// Starts everything, and adds its description to `environment` in `out`.
     pub(super) async fn start(
         lab: &Lab,
         plan: &Plan,
+        product: Product,
         out: &Path,
-        skipped: Facts,
+        mut environment: Environment,
     ) -> Result<Self, LabError> {
-        let varied = plan.varied_parameter();
-        let needs_lab = matches!(varied, Some(Parameter::RttMs | Parameter::HoldMs));
-        if needs_lab && plan.servers == Servers::Config {
-            return Err(io::Error::other("varying rtt_ms or hold_ms needs --servers lab").into());
-        }
-
-        let kinds = required_servers(plan).into_iter();
-        let mut servers = Vec::new();
-        let mut env: Vec<Variable> = match plan.servers {
-            Servers::Config => kinds.map(from_config).collect::<Result<_, _>>()?,
-            Servers::Lab => {
-                servers = try_join_all(kinds.map(|kind| start_server(lab, plan, kind))).await?;
-                servers.iter().map(|nodes| lab::option(nodes)).collect()
-            }
-        };
-
-        let distance = Distance::default();
-        if varied == Some(Parameter::RttMs) {
-            for node in servers.iter().flatten() {
-                add_latency_proxy(lab, &distance, node, &mut env)?;
-            }
-        }
-
-        if plan.database == Database::Sqlite {
-            let file = std::path::absolute(out)?.join("sale.db");
-            env.push((DATABASE_URL, format!("sqlite:{}", file.display())));
-        }
-        let database_url = value_of(&env, DATABASE_URL);
-        check_scheme(plan.database, &database_url)?;
-        let tables = Tables::new(plan.database, &database_url)?;
-        // This comes before the services start, because they create tables and run jobs.
-        tables.ensure_disposable().await?;
-
-        let mut environment = Environment::from([(SKIPPED_SECTION, skipped)]);
+        let topology = topology(plan, product, out)?;
         if plan.servers == Servers::Config {
-            for kind in required_servers(plan) {
-                let facts = external::describe(kind, &value_of(&env, kind.option)).await;
-                environment.insert(kind.name, facts);
+            // This comes before the services start, because they create tables and run jobs.
+            let url = value_of(&topology.external, DATABASE_URL);
+            check_scheme(plan.database, &url)?;
+            let tables = Tables::new(plan.database, &url)?;
+            tables.ensure_disposable().await?;
+
+            for kind in required_servers(plan, product) {
+                let urls = value_of(&topology.external, kind.option);
+                environment.insert(section_of(kind), external::describe(kind, &urls).await);
             }
         }
-        describe_with(out, &servers, environment).await?;
-        let shop = Services::start(lab, plan.services_max(SERVICES), &env).await?;
 
+        let testbed = Testbed::start(lab, topology).await?;
+        describe_with(out, &testbed.servers.nodes, environment).await?;
         // The trigger needs the tables, which the services create at startup.
-        if varied == Some(Parameter::HoldMs) {
-            if plan.database != Database::Postgres {
-                return Err(io::Error::other("varying hold_ms needs --database postgres").into());
-            }
-            servers[0][0].sh(INSTALL_DELAY).await?;
+        if plan.varied_parameter() == Some(Parameter::HoldMs) {
+            testbed.servers.nodes[0][0].sh(INSTALL_DELAY).await?;
         }
 
-        Ok(Self {
-            database_url,
-            redis_url: value_of(&env, REDIS.option),
-            servers,
-            distance,
-            shop,
-            tables,
-            env,
-        })
+        let tables = Tables::new(plan.database, &testbed.servers.database_url())?;
+        Ok(Self { testbed, tables })
     }
 
     /// Restarts the services on empty tables, so that results do not depend on earlier stages.
     pub(super) async fn reset(&self) -> Result<(), LabError> {
-        self.distance.set_round_trip(0.0);
-        self.shop.stop().await;
+        self.testbed.finish(&[]).await?;
         self.tables.clear().await?;
-        self.shop.revive().await
+        self.testbed.services.revive().await
     }
 
     /// Creates the activity of `trial`, and applies the trial's delays.
-    pub(super) async fn open(&self, trial: &Trial) -> Result<Uuid, LabError> {
-        self.distance.set_round_trip(0.0);
-        let activity = self.shop.open_now(trial).await?;
-        if trial.hold_ms > 0.0 {
-            self.delay_writes(activity, trial.hold_ms).await?;
+    pub(super) async fn open(&self, trial: Trial) -> Result<Record, LabError> {
+        let record = Record::new(trial);
+        self.testbed.open(&record).await?;
+        if record.trial.hold_ms > 0.0 {
+            let env = [
+                ("ACTIVITY", record.activity.to_string()),
+                ("S", (record.trial.hold_ms / 1e3).to_string()),
+            ];
+            let database = &self.testbed.servers.nodes[0][0];
+            database.sh_with(SET_DELAY, &env).await?;
         }
-        self.distance.set_round_trip(trial.rtt_ms);
-        Ok(activity)
+        Ok(record)
     }
 
-    /// Delays every stock write of `activity` by `hold_ms`.
-    async fn delay_writes(&self, activity: Uuid, hold_ms: f64) -> Result<(), LabError> {
-        let env = [
-            ("ACTIVITY", activity.to_string()),
-            ("S", (hold_ms / 1e3).to_string()),
-        ];
-        self.servers[0][0].sh_with(SET_DELAY, &env).await.map(drop)
+    /// Runs the workload of [`Buyers`] on a new activity.
+    pub(super) async fn sell(&self, trial: Trial) -> Result<Record, LabError> {
+        let services = self.testbed.services.for_trial(&trial);
+        let record = self.open(trial).await?;
+        Buyers::new(&services, &record.sale(), &record.trial)
+            .sell_out(&self.nodes_of(&record.trial))
+            .await;
+        self.testbed.services.revive().await?;
+        Ok(record)
     }
 
     /// Returns the server nodes that `trial` uses.
@@ -164,16 +119,59 @@ impl Deployment {
         let is_used = |node: &&Node| {
             node.kind.option == DATABASE_URL || kinds.iter().any(|kind| kind.name == node.kind.name)
         };
-        self.servers.iter().flatten().filter(is_used).collect()
+        let nodes = self.testbed.servers.nodes.iter().flatten();
+        nodes.filter(is_used).collect()
     }
 }
 
-fn required_servers(plan: &Plan) -> Vec<&'static ServerKind> {
-    let mut kinds = match plan.database {
-        Database::Postgres => vec![&POSTGRES],
-        Database::Mariadb => vec![&MARIADB],
-        Database::Sqlite => Vec::new(),
+/// Writes the journals of `records` to `out`, as the block `name`.
+pub(super) fn write_block(records: &[Record], out: &Path, name: &str) -> io::Result<()> {
+    for (index, record) in records.iter().enumerate() {
+        record.write(&journal_file(out, name, index))?;
+    }
+    Ok(())
+}
+
+/// Returns the file of journal number `index` in the block `name`.
+pub(super) fn journal_file(out: &Path, name: &str, index: usize) -> PathBuf {
+    out.join(format!("{name}-{index:02}.jsonl"))
+}
+
+fn topology(plan: &Plan, product: Product, out: &Path) -> io::Result<Topology> {
+    let varied = plan.varied_parameter();
+    let needs_lab = matches!(varied, Some(Parameter::RttMs | Parameter::HoldMs));
+    if needs_lab && plan.servers == Servers::Config {
+        return Err(io::Error::other(
+            "varying rtt_ms or hold_ms needs --servers lab",
+        ));
+    }
+    if varied == Some(Parameter::HoldMs) && product != Product::Postgres {
+        return Err(io::Error::other(
+            "varying hold_ms needs --database postgres",
+        ));
+    }
+
+    let mut topology = Topology {
+        services: vec![Service::default(); plan.services_max(SERVICES)],
+        has_latency: varied == Some(Parameter::RttMs),
+        ..Topology::default()
     };
+    for kind in required_servers(plan, product) {
+        match plan.servers {
+            Servers::Config => topology.external.push(from_config(kind)?),
+            Servers::Lab => topology.servers.push(with_durability(plan, kind)),
+        }
+    }
+    if product == Product::Sqlite {
+        let file = std::path::absolute(out)?.join("sale.db");
+        let url = format!("sqlite:{}", file.display());
+        topology.external.push((DATABASE_URL, url));
+    }
+    Ok(topology)
+}
+
+fn required_servers(plan: &Plan, product: Product) -> Vec<&'static ServerKind> {
+    let mut kinds = Vec::from_iter(product.server());
     for kind in plan.subjects().into_iter().flat_map(servers_of) {
         if !kinds.iter().any(|known| known.name == kind.name) {
             kinds.push(kind);
@@ -182,37 +180,17 @@ fn required_servers(plan: &Plan) -> Vec<&'static ServerKind> {
     kinds
 }
 
-async fn start_server(
-    lab: &Lab,
-    plan: &Plan,
-    kind: &'static ServerKind,
-) -> Result<Vec<Node>, LabError> {
+fn with_durability(plan: &Plan, kind: &'static ServerKind) -> Server {
     let durability = if kind.option == DATABASE_URL {
         &plan.database_durability
     } else {
         &plan.lock_durability
     };
-    let options = durability
-        .as_ref()
-        .map(|level| ("OPTIONS", kind.keeps(level).to_string()));
-    lab.start(kind, options.as_slice()).await
-}
-
-/// Starts a latency proxy in front of `node` and points its URL in `env` at the proxy.
-fn add_latency_proxy(
-    lab: &Lab,
-    distance: &Distance,
-    node: &Node,
-    env: &mut [Variable],
-) -> Result<(), LabError> {
-    let address = lab.address()?;
-    distance.lead(address, node.ip, node.kind.port)?;
-    for (name, urls) in env {
-        if *name == node.kind.option {
-            *urls = replace_ip(urls, &node.ip.to_string(), &address.to_string());
-        }
+    let mut server = Server::new(kind);
+    if let Some(level) = durability {
+        server.add_options(kind.keeps(level));
     }
-    Ok(())
+    server
 }
 
 fn check_scheme(database: Database, url: &str) -> io::Result<()> {

@@ -15,13 +15,14 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::deployment::Deployment;
-use super::record::Record;
+use super::deployment::{Deployment, write_block};
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::journal::{Change, Event, EventKind, now, then};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::services::{Limits, SALE_MAX, Services};
+use crate::harness::bench::record::Record;
+use crate::harness::bench::services::{Limits, SALE_MAX};
+use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::{Lab, LabError};
 
 /// A paid order has the events `order.created` and `order.paid`.
@@ -54,33 +55,34 @@ pub(super) async fn run(
     deployment.tables.clear().await?;
 
     let listener = TcpListener::bind((lab.address()?, 0)).await?;
-    let mut env = deployment.env.clone();
-    env.push((
-        "FLASHLOCK_WEBHOOK_URL",
-        format!("http://{}/", listener.local_addr()?),
-    ));
-    env.push((
-        "FLASHLOCK_WEBHOOK_SECRET",
-        format!("whsec_{}", Uuid::new_v4().simple()),
-    ));
+    let url = format!("http://{}/", listener.local_addr()?);
+    let secret = format!("whsec_{}", Uuid::new_v4().simple());
+    let env = vec![
+        ("FLASHLOCK_WEBHOOK_URL", url),
+        ("FLASHLOCK_WEBHOOK_SECRET", secret),
+    ];
 
     let (sender, mut deliveries) = watch::channel(Deliveries::new());
     let routes = Router::new().route("/", post(receive)).with_state(sender);
     let _receiver =
         AbortOnDropHandle::new(tokio::spawn(axum::serve(listener, routes).into_future()));
-    let shop = Services::start(lab, deployment.shop.services.len(), &env)
-        .await?
-        .with_limits(Limits::On);
 
-    let _warm_up = sell(&shop, trials[0].clone(), &mut deliveries).await?;
+    let mut topology = deployment.testbed.topology.clone();
+    topology.limits = Limits::On;
+    for service in &mut topology.services {
+        service.env.clone_from(&env);
+    }
+    let testbed = Testbed::start_on(lab, deployment.testbed.servers.clone(), topology).await?;
+
+    let _warm_up = sell(&testbed, trials[0].clone(), &mut deliveries).await?;
     let mut records = Vec::new();
     for trial in trials {
-        records.push(sell(&shop, trial, &mut deliveries).await?);
+        records.push(sell(&testbed, trial, &mut deliveries).await?);
         progress.advance();
     }
 
     // Events can arrive until the services have stopped.
-    deployment.stop(&shop, &records).await;
+    testbed.finish(&records).await?;
     for record in &records {
         if let Some(events) = deliveries.borrow().get(&record.activity.to_string()) {
             events
@@ -88,22 +90,24 @@ pub(super) async fn run(
                 .for_each(|event| record.journal.add_event(event.clone()));
         }
     }
-    deployment.write_journals(&records, out, "flow").await?;
+    write_block(&records, out, "flow")?;
     progress.finish();
     Ok(())
 }
 
 /// Sells out, and waits for the events so that their delivery does not slow the next trial.
 async fn sell(
-    shop: &Services,
+    testbed: &Testbed,
     trial: Trial,
     deliveries: &mut watch::Receiver<Deliveries>,
 ) -> Result<Record, LabError> {
-    let record = Record::new(shop.open_now(&trial).await?, trial);
-    Buyers::new(shop, &record.sale(), &record.trial)
+    let services = &testbed.services;
+    let record = Record::new(trial);
+    testbed.open(&record).await?;
+    Buyers::new(services, &record.sale(), &record.trial)
         .sell_out(&[])
         .await;
-    shop.revive().await?;
+    services.revive().await?;
 
     let activity = record.activity.to_string();
     let expected = EVENTS_PER_ORDER * record.payments();

@@ -3,17 +3,19 @@
 //! This needs no proxy, so it works on any database, but it cannot choose the step that it
 //! interrupts. That is no test of a lease, so only the database strategies run it.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::join;
 use tokio::time::{Instant, sleep};
 
-use super::deployment::Deployment;
-use super::record::Record;
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::journal::{Cell, Event, EventKind, Journal, now};
+use crate::harness::bench::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
 use crate::harness::bench::plan::Trial;
+use crate::harness::bench::record::Record;
 use crate::harness::bench::services::SALE_MAX;
+use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::{LabError, Node};
 
 /// The name of the fault in journals.
@@ -22,20 +24,16 @@ const PAUSE: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const STOCK: u32 = 100;
 const CLIENTS: u16 = 16;
+/// The pause can fall between two purchases.
+const ATTEMPTS_MAX: u32 = 2;
+/// This exceeds the sum of the time limits of a sale's phases.
+const TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Like any scenario, this is repeated once if its fault is not confirmed, because the pause can
-/// fall between two purchases.
-pub(super) async fn run(deployment: &Deployment, base: Trial) -> Result<Record, LabError> {
-    let record = attempt(deployment, base.clone()).await?;
-    let is_confirmation = |Event(_, _, kind): &Event| matches!(kind, EventKind::Landed { .. });
-    if record.journal.events().iter().any(is_confirmation) {
-        return Ok(record);
-    }
-    attempt(deployment, base).await
-}
+struct PauseUnderLoad<'a>(&'a Testbed);
 
-async fn attempt(deployment: &Deployment, base: Trial) -> Result<Record, LabError> {
-    let scenario = Cell {
+/// Runs the scenario with the configuration `base`, and writes its journal to `file`.
+pub(super) async fn run(testbed: &Testbed, base: Trial, file: PathBuf) -> Result<(), LabError> {
+    let prediction = Cell {
         name: format!("{PAUSE_UNDER_LOAD}.{}.{}.load", base.strategy, base.guard).into(),
         breaks: Vec::new(),
         recovery_ms_max: SALE_MAX.as_millis() as u64,
@@ -50,43 +48,53 @@ async fn attempt(deployment: &Deployment, base: Trial) -> Result<Record, LabErro
         fault: Some(format!("{PAUSE_UNDER_LOAD} under load")),
         ..base
     };
-    let record = Record::new(deployment.open(&trial).await?, trial);
-    record.journal.add("stage", EventKind::Cell(scenario));
-
-    let sale = record.sale();
-    let buyers = Buyers::new(&deployment.shop, &sale, &record.trial);
-    let victim = &deployment.shop.services[0];
-    let ((), paused_at) = join(buyers.sell_out(&[]), pause(victim, &record.journal)).await;
-
-    if paused_at.is_some_and(|at| has_interrupted_purchase(&record.journal, at)) {
-        let confirmation = EventKind::Landed {
-            sold: 0,
-            waiting: 0,
-            oversold: 0,
-            is_answer_right: true,
-        };
-        record.journal.add("stage", confirmation);
-    }
-    Ok(record)
+    let scenario = Scenario {
+        trial,
+        prediction: Some(prediction),
+        attempts_max: ATTEMPTS_MAX,
+        timeout: TIMEOUT,
+        file,
+    };
+    let ending = scenario.run(&mut PauseUnderLoad(testbed)).await?;
+    ending.into_result()
 }
 
-/// Pauses `victim` after the first response. Returns when it did, if the kernel confirms the pause.
-async fn pause(victim: &Node, journal: &Journal) -> Option<u64> {
+impl Experiment for PauseUnderLoad<'_> {
+    async fn prepare(&mut self) -> Result<Testbed, LabError> {
+        self.0.services.revive().await?;
+        Ok(self.0.clone())
+    }
+
+    async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
+        let sale = record.sale();
+        let buyers = Buyers::new(&self.0.services, &sale, &record.trial);
+        let fault = pause(&self.0.processes[0], &record.journal);
+        let ((), (mut observation, paused_at)) = join(buyers.sell_out(&[]), fault).await;
+
+        observation.effect =
+            has_interrupted_purchase(&record.journal, paused_at).then(Effect::default);
+        Ok(Some(observation))
+    }
+}
+
+/// Pauses `victim` after the first response. Returns what the kernel reported, and when it paused.
+async fn pause(victim: &Node, journal: &Journal) -> (Observation, u64) {
     let started = Instant::now();
     let is_response = |Event(_, _, kind): &Event| matches!(kind, EventKind::Call(_));
     while !journal.events().iter().any(is_response) && started.elapsed() < SALE_MAX {
         sleep(POLL_INTERVAL).await;
     }
 
+    let before = victim.describe_state();
     victim.process.pause().await;
     let paused_at = now();
-    journal.add("stage", EventKind::Struck);
+    journal.add(HARNESS, EventKind::Struck);
     sleep(PAUSE).await;
 
-    let is_paused = victim.process.is_paused();
+    let observation = Observation::new(&before, &victim.describe_state());
     victim.process.resume();
-    journal.add("stage", EventKind::Healed);
-    is_paused.then_some(paused_at)
+    journal.add(HARNESS, EventKind::Healed);
+    (observation, paused_at)
 }
 
 /// Returns whether a purchase was in flight for the whole pause.

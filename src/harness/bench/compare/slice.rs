@@ -9,9 +9,9 @@ use futures::{StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use super::deployment::Deployment;
-use super::record::Record;
 use crate::harness::bench::journal::{EventKind, Phase, now};
 use crate::harness::bench::plan::Trial;
+use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{SALE_MAX, Services, count_own_cpu};
 use crate::harness::lab::{LabError, Node};
 
@@ -21,16 +21,16 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Runs a slice, and returns once all its orders are in the database.
 pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record, LabError> {
-    let shop = deployment.shop.for_trial(&trial);
+    let services = deployment.testbed.services.for_trial(&trial);
     let mut nodes = deployment.nodes_of(&trial);
-    nodes.extend(shop.services.iter().map(AsRef::as_ref));
+    nodes.extend(services.processes().iter().map(AsRef::as_ref));
     let duration = Duration::from_millis(trial.lasts_ms.unwrap_or_default());
-    let record = Record::new(deployment.open(&trial).await?, trial);
+    let record = deployment.open(trial).await?;
     let journal = &record.journal;
 
     // One purchase through each process makes it load the activity before the clock starts.
-    let warm_up = shop.services.len();
-    let mut sold = buy(&shop, &record, 0..warm_up).await;
+    let warm_up = services.processes().len();
+    let mut sold = buy(&services, &record, 0..warm_up).await;
     drain(deployment, &record, sold).await?;
 
     sample_cpu(&record, &nodes);
@@ -41,7 +41,7 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     let first_wave = warm_up + usize::from(record.trial.crowd);
     let buyers =
         (warm_up..).take_while(|buyer| *buyer < first_wave || started.elapsed() < duration);
-    sold += buy(&shop, &record, buyers).await;
+    sold += buy(&services, &record, buyers).await;
     count_own_cpu(journal);
 
     let stock = drain(deployment, &record, sold).await?;
@@ -52,15 +52,15 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     }
     journal.add("buyers", EventKind::Phase(Phase::Over));
 
-    shop.revive().await?;
-    shop.close(record.activity).await;
+    services.revive().await?;
+    services.close(record.activity).await;
     Ok(record)
 }
 
 /// Lets the numbered `buyers` buy one unit each, and returns how many were given an order.
-async fn buy(shop: &Services, record: &Record, buyers: impl Iterator<Item = usize>) -> usize {
+async fn buy(services: &Services, record: &Record, buyers: impl Iterator<Item = usize>) -> usize {
     stream::iter(buyers)
-        .map(|buyer| buy_one(shop, record, buyer))
+        .map(|buyer| buy_one(services, record, buyer))
         .buffer_unordered(record.trial.crowd.into())
         .filter_map(ready)
         .count()
@@ -68,10 +68,10 @@ async fn buy(shop: &Services, record: &Record, buyers: impl Iterator<Item = usiz
 }
 
 /// Returns the id of the order, if the purchase was booked or accepted.
-async fn buy_one(shop: &Services, record: &Record, buyer: usize) -> Option<String> {
+async fn buy_one(services: &Services, record: &Record, buyer: usize) -> Option<String> {
     let user = format!("u{buyer}");
     let sku = buyer % usize::from(record.trial.skus.max(1));
-    let (_, order) = shop
+    let (_, order) = services
         .buy_sku(&record.sale(), buyer, &user, 0, now(), sku)
         .await;
     order

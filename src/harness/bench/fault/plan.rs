@@ -4,10 +4,22 @@ use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ALL, Cell, Profile, all, holder_pause};
+use super::catalogue::{self, process};
+use super::{Cell, Profile, all};
 use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::plan::Product;
 
-/// The options of `flashlock faults`.
+/// The options of `flashlock faults`. [`FaultPlan`] is released and cannot gain fields.
+#[derive(Debug, clap::Args)]
+pub(crate) struct FaultOptions {
+    #[command(flatten)]
+    pub plan: FaultPlan,
+    /// Database that stores the orders. MariaDB stands in for MySQL if that is not installed
+    #[arg(long, default_value_t, value_parser = Product::parser(|it| it.server().is_some()))]
+    pub database: Product,
+}
+
+/// A selection of fault scenarios.
 #[derive(Debug, clap::Args, Serialize, Deserialize)]
 pub struct FaultPlan {
     /// Scenarios to run, as FAULT, FAULT.STRATEGY, FAULT.STRATEGY.GUARD or
@@ -21,14 +33,14 @@ pub struct FaultPlan {
     #[arg(long, value_enum, default_value = "quick")]
     pub profile: Profile,
     /// Run one scenario per fault without injecting it, to check that none is reported as confirmed
-    #[arg(long, hide = true)]
+    #[arg(long, hide = true, alias = "dry-run")]
     pub spare: bool,
 }
 
 impl FaultPlan {
     /// Returns a plan that pauses the lock holder, which shows the effect of a guard.
     pub fn holder_pause(strategies: Vec<StrategyKind>) -> Self {
-        let only = vec![holder_pause::HOLDER_PAUSE.name.to_string()];
+        let only = vec![process::HOLDER_PAUSE.name.to_string()];
         Self {
             only,
             strategies,
@@ -89,7 +101,7 @@ fn parse_cell_name(name: &str) -> Result<String, String> {
     if all().any(|cell| name_matches(name, &cell)) {
         return Ok(name.to_string());
     }
-    let faults: Vec<_> = ALL.iter().map(|fault| fault.name).collect();
+    let faults: Vec<_> = catalogue::all().map(|known| known.fault.name).collect();
     Err(format!(
         "unknown scenario; the faults are {}",
         faults.join(", ")

@@ -4,32 +4,29 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use futures::{StreamExt, TryStreamExt, stream};
+use serde::Serialize;
 
-use super::scenario::{Injection, give_up};
-use super::{Cell, FaultPlan, standalone};
+use super::catalogue::Definition;
+use super::scenario::{CellRunner, setup};
+use super::{Cell, FaultPlan, Injection};
 use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::Variant;
+use crate::harness::bench::plan::{Database, Product, Variant};
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::run_directory::{
-    MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, begin, describe_with,
-};
-use crate::harness::bench::testbed::{FaultTestbed, Setup};
+use crate::harness::bench::run_directory::{begin, describe_with, planned_scenarios};
 use crate::harness::lab::{Lab, LabError};
-use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::REDIS;
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 4;
 
-/// The most cells per testbed in a dry run. Spreading them over more testbeds saves time.
-const DRY_RUN_CELLS_MAX: usize = 6;
-
-/// Cells that run one after another on the same testbed.
-struct Group {
-    strategy: &'static str,
-    variant: Option<Variant>,
-    setup: Setup,
-    jobs: Vec<Job>,
+/// The content of `plan.json`.
+#[derive(Serialize)]
+struct StoredPlan<'a> {
+    #[serde(flatten)]
+    plan: &'a FaultPlan,
+    /// `None` stands for PostgreSQL, so that plans stay comparable with those of earlier releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    database: Option<Database>,
 }
 
 struct Job {
@@ -37,17 +34,31 @@ struct Job {
     journal: PathBuf,
 }
 
-/// Runs the plan in a new lab and writes the results to `out`, which must be empty or absent.
+/// Runs the plan on PostgreSQL in a new lab, and writes the results to `out`, which must be empty or
+/// absent.
 ///
 /// A plan that names no scenario or strategy skips the lock servers that are not installed.
 pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
+    run_on(plan, Product::Postgres, out).await
+}
+
+/// Like [`run`], on any database server.
+pub(crate) async fn run_on(
+    plan: &FaultPlan,
+    database: Product,
+    out: &Path,
+) -> Result<(), LabError> {
     if plan.cells().is_empty() {
-        return Err(
-            std::io::Error::other("no scenario matches the selected names and strategies").into(),
-        );
+        return Err(LabError::other(
+            "no scenario matches the selected names and strategies",
+        ));
     }
 
     let mut selection = Selection::new()?;
+    let database = selection.database(database);
+    let server = database.server();
+    let server = server.ok_or(LabError::other("fault scenarios need a database server"))?;
+    selection.require(&[server])?;
     let plan = &FaultPlan {
         only: plan.only.clone(),
         strategies: if plan.only.is_empty() && plan.strategies.is_empty() {
@@ -57,121 +68,105 @@ pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
         },
         ..*plan
     };
-
-    begin(out, plan)?;
-    let lab = Lab::new()?;
     let mut cells = plan.cells();
     if selection.skipped.contains_key(REDIS.name) {
         cells.retain(|cell| !cell.variant().is_some_and(Variant::needs_redis));
     }
-    let planned = [(SCENARIOS_FIELD.to_string(), cells.len().to_string())];
-    let environment = [
-        (SKIPPED_SECTION, selection.skipped),
-        (MATRIX_SECTION, planned.into()),
-    ];
-    describe_with(out, &[lab.start(&POSTGRES, &[]).await?], environment.into()).await?;
-    run_cells(&lab, plan, &cells, out).await
+
+    let stored = StoredPlan {
+        plan,
+        database: Some(database.family()).filter(|family| *family != Database::Postgres),
+    };
+    begin(out, &stored)?;
+    let lab = Lab::new()?;
+    let mut environment = selection.environment();
+    environment.extend([planned_scenarios(cells.len())]);
+    describe_with(out, &[lab.start(server, &[]).await?], environment).await?;
+    run_cells(&lab, &cells, database, injection(plan), out).await
 }
 
-/// Runs the plan's cells and writes one journal per cell to `out`.
+/// Runs the plan's cells on PostgreSQL and writes one journal per attempt to `out`.
 ///
 /// Every testbed has its own servers, so concurrent faults do not affect each other.
 pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    run_cells(lab, plan, &plan.cells(), out).await
+    play_on(lab, plan, Product::Postgres, out).await
+}
+
+/// Like [`play`], on any database server.
+pub(crate) async fn play_on(
+    lab: &Lab,
+    plan: &FaultPlan,
+    database: Product,
+    out: &Path,
+) -> Result<(), LabError> {
+    run_cells(lab, &plan.cells(), database, injection(plan), out).await
+}
+
+fn injection(plan: &FaultPlan) -> Injection {
+    if plan.spare {
+        Injection::DryRun
+    } else {
+        Injection::Enabled
+    }
 }
 
 async fn run_cells(
     lab: &Lab,
-    plan: &FaultPlan,
     cells: &[Cell],
+    database: Product,
+    injection: Injection,
     out: &Path,
 ) -> Result<(), LabError> {
-    let mut groups = group_cells(plan, cells, out);
+    let mut groups = group_cells(cells, injection, out);
     // Start the largest groups first, so that none of them runs alone at the end.
-    groups.sort_by_key(|group| Reverse(group.jobs.len()));
+    groups.sort_by_key(|group| Reverse(group.len()));
 
     let progress = Progress::start("Fault scenarios", cells.len());
-    stream::iter(groups)
-        .map(|group| run_group(lab, plan, group, &progress))
-        .buffer_unordered(TESTBEDS_MAX)
-        .try_collect::<()>()
-        .await?;
+    let (alone, together): (Vec<_>, Vec<_>) = groups
+        .into_iter()
+        .partition(|group| Definition::of(group[0].cell.fault).runs_alone);
+    for (groups, concurrency) in [(together, TESTBEDS_MAX), (alone, 1)] {
+        stream::iter(groups)
+            .map(|group| run_group(CellRunner::new(lab, database, injection), group, &progress))
+            .buffer_unordered(concurrency)
+            .try_collect::<()>()
+            .await?;
+    }
     progress.finish();
     Ok(())
 }
 
-fn group_cells(plan: &FaultPlan, cells: &[Cell], out: &Path) -> Vec<Group> {
-    let mut groups: Vec<Group> = Vec::new();
+/// Groups the cells that can run one after another on the same testbed.
+fn group_cells(cells: &[Cell], injection: Injection, out: &Path) -> Vec<Vec<Job>> {
+    let shared_topology = |cell: &Cell| {
+        let is_shared = Definition::of(cell.fault).topology.is_none();
+        is_shared.then(|| (cell.strategy, cell.variant(), setup(cell, injection)))
+    };
+
+    let mut groups: Vec<Vec<Job>> = Vec::new();
     for (index, &cell) in cells.iter().enumerate() {
-        let setup = if plan.spare {
-            Setup::Plain
-        } else {
-            cell.fault.setup
-        };
         let journal = out.join(format!("fault-{index:03}.jsonl"));
         let job = Job { cell, journal };
-
-        let existing = groups.iter_mut().find(|group| {
-            let has_room = !plan.spare || group.jobs.len() < DRY_RUN_CELLS_MAX;
-            let can_share =
-                !standalone::includes(&cell) && !standalone::includes(&group.jobs[0].cell);
-            let is_alike = group.strategy == cell.strategy && group.variant == cell.variant();
-            can_share && group.setup == setup && is_alike && has_room
-        });
+        let topology = shared_topology(&cell);
+        let existing = groups
+            .iter_mut()
+            .find(|group| topology.is_some() && shared_topology(&group[0].cell) == topology);
         match existing {
-            Some(group) => group.jobs.push(job),
-            None => groups.push(Group {
-                strategy: cell.strategy,
-                variant: cell.variant(),
-                setup,
-                jobs: vec![job],
-            }),
+            Some(group) => group.push(job),
+            None => groups.push(vec![job]),
         }
     }
     groups
 }
 
 async fn run_group(
-    lab: &Lab,
-    plan: &FaultPlan,
-    group: Group,
+    mut runner: CellRunner<'_>,
+    jobs: Vec<Job>,
     progress: &Progress,
 ) -> Result<(), LabError> {
-    if let [Job { cell, journal }] = &group.jobs[..]
-        && standalone::includes(cell)
-    {
-        let injection = if plan.spare {
-            Injection::DryRun
-        } else {
-            Injection::Enabled
-        };
-        standalone::run(lab, cell, injection, journal).await?;
-        progress.advance();
-        return Ok(());
-    }
-
-    let mut testbed =
-        match FaultTestbed::open_with(lab, group.strategy, group.variant, group.setup).await {
-            Ok(testbed) => testbed,
-            Err(error) => {
-                // These cells get the verdict "unknown", and the other groups still run.
-                for job in &group.jobs {
-                    give_up(&job.cell, &error, &job.journal)?;
-                    progress.advance();
-                }
-                return Ok(());
-            }
-        };
-
-    for Job { cell, journal } in &group.jobs {
-        let is_confirmed = testbed.play_to_file(cell, plan.spare, journal).await?;
-        // Retry once: on a busy machine, the victim can time out before the fault is in place.
-        if !is_confirmed && !plan.spare {
-            testbed.play_to_file(cell, plan.spare, journal).await?;
-        }
+    for Job { cell, journal } in &jobs {
+        runner.run(cell, journal).await?;
         progress.advance();
     }
-
-    testbed.close().await;
     Ok(())
 }

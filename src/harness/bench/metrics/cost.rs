@@ -9,9 +9,10 @@ use crate::harness::bench::journal::{Answer, Phase};
 use crate::harness::bench::metric::Part::{self, Mean};
 use crate::harness::bench::metric::{Metric, row};
 use crate::harness::bench::plan::Database;
+use crate::harness::server::mysql::MYSQL;
 use crate::harness::server::{flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES};
 
-const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name];
+const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name, MYSQL.name];
 
 /// Resource consumption per order or per rejected request.
 pub const COST: &[Metric] = &[

@@ -32,14 +32,13 @@ impl Failure {
 }
 
 /// Whether activities have rate limits. Without them, a 429 response violates the API contract.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Limits {
     /// The service's default limits.
     On,
     /// The defaults, and a rate for each SKU in each process.
-    PerSku {
-        rate_per_s: u32,
-    },
+    PerSku { rate_per_s: u32 },
+    #[default]
     Off,
 }
 

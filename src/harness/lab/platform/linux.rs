@@ -76,30 +76,34 @@ pub(crate) fn cpu_time_ns(pid: u32) -> u64 {
 
 /// Returns whether the process owns a socket that listens on exactly `address`.
 pub(crate) fn is_listening(pid: u32, address: SocketAddrV4) -> bool {
-    // Matching the suffix also finds IPv4-mapped IPv6 addresses, which Java uses.
-    let ip = u32::from_ne_bytes(address.ip().octets());
-    let suffix = format!("{ip:08X}:{:04X}", address.port());
-    let sockets: Vec<PathBuf> = ["tcp", "tcp6"]
-        .into_iter()
-        .filter_map(|table| File::open(format!("/proc/{pid}/net/{table}")).ok())
-        .flat_map(listeners)
-        .filter(|listener| listener.address.ends_with(&suffix))
-        .map(|listener| format!("socket:[{}]", listener.inode).into())
-        .collect();
-
-    !sockets.is_empty()
-        && entries(format!("/proc/{pid}/fd"))
-            .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
-            .any(|target| sockets.contains(&target))
+    // Listening sockets come first. Reading the thousands of connections after them would take
+    // milliseconds.
+    let listeners = socket_tables(pid).flat_map(|table| table.take_while(|row| row.is_listening));
+    owns_any(pid, listeners.filter(|row| row.is_at(address)))
 }
 
-/// Reads the listening sockets, which come first in a socket table. Reading the thousands of
-/// connections after them would take milliseconds.
-fn listeners(table: File) -> impl Iterator<Item = Listener> {
-    BufReader::with_capacity(SOCKET_TABLE_BUFFER_BYTES, table)
-        .lines()
-        .skip(1)
-        .map_while(|row| Listener::parse(&row.ok()?))
+/// Returns whether the process owns an open connection whose local end is `address`.
+pub(crate) fn is_connected_from(pid: u32, address: SocketAddrV4) -> bool {
+    let sockets = socket_tables(pid).flatten();
+    owns_any(pid, sockets.filter(|row| row.is_at(address)))
+}
+
+fn socket_tables(pid: u32) -> impl Iterator<Item = impl Iterator<Item = Socket>> {
+    ["tcp", "tcp6"].into_iter().filter_map(move |table| {
+        let table = File::open(format!("/proc/{pid}/net/{table}")).ok()?;
+        let rows = BufReader::with_capacity(SOCKET_TABLE_BUFFER_BYTES, table).lines();
+        Some(rows.skip(1).map_while(|row| Socket::parse(&row.ok()?)))
+    })
+}
+
+fn owns_any(pid: u32, sockets: impl Iterator<Item = Socket>) -> bool {
+    let links: Vec<PathBuf> = sockets
+        .map(|socket| format!("socket:[{}]", socket.inode).into())
+        .collect();
+    !links.is_empty()
+        && entries(format!("/proc/{pid}/fd"))
+            .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
+            .any(|target| links.contains(&target))
 }
 
 /// Lists a directory. Errors are ignored, because a process can exit at any time.
@@ -107,22 +111,31 @@ fn entries(dir: impl AsRef<Path>) -> impl Iterator<Item = DirEntry> {
     fs::read_dir(dir).into_iter().flatten().flatten()
 }
 
-/// A listening socket in `/proc/net/tcp`.
-struct Listener {
-    address: String,
+/// A row of `/proc/net/tcp`.
+struct Socket {
+    local_address: String,
+    is_listening: bool,
     inode: String,
 }
 
-impl Listener {
+impl Socket {
     fn parse(row: &str) -> Option<Self> {
         let columns: Vec<&str> = row.split_whitespace().collect();
-        let [_, address, _, TCP_LISTEN, _, _, _, _, _, inode, ..] = columns[..] else {
+        let [_, local_address, _, state, _, _, _, _, _, inode, ..] = columns[..] else {
             return None;
         };
         Some(Self {
-            address: address.to_string(),
+            local_address: local_address.to_string(),
+            is_listening: state == TCP_LISTEN,
             inode: inode.to_string(),
         })
+    }
+
+    /// Matching the suffix also finds IPv4-mapped IPv6 addresses, which Java uses.
+    fn is_at(&self, address: SocketAddrV4) -> bool {
+        let ip = u32::from_ne_bytes(address.ip().octets());
+        self.local_address
+            .ends_with(&format!("{ip:08X}:{:04X}", address.port()))
     }
 }
 

@@ -40,3 +40,7 @@ pub(crate) fn cpu_time_ns(_pid: u32) -> u64 {
 pub(crate) fn is_listening(_pid: u32, _address: SocketAddrV4) -> bool {
     false
 }
+
+pub(crate) fn is_connected_from(_pid: u32, _address: SocketAddrV4) -> bool {
+    false
+}

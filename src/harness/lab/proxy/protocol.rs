@@ -5,9 +5,10 @@ use std::io;
 
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::resp;
+use super::{mysql, resp};
 
 const POSTGRES_PORT: u16 = 5432;
+const MYSQL_PORT: u16 = 3306;
 const REDIS_PORT: u16 = 6379;
 /// The pings of ZooKeeper, and the keep-alives and flow control of etcd, are no longer than this.
 const HEARTBEAT_BYTES_MAX: usize = 32;
@@ -30,11 +31,12 @@ const COMMAND_COMPLETE: u8 = b'C';
 const ERROR_RESPONSE: u8 = b'E';
 
 /// The SQL of a connection's prepared statements, by name.
-pub(super) type Statements = HashMap<String, String>;
+type Statements = HashMap<String, String>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     Postgres,
+    Mysql,
     /// Requests are split into commands, and responses are opaque.
     Redis,
     /// Any other protocol. The bytes of one read are treated as one message.
@@ -46,6 +48,13 @@ impl Protocol {
         match port {
             POSTGRES_PORT => Self::Postgres,
             _ => Self::Opaque,
+        }
+    }
+
+    pub(super) fn by_statement(port: u16) -> Self {
+        match port {
+            MYSQL_PORT => Self::Mysql,
+            _ => Self::for_port(port),
         }
     }
 
@@ -80,7 +89,7 @@ impl Protocol {
     ) -> io::Result<Vec<u8>> {
         match self {
             Self::Redis => resp::read_command(from).await,
-            Self::Postgres | Self::Opaque => self.read_message(from).await,
+            Self::Postgres | Self::Mysql | Self::Opaque => self.read_message(from).await,
         }
     }
 
@@ -90,36 +99,57 @@ impl Protocol {
     ) -> io::Result<Vec<u8>> {
         match self {
             Self::Postgres => read_frame(from, TYPE_BYTES).await,
+            Self::Mysql => mysql::read_packet(from).await,
             Self::Redis | Self::Opaque => read_chunk(from).await,
-        }
-    }
-
-    /// Returns the text of a request, against which breakpoints are matched.
-    pub(super) fn request_text(self, message: &[u8], statements: &mut Statements) -> String {
-        match self {
-            Self::Postgres => executed_sql(message, statements).unwrap_or_default(),
-            Self::Redis | Self::Opaque => String::from_utf8_lossy(message).into_owned(),
         }
     }
 
     /// Describes a request with the given text, unless it only maintains the connection.
     pub(super) fn command(self, message: &[u8], text: &str) -> Option<String> {
         match self {
-            Self::Postgres => (!text.is_empty()).then(|| text.to_string()),
+            Self::Postgres | Self::Mysql => (!text.is_empty()).then(|| text.to_string()),
             Self::Redis => resp::describe(text),
             Self::Opaque => {
                 (message.len() > HEARTBEAT_BYTES_MAX).then(|| format!("{} bytes", message.len()))
             }
         }
     }
+}
 
-    /// Returns the result, such as `UPDATE 1`, if `message` completes a response.
-    pub(super) fn result(self, message: &[u8]) -> Option<String> {
+/// Follows the messages of one connection.
+pub(super) enum Parser {
+    Postgres(Statements),
+    Mysql(mysql::Session),
+    Opaque,
+}
+
+impl Parser {
+    pub(super) fn new(protocol: Protocol) -> Self {
+        match protocol {
+            Protocol::Postgres => Self::Postgres(Statements::new()),
+            Protocol::Mysql => Self::Mysql(mysql::Session::default()),
+            Protocol::Redis | Protocol::Opaque => Self::Opaque,
+        }
+    }
+
+    /// Returns the text of a request, against which breakpoints are matched.
+    pub(super) fn request(&mut self, message: &[u8]) -> String {
         match self {
-            Self::Postgres if message[0] == COMMAND_COMPLETE => strings(message).next(),
-            Self::Postgres if message[0] == ERROR_RESPONSE => statement_error(message),
-            Self::Postgres => None,
-            Self::Redis | Self::Opaque => Some(OPAQUE_RESULT.to_string()),
+            Self::Postgres(statements) => executed_sql(message, statements).unwrap_or_default(),
+            Self::Mysql(session) => session.request(message).unwrap_or_default(),
+            Self::Opaque => String::from_utf8_lossy(message).into_owned(),
+        }
+    }
+
+    /// Returns the result, such as `UPDATE 1`, if `message` completes a response. A server's
+    /// greeting is changed so that it offers no encryption.
+    pub(super) fn response(&mut self, message: &mut [u8]) -> Option<String> {
+        match self {
+            Self::Postgres(_) if message[0] == COMMAND_COMPLETE => strings(message).next(),
+            Self::Postgres(_) if message[0] == ERROR_RESPONSE => statement_error(message),
+            Self::Postgres(_) => None,
+            Self::Mysql(session) => session.response(message),
+            Self::Opaque => Some(OPAQUE_RESULT.to_string()),
         }
     }
 }

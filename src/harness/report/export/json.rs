@@ -144,5 +144,6 @@ fn scenario(row: &Row) -> Option<Json> {
         "unsold": row.figure("unsold"),
         "overlap_belief_ms": row.figure("overlap_belief_ms"),
         "landed": row.is_fault_confirmed(),
+        "retries": row.retries,
     }))
 }

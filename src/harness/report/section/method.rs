@@ -111,7 +111,11 @@ pub(super) fn environment(run: &Run) -> Section {
 pub(super) fn reproduction(run: &Run, dir: &str) -> Section {
     let subcommand = subcommand(run);
     let arguments: Vec<_> = plan_fields(run)
-        .filter_map(|(name, value)| to_argument(name, value))
+        .filter_map(|(name, value)| match run.product() {
+            // The plan names only the family.
+            Some(product) if name == "database" => Some(format!("--database {product}")),
+            _ => to_argument(name, value),
+        })
         .collect();
     let arguments = arguments.join(" ");
 

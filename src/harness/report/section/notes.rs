@@ -16,6 +16,7 @@ pub(super) fn notes(run: &Run) -> Vec<Text> {
     });
     [
         skipped_note(run),
+        unrecorded_gates(run.rows_without_faults().chain(&run.faults)),
         acceptance_note(run),
         fencing_note(run),
         control_note(run),
@@ -26,6 +27,14 @@ pub(super) fn notes(run: &Run) -> Vec<Text> {
     .into_iter()
     .flatten()
     .collect()
+}
+
+/// Counts the rows in which an earlier release did not record the gate, if there are any.
+pub(in crate::harness::report) fn unrecorded_gates<'a>(
+    rows: impl Iterator<Item = &'a Row>,
+) -> Option<Text> {
+    let count = rows.filter(|row| row.lacks_gate()).count();
+    (count > 0).then(|| text!("summary-gate-not-recorded", count = count))
 }
 
 fn fencing_note(run: &Run) -> Option<Text> {

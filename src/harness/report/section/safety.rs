@@ -89,6 +89,7 @@ fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
 pub(in crate::harness::report) fn finding_cell(finding: &Finding) -> Cell {
     match finding.verdict {
         Verdict::Ok => Cell::status(Status::Good, text!("verdict-ok")),
+        Verdict::NotTried if finding.lacks_gate() => Cell::Text(text!("finding-gate-not-recorded")),
         Verdict::NotTried => Cell::Text(text!("verdict-not-applicable")),
         Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
         Verdict::Violated => Cell::status(

@@ -7,6 +7,7 @@ use super::overview::{self, rate};
 use crate::domain::activity::Booking;
 use crate::harness::advise::{Requirements, rank, recommend};
 use crate::harness::bench::check::Verdict;
+use crate::harness::bench::plan::Product;
 use crate::harness::document::Summary;
 use crate::harness::run::{ACCEPTANCE, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::text::{Text, by_id, text};
@@ -54,15 +55,7 @@ fn setup(run: &Run) -> Text {
     let fact = |server: &str, name: &str| run.environment.get(server)?.get(name);
     let mut facts = Vec::new();
 
-    if let Some(row) = run.results.first().or(run.faults.first()) {
-        let database = row.trial.database.to_string();
-        let name = by_id::server(&database);
-        let version = fact(&database, "server_version").and_then(|full| full.split('.').next());
-        facts.push(match version {
-            Some(version) => format!("{name} {version}").into(),
-            None => name,
-        });
-    }
+    facts.extend(database(run));
     if let Some(row) = run.results.first() {
         facts.push(text!("setup-processes", count = row.processes));
         facts.push(match row.trial.rate {
@@ -78,6 +71,24 @@ fn setup(run: &Run) -> Text {
         command += &format!(" ({profile})");
     }
     text!("labelled", label = command, content = Text::List(facts))
+}
+
+/// Names the database and its major version, which has two parts except for PostgreSQL.
+fn database(run: &Run) -> Option<Text> {
+    let product = run.product()?;
+    let (field, parts) = match product {
+        Product::Postgres => ("server_version", 1),
+        Product::Mariadb | Product::Mysql | Product::Sqlite => ("version", 2),
+    };
+    let mut name = by_id::server(&product.to_string());
+    if let Some(version) = run.database_fact(field) {
+        let major: Vec<_> = version.split('.').take(parts).collect();
+        name = format!("{name} {}", major.join(".")).into();
+    }
+    if run.has_stand_in() {
+        name = text!("setup-stand-in", database = name);
+    }
+    Some(name)
 }
 
 fn reasons_for(run: &Run, best: &Row) -> Vec<Text> {

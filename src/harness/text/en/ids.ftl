@@ -130,7 +130,7 @@ scenario-holder_pause-lease-read = The holder checks its lease and does not writ
 scenario-holder_pause-lease-commit = The next holder reads the stock before the late COMMIT.
 scenario-holder_pause-fence = Fencing rejects the write, because a newer holder exists.
 scenario-holder_pause-fence-read = Fencing rejects the write, because a newer holder exists.
-scenario-holder_pause-fence-commit = Fencing rejects a commit that follows the next holder's read.
+scenario-holder_pause-fence-commit = The late COMMIT precedes the next holder's read, or fencing rejects it.
 scenario-holder_pause-none-write-db-buckets = The conditional update decrements the current stock.
 scenario-holder_pause-none-write-db-version-gate = The version check rejects the stale write.
 scenario-holder_pause-none-pay-db-conditional-update-deduct-on-payment = Others pay for the last units, so the late payment is due a refund.
@@ -164,6 +164,8 @@ scenario-read_before_lock = The current holder writes a value read before lockin
 scenario-read_before_lock-lease = The lease is valid, but the value was read before locking.
 
 scenario-constant_token = Fencing rejects the write, because a newer holder exists.
+
+scenario-leaked_reservation = The gate keeps a reservation that belongs to no order.
 
 scenario-queue_consumer_kill = Another consumer reclaims the entries and books them.
 scenario-queue_ack_lost = The next consumer finds the orders and only acknowledges them.
@@ -228,10 +230,19 @@ scenario-zk_node_deleted = The holder overwrites the stock from a stale read.
 scenario-zk_node_deleted-lease = The holder notices the loss only at its next renewal.
 scenario-zk_node_deleted-fence = Fencing rejects the write, because a newer holder exists.
 
+scenario-zk_leader_partition = The majority expires the lock, and the isolated holder still writes.
+scenario-zk_leader_partition-lease = The isolated holder cannot renew its lease, and rolls back.
+scenario-zk_leader_partition-fence = Fencing rejects the write, because a newer holder exists.
+
+scenario-etcd_leader_partition = The majority expires the lock, and the isolated holder still writes.
+scenario-etcd_leader_partition-lease = The isolated holder cannot renew its lease, and rolls back.
+scenario-etcd_leader_partition-fence = Fencing rejects the write, because a newer holder exists.
+
 ## Servers
 
 server-postgres = PostgreSQL
 server-mariadb = MariaDB
+server-mysql = MySQL
 server-sqlite = SQLite
 server-redis = Redis
 server-redlock = 5 × Redis
@@ -248,6 +259,7 @@ fault-db_failover = Asynchronous standby is promoted
 fault-db_failover_sync = Synchronous standby is promoted
 fault-db_restart = Database restarts
 fault-db_slow = Database slows down
+fault-etcd_leader_partition = etcd leader is isolated with the holder
 fault-evict = Redis evicts keys
 fault-holder_kill = Process is killed
 fault-holder_pause = Process pauses
@@ -276,7 +288,9 @@ fault-release_before_commit = Seeded bug (early release), delayed
 fault-renewal_fail_once = One renewal fails
 fault-reply_drop = Response is lost
 fault-script_flush = Redis loses its scripts
+fault-leaked_reservation = Seeded bug (leaked reservation), paused
 fault-zk_leader_kill = ZooKeeper leader crashes
+fault-zk_leader_partition = ZooKeeper leader is isolated with the holder
 fault-zk_node_deleted = Lock znode is deleted
 
 ## Injection points

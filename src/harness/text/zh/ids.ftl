@@ -130,7 +130,7 @@ scenario-holder_pause-lease-read = 持锁者检查租约后放弃写入。
 scenario-holder_pause-lease-commit = 下一个持锁者在延迟的 COMMIT 生效前读取了库存。
 scenario-holder_pause-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
 scenario-holder_pause-fence-read = 已有更新的持锁者，防护令牌使该写入被拒绝。
-scenario-holder_pause-fence-commit = 下一个持锁者读取库存之后，fencing 会拒绝延迟的提交。
+scenario-holder_pause-fence-commit = 延迟的提交要么先于下一个持锁者的读取，要么被防护令牌拒绝。
 scenario-holder_pause-none-write-db-buckets = 条件更新基于当前库存扣减。
 scenario-holder_pause-none-write-db-version-gate = 版本号检查拒绝了过期写入。
 scenario-holder_pause-none-pay-db-conditional-update-deduct-on-payment = 其他买家已为最后的库存付款，迟到的支付需要退款。
@@ -164,6 +164,8 @@ scenario-read_before_lock = 当前持锁者写入了加锁前读到的值。
 scenario-read_before_lock-lease = 租约有效，但写入的值是加锁前读到的。
 
 scenario-constant_token = 已有更新的持锁者，防护令牌使该写入被拒绝。
+
+scenario-leaked_reservation = Redis 中留下一个不属于任何订单的预扣。
 
 scenario-queue_consumer_kill = 另一个消费者认领这些消息并完成落库。
 scenario-queue_ack_lost = 下一个消费者发现订单已存在，只做确认。
@@ -228,10 +230,19 @@ scenario-zk_node_deleted = 持锁者用过期的读取结果覆盖了库存。
 scenario-zk_node_deleted-lease = 持锁者到下一次续期时才发现锁已丢失。
 scenario-zk_node_deleted-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
 
+scenario-zk_leader_partition = 多数派使锁过期，而被隔离的持锁者仍然写入。
+scenario-zk_leader_partition-lease = 被隔离的持锁者无法续期，因此回滚。
+scenario-zk_leader_partition-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+
+scenario-etcd_leader_partition = 多数派使锁过期，而被隔离的持锁者仍然写入。
+scenario-etcd_leader_partition-lease = 被隔离的持锁者无法续期，因此回滚。
+scenario-etcd_leader_partition-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+
 ## Servers
 
 server-postgres = PostgreSQL
 server-mariadb = MariaDB
+server-mysql = MySQL
 server-sqlite = SQLite
 server-redis = Redis
 server-redlock = 5 × Redis
@@ -248,6 +259,7 @@ fault-db_failover = 异步备库被提升
 fault-db_failover_sync = 同步备库被提升
 fault-db_restart = 数据库重启
 fault-db_slow = 数据库变慢
+fault-etcd_leader_partition = etcd 领导者与持锁者一同被隔离
 fault-evict = Redis 淘汰键
 fault-holder_kill = 进程被终止
 fault-holder_pause = 进程暂停
@@ -276,7 +288,9 @@ fault-release_before_commit = 植入缺陷：提前释放锁
 fault-renewal_fail_once = 一次续期失败
 fault-reply_drop = 响应丢失
 fault-script_flush = Redis 脚本缓存丢失
+fault-leaked_reservation = 植入缺陷：预扣泄漏
 fault-zk_leader_kill = ZooKeeper 领导者崩溃
+fault-zk_leader_partition = ZooKeeper 领导者与持锁者一同被隔离
 fault-zk_node_deleted = 锁节点被删除
 
 ## Injection points

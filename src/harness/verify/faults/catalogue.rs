@@ -8,12 +8,10 @@ use zookeeper_client::{Client, Error as ZooKeeperError};
 
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::fault::{
-    Fault, clock_step, db_restart, evict, holder_kill, holder_pause, lock_blackhole, long_work,
-    node_hang, redis_empty, redis_failover, redis_kill_aof_tail, redlock_amnesia, redlock_minority,
-    renewal_fail_once, reply_drop, script_flush, zk_leader_kill, zk_node_deleted,
+use crate::harness::bench::fault::catalogue::{
+    clock, consensus, database, network, process, redis_data, redis_nodes,
 };
-use crate::harness::bench::testbed::FaultTestbed;
+use crate::harness::bench::fault::{Fault, FaultTestbed};
 use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{self, Proxy};
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
@@ -101,7 +99,7 @@ pub(crate) fn scenarios(backend: Backend, capabilities: Capabilities) -> Vec<Sce
         }
     };
 
-    add(&holder_pause::HOLDER_PAUSE, Expires, LeaseExpiry);
+    add(&process::HOLDER_PAUSE, Expires, LeaseExpiry);
     add(&PARTITION, Expires, LeaseExpiry);
     if capabilities.renewal {
         add(&LONG_WORK, IsRenewed, LeaseExpiry);
@@ -110,14 +108,14 @@ pub(crate) fn scenarios(backend: Backend, capabilities: Capabilities) -> Vec<Sce
         add(&LONG_WORK, Expires, LeaseExpiry);
     }
     add(&REPLY_DROP, IsUncertain, Risk::None);
-    add(&holder_kill::HOLDER_KILL, Expires, Risk::None);
-    add(&clock_step::CLOCK_STEP_SERVICE, Survives, LeaseExpiry);
+    add(&process::HOLDER_KILL, Expires, Risk::None);
+    add(&clock::CLOCK_STEP_SERVICE, Survives, LeaseExpiry);
 
     match backend {
         Backend::Redis => {
-            add(&clock_step::CLOCK_STEP, IsErased, StateLoss);
-            add(&script_flush::SCRIPT_FLUSH, Survives, Risk::None);
-            add(&node_hang::NODE_HANG, Survives, Risk::None);
+            add(&clock::CLOCK_STEP, IsErased, StateLoss);
+            add(&redis_data::SCRIPT_FLUSH, Survives, Risk::None);
+            add(&redis_nodes::NODE_HANG, Survives, Risk::None);
             add(&FLUSH, IsErased, StateLoss);
             add(&EVICTION, IsErased, StateLoss);
             add(&AOF_TAIL, IsErased, StateLoss);
@@ -125,26 +123,26 @@ pub(crate) fn scenarios(backend: Backend, capabilities: Capabilities) -> Vec<Sce
             add(&STALE_FAILOVER, IsErased, StateLoss);
         }
         Backend::Redlock => {
-            add(&clock_step::CLOCK_STEP, IsErased, StateLoss);
-            add(&clock_step::CLOCK_STEP_MINORITY, Survives, StateLoss);
-            add(&script_flush::SCRIPT_FLUSH, Survives, Risk::None);
-            add(&node_hang::NODE_HANG, Survives, Risk::None);
+            add(&clock::CLOCK_STEP, IsErased, StateLoss);
+            add(&clock::CLOCK_STEP_MINORITY, Survives, StateLoss);
+            add(&redis_data::SCRIPT_FLUSH, Survives, Risk::None);
+            add(&redis_nodes::NODE_HANG, Survives, Risk::None);
             add(&EVICTION, Survives, StateLoss);
             add(&AOF_TAIL, Survives, StateLoss);
             add(&AMNESIA, IsErased, StateLoss);
-            add(&redlock_minority::REDLOCK_MAJORITY, Survives, StateLoss);
-            add(&redlock_minority::REDLOCK_MINORITY, Survives, Risk::None);
+            add(&redis_nodes::REDLOCK_MAJORITY, Survives, StateLoss);
+            add(&redis_nodes::REDLOCK_MINORITY, Survives, Risk::None);
         }
         Backend::Zookeeper => {
             add(&ZOOKEEPER_CLOCK_STEP, Survives, StateLoss);
             add(&ZNODE_DELETED, IsErased, StateLoss);
-            add(&zk_leader_kill::ZK_LEADER_KILL, Survives, LeaseExpiry);
+            add(&consensus::ZK_LEADER_KILL, Survives, LeaseExpiry);
         }
         // The clock of etcd cannot be stepped, because Go does not read it through the C library.
         Backend::Etcd => {}
         Backend::Postgres => {
-            add(&clock_step::CLOCK_STEP, IsErased, StateLoss);
-            add(&db_restart::DB_RESTART, Survives, StateLoss);
+            add(&clock::CLOCK_STEP, IsErased, StateLoss);
+            add(&database::DB_RESTART, Survives, StateLoss);
         }
     }
     all
@@ -152,7 +150,7 @@ pub(crate) fn scenarios(backend: Backend, capabilities: Capabilities) -> Vec<Sce
 
 const PARTITION: Fault = Fault {
     witness: |testbed| Box::pin(disrupted_proxies(testbed)),
-    ..lock_blackhole::LOCK_BLACKHOLE
+    ..network::LOCK_BLACKHOLE
 };
 
 const LONG_WORK: Fault = Fault {
@@ -164,13 +162,13 @@ const LONG_WORK: Fault = Fault {
             ))
         })
     },
-    ..long_work::LONG_WORK
+    ..process::LONG_WORK
 };
 
 const RENEWAL_FAILURE: Fault = Fault {
     witness: PARTITION.witness,
     strike: |testbed| Box::pin(drop_renewal(testbed)),
-    ..renewal_fail_once::RENEWAL_FAIL_ONCE
+    ..network::RENEWAL_FAIL_ONCE
 };
 
 const REPLY_DROP: Fault = Fault {
@@ -181,12 +179,12 @@ const REPLY_DROP: Fault = Fault {
             Ok(())
         })
     },
-    ..reply_drop::REPLY_DROP
+    ..network::REPLY_DROP
 };
 
 const FLUSH: Fault = Fault {
     strike: |testbed| Box::pin(on_first_server(testbed, "redis-cli -h $IP flushall")),
-    ..redis_empty::REDIS_EMPTY
+    ..redis_data::REDIS_EMPTY
 };
 
 const EVICT_ALL: &str = r#"cli="redis-cli -h $IP"
@@ -196,7 +194,7 @@ const EVICT_ALL: &str = r#"cli="redis-cli -h $IP"
 
 const EVICTION: Fault = Fault {
     strike: |testbed| Box::pin(on_first_server(testbed, EVICT_ALL)),
-    ..evict::EVICTION
+    ..redis_data::EVICTION
 };
 
 const AOF_TAIL: Fault = Fault {
@@ -215,12 +213,12 @@ const AOF_TAIL: Fault = Fault {
             testbed.lock_servers[0].restart().await
         })
     },
-    ..redis_kill_aof_tail::REDIS_KILL_AOF_TAIL
+    ..redis_data::REDIS_KILL_AOF_TAIL
 };
 
 const AMNESIA: Fault = Fault {
     witness: AOF_TAIL.witness,
-    ..redlock_amnesia::REDLOCK_AMNESIA
+    ..redis_nodes::REDLOCK_AMNESIA
 };
 
 /// Waits until the replica has received all earlier writes.
@@ -231,10 +229,10 @@ const FAILOVER: Fault = Fault {
     strike: |testbed| {
         Box::pin(async {
             on_first_server(testbed, REPLICATE).await?;
-            redis_failover::promote_replica(testbed).await
+            redis_data::promote_replica(testbed).await
         })
     },
-    ..redis_failover::REDIS_FAILOVER
+    ..redis_data::REDIS_FAILOVER
 };
 
 const STALE_FAILOVER: Fault = Fault {
@@ -248,8 +246,8 @@ const STALE_FAILOVER: Fault = Fault {
                 .map(drop)
         })
     },
-    strike: |testbed| Box::pin(redis_failover::promote_replica(testbed)),
-    ..redis_failover::REDIS_FAILOVER_STALE
+    strike: |testbed| Box::pin(redis_data::promote_replica(testbed)),
+    ..redis_data::REDIS_FAILOVER_STALE
 };
 
 const ZOOKEEPER_CLOCK_STEP: Fault = Fault {
@@ -261,7 +259,7 @@ const ZOOKEEPER_CLOCK_STEP: Fault = Fault {
             Ok(format!("{} minutes ahead", (ahead_ms + 30_000) / 60_000))
         })
     },
-    ..clock_step::CLOCK_STEP
+    ..clock::CLOCK_STEP
 };
 
 const ZNODE_DELETED: Fault = Fault {
@@ -277,7 +275,7 @@ const ZNODE_DELETED: Fault = Fault {
             Ok(())
         })
     },
-    ..zk_node_deleted::ZK_NODE_DELETED
+    ..consensus::ZK_NODE_DELETED
 };
 
 async fn on_first_server(testbed: &FaultTestbed, command: &str) -> Result<(), LabError> {
@@ -288,7 +286,7 @@ async fn disrupted_proxies(testbed: &FaultTestbed) -> Result<String, LabError> {
     let disrupted = testbed
         .lock_taps
         .iter()
-        .filter(|tap| tap.is_cut() || tap.is_silent());
+        .filter(|proxy| proxy.is_cut() || proxy.is_silent());
     Ok(format!("{} connections disrupted", disrupted.count()))
 }
 

@@ -1,25 +1,26 @@
 //! Runs one scenario with an adapter, and records whether the rival could buy during the fault.
 
-use std::io;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{io, mem};
 
 use futures::future::maybe_done;
 use futures::{join, try_join};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::catalogue::{Course, Scenario};
 use crate::harness::bench::buyers::Buyers;
-use crate::harness::bench::fault::{WRITE, Way};
-use crate::harness::bench::final_state;
-use crate::harness::bench::journal::{Answer, Cell, EventKind, Journal, Phase, now};
+use crate::harness::bench::fault::{FaultTestbed, Injection, WRITE, Way};
+use crate::harness::bench::journal::{Answer, Cell, EventKind, Phase, now};
+use crate::harness::bench::lifecycle::{self, Effect, Ending, Experiment, Observation};
 use crate::harness::bench::plan::Trial;
+use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Sale, Services};
-use crate::harness::bench::testbed::FaultTestbed;
+use crate::harness::bench::testbed::Testbed;
+use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{self, Proxy, Side};
-use crate::harness::lab::{LabError, Node};
 use crate::service::logging::print_notice;
 use crate::service::store::STATEMENT_MAX;
 
@@ -30,143 +31,152 @@ const HOLD_MAX: Duration = Duration::from_millis(5300);
 /// The time within which the rival would have bought if nothing excluded it.
 const EXCLUSION_WINDOW: Duration = Duration::from_secs(1);
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(30);
+const ATTEMPTS_MAX: u32 = 3;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Observed {
-    Confirmed,
-    /// The lock did not take its usual course. A busy machine can cause that, so it counts only if
-    /// it happens twice in a row.
-    Unusual,
-    /// The scenario failed, or its fault was not confirmed.
-    Nothing,
+/// Runs scenarios one after another on one testbed.
+pub(super) struct Runner<'a> {
+    testbed: &'a mut FaultTestbed,
+    /// The processes of a testbed that needs no repair. Adapters can be slow to start, so the
+    /// services are restarted only if these differ from the running ones.
+    intact: Vec<u32>,
 }
 
-/// Runs `scenario` and writes its journal to `out`, replacing that of an earlier attempt.
-pub(super) async fn run(
-    testbed: &mut FaultTestbed,
-    both: &Services,
-    scenario: &Scenario,
-    previous: Observed,
-    out: &Path,
-) -> io::Result<Observed> {
-    let fault = scenario.fault.name;
-    let trial = Trial {
-        strategy: scenario.strategy.to_string(),
-        guard: scenario.guard.to_string(),
-        lease_ms: Some(testbed.current.lease.as_millis() as u64),
-        stock: STOCK,
-        crowd: 1,
-        batch_max: 1,
-        fault: Some(format!("{fault} at its {}", scenario.point())),
-        ..Trial::default()
-    };
-    let journal = Journal::default();
-    let cell = Cell {
-        name: scenario.name().into(),
-        breaks: Vec::new(),
-        recovery_ms_max: SCENARIO_TIMEOUT.as_millis() as u64,
-        why: "".into(),
-    };
-    journal.add("stage", EventKind::Cell(cell));
-
-    let result = timeout(
-        SCENARIO_TIMEOUT,
-        sell(testbed, both, scenario, &trial, &journal),
-    )
-    .await;
-    let result = result.unwrap_or_else(|_| Err(failure("the scenario timed out")));
-    let observed = result
-        .map(|has_rival_bought| confirm(scenario, has_rival_bought, previous, &journal))
-        .unwrap_or_else(|error| {
-            print_notice(format_args!("{fault}, guard {}: {error}", trial.guard));
-            journal.add(
-                "stage",
-                EventKind::Fault(format!("could not run: {error}").into()),
-            );
-            Observed::Nothing
-        });
-
-    testbed.taps().for_each(Proxy::open);
-    journal.write(
-        &out.join(format!("fault-{fault}-{}.jsonl", trial.guard)),
-        &trial,
-    )?;
-    Ok(observed)
+/// The attempts at one scenario.
+struct Attempts<'a, 'testbed> {
+    runner: &'a mut Runner<'testbed>,
+    scenario: &'a Scenario,
+    /// Whether the lock did not take its usual course in the previous attempt. A busy machine can
+    /// cause that, so it is confirmed only if it happens twice in a row.
+    was_unusual: bool,
 }
 
-/// Runs the sale until it is sold out. Returns whether the rival bought during the fault.
+impl<'a> Runner<'a> {
+    pub(super) fn new(testbed: &'a mut FaultTestbed) -> Self {
+        Self {
+            intact: process_ids(testbed),
+            testbed,
+        }
+    }
+
+    /// Runs `scenario` until it is conclusive, and writes its journals to `out`.
+    pub(super) async fn run(&mut self, scenario: &Scenario, out: &Path) -> io::Result<()> {
+        let fault = scenario.fault.name;
+        let guard = scenario.guard;
+        let trial = Trial {
+            strategy: scenario.strategy.to_string(),
+            guard: guard.to_string(),
+            lease_ms: Some(self.testbed.current.lease.as_millis() as u64),
+            stock: STOCK,
+            crowd: 1,
+            batch_max: 1,
+            fault: Some(format!("{fault} at its {}", scenario.point())),
+            ..Trial::default()
+        };
+        let prediction = Cell {
+            name: scenario.name().into(),
+            breaks: Vec::new(),
+            recovery_ms_max: SCENARIO_TIMEOUT.as_millis() as u64,
+            why: "".into(),
+        };
+        let lifecycle = lifecycle::Scenario {
+            trial,
+            prediction: Some(prediction),
+            attempts_max: ATTEMPTS_MAX,
+            timeout: SCENARIO_TIMEOUT,
+            file: out.join(format!("fault-{fault}-{guard}.jsonl")),
+        };
+
+        let mut attempts = Attempts {
+            runner: self,
+            scenario,
+            was_unusual: false,
+        };
+        if let Ending::Failed(error) = lifecycle.run(&mut attempts).await? {
+            print_notice(format_args!("{fault}, guard {guard}: {error}"));
+        }
+        Ok(())
+    }
+}
+
+impl Experiment for Attempts<'_, '_> {
+    async fn prepare(&mut self) -> Result<Testbed, LabError> {
+        let Runner { testbed, intact } = &mut *self.runner;
+        testbed.proxies().for_each(Proxy::open);
+        // Unless this attempt ends well, the next one repairs the testbed.
+        if mem::take(intact) != process_ids(testbed) {
+            testbed.revive().await?;
+        }
+        Ok(testbed.all.clone())
+    }
+
+    async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
+        let was_unusual = mem::take(&mut self.was_unusual);
+        let processes = process_ids(self.runner.testbed);
+        let mut observation = sell(self.runner.testbed, self.scenario, record).await?;
+
+        let has_changed = observation.before != observation.after;
+        if let Some(effect) = observation.effect.as_ref().filter(|_| has_changed) {
+            self.runner.intact = processes;
+            self.was_unusual = match self.scenario.course {
+                Course::Expires | Course::IsErased => effect.sold == 0,
+                Course::IsRenewed => effect.sold > 0,
+                Course::IsUncertain | Course::Survives => false,
+            };
+        }
+        if self.was_unusual && !was_unusual {
+            observation.effect = None;
+        }
+        Ok(Some(observation))
+    }
+}
+
+fn process_ids(testbed: &FaultTestbed) -> Vec<u32> {
+    let nodes = testbed.clocked().iter().chain([&*testbed.victim]);
+    let running = nodes.filter(|node| node.is_running());
+    running.map(|node| node.process.id()).collect()
+}
+
+/// Runs the sale until it is sold out.
 async fn sell(
     testbed: &mut FaultTestbed,
-    both: &Services,
     scenario: &Scenario,
-    trial: &Trial,
-    journal: &Journal,
-) -> Result<bool, LabError> {
-    let victim = only(both, &testbed.victim);
-    let rival = only(both, &testbed.rival);
+    record: &Record,
+) -> Result<Observation, LabError> {
+    let processes = [Arc::clone(&testbed.victim), Arc::clone(&testbed.rival)];
+    let both = testbed.all.services.through(&processes);
+    let victim = both.through(&processes[..1]);
+    let rival = both.through(&processes[1..]);
 
     // A purchase in another activity lets the victim's library connect and load its scripts.
-    let warm_up = Sale {
-        activity: rival.open(trial).await?,
-        journal: &Journal::default(),
-    };
-    victim.buy(&warm_up, 0, "early", 0, now()).await;
+    let warm_up = Record::new(record.trial.clone());
+    testbed.all.open(&warm_up).await?;
+    victim.buy(&warm_up.sale(), 0, "early", 0, now()).await;
 
-    let sale = Sale {
-        activity: rival.open(trial).await?,
-        journal,
-    };
-    testbed.current.activity = sale.activity.to_string();
+    let sale = record.sale();
+    testbed.current.activity = sale.activity;
     rival.buy(&sale, 0, "early", 0, now()).await;
     (scenario.fault.prepare)(testbed).await?;
 
     // The fault is polled first, so the proxies are armed before the victim sends anything.
     let purchase = async { Ok(both.buy(&sale, 0, "victim", 0, now()).await) };
-    let (has_rival_bought, _) = try_join!(inject(testbed, scenario, &rival, &sale), purchase)?;
+    let (observation, _) = try_join!(interrupt(testbed, scenario, &rival, &sale), purchase)?;
 
-    journal.add("buyers", EventKind::Phase(Phase::Selling));
-    Buyers::new(&rival, &sale, trial).buy_rest().await;
+    sale.journal.add("buyers", EventKind::Phase(Phase::Selling));
+    Buyers::new(&rival, &sale, &record.trial).buy_rest().await;
     if rival.buy(&sale, 0, "late", 0, now()).await.0 != Answer::SoldOut {
-        return Err(failure("the sale did not resume after the fault"));
+        return Err(LabError::other("the sale did not resume after the fault"));
     }
-    journal.add("buyers", EventKind::Phase(Phase::Over));
-    testbed.collect_events(&sale, trial).await?;
-    final_state::read(&testbed.database.url(), &[sale]).await?;
-    Ok(has_rival_bought)
+    sale.journal.add("buyers", EventKind::Phase(Phase::Over));
+    Ok(observation)
 }
 
-fn confirm(
-    scenario: &Scenario,
-    has_rival_bought: bool,
-    previous: Observed,
-    journal: &Journal,
-) -> Observed {
-    let is_usual = match scenario.course {
-        Course::Expires | Course::IsErased => has_rival_bought,
-        Course::IsRenewed => !has_rival_bought,
-        Course::IsUncertain | Course::Survives => true,
-    };
-    if !is_usual && previous != Observed::Unusual {
-        return Observed::Unusual;
-    }
-
-    let confirmation = EventKind::Landed {
-        sold: has_rival_bought.into(),
-        waiting: 0,
-        oversold: 0,
-        is_answer_right: true,
-    };
-    journal.add("stage", confirmation);
-    Observed::Confirmed
-}
-
-/// Holds the victim, injects the fault and ends it. Returns whether the rival bought in between.
-async fn inject(
+/// Holds the victim, injects the fault and ends it. The rival tries to buy in between.
+async fn interrupt(
     testbed: &mut FaultTestbed,
     scenario: &Scenario,
     rival: &Services,
     sale: &Sale<'_>,
-) -> Result<bool, LabError> {
+) -> Result<Observation, LabError> {
     if scenario.course == Course::IsUncertain {
         testbed.current.way = Way::Locks(testbed.lock_taps.len());
         proxy::hold_command(&testbed.lock_taps, 0, Side::Reply).await;
@@ -176,10 +186,10 @@ async fn inject(
     }
     let held_since = Instant::now();
     testbed.current.held_since = held_since;
-
-    let before = (scenario.fault.witness)(testbed).await?;
-    sale.journal.add("stage", EventKind::Struck);
-    (scenario.fault.strike)(testbed).await?;
+    let fault = scenario.fault;
+    let before = testbed
+        .inject(fault, Injection::Enabled, sale.journal)
+        .await?;
 
     let deadline = match scenario.course {
         Course::Expires | Course::IsErased | Course::IsUncertain => held_since + HOLD_MAX,
@@ -188,47 +198,17 @@ async fn inject(
     };
     let mut purchase = pin!(maybe_done(rival.buy(sale, 0, "rival", 0, now())));
     let has_rival_bought = timeout_at(deadline, &mut purchase).await.is_ok();
-    join!(
-        end_fault(testbed, scenario, sale.journal, &before),
-        purchase
-    )
-    .0?;
-    Ok(has_rival_bought)
-}
 
-/// Ends the fault and releases the victim. Fails unless the witness differs from `before`.
-async fn end_fault(
-    testbed: &FaultTestbed,
-    scenario: &Scenario,
-    journal: &Journal,
-    before: &str,
-) -> Result<(), LabError> {
-    let after = (scenario.fault.witness)(testbed).await?;
-    (scenario.fault.heal)(testbed).await?;
-    journal.add("stage", EventKind::Healed);
-
-    if before == after {
-        return Err(failure("the fault had no observable effect"));
-    }
-    if !testbed.is_cut() && testbed.current.held_since.elapsed() >= STATEMENT_MAX {
-        return Err(failure("the held write timed out"));
-    }
-    journal.add(
-        "stage",
-        EventKind::Fault(testbed.tap.release().await.into()),
-    );
-    let change = format!("{} → {}", before.trim(), after.trim());
-    journal.add("witness", EventKind::Fault(change.into()));
-    Ok(())
-}
-
-/// Returns a client for one service. It shares the HTTP client of `shop`, which is slow to create.
-fn only(shop: &Services, service: &Arc<Node>) -> Services {
-    let mut shop = shop.for_trial(&Trial::default());
-    shop.services = vec![Arc::clone(service)];
-    shop
-}
-
-fn failure(reason: &str) -> LabError {
-    io::Error::other(reason).into()
+    let recovery = async {
+        let mut observation = testbed.heal(fault, &before, sale.journal).await?;
+        // After its statement timeout, the victim has abandoned the held write.
+        let is_in_time = testbed.is_cut() || held_since.elapsed() < STATEMENT_MAX;
+        observation.note = testbed.tap.release().await;
+        observation.effect = is_in_time.then(|| Effect {
+            sold: has_rival_bought.into(),
+            ..Effect::default()
+        });
+        Ok(observation)
+    };
+    join!(recovery, purchase).0
 }

@@ -1,0 +1,147 @@
+//! All faults, in one module per kind of target. To add one, define it there, and list it in that
+//! module's `FAULTS`.
+//!
+//! The arguments of [`cells`] are the profile, the strategies, the guards, the injection point, the
+//! expected outcome, the server's response to the victim, and the explanation.
+
+pub(crate) mod clock;
+pub(crate) mod consensus;
+pub(crate) mod database;
+pub(crate) mod network;
+pub(crate) mod process;
+mod queue;
+pub(crate) mod redis_data;
+pub(crate) mod redis_nodes;
+mod seeded;
+
+use std::time::Duration;
+
+use super::Expect::{self, Holds, KeepsOut, Oversells, Survives};
+use super::Profile::{self, Full, Quick};
+use super::place::{CLOSE, COMMIT, COMMITTED, OTHER_SKU, PAID, PAY, PRE_CHECK, WRITE, in_database};
+use super::strategies::Strategies::{self, Except, Matching, Only, With};
+use super::strategies::{ALL_GATES, ALL_LOCKS, IN_DATABASE, RENEWED_LOCKS};
+use super::workload::{Loss, Workload};
+use super::{Cell, Cells, Fault, FaultTestbed, Place, Setup, Way};
+use crate::domain::activity::Guard::{self, Fence, Lease, None as Unguarded};
+use crate::domain::strategy::StrategyKind::{
+    self, DbAdvisory, DbBuckets, DbConditionalUpdate, DbForUpdate, DbUniqueInsert, DbVersion,
+    RedisLua, RedisSetNx, RedisWatch, Redlock, Zookeeper,
+};
+use crate::domain::strategy::{Family, Renewal};
+use crate::harness::bench::plan::Variant::{DeductOnPayment, Gate, SharedLimits, SkuLocks};
+use crate::harness::bench::topology::Topology;
+use crate::harness::lab::proxy::{ABORTED, NOTHING, Point};
+use crate::harness::lab::{LabError, Node};
+use crate::service::store::tag;
+
+/// A fault with its topology and its workload. [`Fault`] is released and cannot gain fields.
+#[derive(Clone, Copy)]
+pub(super) struct Definition {
+    pub fault: &'static Fault,
+    /// Changes the topology that [`Fault::setup`] describes. Each attempt at such a fault gets a
+    /// new testbed.
+    pub topology: Option<fn(&Cell, &mut Topology)>,
+    pub workload: Workload,
+    /// Whether its timing is too tight to share the machine with other scenarios.
+    pub runs_alone: bool,
+}
+
+impl Definition {
+    const fn new(fault: &'static Fault) -> Self {
+        Self {
+            fault,
+            topology: None,
+            workload: Workload::HeldRequest,
+            runs_alone: false,
+        }
+    }
+
+    const fn with_topology(mut self, change: fn(&Cell, &mut Topology)) -> Self {
+        self.topology = Some(change);
+        self
+    }
+
+    const fn with_workload(mut self, workload: Workload) -> Self {
+        self.workload = workload;
+        self
+    }
+
+    const fn alone(mut self) -> Self {
+        self.runs_alone = true;
+        self
+    }
+
+    /// Returns the definition of `fault`. One that is not in the catalogue holds a request.
+    pub(super) fn of(fault: &'static Fault) -> Self {
+        let known = all().find(|known| known.fault.name == fault.name);
+        Self {
+            fault,
+            ..known.unwrap_or(Self::new(fault))
+        }
+    }
+}
+
+/// Returns all faults. Related ones are adjacent, and seeded bugs come last.
+pub(super) fn all() -> impl Iterator<Item = Definition> {
+    let modules = [
+        process::FAULTS,
+        network::FAULTS,
+        redis_data::FAULTS,
+        redis_nodes::FAULTS,
+        consensus::FAULTS,
+        clock::FAULTS,
+        database::FAULTS,
+        queue::FAULTS,
+        seeded::FAULTS,
+    ];
+    modules.into_iter().flatten().copied()
+}
+
+/// The settings that most faults share.
+const DEFAULTS: Fault = Fault {
+    name: "",
+    cells: &[],
+    setup: Setup::Plain,
+    lease_ms: 1000,
+    breaks: &[],
+    is_renewed: true,
+    leases: 0,
+    recovery: Duration::from_secs(4),
+    keeps_units: Duration::ZERO,
+    prepare: |_| Box::pin(async { Ok(()) }),
+    witness: |testbed| Box::pin(testbed.holder()),
+    strike: |_| Box::pin(async { Ok(()) }),
+    heal: |_| Box::pin(async { Ok(()) }),
+};
+
+/// The defaults for faults in which a lock server loses state. The long lease lets the scenario
+/// finish before the first renewal, which would detect the loss.
+const STATE_LOSS: Fault = Fault {
+    lease_ms: 10_000,
+    ..DEFAULTS
+};
+
+/// The value of [`Cells::answer`] that accepts every response.
+const ANY_RESPONSE: &str = "";
+
+const fn cells(
+    profile: Profile,
+    strategies: Strategies,
+    guards: &'static [Guard],
+    at: Place,
+    expect: Expect,
+    answer: &'static str,
+    why: &'static str,
+) -> Cells {
+    Cells {
+        profile,
+        strategies,
+        guards,
+        at,
+        expect,
+        answer,
+        mysql_answer: None,
+        why,
+    }
+}

@@ -1,0 +1,54 @@
+//! The loads that faults interrupt. Each ends by selling the remaining stock.
+
+mod backlog;
+mod held_request;
+mod standby_lag;
+
+use futures::future::join_all;
+
+pub(super) use self::backlog::Loss;
+pub(super) use self::held_request::{HOLD_MAX, RIVALS, lease};
+use super::{Cell, FaultTestbed, Injection};
+use crate::harness::bench::journal::now;
+use crate::harness::bench::lifecycle::Observation;
+use crate::harness::bench::record::Record;
+use crate::harness::bench::services::{Sale, Services};
+use crate::harness::lab::LabError;
+
+/// The number of buyers in a group.
+const GROUP: usize = 5;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Workload {
+    /// A proxy holds one request of the victim, while rivals buy.
+    HeldRequest,
+    /// Accepted orders wait in the queue.
+    Backlog(Loss),
+    /// Buyers order while the database's standby is behind.
+    StandbyLag,
+}
+
+impl Workload {
+    /// Runs the load on the open activity of `record`, and injects the fault of `cell`.
+    pub(super) async fn run(
+        self,
+        testbed: &mut FaultTestbed,
+        cell: &Cell,
+        injection: Injection,
+        record: &Record,
+    ) -> Result<Observation, LabError> {
+        testbed.current.activity = record.activity;
+        match self {
+            Self::HeldRequest => held_request::run(testbed, cell, injection, record).await,
+            Self::Backlog(loss) => backlog::run(testbed, cell, loss, injection, record).await,
+            Self::StandbyLag => standby_lag::run(testbed, cell, injection, record).await,
+        }
+    }
+}
+
+/// Lets a group of users, whose names start with `name`, buy concurrently.
+async fn buy_group(services: &Services, sale: &Sale<'_>, name: &str) {
+    let users: Vec<_> = (0..GROUP).map(|n| format!("{name}{n}")).collect();
+    let buy = |n: usize| services.buy(sale, 0, &users[n], 0, now());
+    join_all((0..GROUP).map(buy)).await;
+}

@@ -1,0 +1,57 @@
+//! A trial in progress: its parameters, its activity, and a journal that is not written yet.
+
+use std::io;
+use std::path::Path;
+
+use uuid::Uuid;
+
+use crate::harness::bench::history::History;
+use crate::harness::bench::journal::{Event, Journal};
+use crate::harness::bench::plan::Trial;
+use crate::harness::bench::services::{Sale, marked_id};
+
+pub(crate) struct Record {
+    pub trial: Trial,
+    pub activity: Uuid,
+    pub journal: Journal,
+}
+
+impl Record {
+    /// Chooses the id of the trial's activity, without creating it.
+    pub(crate) fn new(trial: Trial) -> Self {
+        Self {
+            trial,
+            activity: marked_id(),
+            journal: Journal::default(),
+        }
+    }
+
+    pub(crate) fn sale(&self) -> Sale<'_> {
+        Sale {
+            activity: self.activity,
+            journal: &self.journal,
+        }
+    }
+
+    /// Computes a metric from the events so far, unless a process died.
+    pub(super) fn measure(&self, metric: fn(&History) -> Option<f64>) -> Option<f64> {
+        let events = self.journal.events();
+        let history = History::new(&self.trial, &events);
+        metric(&history).filter(|_| !history.is_void())
+    }
+
+    /// Counts the successful payments.
+    pub(super) fn payments(&self) -> usize {
+        self.journal
+            .events()
+            .iter()
+            .filter_map(|Event(_, _, kind)| kind.try_as_change_ref())
+            .filter(|change| change.is_payment() && change.is_done)
+            .count()
+    }
+
+    /// Writes the journal to `file`.
+    pub(super) fn write(&self, file: &Path) -> io::Result<()> {
+        self.journal.write(file, &self.trial)
+    }
+}

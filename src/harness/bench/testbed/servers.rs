@@ -1,0 +1,167 @@
+//! The running servers of a testbed, and the addresses at which its services reach them.
+
+use std::net::Ipv4Addr;
+
+use futures::future::try_join_all;
+
+use crate::harness::bench::topology::{Layout, Server, Topology};
+use crate::harness::lab::distance::Distance;
+use crate::harness::lab::partition::Partition;
+use crate::harness::lab::proxy::Proxy;
+use crate::harness::lab::{self, Lab, LabError, Node, Variable};
+use crate::harness::server::postgres::POSTGRES;
+use crate::harness::server::redis::REDIS;
+
+/// The environment variable that holds the URL of the database, whatever its kind.
+pub(crate) const DATABASE_URL: &str = POSTGRES.option;
+
+/// The servers of a [`Topology`].
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Servers {
+    /// The nodes of each server, in the order of the topology.
+    pub nodes: Vec<Vec<Node>>,
+    /// The replica of [`Layout::RedisWithReplica`].
+    pub replica: Option<Node>,
+    /// The links within a [`Layout::Partitioned`] cluster.
+    pub partition: Option<Partition>,
+    /// The latency between the services and the servers, if the topology has any.
+    pub distance: Distance,
+    /// Where the services reach each server, unless they are proxied.
+    addresses: Vec<Variable>,
+    external: Vec<Variable>,
+    /// The index in `nodes` of the partitioned cluster.
+    partitioned: Option<usize>,
+}
+
+/// The processes of one server.
+struct Started {
+    nodes: Vec<Node>,
+    replica: Option<Node>,
+    partition: Option<Partition>,
+}
+
+impl Servers {
+    pub(crate) async fn start(lab: &Lab, topology: &Topology) -> Result<Self, LabError> {
+        let mut servers = Self {
+            external: topology.external.clone(),
+            ..Self::default()
+        };
+        let started = try_join_all(topology.servers.iter().map(|server| start(lab, server)));
+        for Started {
+            nodes,
+            replica,
+            partition,
+        } in started.await?
+        {
+            let mut reachable = &nodes[..];
+            if partition.is_some() {
+                reachable = &nodes[1..];
+                servers.partitioned = Some(servers.nodes.len());
+                servers.partition = partition;
+            }
+
+            let mut address = lab::option(reachable);
+            if topology.has_latency {
+                for node in reachable {
+                    let ip = lab.address()?;
+                    servers.distance.lead(ip, node.ip, node.kind.port)?;
+                    reroute(&mut address, node, ip);
+                }
+            }
+            servers.addresses.push(address);
+            servers.replica = servers.replica.or(replica);
+            servers.nodes.push(nodes);
+        }
+        Ok(servers)
+    }
+
+    /// Returns the direct address of the server whose option is `variable`, or an empty string.
+    pub(crate) fn address(&self, variable: &str) -> String {
+        let started = self.nodes.iter().map(|nodes| lab::option(nodes));
+        let mut all = started.chain(self.external.iter().cloned());
+        all.find_map(|(name, address)| (name == variable).then_some(address))
+            .unwrap_or_default()
+    }
+
+    /// Returns the URL of the database's primary. After a failover, that is the surviving node.
+    pub(crate) fn database_url(&self) -> String {
+        let mut nodes = self.nodes.iter().flatten();
+        nodes
+            .find(|node| node.kind.option == DATABASE_URL && node.is_running())
+            .map_or_else(|| self.address(DATABASE_URL), Node::own_url)
+    }
+
+    /// Adds the address of every server to the environment of a service.
+    pub(super) fn add_addresses(&self, env: &mut Vec<Variable>) {
+        env.extend(self.addresses.iter().chain(&self.external).cloned());
+    }
+
+    /// Like [`Self::add_addresses`], but through new proxies, which it returns by server.
+    pub(super) async fn add_proxied_addresses(
+        &self,
+        lab: &Lab,
+        env: &mut Vec<Variable>,
+    ) -> Result<Vec<Vec<Proxy>>, LabError> {
+        let mut all = Vec::new();
+        for (index, nodes) in self.nodes.iter().enumerate() {
+            let reachable = if self.partitioned == Some(index) {
+                &nodes[..1]
+            } else {
+                nodes
+            };
+
+            let mut address = lab::option(reachable);
+            let mut proxies = Vec::new();
+            for node in reachable {
+                let ip = lab.address()?;
+                proxies.push(Proxy::for_node(ip, node).await?);
+                reroute(&mut address, node, ip);
+            }
+            env.push(address);
+            all.push(proxies);
+        }
+        env.extend(self.external.iter().cloned());
+        Ok(all)
+    }
+}
+
+async fn start(lab: &Lab, server: &Server) -> Result<Started, LabError> {
+    let mut replica = None;
+    let mut partition = None;
+    let nodes = match server.layout {
+        Layout::Nodes(kind) => lab.start(kind, &server.env).await?,
+        Layout::RedisWithReplica => {
+            let master = lab.start(&REDIS, &server.env).await?;
+            let options = format!("--replicaof {} {}", master[0].ip, REDIS.port);
+            replica = lab.start(&REDIS, &[("OPTIONS", options)]).await?.pop();
+            master
+        }
+        Layout::Partitioned(cluster) => {
+            let (nodes, links) = Partition::start(lab, cluster, &server.env).await?;
+            partition = Some(links);
+            nodes
+        }
+    };
+    Ok(Started {
+        nodes,
+        replica,
+        partition,
+    })
+}
+
+/// Makes the URLs in `address` name `proxy` instead of `node`.
+fn reroute((_, urls): &mut Variable, node: &Node, proxy: Ipv4Addr) {
+    *urls = replace_ip(urls, &node.ip.to_string(), &proxy.to_string());
+}
+
+/// Replaces `ip` with `by` in comma-separated URLs, except where `ip` is the prefix of a longer
+/// address.
+pub fn replace_ip(urls: &str, ip: &str, by: &str) -> String {
+    let urls = urls.split(',').map(|url| match url.split_once(ip) {
+        Some((before, after)) if !after.starts_with(|c: char| c.is_ascii_digit()) => {
+            format!("{before}{by}{after}")
+        }
+        _ => url.to_string(),
+    });
+    urls.collect::<Vec<_>>().join(",")
+}

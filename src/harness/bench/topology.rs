@@ -1,0 +1,106 @@
+//! Describes the servers and service processes of a testbed, and the links between them.
+
+use crate::harness::bench::services::Limits;
+use crate::harness::lab::Variable;
+use crate::harness::server::redis::REDIS;
+use crate::harness::server::{Consensus, ServerKind};
+use crate::service::strategy::Flaw;
+
+/// What a [`Testbed`](super::testbed::Testbed) starts.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Topology {
+    /// The servers to start. The database comes first, unless it is external.
+    pub servers: Vec<Server>,
+    /// The addresses of servers that the lab does not start, such as a SQLite file.
+    pub external: Vec<Variable>,
+    /// The service processes. The first must serve the API and survive the trial.
+    pub services: Vec<Service>,
+    /// Whether the services reach the servers through proxies that can add latency.
+    pub has_latency: bool,
+    /// Whether lock events and stock writes are recorded, which slows the services down.
+    pub records_writes: bool,
+    /// Whether the services outlive a trial. That is for services that are in use or slow to start,
+    /// and requires that nothing else changes the trial's activity.
+    pub keeps_running: bool,
+    /// The rate limits of the activities.
+    pub limits: Limits,
+    /// The flawed handler of all services. It replaces the gate with a counter of its own.
+    pub flaw: Option<Flaw>,
+}
+
+/// A standalone server or a cluster.
+#[derive(Debug, Clone)]
+pub(crate) struct Server {
+    pub layout: Layout,
+    pub env: Vec<Variable>,
+}
+
+/// The nodes of a [`Server`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Layout {
+    Nodes(&'static ServerKind),
+    /// One Redis, and a replica whose address the services do not know.
+    RedisWithReplica,
+    /// A cluster whose leader can be cut off. A proxied service reaches only the leader, and the
+    /// other services reach only its followers.
+    Partitioned(&'static Consensus),
+}
+
+/// One service process.
+#[derive(Debug, Clone)]
+pub(crate) struct Service {
+    pub role: Role,
+    /// Whether it reaches each server through a proxy that can hold and drop messages. At most one
+    /// service may.
+    pub is_proxied: bool,
+    /// Whether it runs the background jobs, which book queued orders and correct the stock.
+    pub has_jobs: bool,
+    pub env: Vec<Variable>,
+}
+
+/// What a service process does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Api,
+    /// `flashlock worker`, which is stopped until a workload or a fault restarts it.
+    StoppedWorker,
+}
+
+impl Server {
+    pub(crate) fn new(kind: &'static ServerKind) -> Self {
+        Self {
+            layout: Layout::Nodes(kind),
+            env: Vec::new(),
+        }
+    }
+
+    /// Adds command-line arguments or settings. See [`ServerKind`].
+    pub(crate) fn add_options(&mut self, options: &str) {
+        match self.env.iter_mut().find(|(name, _)| *name == "OPTIONS") {
+            Some((_, earlier)) => *earlier = format!("{earlier} {options}"),
+            None => self.env.push(("OPTIONS", options.to_string())),
+        }
+    }
+}
+
+impl Layout {
+    pub(crate) fn kind(self) -> &'static ServerKind {
+        match self {
+            Self::Nodes(kind) => kind,
+            Self::RedisWithReplica => &REDIS,
+            Self::Partitioned(cluster) => cluster.kind,
+        }
+    }
+}
+
+impl Default for Service {
+    /// Returns a process as it runs in production.
+    fn default() -> Self {
+        Self {
+            role: Role::Api,
+            is_proxied: false,
+            has_jobs: true,
+            env: Vec::new(),
+        }
+    }
+}

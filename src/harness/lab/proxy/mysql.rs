@@ -1,0 +1,205 @@
+//! Follows the protocol of MariaDB and MySQL, to find the SQL and the result of each statement.
+//!
+//! Results are worded like PostgreSQL's command tags, such as `UPDATE 1`. Like sqlx, the client must
+//! set `CLIENT_DEPRECATE_EOF`, and wait for each response before it sends its next statement.
+
+use std::collections::HashMap;
+use std::io;
+
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+/// A packet starts with a length of three bytes and a sequence number, which is 0 for a command.
+const HEADER_BYTES: usize = 4;
+
+// The first byte of a command.
+const QUERY: u8 = 0x03;
+const PREPARE: u8 = 0x16;
+const EXECUTE: u8 = 0x17;
+const CLOSE: u8 = 0x19;
+
+// The first byte of a response.
+const OK: u8 = 0x00;
+const END: u8 = 0xfe;
+const ERROR: u8 = 0xff;
+
+/// The distance in a greeting from the end of the version to the byte with the flag `CLIENT_SSL`.
+const TLS_FLAG_OFFSET: usize = 15;
+const TLS_FLAG: u8 = 0x08;
+
+/// The state of one connection.
+#[derive(Default)]
+pub(super) struct Session {
+    /// The SQL of the prepared statements, by id.
+    statements: HashMap<u32, String>,
+    /// The SQL of the latest command.
+    sql: String,
+    expects: Expects,
+}
+
+/// The next packet from the server.
+#[derive(Clone, Copy, Default)]
+enum Expects {
+    #[default]
+    Greeting,
+    /// The packet does not belong to a statement's result.
+    Anything,
+    StatementId,
+    Result,
+    Columns {
+        left: u64,
+    },
+    Rows {
+        count: u64,
+    },
+}
+
+/// Reads one packet, including its header.
+pub(super) async fn read_packet(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    let mut packet = vec![0; HEADER_BYTES];
+    from.read_exact(&mut packet).await?;
+    packet.resize(HEADER_BYTES + little_endian(&packet[..3]) as usize, 0);
+    from.read_exact(&mut packet[HEADER_BYTES..]).await?;
+    Ok(packet)
+}
+
+impl Session {
+    /// Returns the SQL that a client's packet executes, if any.
+    pub(super) fn request(&mut self, packet: &[u8]) -> Option<String> {
+        let [_, _, _, 0, command, body @ ..] = packet else {
+            return None;
+        };
+        match *command {
+            QUERY => self.sql = String::from_utf8_lossy(body).into_owned(),
+            EXECUTE => self.sql = self.statements.get(&statement_id(body)?)?.clone(),
+            PREPARE => {
+                self.sql = String::from_utf8_lossy(body).into_owned();
+                self.expects = Expects::StatementId;
+                return None;
+            }
+            CLOSE => {
+                self.statements.remove(&statement_id(body)?);
+                return None;
+            }
+            _ => return None,
+        }
+        self.expects = Expects::Result;
+        Some(self.sql.clone())
+    }
+
+    /// Returns the statement's result if a server's packet completes it.
+    pub(super) fn response(&mut self, packet: &mut [u8]) -> Option<String> {
+        let payload = &mut packet[HEADER_BYTES..];
+        let first = *payload.first()?;
+        let expected = std::mem::replace(&mut self.expects, Expects::Anything);
+        match (expected, first) {
+            (Expects::Greeting, _) => decline_tls(payload),
+            (Expects::StatementId, OK) => {
+                let id = statement_id(&payload[1..])?;
+                self.statements.insert(id, self.sql.clone());
+            }
+            (Expects::Anything | Expects::StatementId, _) => {}
+            (_, ERROR) => return Some(format!("ERROR {}", little_endian(payload.get(1..3)?))),
+            (Expects::Result, OK) => return Some(self.tag(length_encoded(&payload[1..])?)),
+            (Expects::Result, _) => {
+                let left = length_encoded(payload)?;
+                self.expects = Expects::Columns { left };
+            }
+            (Expects::Columns { left: ..=1 }, _) => self.expects = Expects::Rows { count: 0 },
+            (Expects::Columns { left }, _) => self.expects = Expects::Columns { left: left - 1 },
+            (Expects::Rows { count }, END) => return Some(self.tag(count)),
+            (Expects::Rows { count }, _) => self.expects = Expects::Rows { count: count + 1 },
+        }
+        None
+    }
+
+    /// Words the result of the latest statement, which has returned or matched `rows`.
+    fn tag(&self, rows: u64) -> String {
+        let mut sql = self.sql.trim_start();
+        while let Some((_, rest)) = sql.split_once("*/").filter(|_| sql.starts_with("/*")) {
+            sql = rest.trim_start();
+        }
+        match sql.split_whitespace().next().unwrap_or_default() {
+            verb @ ("SELECT" | "INSERT" | "UPDATE" | "DELETE") => format!("{verb} {rows}"),
+            verb => verb.to_string(),
+        }
+    }
+}
+
+/// Clears the capability flag with which the server offers TLS.
+fn decline_tls(greeting: &mut [u8]) {
+    let version_end = greeting.iter().position(|byte| *byte == 0);
+    if let Some(flags) = version_end.and_then(|end| greeting.get_mut(end + TLS_FLAG_OFFSET)) {
+        *flags &= !TLS_FLAG;
+    }
+}
+
+fn statement_id(bytes: &[u8]) -> Option<u32> {
+    Some(u32::from_le_bytes(*bytes.first_chunk()?))
+}
+
+/// Reads an integer whose first byte is either its value or announces its length.
+fn length_encoded(bytes: &[u8]) -> Option<u64> {
+    let length = match *bytes.first()? {
+        0xfc => 2,
+        0xfd => 3,
+        0xfe => 8,
+        value => return Some(value.into()),
+    };
+    Some(little_endian(bytes.get(1..=length)?))
+}
+
+fn little_endian(bytes: &[u8]) -> u64 {
+    let from_high_to_low = bytes.iter().rev();
+    from_high_to_low.fold(0, |value, byte| value << 8 | u64::from(*byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn packet(sequence: u8, payload: &[u8]) -> Vec<u8> {
+        [&[payload.len() as u8, 0, 0, sequence], payload].concat()
+    }
+
+    fn result_of(session: &mut Session, responses: &[&[u8]]) -> Vec<String> {
+        let results = responses.iter();
+        results
+            .filter_map(|payload| session.response(&mut packet(1, payload)))
+            .collect()
+    }
+
+    #[test]
+    fn a_prepared_statement_is_matched_when_it_is_executed() {
+        let sql = "/* write_stock */ UPDATE t SET a = ?";
+        let mut session = Session::default();
+        let prepare = [&[PREPARE], sql.as_bytes()].concat();
+        assert_eq!(session.request(&packet(0, &prepare)), None);
+        assert!(result_of(&mut session, &[&[OK, 7, 0, 0, 0], b"\x03def"]).is_empty());
+
+        for (response, result) in [
+            (&[OK, 0, 0][..], "UPDATE 0"),
+            (&[OK, 0xfc, 0x2c, 1], "UPDATE 300"),
+            (&[ERROR, 0xb5, 4], "ERROR 1205"),
+        ] {
+            let executed = session.request(&packet(0, &[EXECUTE, 7, 0, 0, 0]));
+            assert_eq!(executed.as_deref(), Some(sql));
+            assert_eq!(result_of(&mut session, &[response]), [result]);
+        }
+    }
+
+    #[test]
+    fn a_result_set_ends_after_its_rows() {
+        let mut session = Session::default();
+        session.request(&packet(0, b"\x03SELECT a, b FROM t"));
+        let responses: [&[u8]; 5] = [&[2], b"\x03def", b"\x03def", &[OK, 1], &[END, 0, 0]];
+        assert_eq!(result_of(&mut session, &responses), ["SELECT 1"]);
+    }
+
+    #[test]
+    fn the_greeting_offers_no_tls() {
+        let payload = [&b"\x0a8.4.0\0"[..], &[1; 12], &[0, 0xff, 0xff]].concat();
+        let mut greeting = packet(0, &payload);
+        Session::default().response(&mut greeting);
+        assert_eq!(greeting.last_chunk(), Some(&[0xff, 0xf7]));
+    }
+}
