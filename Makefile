@@ -13,7 +13,7 @@ LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
 .PHONY: servers test-topologies release results results-compare results-faults results-publish
-.PHONY: mysql demo browser test-browser
+.PHONY: demo browser test-browser test-quick mysql
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
@@ -27,6 +27,8 @@ help:
 	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, designs, refuse, book, grow, locks, backlog or console)'
 	@echo 'make peers     Fetch the Python, Node and Java lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
+	@echo 'make test-quick'
+	@echo '               Run the unit tests and the fastest tests on real servers'
 	@echo 'make test-browser'
 	@echo '               Test the console, the demo and the HTML report in Chromium'
 	@echo 'make test-topologies'
@@ -112,28 +114,49 @@ peers:
 lab: deps release
 	./target/release/flashlock lab $(ARGS)
 
-# Compiling with Clippy lints and builds in one pass.
-check test test-browser soak: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
-check test test-browser soak: export CLIPPY_ARGS := -Dwarnings
+LINTED := check build check-library test test-units test-quick test-browser test-topologies soak
+$(LINTED): export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/.ci/rustc
+$(LINTED): export CLIPPY_ARGS := -Dwarnings
 
-check:
+.PHONY: build check-library
+check: build check-library
+
+build:
 	$(CARGO) fmt --check
 	$(CARGO) build --all-targets --locked
+
+check-library:
 	$(CARGO) check --no-default-features --features lock-redis --locked
 	RUSTDOC=$(CURDIR)/.ci/rustdoc $(CARGO) test --doc --locked
 
 # Tests wait for servers most of the time.
-test soak: export RUST_TEST_THREADS ?= 4
+test test-quick soak: export RUST_TEST_THREADS ?= 6
+# The servers keep their files in memory, if it has 4 GiB free and can hold programs.
+TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk '$$1 > 2^32 { print "/dev/shm"; exit }')
+IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
+TESTS = $(IN_MEMORY) $(CARGO) test --locked
+
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
-test: deps lint-python lint-js lint-adapters
-	@# The linters and the browser are installed while the compiler runs.
+test: deps
+	@# The linters run, and the browser is installed, while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
-		$(MAKE) browser & browser=$$!; $(MAKE) check && wait $$browser && wait
-	$(CARGO) test --lib --test all --locked $(ARGS)
-	$(CARGO) test --test all --locked -- --ignored every_fault_meets_its_prediction_on_postgres
-	$(CARGO) test --test all --locked -- --ignored an_exhausted_pool_stalls_pages
-	$(BROWSER_TESTS)
+		$(MAKE) lint-python lint-adapters browser & others=$$!; $(MAKE) build && wait $$others && wait
+	$(TESTS) --test all $(ARGS)
+	@# These two detect delays, so each runs alone.
+	$(TESTS) --test all -- --ignored every_fault_meets_its_prediction_on_postgres
+	$(TESTS) --test all -- --ignored an_exhausted_pool_stalls_pages
+	nice $(MAKE) check-library test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
+
+.PHONY: test-units
+test-units:
+	$(TESTS) --lib $(ARGS)
+
+QUICK_TESTS := docs:: layers:: compare::cells:: compare::planted:: compare::run::synthetic:: compare::run::recorded:: \
+	service::api:: service::compatibility:: service::input:: service::life:: service::upgrade:: \
+	service::sale::concurrent_buyers locks::client::
+test-quick: deps test-units
+	$(TESTS) --test all -- $(QUICK_TESTS)
 
 test-topologies: deps
 	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
