@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, mpsc, oneshot};
 use uuid::Uuid;
@@ -12,6 +13,10 @@ use crate::domain::error::Refusal;
 
 /// Callers receive `Busy` when this many items are queued.
 const QUEUE_MAX: usize = 10_000;
+/// They also receive it if their item has been queued for longer when its turn comes. Otherwise, an
+/// overloaded sale would book orders long after their buyers had timed out, retried and been told
+/// "sold out".
+const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A queue of items `T` that are processed in batches, each yielding a result `R`.
 #[derive(Debug)]
@@ -21,6 +26,7 @@ pub struct Batcher<T, R> {
 
 struct Request<T, R> {
     item: T,
+    queued_at: Instant,
     reply: oneshot::Sender<Result<R, Refusal>>,
 }
 
@@ -45,7 +51,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
             tokio::spawn(async move {
                 let mut batch: Vec<Request<T, R>> = Vec::new();
                 while receiver.lock().await.recv_many(&mut batch, size).await > 0 {
-                    batch.retain(|request| !request.reply.is_closed());
+                    shed(&mut batch, Instant::now());
                     if !batch.is_empty() {
                         metrics::histogram!("flashlock_batch_orders", "queue" => name)
                             .record(batch.len() as f64);
@@ -61,7 +67,16 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     /// item is dropped.
     pub async fn submit(&self, item: T) -> Result<R, Refusal> {
         let (reply, result) = oneshot::channel();
-        if self.queue.try_send(Request { item, reply }).is_err() {
+        let queued_at = Instant::now();
+        if self
+            .queue
+            .try_send(Request {
+                item,
+                queued_at,
+                reply,
+            })
+            .is_err()
+        {
             return Err(Refusal::Busy);
         }
         result.await.unwrap_or(Err(Refusal::OutcomeUnknown))
@@ -100,6 +115,16 @@ impl<K: Eq + Hash, T, R> Batchers<K, T, R> {
         let batcher = Arc::new(start());
         batchers.insert(key, Arc::downgrade(&batcher));
         batcher
+    }
+}
+
+/// Removes the items whose callers have left, and refuses those that have waited too long.
+fn shed<T, R>(batch: &mut Vec<Request<T, R>>, now: Instant) {
+    let is_stale = |request: &mut Request<T, R>| {
+        request.reply.is_closed() || now.duration_since(request.queued_at) > WAIT_MAX
+    };
+    for request in batch.extract_if(.., is_stale) {
+        let _caller_left = request.reply.send(Err(Refusal::Busy));
     }
 }
 
@@ -151,6 +176,33 @@ mod tests {
         let batcher = Batcher::new("test", 9, 1, together);
         assert!(batcher.submit(1).now_or_never().is_none());
         assert_eq!(batcher.submit(2).await.unwrap(), [2]);
+    }
+
+    #[tokio::test]
+    async fn an_item_that_has_waited_too_long_is_refused_without_running() {
+        let start = Instant::now();
+        let (mut batch, mut results): (Vec<_>, Vec<_>) = [0, 2]
+            .into_iter()
+            .map(|item| {
+                let (reply, result) = oneshot::channel::<Result<u64, Refusal>>();
+                let queued_at = start + Duration::from_secs(item);
+                (
+                    Request {
+                        item,
+                        queued_at,
+                        reply,
+                    },
+                    result,
+                )
+            })
+            .unzip();
+
+        shed(&mut batch, start + WAIT_MAX + Duration::from_secs(1));
+        assert_eq!(
+            batch.iter().map(|request| request.item).collect::<Vec<_>>(),
+            [2]
+        );
+        assert!(matches!(results[0].try_recv(), Ok(Err(Refusal::Busy))));
     }
 
     #[tokio::test]
