@@ -76,7 +76,7 @@ impl Sale {
         setup.terms["skus"] = (0..skus)
             .map(|n| json!({"sku": format!("tea{n}"), "stock": 100_000_000}))
             .collect();
-        let http = flashlock::tls::http_client().build()?;
+        let http = flashlock::tls::http_client().no_proxy().build()?;
         let activity = create_activity(&http, &service, setup.terms).await?;
         // Resuming loads the stock into Redis now, instead of within a second.
         let resume = format!("{}/v1/activities/{activity}/resume", service.url());
