@@ -7,24 +7,27 @@ ARGS ?=
 RELEASED ?= a54a5ab
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
+MYSQL_RUN ?= run/results/mysql
+MODEL_RUN ?= run/results/model
+SALE_RUN ?= run/results/sale
 FAULTS_RUN ?= run/results/faults
 INCIDENTS_RUN ?= run/results/incidents
 LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
-.PHONY: servers test-topologies release results results-compare results-faults results-publish
+.PHONY: servers test-topologies release results results-compare results-mysql results-model results-sale results-faults
 .PHONY: demo browser test-browser test-quick mysql
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
-	@echo 'make results   Regenerate docs/results: results-compare, results-faults, results-publish and the next two'
+	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -model, -sale, -faults and the next two'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, designs, refuse, book, grow, locks, backlog or console)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, generator, designs, refuse, book, grow, locks, backlog or console)'
 	@echo 'make peers     Fetch the Python, Node and Java lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
 	@echo 'make test-quick'
@@ -59,27 +62,40 @@ compare faults: servers release
 # The parts run one after another even with -j, because each needs the whole machine.
 results:
 	$(MAKE) results-compare
+	$(MAKE) results-mysql
+	$(MAKE) results-model
+	$(MAKE) results-sale
 	$(MAKE) results-faults
-	$(MAKE) results-publish
 	$(MAKE) results-incidents
 	$(MAKE) results-libraries
 
-# A run replaces the previous one only in the default directory.
+# Usage: $(call publish,NAME,RUN,COMMAND). A run replaces the previous one only in the default directory.
+define publish
+	$(RM) -r $(filter run/results/$1,$2)
+	./target/release/flashlock $3 --out $2 $(ARGS)
+	bash docs/results/publish.sh target/release/flashlock $1=$2
+endef
+
 results-compare: servers release
-	$(RM) -r $(filter run/results/compare,$(COMPARE_RUN))
-	./target/release/flashlock compare --profile standard --out $(COMPARE_RUN) $(ARGS)
+	$(call publish,compare,$(COMPARE_RUN),compare --profile standard)
+
+results-mysql: servers mysql release
+	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql)
+
+MODEL_OPTIONS := --vary rtt_ms=1,2,5 --batch-max 1 --booking sync --guards fence --stock 20 --blocks 8 --time-max-s 900
+results-model: servers release
+	$(call publish,model,$(MODEL_RUN),compare $(MODEL_OPTIONS))
+
+results-sale: servers mysql release
+	$(call publish,sale,$(SALE_RUN),compare --requirements examples/sale.toml)
 
 results-faults: servers release
-	$(RM) -r $(filter run/results/faults,$(FAULTS_RUN))
-	./target/release/flashlock faults --profile full --out $(FAULTS_RUN) $(ARGS)
+	$(call publish,faults,$(FAULTS_RUN),faults --profile full)
 
 # ARGS names the libraries to run again. The table includes the stored runs of the others.
 .PHONY: results-libraries
 results-libraries: servers release peers
 	bash docs/results/libraries/publish.sh target/release/flashlock $(LIBRARIES_RUN) $(ARGS)
-
-results-publish: release
-	bash docs/results/publish.sh target/release/flashlock $(COMPARE_RUN) $(FAULTS_RUN)
 
 # Status 5 means that a failure did not reproduce, which is published too.
 .PHONY: results-incidents
@@ -171,7 +187,7 @@ lint-python:
 ESLINT := target/eslint/node_modules/.bin/eslint
 lint-js:
 	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 globals@14 typescript@5 || true
-	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src tests/browser; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
+	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src tests/browser examples/k6; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
 	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --project .ci
 
 .PHONY: lint-adapters

@@ -15,6 +15,8 @@ mod console;
 mod designs;
 #[path = "speed/flow.rs"]
 mod flow;
+#[path = "speed/generator.rs"]
+mod generator;
 #[path = "speed/grow.rs"]
 mod grow;
 #[path = "speed/load.rs"]
@@ -47,6 +49,7 @@ pub type Outcome<T> = Result<T, Box<dyn Error>>;
 #[derive(Clone, Copy, ValueEnum)]
 enum Benchmark {
     Flow,
+    Generator,
     Designs,
     Refuse,
     Book,
@@ -59,7 +62,7 @@ enum Benchmark {
 #[derive(Parser)]
 struct Options {
     /// Benchmarks to run
-    #[arg(default_values = ["flow", "designs", "refuse", "book", "grow", "locks"])]
+    #[arg(default_values = ["flow", "generator", "designs", "refuse", "book", "grow", "locks"])]
     only: Vec<Benchmark>,
     /// Rows of `flow` to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -105,6 +108,7 @@ async fn main() -> Outcome<()> {
     for benchmark in &options.only {
         rows.extend(match benchmark {
             Benchmark::Flow => flow::flow(&options.rows, rounds(3)).await?,
+            Benchmark::Generator => generator::generator(rounds(5)).await?,
             Benchmark::Designs => designs::designs(rounds(5)).await?,
             Benchmark::Refuse => refuse::refuse(&testbed().await?).await?,
             Benchmark::Book => book::book(&testbed().await?).await?,

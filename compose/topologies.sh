@@ -5,8 +5,8 @@
 #   compose/topologies.sh --install   only install the servers
 #   compose/topologies.sh --released  only build the last release, and print the path of its binary
 #
-# Debian packages neither MySQL nor Compose v2, so they come from conda-forge. They are installed in
-# TOPOLOGY_TOOLS, which the user `nobody` must be able to read if the tests run as root.
+# Debian packages neither MySQL, Compose v2 nor k6, so they come from conda-forge. They are installed
+# in TOPOLOGY_TOOLS, which the user `nobody` must be able to read if the tests run as root.
 #
 # The rolling upgrade starts from the commit that the Makefile names as RELEASED. Its binary is built
 # from the Git history and kept in TOPOLOGY_TOOLS, unless FLASHLOCK_RELEASED_BIN names one.
@@ -36,14 +36,15 @@ create_tools_directory() {
 
 install_conda_packages() {
     TOPOLOGY_TOOLS=$tools bash compose/mysql.sh
-    if [ ! -x "$tools/conda/bin/docker-compose" ]; then
-        local conda
+    local conda program
+    for program in docker-compose k6; do
+        [ ! -x "$tools/bin/$program" ] || continue
         conda=$(command -v micromamba || command -v mamba || command -v conda) ||
-            fail "installing Compose needs micromamba, mamba or conda"
-        "$conda" create --yes --quiet --prefix "$tools/conda" --override-channels -c conda-forge \
-            docker-compose
-    fi
-    ln -sf "$tools/conda/bin/docker-compose" "$tools/bin"
+            fail "installing $program needs micromamba, mamba or conda"
+        "$conda" create --yes --quiet --prefix "$tools/$program" --override-channels -c conda-forge \
+            "$program"
+        ln -sf "$tools/$program/bin/$program" "$tools/bin"
+    done
 }
 
 # With this directory first in PATH, the lab starts MySQL wherever a test asks for MariaDB.
@@ -112,6 +113,9 @@ case $* in
 esac
 
 PATH=$tools/bin:$PATH run_tests --include-ignored service::topology::
+
+echo "Running comparisons under fixed conditions, on running services, and with k6."
+PATH=$tools/bin:$PATH RUST_TEST_THREADS=1 run_tests --ignored compare::run::{conditions,target}::
 
 echo "Running the fault scenarios. They have deadlines, so the tests run one at a time."
 RUST_TEST_THREADS=1 run_tests --ignored --skip _on_postgres compare::run::faults::

@@ -1,4 +1,5 @@
 //! The command line: arguments and subcommands.
 
 pub mod command;
+mod compare;
 mod doctor;

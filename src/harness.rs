@@ -2,6 +2,7 @@
 //! writes reports.
 
 pub mod advise;
+pub(crate) mod audit;
 pub mod bench;
 pub(crate) mod demo;
 mod document;
@@ -9,7 +10,7 @@ pub(crate) mod incident;
 pub mod lab;
 pub(crate) mod program;
 pub mod report;
-mod run;
+pub(crate) mod run;
 pub mod server;
 mod text;
 pub(crate) mod verify;

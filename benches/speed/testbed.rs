@@ -57,7 +57,7 @@ impl Testbed {
             postgres,
             redis,
             service: lab.start(&FLASHLOCK, &env).await?.remove(0),
-            http: flashlock::tls::http_client().build()?,
+            http: flashlock::tls::http_client().no_proxy().build()?,
             rounds,
             orders,
         })
@@ -70,23 +70,7 @@ impl Testbed {
 
     /// Sends purchases to `path` for one second and returns the number of responses.
     pub async fn requests_per_s(&self, path: &str, connections: u32, users: u32) -> Outcome<f64> {
-        let script = self.postgres[0].dir.join("purchases.lua");
-        std::fs::write(&script, PURCHASE_SCRIPT)?;
-        let wrk = tokio::process::Command::new("wrk")
-            .args(["-t1", "-d1s", &format!("-c{connections}"), "-s"])
-            .arg(&script)
-            .arg(format!("{}{path}", self.service.url()))
-            .args(["--", &users.to_string()])
-            .output()
-            .await?;
-
-        let output = String::from_utf8_lossy(&wrk.stdout);
-        let summary = output
-            .lines()
-            .find_map(|line| line.trim().split_once(" requests in "));
-        let (count, _) = summary
-            .ok_or_else(|| format!("wrk: {output}{}", String::from_utf8_lossy(&wrk.stderr)))?;
-        Ok(count.parse()?)
+        wrk(&self.service, path, connections, users).await
     }
 
     /// Returns PostgreSQL's commit count, after waiting the second that its statistics can lag.
@@ -121,6 +105,27 @@ impl Testbed {
     pub fn memory_kib(&self) -> Outcome<u64> {
         memory_kib(&self.service, "VmRSS")
     }
+}
+
+/// Sends purchases to `path` with wrk for one second, and returns the number of responses.
+pub async fn wrk(service: &Node, path: &str, connections: u32, users: u32) -> Outcome<f64> {
+    let script = service.dir.join("purchases.lua");
+    std::fs::write(&script, PURCHASE_SCRIPT)?;
+    let wrk = tokio::process::Command::new("wrk")
+        .args(["-t1", "-d1s", &format!("-c{connections}"), "-s"])
+        .arg(&script)
+        .arg(format!("{}{path}", service.url()))
+        .args(["--", &users.to_string()])
+        .output()
+        .await?;
+
+    let output = String::from_utf8_lossy(&wrk.stdout);
+    let summary = output
+        .lines()
+        .find_map(|line| line.trim().split_once(" requests in "));
+    let (count, _) =
+        summary.ok_or_else(|| format!("wrk: {output}{}", String::from_utf8_lossy(&wrk.stderr)))?;
+    Ok(count.parse()?)
 }
 
 /// Returns a field of the process's status: `VmRSS` for resident memory, or `VmHWM` for its peak.

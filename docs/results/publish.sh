@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Publishes the reports of a comparison and of a fault run, without their journals.
-# Usage: publish.sh FLASHLOCK COMPARE_RUN FAULTS_RUN [DESTINATION]
+# Publishes the reports of runs in the directory of this script, without their journals.
+# Usage: publish.sh FLASHLOCK NAME=RUN...
 set -euo pipefail
 
-if [ $# -lt 3 ]; then
-  echo "usage: $0 FLASHLOCK COMPARE_RUN FAULTS_RUN [DESTINATION]" >&2
+if [ $# -lt 2 ]; then
+  echo "usage: $0 FLASHLOCK NAME=RUN..." >&2
   exit 2
 fi
 if ! command -v jq >/dev/null; then
@@ -13,9 +13,11 @@ if ! command -v jq >/dev/null; then
 fi
 
 flashlock=$(realpath -e "$1")
-compare_run=$(realpath -e "$2")
-faults_run=$(realpath -e "$3")
-destination=$(realpath -e "${4:-$(dirname "$0")}")
+destination=$(realpath -e "$(dirname "$0")")
+declare -A runs
+for pair in "${@:2}"; do
+  runs[${pair%%=*}]=$(realpath -e "${pair#*=}")
+done
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -30,8 +32,9 @@ prepare() {
     -exec ln -s -t "$run" {} +
 
   if ! "$flashlock" report "$run" ||
-    ! jq -e '(.validity.is_partial or .environment.skipped) | not' "$run/report.json" >/dev/null; then
-    echo "$2 failed, is partial or skipped a server, so nothing was published." >&2
+    ! jq -e '(.validity.is_partial or .environment.skipped or .environment.mariadb.stands_in_for) | not' \
+      "$run/report.json" >/dev/null; then
+    echo "$2 failed, is partial or lacked a server, so nothing was published." >&2
     exit 1
   fi
 
@@ -41,16 +44,19 @@ prepare() {
   cp -r "$run/charts" "$1"
 }
 
-prepare compare "$compare_run" report.json
-prepare faults "$faults_run" faults.json
-
-# README.zh.md shows the bar charts in Chinese.
-"$flashlock" report run/results/compare --lang zh >/dev/null
-for chart in throughput batched; do
-  if [ -e "compare/charts/$chart.svg" ]; then
-    cp "run/results/compare/charts/$chart.svg" "compare/charts/$chart.zh.svg"
-  fi
+for name in "${!runs[@]}"; do
+  prepare "$name" "${runs[$name]}" "$([ "$name" = faults ] && echo faults.json || echo report.json)"
 done
 
-rm -rf "$destination/compare" "$destination/faults"
-cp -r compare faults "$destination"
+# README.zh.md shows the bar charts in Chinese.
+if [ -d compare ]; then
+  "$flashlock" report run/results/compare --lang zh >/dev/null
+  for chart in throughput batched; do
+    cp "run/results/compare/charts/$chart.svg" "compare/charts/$chart.zh.svg"
+  done
+fi
+
+for name in "${!runs[@]}"; do
+  rm -rf "${destination:?}/$name"
+  cp -r "$name" "$destination"
+done

@@ -7,13 +7,17 @@ use std::sync::Arc;
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 
+use super::compare::Compare;
 use super::doctor::Doctor;
-use crate::harness::advise::{Requirements, advise_and_vary};
+use crate::harness::advise::SaleRequirements;
+use crate::harness::audit::audit;
 use crate::harness::bench;
+use crate::harness::bench::run_directory::record_in;
 use crate::harness::demo::Demo;
 use crate::harness::incident;
 use crate::harness::lab;
 use crate::harness::report;
+use crate::harness::run::load_run_or_report;
 use crate::harness::server;
 use crate::harness::verify;
 use crate::harness::verify::adapter::AdapterLock;
@@ -57,15 +61,7 @@ enum Command {
         database_url: String,
     },
     /// Compare the strategies' correctness, throughput and latency under the same load
-    Compare {
-        #[command(flatten)]
-        options: bench::plan::CompareOptions,
-        /// A new directory for the journals and the report
-        #[arg(long, default_value_os_t = report::new_folder("compare"))]
-        out: PathBuf,
-        #[command(flatten)]
-        presentation: report::Presentation,
-    },
+    Compare(Box<Compare>),
     /// Inject faults during a purchase and check for overselling
     Faults {
         #[command(flatten)]
@@ -135,8 +131,8 @@ enum Command {
     },
     /// Recommend a strategy for your requirements, based on a stored run
     Advise {
-        /// The directory of the run
-        #[arg(long, value_name = "DIR")]
+        /// The directory of the run, or its report.json
+        #[arg(long, value_name = "PATH")]
         run: PathBuf,
         /// A TOML file with the requirements; without it, they are prompted for
         #[arg(long, value_name = "FILE")]
@@ -144,11 +140,22 @@ enum Command {
         /// Print the recommendation as JSON
         #[arg(long)]
         json: bool,
+        #[command(flatten)]
+        presentation: report::Presentation,
     },
     /// Check a stored run's invariants and show the events that violate them
+    ///
+    /// With --target and --activity, audits a sale on a running deployment instead, with GET
+    /// requests only. Exits with status 1 on a violation, and 3 if the sale is still changing.
     Check {
         /// The directory of the run, or a single journal
-        dir: PathBuf,
+        #[arg(required_unless_present = "target", conflicts_with = "target")]
+        dir: Option<PathBuf>,
+        #[command(flatten)]
+        target: bench::plan::TargetOptions,
+        /// The id of the activity to audit
+        #[arg(long, value_name = "ID", requires = "target")]
+        activity: Option<uuid::Uuid>,
     },
     /// Reconcile an activity. Deprecated: use POST /v1/activities/{id}/reconciliation.
     #[command(hide = true)]
@@ -189,24 +196,21 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         Command::Serve(options) => run_service(*options, Role::Api(axum::Router::new())).await?,
         Command::Worker(options) => run_service(*options, Role::Worker).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
-        Command::Compare {
-            options,
-            out,
-            presentation,
-        } => {
-            bench::compare::compare_on(&options.plan, options.product, &out).await?;
-            report::present(&out, &presentation)?.exit();
-        }
+        Command::Compare(compare) => compare.run().await?,
         Command::Faults {
             options,
             out,
             presentation,
         } => {
-            bench::fault::run_on(&options.plan, options.database, &out).await?;
+            record_in(
+                &out,
+                bench::fault::run_on(&options.plan, options.database, &out),
+            )
+            .await?;
             report::present(&out, &presentation)?.exit();
         }
         Command::Incident { plan, out, options } => {
-            incident::run(&plan, &out).await?;
+            record_in(&out, incident::run(&plan, &out)).await?;
             report::report(&out, &options)?.exit();
         }
         Command::Verify {
@@ -214,7 +218,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             out,
             presentation,
         } => {
-            verify::run(&plan, &out).await?;
+            record_in(&out, verify::run(&plan, &out)).await?;
             report::present(&out, &presentation)?.exit();
         }
         Command::Adapter => verify::builtin::serve().await?,
@@ -237,16 +241,26 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             run,
             requirements,
             json,
+            presentation,
         } => {
-            let requirements = Requirements::read(requirements.as_deref())?;
-            let advice = advise_and_vary(&report::load(&run)?, &requirements);
+            let run = load_run_or_report(&run)?;
+            let requirements = SaleRequirements::read(requirements.as_deref())?;
+            let requirements = requirements.unwrap_or_else(|| SaleRequirements::of(&run));
             if json {
-                println!("{}", serde_json::to_string_pretty(&advice)?)
+                println!("{:#}", report::advice::json(&run, &requirements));
             } else {
-                advice.print()
+                report::advice::print(&run, &requirements, &presentation);
             }
         }
-        Command::Check { dir } => report::check(&dir)?.exit(),
+        Command::Check {
+            dir,
+            target,
+            activity,
+        } => match (dir, target.into_target().zip(activity)) {
+            (Some(dir), _) => report::check(&dir)?.exit(),
+            (None, Some((target, activity))) => audit(&target, activity).await?.exit(),
+            (None, None) => return Err("name a run, or --target and --activity".into()),
+        },
         Command::Reconcile(command) => command.run().await?,
     }
     Ok(())

@@ -1,12 +1,18 @@
 //! Recommends a configuration for a sale's requirements, from the measurements of a run.
 
 mod candidate;
+mod own_sale;
+mod prompt;
+mod ranking;
 mod requirements;
 
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
-use self::candidate::Candidate;
+pub(crate) use self::candidate::{Basis, Candidate, Rate};
+pub(crate) use self::own_sale::plan_own_sale;
+pub(crate) use self::ranking::{Field, Ranking, unmeasured};
+pub(crate) use self::requirements::SaleRequirements;
 pub use self::requirements::{Loss, Requirements};
 use crate::domain::strategy::Server;
 use crate::harness::run::{Outcome, Row, Run};
@@ -36,18 +42,6 @@ pub struct Choice {
     pub reasons: Vec<String>,
 }
 
-/// The translatable form of [`Advice`], which reports use.
-pub(crate) struct Ranking<'a> {
-    pub ranked: Vec<Assessment<'a>>,
-    pub ruled_out: Vec<Assessment<'a>>,
-}
-
-/// The translatable form of [`Choice`].
-pub(crate) struct Assessment<'a> {
-    pub row: &'a Row,
-    pub reasons: Vec<Text>,
-}
-
 /// A change to one requirement.
 #[derive(Clone, Copy, strum::EnumIter)]
 enum Variation {
@@ -58,6 +52,8 @@ enum Variation {
     NoFairness,
     NoFailover,
     SingleZone,
+    AllowBatching,
+    ForbidBatching,
 }
 
 /// Ranks the configurations that meet `requirements` by fewest extra servers, then by significant
@@ -66,101 +62,85 @@ enum Variation {
 ///
 /// Leaves [`Advice::would_change_it`] empty; [`advise_and_vary`] fills it.
 pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
-    let ranking = rank(run, requirements);
-    Advice {
-        outcome: run.outcome,
-        requirements: requirements.clone(),
-        ranked: ranking.ranked.iter().map(Assessment::to_choice).collect(),
-        ruled_out: ranking
-            .ruled_out
-            .iter()
-            .map(Assessment::to_choice)
-            .collect(),
-        would_change_it: Vec::new(),
-    }
+    to_advice(run, &requirements.into())
 }
 
 /// Ranks like [`advise`], then varies one requirement at a time and records each variation that
 /// changes the recommendation.
 pub fn advise_and_vary(run: &Run, requirements: &Requirements) -> Advice {
-    let mut advice = advise(run, requirements);
-    let recommended = advice.ranked.first().map(|choice| &choice.name);
-
-    for variation in Variation::iter() {
-        let varied = variation.apply(requirements.clone());
-        let best = rank(run, &varied).ranked.first().map(|best| best.row);
-        if best.map(|row| &row.name) != recommended {
-            let best = best.map_or(text!("advice-nothing"), Row::label);
-            advice
-                .would_change_it
-                .push(format!("{}: {best}", variation.label()));
-        }
-    }
-    advice
+    advise_on_sale(run, &requirements.into())
 }
 
-/// Ranks like [`advise`], but keeps the rows and leaves the reasons translatable.
-pub(crate) fn rank<'a>(run: &'a Run, requirements: &Requirements) -> Ranking<'a> {
-    let mut qualified = Vec::new();
-    let mut ruled_out = Vec::new();
-    for row in run.choices() {
-        let candidate = Candidate {
-            run,
-            row,
-            requirements,
-        };
-        let reasons = candidate.objections();
-        if reasons.is_empty() {
-            qualified.push(candidate);
-        } else {
-            ruled_out.push(Assessment { row, reasons });
-        }
+/// Like [`advise_and_vary`], with the requirements that describe a deployment.
+pub(crate) fn advise_on_sale(run: &Run, requirements: &SaleRequirements) -> Advice {
+    let variations = variations(run, requirements);
+    Advice {
+        would_change_it: variations.iter().map(Text::to_string).collect(),
+        ..to_advice(run, requirements)
     }
+}
 
-    let qualified = best_first(qualified);
-    let mut ranked: Vec<_> = qualified
+fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
+    let ranking = Ranking::new(run, requirements);
+    let choice = |row: &Row, reasons: Vec<Text>| Choice {
+        name: row.name.clone(),
+        reasons: reasons.iter().map(Text::to_string).collect(),
+    };
+    let ranked = ranking
+        .ranked
         .iter()
-        .map(|candidate| Assessment {
-            row: candidate.row,
-            reasons: candidate.reasons(),
-        })
-        .collect();
-
-    if let [best, others @ ..] = qualified.as_slice() {
-        let tied: Vec<_> = others
+        .enumerate()
+        .map(|(position, candidate)| {
+            let mut reasons = candidate.reasons();
+            reasons.extend(unmeasured(run, requirements, ranking.condition));
+            reasons.extend(tie(&ranking).filter(|_| position == 0));
+            choice(candidate.row, reasons)
+        });
+    Advice {
+        outcome: run.outcome,
+        requirements: requirements.basic(),
+        ranked: ranked.collect(),
+        ruled_out: ranking
+            .ruled_out
             .iter()
-            .filter(|other| best.is_tied_with(other))
-            .map(|other| other.row.label())
-            .collect();
-        if !tied.is_empty() {
-            ranked[0]
-                .reasons
-                .push(text!("reason-tied", rows = Text::List(tied)));
+            .map(|it| choice(it.row, it.objections()))
+            .collect(),
+        would_change_it: Vec::new(),
+    }
+}
+
+/// Names the configurations with which the first choice is tied, if there are any.
+pub(crate) fn tie(ranking: &Ranking) -> Option<Text> {
+    let best = ranking.ranked.first()?;
+    let tied = ranking.tied();
+    let is_simplest = tied
+        .iter()
+        .all(|other| best.complexity() < other.complexity());
+    let rows = Text::list(tied.iter().map(|other| other.row.short_label()));
+    (!tied.is_empty()).then(|| {
+        if is_simplest {
+            text!("reason-tied", rows = rows)
+        } else {
+            text!("reason-narrow-lead", rows = rows)
         }
-    }
-    Ranking { ranked, ruled_out }
+    })
 }
 
-/// Returns the best configuration for the default requirements, if the run supports one.
-pub(crate) fn recommend(run: &Run) -> Option<&Row> {
-    let best = rank(run, &Requirements::default()).ranked.first()?.row;
-    (run.outcome == Outcome::Held).then_some(best)
-}
-
-/// Orders the candidates by repeatedly taking the simplest one that no remaining one outperforms.
-///
-/// A comparison sort would not work, because "no significant difference" is not transitive.
-fn best_first<'a, 'r>(mut remaining: Vec<Candidate<'a, 'r>>) -> Vec<Candidate<'a, 'r>> {
-    remaining.sort_by_key(Candidate::complexity);
-
-    let mut ranked = Vec::new();
-    while !remaining.is_empty() {
-        let best = remaining
-            .iter()
-            .position(|candidate| !remaining.iter().any(|other| other.outperforms(candidate)));
-        ranked.push(remaining.remove(best.unwrap_or(0)));
-    }
-    ranked
+/// Returns each change to one requirement that gives another first choice, with that choice.
+pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text> {
+    let first = |requirements: &SaleRequirements| {
+        let best = Ranking::new(run, requirements).ranked.first()?.row;
+        Some((best.name.clone(), best.label()))
+    };
+    let recommended = first(requirements);
+    Variation::iter()
+        .filter_map(|variation| {
+            let best = first(&variation.apply(requirements.clone()));
+            let is_changed = best != recommended;
+            let best = best.map_or(text!("advice-nothing"), |(_, label)| label);
+            is_changed.then(|| text!("labelled", label = variation.label(), content = best))
+        })
+        .collect()
 }
 
 impl Advice {
@@ -192,17 +172,8 @@ fn print_choices(title: Text, choices: &[Choice]) {
     }
 }
 
-impl Assessment<'_> {
-    fn to_choice(&self) -> Choice {
-        Choice {
-            name: self.row.name.clone(),
-            reasons: self.reasons.iter().map(Text::to_string).collect(),
-        }
-    }
-}
-
 impl Variation {
-    fn apply(self, mut requirements: Requirements) -> Requirements {
+    fn apply(self, mut requirements: SaleRequirements) -> SaleRequirements {
         match self {
             Self::LessStock => requirements.stock /= 10.0,
             Self::MoreStock => requirements.stock *= 10.0,
@@ -212,7 +183,12 @@ impl Variation {
             }
             Self::NoFairness => requirements.fairness = false,
             Self::NoFailover => requirements.failover = false,
-            Self::SingleZone => requirements.zones = 1,
+            Self::SingleZone => {
+                requirements.zones = 1;
+                requirements.rtt_ms = None;
+            }
+            Self::AllowBatching => requirements.batching = Some(true),
+            Self::ForbidBatching => requirements.batching = Some(false),
         }
         requirements
     }
@@ -226,6 +202,8 @@ impl Variation {
             Self::NoFairness => text!("variation-no-fairness"),
             Self::NoFailover => text!("variation-no-failover"),
             Self::SingleZone => text!("variation-single-zone"),
+            Self::AllowBatching => text!("variation-batching"),
+            Self::ForbidBatching => text!("variation-no-batching"),
         }
     }
 }

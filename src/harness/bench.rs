@@ -7,8 +7,8 @@
 //! |---|---|
 //! | Choose and run the trials | [`plan`], [`compare`], [`fault`] |
 //! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
-//! | Generate load | [`buyers`], [`services`] |
-//! | Record the history and the final state | [`journal`], [`final_state`] |
+//! | Generate load | [`buyers`], `spike`, [`services`] |
+//! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
 //! | Compute metrics | [`metrics`], [`holds`], [`impact`], [`stats`] |
 
@@ -33,7 +33,9 @@ mod metric;
 pub(crate) mod progress;
 pub(crate) mod record;
 mod released;
-mod run_directory;
+pub(crate) mod remote;
+pub(crate) mod run_directory;
+pub(crate) mod spike;
 pub(crate) mod testbed;
 pub(crate) mod topology;
 

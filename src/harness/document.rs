@@ -18,12 +18,21 @@ pub(crate) struct Document {
 pub(crate) struct Summary {
     /// The command, the database, the load and the machine.
     pub setup: Text,
+    pub conclusions: Vec<Conclusion>,
+    /// What went wrong or was left out, which the reader must see before the table.
+    pub warnings: Vec<Text>,
+    pub table: Table,
+    pub notes: Vec<Text>,
+    /// A command to run next, with its purpose.
+    pub next: Option<Text>,
+}
+
+/// One answer of the summary, with the chart that it rests on.
+pub(crate) struct Conclusion {
     pub headline: Text,
     /// The reasons for the headline, and when to choose otherwise.
     pub reasons: Vec<Text>,
     pub chart: Option<Chart>,
-    pub table: Table,
-    pub notes: Vec<Text>,
 }
 
 /// A group of sections with an entry in the navigation.
@@ -65,11 +74,8 @@ pub(crate) enum Cell {
     /// The value was not measured or does not apply.
     Missing,
     Number(Value),
-    /// A throughput with its margin of error. The terminal adds a bar of relative length `bar`.
-    Rate {
-        value: Value,
-        bar: Option<f64>,
-    },
+    /// A throughput with its margin of error.
+    Rate(Value),
     Text(Text),
     /// A verdict. `link` is the id of the chart that explains it.
     Status {
@@ -111,12 +117,16 @@ pub(crate) struct LineChart {
     pub x_label: Text,
     pub y_label: Text,
     pub series: Vec<Series>,
+    /// Whether the y axis is logarithmic instead of starting at zero.
+    pub is_logarithmic: bool,
 }
 
 /// One line of a chart.
 pub(crate) struct Series {
     pub name: Text,
     pub points: Vec<Point>,
+    /// The measurements, if the line is only fitted to them or connects a few of them.
+    pub marks: Vec<Point>,
 }
 
 impl Document {
@@ -124,9 +134,28 @@ impl Document {
     pub(crate) fn charts(&self) -> impl Iterator<Item = &Chart> {
         let sections = self.chapters.iter().flat_map(Chapter::listed_sections);
         self.summary
-            .chart
+            .conclusions
             .iter()
+            .filter_map(|conclusion| conclusion.chart.as_ref())
             .chain(sections.filter_map(|section| section.chart.as_ref()))
+    }
+}
+
+impl Summary {
+    /// Returns a summary with one conclusion and no chart.
+    pub(crate) fn new(setup: Text, headline: Text, reasons: Vec<Text>) -> Self {
+        Self {
+            setup,
+            conclusions: vec![Conclusion {
+                headline,
+                reasons,
+                chart: None,
+            }],
+            warnings: Vec::new(),
+            table: Table::default(),
+            notes: Vec::new(),
+            next: None,
+        }
     }
 }
 
@@ -243,7 +272,7 @@ impl Cell {
         match self {
             Self::Missing => MISSING.to_string(),
             Self::Number(value) => value.to_string(),
-            Self::Rate { value, .. } => value.with_margin(),
+            Self::Rate(value) => value.with_margin(),
             Self::Text(text) => text.render(language),
             Self::Status { status, text, .. } => {
                 format!("{} {}", status.symbol(), text.render(language))

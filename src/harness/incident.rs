@@ -52,7 +52,7 @@ pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError>
     for &incident in &plan.incidents {
         let mut spec = incident.spec();
         spec.load.clients = plan.clients.unwrap_or(spec.load.clients);
-        let progress = Progress::start(incident.into(), Version::BOTH.len());
+        let progress = Progress::start(<&str>::from(incident), Version::BOTH.len());
         for version in Version::BOTH {
             let trial = spec.trial(incident, version);
             let file = incident.journal(version, out);

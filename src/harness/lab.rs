@@ -87,7 +87,7 @@ pub enum LabError {
         said: String,
     },
     /// An operating system call failed, or the system is not Linux.
-    #[error("lab error: {0}")]
+    #[error("{0}")]
     Io(#[from] io::Error),
     /// An HTTP request to the service under test failed.
     #[error("request to the service failed: {0}")]
@@ -95,6 +95,11 @@ pub enum LabError {
 }
 
 impl LabError {
+    /// Returns whether the step was abandoned because the user interrupted the run.
+    pub(crate) fn is_interrupt(&self) -> bool {
+        matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::Interrupted)
+    }
+
     /// Wraps a message, or an error of a server's client.
     pub(crate) fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         io::Error::other(error).into()

@@ -3,6 +3,7 @@
 //! [`load`] computes a [`Run`] from the journals. The run is laid out as a language-independent
 //! document of typed tables, which one exporter per format then renders.
 
+pub(crate) mod advice;
 mod baseline;
 mod check;
 pub(crate) mod excerpt;

@@ -5,14 +5,18 @@
 //! a [`Row`] aggregates a trial's repetitions across blocks. Throughput comes from *slices*, short
 //! timed trials that belong to the row of their configuration's sell-out trials.
 
+mod condition;
 mod coverage;
 mod design;
 mod fault;
 mod files;
 mod label;
 mod metrics;
+mod model;
 mod outcome;
+mod published;
 mod row;
+mod saturation;
 mod significance;
 mod stall;
 pub(crate) mod timeline;
@@ -24,14 +28,17 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
+pub(crate) use self::condition::Condition;
 pub(crate) use self::design::Design;
 pub(crate) use self::fault::{Expectation, FaultVerdict};
 pub(crate) use self::files::{StoredJournal, file_error, read_json};
-pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
+pub(crate) use self::metrics::THROUGHPUT;
+pub(crate) use self::model::{Model, ROUND_TRIPS};
 pub use self::outcome::Outcome;
+pub(crate) use self::published::load_run_or_report;
 pub use self::row::Row;
-pub(crate) use self::row::{NO_OVERSELLING, Point, TYPICAL_LOAD_PERCENT};
-pub(crate) use self::significance::Incomparable;
+pub(crate) use self::row::{NO_OVERSELLING, Point};
+pub(crate) use self::significance::{Incomparable, SPEED_UP_MIN};
 pub(crate) use self::stall::Stall;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
@@ -39,6 +46,7 @@ use crate::domain::activity::{Booking, Guard};
 pub(crate) use crate::harness::bench::DURABILITY_FIELD;
 use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
+pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
 use crate::harness::bench::plan::{Database, Product};
 use crate::harness::server::{Durability, Facts};
 
@@ -53,10 +61,10 @@ pub struct Run {
     pub environment: BTreeMap<String, Facts>,
     /// The sell-out trials of every configuration, including the control and the A/A run.
     pub results: Vec<Row>,
-    /// The capacity ramps, the trials at a fraction of capacity, and the whole-flow and order
+    /// The steps towards saturation, the capacity ramps, and the latency, whole-flow and order
     /// expiry trials. The variants are here too, because they are not ranked.
     pub loads: Vec<Row>,
-    /// The trials of the parameter sweep (`--vary`).
+    /// The trials of the parameter sweep (`--vary`), or those with added latency in a default run.
     pub curves: Vec<Row>,
     /// The fault scenarios.
     pub faults: Vec<Row>,
@@ -66,22 +74,28 @@ pub struct Run {
 ///
 /// Fails if a journal, `plan.json` or `environment.json` cannot be read.
 pub fn load(dir: &Path) -> io::Result<Run> {
-    assemble(dir, Row::read_all(dir, |_| true)?)
+    from_rows(dir, Row::read_all(dir, |_| true)?)
 }
 
 /// Like [`load`], but takes every metric from the sell-out trials.
 pub(crate) fn load_without_slices(dir: &Path) -> io::Result<Run> {
-    assemble(
+    from_rows(
         dir,
         Row::read_all(dir, |journal| !journal.trial.is_slice())?,
     )
 }
 
-fn assemble(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
+fn from_rows(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
+    let plan = files::read_json(&dir.join("plan.json"))?;
+    let environment = files::read_json(&dir.join("environment.json"))?;
+    Ok(assemble(plan, environment, rows))
+}
+
+fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) -> Run {
     let mut run = Run {
         outcome: Outcome::of(&rows),
-        plan: files::read_json(&dir.join("plan.json"))?,
-        environment: files::read_json(&dir.join("environment.json"))?,
+        plan,
+        environment,
         results: Vec::new(),
         loads: Vec::new(),
         curves: Vec::new(),
@@ -96,9 +110,11 @@ fn assemble(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
         }
         if row.trial.fault.is_some() {
             run.faults.push(row);
+        } else if row.is_load_test() {
+            run.loads.push(row);
         } else if row.trial.varied.is_some() {
             run.curves.push(row);
-        } else if row.trial.lasts_ms.is_some()
+        } else if row.trial.is_slice()
             || row.trial.pay_window_s.is_some()
             || row.trial.is_whole_flow
             || row.trial.variant.is_some()
@@ -108,7 +124,8 @@ fn assemble(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
             run.results.push(row);
         }
     }
-    Ok(run)
+    run.add_round_trips();
+    run
 }
 
 impl Run {
@@ -120,26 +137,22 @@ impl Run {
     /// Returns the A/A comparison: the configuration that ran twice in each block, and the ratio
     /// of its second throughput to its first. The ratio's distance from 1 is measurement noise.
     pub fn band(&self) -> Option<(&Row, Value)> {
-        let repeat = self.results.iter().find(|row| row.trial.is_twin)?;
-        let original = self
-            .results
-            .iter()
-            .find(|row| !row.trial.is_twin && row.has_configuration_of(repeat))?;
+        let (original, repeat) = self.a_a_run(Condition::BASE)?;
         Some((original, repeat.throughput_ratio(original)?))
     }
 
     /// Returns the results of `row`'s configuration at `load_percent` of its capacity.
     pub fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
-        self.loads.iter().find(|load| {
-            load.trial.load_percent == Some(load_percent) && load.has_configuration_of(row)
-        })
+        self.loads
+            .iter()
+            .find(|load| load.trial.load_percent == Some(load_percent) && load.has_setting_of(row))
     }
 
     /// Returns the stepped load ramp that measured the capacity of `row`'s configuration.
     pub fn stairs(&self, row: &Row) -> Option<&Row> {
         self.loads
             .iter()
-            .find(|load| load.capacity().is_some() && load.has_configuration_of(row))
+            .find(|load| load.capacity().is_some() && load.has_setting_of(row))
     }
 
     /// Returns the highest sustainable rate of `row`'s configuration, in orders per second.
@@ -226,6 +239,16 @@ impl Run {
     pub(crate) fn product(&self) -> Option<Product> {
         let mut rows = self.rows_without_faults().chain(&self.faults);
         rows.next().map(|row| row.product)
+    }
+
+    /// Returns whether the run drove somebody's deployment through its API.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.plan["target"].is_array()
+    }
+
+    /// Returns whether the run is a reader's own sale (`--requirements`).
+    pub(crate) fn is_own_sale(&self) -> bool {
+        self.plan["requirements"].is_object()
     }
 
     /// Returns whether MariaDB ran because MySQL was requested and not installed.

@@ -1,10 +1,12 @@
 //! End-to-end tests of the harness commands on real servers: their output and exit codes.
 
+mod conditions;
 mod faults;
 mod incident;
 mod recorded;
 mod stages;
 mod synthetic;
+mod target;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -116,6 +118,23 @@ fn only_the_control_and_unguarded_locks_oversell() {
     for file in ["report.md", "report.html", "plan.json", "environment.json"] {
         assert!(out.path().join(file).exists(), "{file}");
     }
+    // The same configurations ran again with latency, which the journals confirm.
+    let report = report_json(out.path());
+    let round_trip_ms = |row: &Value| row["figures"]["round_trip_ms"]["value"].as_f64().unwrap();
+    assert_eq!(
+        report["curves"][0]["name"],
+        "db-conditional-update (again), rtt_ms 1"
+    );
+    for row in report["curves"].as_array().unwrap() {
+        assert!(round_trip_ms(row) >= 1.0, "{row}");
+    }
+    assert!(results.iter().all(|row| row["trial"]["rtt_ms"] == 0.0));
+    assert!(results[0]["model"]["round_trips_per_order"].is_number());
+    assert!(
+        output.contains("loopback") && output.contains("fsync "),
+        "{output}"
+    );
+
     let schema = serde_json::from_str(include_str!("../../docs/report.schema.json")).unwrap();
     check_schema(schema, &report_json(out.path()), "report.json");
     // Each strategy has a trial in which unpaid orders expire and their units are resold.
@@ -190,4 +209,6 @@ fn unknown_names_and_missing_servers_are_usage_errors() {
         code == Some(2) && output.contains("needs FLASHLOCK_DATABASE_URL"),
         "{output}"
     );
+    let left = std::fs::read_dir(out.path()).unwrap().count();
+    assert_eq!(left, 0, "the corrected command can use the same directory");
 }

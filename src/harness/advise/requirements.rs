@@ -1,13 +1,18 @@
 //! The requirements of a sale, read from a TOML file or entered at the terminal.
 
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::fs::File;
+use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 use strum::IntoEnumIterator;
 
+use super::prompt;
 use crate::domain::strategy::Server;
+use crate::harness::bench::plan::{Conditions, Product};
 use crate::harness::run::file_error;
+
+const FILE_BYTES_MAX: u64 = 64 << 10;
 
 /// The requirements of a sale. Every field is optional in TOML.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -44,88 +49,135 @@ pub enum Loss {
     All,
 }
 
-/// The prompt for one field of [`Requirements`].
-struct Question {
-    field: &'static str,
-    prompt: &'static str,
-}
-
-const QUESTIONS: &[Question] = &[
-    Question {
-        field: "peak_rate_per_s",
-        prompt: "How many buyers arrive per second when the sale opens?",
-    },
-    Question {
-        field: "stock",
-        prompt: "How many units are on sale?",
-    },
-    Question {
-        field: "tolerated_loss",
-        prompt: "Which confirmed orders may be lost in a power failure: \"nothing\", \"second\" \
-            (the last second's) or \"all\"?",
-    },
-    Question {
-        field: "servers",
-        prompt: "Which servers do you already operate, for example [\"redis\", \"zookeeper\"]?",
-    },
-    Question {
-        field: "fairness",
-        prompt: "Must buyers be served in order of arrival: true or false?",
-    },
-    Question {
-        field: "failover",
-        prompt: "Must sales continue while a server other than the database is unavailable: true \
-            or false?",
-    },
-    Question {
-        field: "zones",
-        prompt: "How many availability zones do the servers span?",
-    },
-];
-
 impl Requirements {
     /// Reads the requirements from a TOML file. Without a file, prompts for them if standard input
     /// is a terminal, and otherwise returns the defaults.
+    ///
+    /// The file may have the further fields of `flashlock compare --requirements`, which are checked
+    /// and left out.
     pub fn read(file: Option<&Path>) -> io::Result<Self> {
-        match file {
-            Some(file) => std::fs::read_to_string(file)
-                .and_then(|source| toml::from_str(&source).map_err(io::Error::other))
-                .map_err(|error| file_error(file, error)),
-            None if io::stdin().is_terminal() => {
-                Self::ask(&mut io::stdin().lock(), &mut io::stderr())
-            }
-            None => Ok(Self::default()),
-        }
+        Ok(SaleRequirements::read(file)?.unwrap_or_default().basic())
     }
 
-    /// Writes a prompt for each field to `questions` and reads a TOML value from `answers`.
+    /// Writes a prompt for each field to `questions` and reads its value from `answers`.
     ///
     /// An empty line or the end of input keeps the default. An invalid value repeats the prompt.
     pub fn ask(answers: &mut impl BufRead, questions: &mut impl Write) -> io::Result<Self> {
-        let mut document = String::new();
-        for question in QUESTIONS {
-            document.extend(question.ask(answers, questions)?);
-        }
-        toml::from_str(&document).map_err(io::Error::other)
+        Ok(SaleRequirements::ask(answers, questions)?.basic())
     }
 }
 
-impl Question {
-    /// Returns a valid answer as a line of TOML, or `None` if the user skips the question.
-    fn ask(&self, input: &mut impl BufRead, output: &mut impl Write) -> io::Result<Option<String>> {
-        loop {
-            writeln!(output, "{}", self.prompt)?;
-            let mut answer = String::new();
-            input.read_line(&mut answer)?;
-            if answer.trim().is_empty() {
-                return Ok(None);
-            }
+/// [`Requirements`], which is released and cannot gain fields, with those that describe the
+/// reader's own sale and deployment.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct SaleRequirements {
+    pub peak_rate_per_s: f64,
+    pub stock: f64,
+    pub tolerated_loss: Loss,
+    #[serde(deserialize_with = "server_names")]
+    pub servers: Vec<String>,
+    pub fairness: bool,
+    pub failover: bool,
+    pub zones: u8,
+    pub buyers: Option<u32>,
+    pub database: Option<Product>,
+    /// The round-trip time from the service to each server.
+    pub rtt_ms: Option<f64>,
+    /// The extra work in each transaction while its stock is locked.
+    pub hold_ms: Option<f64>,
+    pub processes: Option<u16>,
+    /// Whether orders may share a transaction.
+    pub batching: Option<bool>,
+    /// The time within which 99% of winners, and of losers, must know their outcome.
+    pub p99_ms: Option<f64>,
+}
 
-            let line = format!("{} = {}\n", self.field, answer.trim());
-            match toml::from_str::<Requirements>(&line) {
-                Ok(_) => return Ok(Some(line)),
-                Err(error) => writeln!(output, "{}", error.message())?,
+impl SaleRequirements {
+    /// Reads a file, or prompts at the terminal. Returns `None` if there is neither.
+    pub(crate) fn read(file: Option<&Path>) -> io::Result<Option<Self>> {
+        match file {
+            Some(file) => Ok(Some(Self::from_file(file)?.0)),
+            None if io::stdin().is_terminal() => {
+                Self::ask(&mut io::stdin().lock(), &mut io::stderr()).map(Some)
             }
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the requirements in `file`, and its text.
+    pub(crate) fn from_file(file: &Path) -> io::Result<(Self, String)> {
+        let read = || {
+            let mut source = String::new();
+            File::open(file)?
+                .take(FILE_BYTES_MAX + 1)
+                .read_to_string(&mut source)?;
+            if source.len() as u64 > FILE_BYTES_MAX {
+                return Err(io::Error::other("the file is larger than 64 KiB"));
+            }
+            Ok((Self::parse(&source).map_err(io::Error::other)?, source))
+        };
+        read().map_err(|error| file_error(file, error))
+    }
+
+    fn ask(answers: &mut impl BufRead, questions: &mut impl Write) -> io::Result<Self> {
+        let document = prompt::ask(answers, questions, |line| Self::parse(line).map(drop))?;
+        Self::parse(&document).map_err(io::Error::other)
+    }
+
+    fn parse(source: &str) -> Result<Self, String> {
+        let requirements: Self = toml::from_str(source).map_err(|error| error.to_string())?;
+        let amounts = [
+            ("peak_rate_per_s", requirements.peak_rate_per_s),
+            ("stock", requirements.stock),
+            ("p99_ms", requirements.p99_ms.unwrap_or_default()),
+        ];
+        if let Some((name, _)) = amounts
+            .iter()
+            .find(|(_, it)| !(0.0..f64::INFINITY).contains(it))
+        {
+            return Err(format!("{name} must be zero or a positive number"));
+        }
+        for (parameter, value) in requirements.conditions().fixed() {
+            parameter.validate(value)?;
+        }
+        Ok(requirements)
+    }
+
+    /// Returns the conditions that the requirements name.
+    pub(crate) fn conditions(&self) -> Conditions {
+        Conditions {
+            rtt_ms: self.rtt_ms,
+            hold_ms: self.hold_ms,
+            processes: self.processes,
+            skus: None,
+        }
+    }
+
+    pub(crate) fn basic(&self) -> Requirements {
+        Requirements {
+            peak_rate_per_s: self.peak_rate_per_s,
+            stock: self.stock,
+            tolerated_loss: self.tolerated_loss,
+            servers: self.servers.clone(),
+            fairness: self.fairness,
+            failover: self.failover,
+            zones: self.zones,
+        }
+    }
+}
+
+impl From<&Requirements> for SaleRequirements {
+    fn from(basic: &Requirements) -> Self {
+        Self {
+            peak_rate_per_s: basic.peak_rate_per_s,
+            stock: basic.stock,
+            tolerated_loss: basic.tolerated_loss,
+            servers: basic.servers.clone(),
+            fairness: basic.fairness,
+            failover: basic.failover,
+            zones: basic.zones,
+            ..Self::default()
         }
     }
 }
@@ -151,7 +203,7 @@ mod tests {
 
     #[test]
     fn skipped_questions_keep_their_defaults() {
-        let answers = "5000\n\nsecond\n\"second\"\n[\"redis\"]\n";
+        let answers = "5000\n\nsome\n\"second\"\n[\"redis\"]\n";
         let mut prompts = Vec::new();
         let requirements = Requirements::ask(&mut answers.as_bytes(), &mut prompts).unwrap();
         let expected = Requirements {
@@ -169,5 +221,42 @@ mod tests {
             2,
             "an invalid answer repeats the question"
         );
+    }
+
+    #[test]
+    fn answers_need_not_be_toml() {
+        let answers = "5,000\n10 000\nSecond\nredis, ZooKeeper\nn\nyes\n2\n";
+        let requirements = Requirements::ask(&mut answers.as_bytes(), &mut Vec::new()).unwrap();
+        let expected = Requirements {
+            peak_rate_per_s: 5000.0,
+            stock: 10_000.0,
+            tolerated_loss: Loss::Second,
+            servers: vec!["redis".to_string(), "zookeeper".to_string()],
+            fairness: false,
+            failover: true,
+            zones: 2,
+        };
+        assert_eq!(requirements, expected);
+    }
+
+    #[test]
+    fn a_decimal_comma_is_not_taken_for_a_thousands_separator() {
+        let requirements = Requirements::ask(&mut "1,5\n7\n".as_bytes(), &mut Vec::new()).unwrap();
+        assert_eq!(requirements.peak_rate_per_s, 7.0);
+    }
+
+    #[test]
+    fn impossible_values_are_named() {
+        for line in [
+            "stock = -1",
+            "rtt_ms = nan",
+            "processes = 9",
+            "p99_ms = inf",
+            "buyer = 1",
+        ] {
+            let (name, _) = line.split_once(' ').unwrap();
+            let error = SaleRequirements::parse(line).unwrap_err();
+            assert!(error.contains(name), "{error}");
+        }
     }
 }

@@ -23,7 +23,7 @@ use crate::harness::lab::Node;
 const IN_FLIGHT_MAX: usize = 10_000;
 /// One in this many buyers sends two concurrent purchases, with different idempotency keys and to
 /// different services.
-const DUPLICATE_EVERY: usize = 20;
+pub(super) const DUPLICATE_EVERY: usize = 20;
 /// How long the load continues after the stock has sold out.
 const SOLD_OUT_DURATION: Duration = Duration::from_millis(200);
 /// Of each group of this many orders, one is cancelled and one is paid.
@@ -35,7 +35,7 @@ pub(crate) const CHECKOUT_TIME: Duration = Duration::from_millis(100);
 pub(crate) const NON_PAYER_EVERY: u32 = 4;
 
 /// The most accepted orders that are polled concurrently, so that polling adds little load.
-const POLLS_MAX: usize = 8;
+pub(super) const POLLS_MAX: usize = 8;
 /// The pause between product page requests during the selling phase.
 const PAGE_VIEW_INTERVAL: Duration = Duration::from_millis(5);
 /// The time limit of the control. By then it has oversold or, with fencing, is in a livelock.
@@ -209,7 +209,13 @@ impl<'a> Buyers<'a> {
                 .await;
         };
         let polling = orders.for_each_concurrent(POLLS_MAX, |order| self.poll_order(order));
-        join(purchases, polling).await;
+        // Polling would double the load whose latency is being measured.
+        if self.trial.rate.is_some() && self.trial.lasts_ms.is_some() {
+            purchases.await;
+            polling.await;
+        } else {
+            join(purchases, polling).await;
+        }
     }
 
     async fn poll_order(&self, accepted: Accepted) {
@@ -362,7 +368,7 @@ pub fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
 /// Yields the scheduled time of each purchase when that time arrives.
 ///
 /// The schedule runs on a dedicated thread, because Tokio's timers can be a millisecond late.
-fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
+pub(super) fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
     let (sender, receiver) = mpsc::unbounded();
     std::thread::spawn(move || {
         let mut rng = StdRng::seed_from_u64(seed);

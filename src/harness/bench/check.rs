@@ -6,7 +6,7 @@ mod stock;
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Evidence, FIRST_EVENT_LINE};
@@ -25,7 +25,7 @@ pub struct Check {
 }
 
 /// The result of a check, ordered from best to worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
     /// The invariant held.
@@ -40,13 +40,14 @@ pub enum Verdict {
 }
 
 /// A verdict with its evidence.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Finding {
     /// Whether the invariant held.
     pub verdict: Verdict,
     /// The number of violations, such as oversold units.
     pub count: i64,
     /// A description of the problem, in English. It is empty if the invariant held.
+    #[serde(default)]
     pub says: String,
     /// The line numbers in the journal file of the first few events that prove a violation.
     pub lines: Vec<usize>,

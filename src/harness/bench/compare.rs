@@ -1,272 +1,223 @@
-//! Runs the stages of a comparison.
+//! Runs a comparison.
 //!
-//! Sell-out trials check safety, and slices measure throughput. Depending on the profile, capacity
-//! and whole-flow trials follow. Faults and expiry trials come last, which is how a report knows
-//! that a run is complete. Within a stage, all strategies share the same service processes.
+//! Sell-out trials check safety, slices measure throughput, and the finalists are driven to
+//! saturation. Depending on the options, whole-flow trials, latency trials or the reader's own sale
+//! follow. Faults and expiry trials come last, which is how a report knows that a run is complete.
+//! Within a stage, all strategies share the same service processes.
 
-mod capacity;
 mod deployment;
 mod expiry;
 mod external;
+mod finalists;
 mod flow;
+mod latency;
 mod pause;
+mod probe;
+mod saturation;
 mod slice;
+mod stages;
 mod tables;
 
-use std::collections::HashMap;
 use std::path::Path;
-use std::time::Duration;
 
 use futures::future::{try_join, try_join_all};
-use tokio::time::Instant;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio_util::sync::CancellationToken;
 
-use self::deployment::{Deployment, journal_file, write_block};
-use crate::domain::strategy::Family;
+use self::deployment::{Deployment, journal_file};
+use self::stages::{Comparison, unless_interrupted};
+use crate::domain::activity::Guard;
+use crate::domain::strategy::{Family, StrategyKind};
 use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::{Database, Plan, Product, Servers};
+use crate::harness::bench::plan::{CompareOptions, Database, Plan, Servers, Target};
 use crate::harness::bench::progress::Progress;
-use crate::harness::bench::record::Record;
-use crate::harness::bench::run_directory::planned_scenarios;
-use crate::harness::bench::{metrics, stats};
-use crate::harness::lab::{Lab, LabError};
+use crate::harness::bench::remote::Remote;
+use crate::harness::bench::run_directory::{
+    Environment, REQUIREMENTS_FILE, RUNNING_FIELD, planned_scenarios, record_in, write_plan,
+};
+use crate::harness::lab::LabError;
 
 pub(crate) use self::pause::PAUSE_UNDER_LOAD;
 pub use crate::harness::bench::run_directory::{begin, describe};
 pub use crate::harness::bench::testbed::replace_ip;
 
-/// The share of the time budget after which throughput measurements give way to capacity trials.
-const THROUGHPUT_SHARE: f64 = 0.67;
-/// The share of the throughput's budget after which sell-out trials give way to slices.
-const SELL_OUT_SHARE: f64 = 0.33;
-/// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
-/// larger database.
-const BLOCKS_PER_RESET: u16 = 25;
-
 /// Runs the plan and writes one journal per trial to `out`, which must be empty or absent.
 ///
 /// A plan that names no strategies skips the servers that are not installed.
 pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
-    compare_on(plan, plan.database.into(), out).await
+    let options = CompareOptions::new(plan.clone());
+    record_in(out, compare_with(options, out, &CancellationToken::new())).await
 }
 
-/// Like [`compare`], on a particular product of the plan's database family.
-pub(crate) async fn compare_on(plan: &Plan, product: Product, out: &Path) -> Result<(), LabError> {
-    let mut selection = Selection::new()?;
-    let product = match plan.servers {
-        Servers::Lab => selection.database(product),
-        Servers::Config => product,
+/// Like [`compare`], with all options of the command. Once `interrupt` is cancelled, it keeps the
+/// trials that have finished and fails.
+pub(crate) async fn compare_with(
+    mut options: CompareOptions,
+    out: &Path,
+    interrupt: &CancellationToken,
+) -> Result<(), LabError> {
+    options.validate().map_err(LabError::other)?;
+    let mut environment = match options.target.clone() {
+        Some(target) => {
+            unless_interrupted(interrupt, select_offered(&mut options, &target)).await?
+        }
+        None => select_installed(&mut options)?,
     };
-    let plan = &selection.plan(plan);
-    // Without PostgreSQL, the default plan has fallen back to another family.
-    let product = if product.family() == plan.database {
-        product
-    } else {
-        plan.database.into()
-    };
-    begin(out, plan)?;
-    let lab = Lab::new()?;
-
-    // Load alone never pauses a lock holder, so it cannot show whether a lock is safe.
-    let can_hold_requests =
-        plan.database != Database::Sqlite && plan.vary.is_none() && plan.servers == Servers::Lab;
-    let faults = can_hold_requests.then(|| FaultPlan::holder_pause(plan.subjects()));
-    let mut environment = selection.environment();
+    let faults = faults(&options);
     environment.extend(faults.iter().map(|it| planned_scenarios(it.cells().len())));
 
-    let progress = Progress::start("Starting servers", 1);
-    let deployment = Deployment::start(&lab, plan, product, out, environment).await?;
+    let mut plan = options.to_json();
+    if options.target.is_some() {
+        plan[RUNNING_FIELD] = true.into();
+    }
+    begin(out, &plan)?;
+    if let Some(sale) = &options.own_sale {
+        std::fs::write(out.join(REQUIREMENTS_FILE), &sale.source)?;
+    }
+
+    raise_open_file_limit();
+    let progress = Progress::start("Starting", 1);
+    let deployment =
+        unless_interrupted(interrupt, Deployment::start(&options, out, environment)).await?;
     progress.advance();
     progress.finish();
 
     let mut comparison = Comparison {
-        plan,
+        options: &options,
         out,
         deployment,
-        rates: HashMap::new(),
-        started: Instant::now(),
+        interrupt,
     };
-    let share = if plan.capacity_blocks > 0 {
-        THROUGHPUT_SHARE
+    let measured = comparison.measure().await;
+    if let Some(remote) = comparison.deployment.testbed.services.remote() {
+        remote.close_all().await?;
+        measured?;
+        return Ok(write_plan(out, &options.to_json())?);
+    }
+    measured?;
+    unless_interrupted(interrupt, run_last_stage(&comparison, faults)).await
+}
+
+/// Limits `options` to the installed servers, and returns the record of what that changed.
+fn select_installed(options: &mut CompareOptions) -> Result<Environment, LabError> {
+    let mut selection = Selection::new()?;
+    if options.plan.servers == Servers::Lab {
+        options.product = selection.database(options.product);
+    }
+    let has_candidates = options.own_sale.is_some() && options.plan.servers == Servers::Lab;
+    if has_candidates {
+        selection.retain_runnable(&mut options.plan.strategies)?;
     } else {
-        1.0
-    };
-    if plan.has_slices() {
-        comparison.run_sell_outs(share * SELL_OUT_SHARE).await?;
-        comparison.run_slices(share).await?;
-    } else {
-        comparison.run_sell_outs(share).await?;
+        options.plan = selection.plan(&options.plan);
+    }
+    // Without PostgreSQL, the default plan has fallen back to another family.
+    if options.product.family() != options.plan.database {
+        options.product = options.plan.database.into();
+        options.validate().map_err(LabError::other)?;
+    }
+    Ok(selection.environment())
+}
+
+/// Limits `options` to the safe configurations that the target offers.
+async fn select_offered(
+    options: &mut CompareOptions,
+    target: &Target,
+) -> Result<Environment, LabError> {
+    let mut offered = Remote::new(target)?.strategies().await?;
+    offered.retain(|strategy| *strategy != StrategyKind::NoLock);
+
+    let plan = &mut options.plan;
+    if options.own_sale.is_some() {
+        plan.strategies
+            .retain(|strategy| offered.contains(strategy));
+    } else if plan.strategies.is_empty() {
+        plan.strategies.clone_from(&offered);
+    }
+    if plan.strategies.is_empty() || !plan.strategies.iter().all(|it| offered.contains(it)) {
+        let names: Vec<&str> = offered.iter().map(Into::into).collect();
+        let message = format!(
+            "the target can be compared with these strategies only: {}",
+            names.join(", ")
+        );
+        return Err(LabError::other(message));
     }
 
-    let flows = plan.flows();
-    if !flows.is_empty() && comparison.has_time() {
-        flow::run(&lab, &comparison.deployment, flows, out).await?;
+    plan.guards
+        .retain(|guard| *guard != Guard::None.to_string());
+    if plan.guards.is_empty() {
+        return Err(LabError::other(
+            "a lock on a target needs a guard, or it could oversell",
+        ));
     }
-    if plan.capacity_blocks > 0 && comparison.has_time() {
-        comparison.run_capacity_trials().await?;
-    }
+    Ok(Environment::new())
+}
 
-    if let Some(faults) = faults {
+/// Returns the pause scenarios, if a proxy can hold requests. Load alone never pauses a lock holder,
+/// so it cannot show whether a lock is safe.
+fn faults(options: &CompareOptions) -> Option<FaultPlan> {
+    let plan = &options.plan;
+    let is_lab = plan.servers == Servers::Lab && options.target.is_none();
+    (is_lab && plan.database != Database::Sqlite).then(|| FaultPlan::holder_pause(plan.subjects()))
+}
+
+/// Thousands of clients need more connections than the usual soft limit allows. The service
+/// processes inherit the new limit.
+fn raise_open_file_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let limit = Rlimit {
+        current: maximum,
+        maximum,
+    };
+    let _stays_as_it_was = setrlimit(Resource::Nofile, limit);
+}
+
+async fn run_last_stage(
+    comparison: &Comparison<'_>,
+    faults: Option<FaultPlan>,
+) -> Result<(), LabError> {
+    let Comparison {
+        options,
+        out,
+        deployment,
+        ..
+    } = comparison;
+    if let Some((faults, local)) = faults.zip(deployment.local.as_ref()) {
         // Expiry trials and faults mostly wait, so they can run concurrently.
-        try_join(
-            comparison.run_expiry_trials(),
-            fault::play_on(&lab, &faults, product, out),
-        )
-        .await?;
-        Ok(())
-    } else {
-        comparison.run_pauses().await?;
-        comparison.run_expiry_trials().await
+        let faults = fault::play_on(
+            &local.lab,
+            &faults,
+            options.product,
+            options.conditions,
+            out,
+        );
+        try_join(run_expiry_trials(comparison), faults).await?;
+        return Ok(());
     }
+    run_pauses(comparison).await?;
+    run_expiry_trials(comparison).await
 }
 
-/// The state of a comparison in progress. Each stage starts the services and leaves them stopped.
-struct Comparison<'a> {
-    plan: &'a Plan,
-    out: &'a Path,
-    deployment: Deployment,
-    /// The measurements so far in orders per second, by trial name.
-    rates: HashMap<String, Vec<f64>>,
-    started: Instant,
+async fn run_pauses(comparison: &Comparison<'_>) -> Result<(), LabError> {
+    let mut trials = comparison.options.defaults();
+    trials.retain(|trial| trial.kind().spec().family == Family::Database);
+    let progress = Progress::start("Process pauses", trials.len());
+    comparison.deployment.reset().await?;
+
+    for (index, trial) in trials.into_iter().enumerate() {
+        let file = journal_file(comparison.out, "pause", index);
+        pause::run(&comparison.deployment.testbed, trial, file).await?;
+        progress.advance();
+    }
+    progress.finish();
+    Ok(())
 }
 
-impl Comparison<'_> {
-    async fn run_sell_outs(&mut self, share: f64) -> Result<(), LabError> {
-        let blocks = 0..self.plan.sell_out_blocks();
-        let steps = blocks.clone().map(|block| self.plan.trials(block).len());
-        let progress = Progress::start("Sell-out trials", steps.sum());
-
-        for block in blocks {
-            let started = Instant::now();
-            let trials = self.plan.trials(block);
-            self.deployment.testbed.services.revive().await?;
-            let _warm_up = self.deployment.sell(trials[0].clone()).await?;
-
-            let mut records = Vec::new();
-            for trial in trials {
-                let record = self.deployment.sell(trial).await?;
-                self.note_rate(&record);
-                records.push(record);
-                progress.advance_within(self.time_left(share));
-            }
-            self.end_block(&records, &format!("{block:03}")).await?;
-            if started.elapsed() > self.time_left(share) {
-                break;
-            }
-        }
-        progress.finish();
-        Ok(())
-    }
-
-    async fn run_slices(&mut self, share: f64) -> Result<(), LabError> {
-        let progress = Progress::start("Throughput blocks", self.plan.blocks.into());
-        self.rates.clear();
-
-        for block in 0..self.plan.blocks {
-            if block.is_multiple_of(BLOCKS_PER_RESET) {
-                self.deployment.reset().await?;
-                self.warm_up().await?;
-            }
-
-            let started = Instant::now();
-            for (index, trial) in self.plan.slices(block).into_iter().enumerate() {
-                let record = slice::run(&self.deployment, trial).await?;
-                self.note_rate(&record);
-                let name = format!("slice-{block:03}");
-                record.write(&journal_file(self.out, &name, index))?;
-            }
-            progress.advance_within(self.time_left(share));
-            if started.elapsed() > self.time_left(share) {
-                break;
-            }
-        }
-        self.deployment.testbed.finish(&[]).await?;
-        progress.finish();
-        Ok(())
-    }
-
-    /// Opens connections and fills caches with slices that are not recorded.
-    async fn warm_up(&self) -> Result<(), LabError> {
-        for trial in self.plan.slices(1) {
-            if trial.varied.is_none() {
-                slice::run(&self.deployment, trial).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn run_capacity_trials(&self) -> Result<(), LabError> {
-        let steps = usize::from(self.plan.capacity_blocks) * self.plan.defaults(0).len();
-        let progress = Progress::start("Capacity, latency", steps);
-
-        for block in 0..self.plan.capacity_blocks {
-            let started = Instant::now();
-            for trial in self.plan.defaults(block) {
-                if let Some(rates) = self.rates.get(&trial.name()) {
-                    let name = format!("load-{block:03}-{}", trial.strategy);
-                    self.deployment.reset().await?;
-                    let records =
-                        capacity::run(&self.deployment, trial, stats::mean(rates)).await?;
-                    self.end_block(&records, &name).await?;
-                }
-                progress.advance();
-            }
-            if started.elapsed() > self.time_left(1.0) {
-                break;
-            }
-        }
-        progress.finish();
-        Ok(())
-    }
-
-    async fn run_pauses(&self) -> Result<(), LabError> {
-        let mut trials = self.plan.defaults(0);
-        trials.retain(|trial| trial.kind().spec().family == Family::Database);
-        let progress = Progress::start("Process pauses", trials.len());
-        self.deployment.reset().await?;
-
-        for (index, trial) in trials.into_iter().enumerate() {
-            let file = journal_file(self.out, "pause", index);
-            pause::run(&self.deployment.testbed, trial, file).await?;
-            progress.advance();
-        }
-        progress.finish();
-        Ok(())
-    }
-
-    /// Runs one expiry trial per strategy, all concurrently.
-    async fn run_expiry_trials(&self) -> Result<(), LabError> {
-        self.deployment.reset().await?;
-        let testbed = &self.deployment.testbed;
-        let trials = self.plan.defaults(0).into_iter();
-        let records = try_join_all(trials.map(|trial| expiry::run(testbed, trial))).await?;
-        self.end_block(&records, "unpaid").await
-    }
-
-    async fn end_block(&self, records: &[Record], name: &str) -> Result<(), LabError> {
-        self.deployment.testbed.finish(records).await?;
-        Ok(write_block(records, self.out, name)?)
-    }
-
-    fn note_rate(&mut self, record: &Record) {
-        if let Some(rate) = record
-            .measure(metrics::throughput)
-            .filter(|rate| *rate > 0.0)
-        {
-            self.rates
-                .entry(record.trial.name())
-                .or_default()
-                .push(rate);
-        }
-    }
-
-    fn has_time(&self) -> bool {
-        !self.time_left(1.0).is_zero()
-    }
-
-    /// Returns the time until `share` of the budget is spent.
-    fn time_left(&self, share: f64) -> Duration {
-        Duration::from_secs((self.plan.time_max_s as f64 * share) as u64)
-            .saturating_sub(self.started.elapsed())
-    }
+/// Runs one expiry trial per strategy, all concurrently.
+async fn run_expiry_trials(comparison: &Comparison<'_>) -> Result<(), LabError> {
+    comparison.deployment.reset().await?;
+    let testbed = &comparison.deployment.testbed;
+    let trials = comparison.options.defaults().into_iter();
+    let records = try_join_all(trials.map(|trial| expiry::run(testbed, trial))).await?;
+    comparison.end_block(&records, "unpaid").await
 }

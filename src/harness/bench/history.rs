@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use crate::harness::bench::journal::Answer::{Booked, Replayed, SoldOut};
 use crate::harness::bench::journal::{
-    Answer, Call, Cell, Change, Event, EventKind, Evidence, Phase, REQUIRED, StockWrite,
+    Answer, Call, Cell, Change, Event, EventKind, Evidence, Phase, REQUIRED, REST, StockWrite,
 };
 use crate::harness::bench::plan::Trial;
 
@@ -85,6 +85,16 @@ impl<'a> History<'a> {
             Evidence::StockWrites => matches!(kind, EventKind::Write(_)),
             Evidence::LockEvents => matches!(kind, EventKind::Lock(_)),
         })
+    }
+
+    /// Returns whether the final state was read through the API of somebody's deployment.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.events.iter().rev().any(|Event(_, by, _)| by == REST)
+    }
+
+    /// Returns the last value of a counter that the observer `by` recorded.
+    pub(crate) fn counter(&self, by: &str, name: &str) -> Option<u64> {
+        counter_samples(self.events, &[by], name).pop()
     }
 
     /// Returns whether a process exited unexpectedly, which invalidates the measurements.

@@ -104,6 +104,19 @@ impl Selection {
         plan
     }
 
+    /// Drops the strategies whose servers are missing. Fails if that leaves none.
+    pub(crate) fn retain_runnable(
+        &mut self,
+        strategies: &mut Vec<StrategyKind>,
+    ) -> Result<(), LabError> {
+        let first = strategies.first().copied();
+        strategies.retain(|strategy| servers_of(*strategy).iter().all(|kind| self.admits(kind)));
+        match first {
+            Some(first) if strategies.is_empty() => self.require(servers_of(first)),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the strategies that can run, as a value of `--strategies`: empty means all.
     pub(crate) fn strategies(&mut self) -> Vec<StrategyKind> {
         let (runnable, skipped): (Vec<_>, Vec<_>) = StrategyKind::iter()

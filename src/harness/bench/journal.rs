@@ -102,6 +102,9 @@ pub(crate) enum Evidence {
 /// The observer of the entries that [`Journal::require`] adds.
 pub(super) const REQUIRED: &str = "required";
 
+/// The observer of a final state that was read through the API, which does not show the outbox.
+pub(super) const REST: &str = "rest";
+
 /// A phase of the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -3,6 +3,7 @@
 mod checkout;
 mod cost;
 mod flow;
+pub(crate) mod own_sale;
 pub(crate) mod slice;
 
 use std::collections::{BTreeMap, HashSet};
@@ -20,7 +21,16 @@ use crate::harness::bench::stats;
 pub(crate) use self::checkout::CHECKOUT;
 pub use self::cost::COST;
 pub(crate) use self::flow::FLOW;
+pub(crate) use self::own_sale::OWN_SALE;
 pub use crate::harness::bench::metric::{Metric, Part, row};
+
+/// The fraction of capacity at which latency is measured: busy, but not saturated.
+pub(crate) const TYPICAL_LOAD_PERCENT: u8 = 70;
+/// A rate has stopped rising if several times the clients raise it by less than this factor.
+pub(crate) const SATURATION_GAIN_MIN: f64 = 1.1;
+/// The observer and the counter under which a journal has the measured round-trip time.
+pub(super) const NETWORK: &str = "network";
+pub(super) const ROUND_TRIP_COUNTER: &str = "round_trip_us";
 
 /// A rate is sustained only if the `SLO_QUANTILE` of latency is within this limit.
 const SLO_LATENCY_MS: f64 = 250.0;
@@ -37,7 +47,11 @@ pub const SPEED: &[Metric] = &[
         Mean(throughput(history))
     }),
     row("time_to_sell_out_s", "Time to sell out (s)", |history| {
-        Mean(history.selling_s())
+        Mean(if history.trial.is_own_sale() {
+            own_sale::sell_out_s(history)
+        } else {
+            history.selling_s()
+        })
     }),
     row("accepted_per_s", "Accepted/s", |history| {
         Mean(accepted_per_s(history))
@@ -80,6 +94,9 @@ pub const LATENCY: &[Metric] = &[
     row("accepted_p50_ms", "Acceptance p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, Accepted, |call| call.due))
     }),
+    row("accepted_p99_ms", "Acceptance p99 (ms)", |history| {
+        Quantile(0.99, latencies_ms(history, Accepted, |call| call.due))
+    }),
     row("refused_p50_ms", "Rejection p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, SoldOut, |call| call.due))
     }),
@@ -91,6 +108,15 @@ pub const LATENCY: &[Metric] = &[
 /// The highest sustained rate in a trial with a rising arrival rate.
 pub const CAPACITY: Metric = row("capacity_per_s", "orders/s at most", |history| {
     Mean(capacity(history))
+});
+
+/// The time of an empty query along the path from the service to the database.
+pub(crate) const ROUND_TRIP: Metric = row("round_trip_ms", "Round trip (ms)", |history| {
+    Mean(
+        history
+            .counter(NETWORK, ROUND_TRIP_COUNTER)
+            .map(|us| us as f64 / 1e3),
+    )
 });
 
 /// Counts of failed requests, and the CPU usage of the load generator.
@@ -114,13 +140,14 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
     [
         SPEED,
         LATENCY,
-        &[CAPACITY],
+        &[CAPACITY, ROUND_TRIP],
         COST,
         ANSWERS,
         IMPACT,
         HOLDS,
         FLOW,
         CHECKOUT,
+        OWN_SALE,
     ]
     .into_iter()
     .flatten()
@@ -132,6 +159,12 @@ pub(super) fn throughput(history: &History) -> Option<f64> {
         return slice::throughput(history);
     }
     Some(history.booked() / history.selling_s()?)
+}
+
+/// Returns the rate at which buyers get a unit: acceptances with async booking, or else orders. It
+/// does not need the final state.
+pub(super) fn intake(history: &History) -> Option<f64> {
+    accepted_per_s(history).or_else(|| throughput(history))
 }
 
 /// Returns the average number of cores that the load generator used. It can use at most one.

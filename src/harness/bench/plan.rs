@@ -1,7 +1,10 @@
 //! The options of a comparison, and the trials that they expand to.
 
+mod conditions;
+mod options;
 mod product;
 mod stages;
+mod target;
 mod trial;
 mod variant;
 mod vary;
@@ -19,11 +22,15 @@ use crate::harness::server::etcd::ETCD;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
-pub(crate) use self::product::{CompareOptions, Product};
+pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions};
+pub(crate) use self::options::{CompareOptions, OwnSale, PROCESSES};
+pub(crate) use self::product::Product;
 pub(crate) use self::stages::UNLIMITED_STOCK;
+pub(crate) use self::target::{Target, TargetOptions};
+pub(crate) use self::trial::SATURATION_PERCENT;
 pub use self::trial::Trial;
 pub use self::variant::Variant;
-pub(super) use self::vary::Parameter;
+pub(crate) use self::vary::Parameter;
 pub use self::vary::Vary;
 
 /// The name of the negative control, which sells without a lock. If it does not oversell, the
@@ -61,10 +68,10 @@ pub(super) fn guard_name(guard: Guard) -> &'static str {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Safety, and throughput with and without batching; takes 3 minutes
+    /// Safety, and throughput with and without batching, on loopback and at 1 ms; takes 5 minutes
     #[default]
     Quick,
-    /// Adds capacity, latency, the whole flow and the optional designs; takes 12 minutes
+    /// Adds latency, the whole flow and the optional designs; takes 13 minutes
     Standard,
     /// Like standard, with narrower confidence intervals; takes an hour
     Thorough,
@@ -165,15 +172,16 @@ pub struct Plan {
     #[arg(default_value_if("profile", "standard", "75"))]
     #[arg(default_value_if("profile", "thorough", "300"))]
     pub blocks: u16,
-    /// Number of additional blocks that measure capacity and latency
+    /// Number of additional blocks that measure the finalists' capacity and latency
     #[arg(long, value_parser = clap::value_parser!(u16).range(0..=100))]
     #[arg(default_value = "0")]
     #[arg(default_value_if("profile", "standard", "1"))]
     #[arg(default_value_if("profile", "thorough", "8"))]
     pub capacity_blocks: u16,
-    /// Time budget in seconds. Blocks that would exceed it are skipped, but the first always runs
-    #[arg(long, default_value = "145")]
-    #[arg(default_value_if("profile", "standard", "660"))]
+    /// Time budget in seconds. Blocks that would exceed it are skipped, but the first always runs,
+    /// or the first five if this option is not given
+    #[arg(long, default_value = "225")]
+    #[arg(default_value_if("profile", "standard", "720"))]
     #[arg(default_value_if("profile", "thorough", "3500"))]
     pub time_max_s: u64,
     /// Units of stock per sell-out trial (at most 200 for the control)
@@ -219,7 +227,7 @@ impl Plan {
         subjects
     }
 
-    pub(super) fn varied_parameter(&self) -> Option<Parameter> {
+    pub(crate) fn varied_parameter(&self) -> Option<Parameter> {
         self.vary.as_ref()?.parameter()
     }
 
@@ -345,7 +353,7 @@ impl Plan {
         guards
     }
 
-    /// Returns one trial per strategy except the control, in random order, for the capacity and
+    /// Returns one trial per strategy except the control, in random order, for the whole-flow and
     /// expiry trials.
     ///
     /// Each uses the strongest selected guard, the largest batch size, and synchronous booking if
@@ -415,7 +423,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn capacity_is_measured_with_the_strongest_guard_in_any_order() {
+    fn the_defaults_have_the_strongest_guard_in_any_order() {
         for guards in ["--guards=fence,lease,none", "--guards=none,fence,lease"] {
             let plan = plan(&["--strategies=redlock", "--batch-max=64,1", guards]).unwrap();
             assert_eq!(plan.defaults(0)[0].name(), "redlock + fence, batch 64");
@@ -428,5 +436,6 @@ pub(super) mod tests {
         plan(&["--guards", "fences"]).unwrap_err();
         plan(&["--blocks", "0"]).unwrap_err();
         plan(&["--rate", "0"]).unwrap_err();
+        plan(&["--vary", "skus=1.5"]).unwrap_err();
     }
 }

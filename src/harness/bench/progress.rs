@@ -1,5 +1,6 @@
 //! Shows the progress of a stage on standard error: a bar on a terminal, and plain lines otherwise.
 
+use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use crate::service::logging::print_notice;
 
-const TEMPLATE: &str = "{prefix:<18} [{bar:30}] {pos}/{len}  {elapsed}  {msg}";
+const TEMPLATE: &str = "{prefix:<24} [{bar:30}] {pos}/{len}  {elapsed}  {msg}";
 const LINE_INTERVAL_S: u64 = 15;
 
 pub(crate) struct Progress {
@@ -17,7 +18,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn start(stage: &'static str, steps: usize) -> Self {
+    pub(crate) fn start(stage: impl Into<Cow<'static, str>>, steps: usize) -> Self {
         let style = ProgressStyle::with_template(TEMPLATE).expect("the template is valid");
         let bar = ProgressBar::new(steps as u64)
             .with_style(style.progress_chars("=> "))
@@ -32,20 +33,19 @@ impl Progress {
 
     /// Counts one finished step.
     pub(crate) fn advance(&self) {
-        self.advance_within(Duration::MAX);
+        self.advance_within(Duration::MAX, 0);
     }
 
-    /// Counts one finished step of a stage that will stop after `time_left` at the latest.
-    pub(crate) fn advance_within(&self, time_left: Duration) {
+    /// Counts one finished step of a stage that stops once `time_left` has passed, but not before
+    /// the `unavoidable` steps that remain in its current block.
+    pub(crate) fn advance_within(&self, time_left: Duration, unavoidable: usize) {
         self.bar.inc(1);
         let done = self.bar.position();
         let remaining = self.bar.length().unwrap_or(done).saturating_sub(done);
         let elapsed = self.bar.elapsed();
-        let estimate = elapsed
-            .mul_f64(remaining as f64 / done as f64)
-            .min(time_left);
-        self.bar
-            .set_message(format!("about {} s left", estimate.as_secs()));
+        let step = elapsed.div_f64(done as f64);
+        let seconds = seconds_left(step, remaining, time_left, unavoidable);
+        self.bar.set_message(format!("about {seconds} s left"));
 
         let next_line_s = self.printed_s.load(Ordering::Relaxed) + LINE_INTERVAL_S;
         if remaining > 0 && elapsed.as_secs() >= next_line_s {
@@ -77,5 +77,27 @@ impl Progress {
                 bar.message()
             ));
         }
+    }
+}
+
+/// Estimates the rest of a stage from the mean duration of a `step`.
+fn seconds_left(step: Duration, remaining: u64, time_left: Duration, unavoidable: usize) -> u64 {
+    let planned = step.mul_f64(remaining as f64).min(time_left);
+    planned
+        .max(step.mul_f64(unavoidable as f64))
+        .as_secs_f64()
+        .ceil() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_that_outlasts_the_time_limit_counts_in_full() {
+        let step = Duration::from_secs(4);
+        assert_eq!(seconds_left(step, 100, Duration::ZERO, 30), 120);
+        assert_eq!(seconds_left(step, 100, Duration::from_secs(200), 30), 200);
+        assert_eq!(seconds_left(step, 40, Duration::from_secs(200), 30), 160);
     }
 }

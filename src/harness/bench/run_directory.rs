@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use crate::harness::bench::journal;
 use crate::harness::bench::plan::Product;
 use crate::harness::lab::{LabError, Node};
 use crate::harness::server::mariadb::MARIADB;
@@ -25,6 +26,14 @@ const PRODUCT_FIELD: &str = "product";
 /// The field of the section `mariadb` that names the product which was requested instead.
 pub(crate) const STAND_IN_FIELD: &str = "stands_in_for";
 
+/// The field of the section `machine` that holds the time for which the servers' disk syncs a write.
+pub(crate) const FSYNC_FIELD: &str = "fsync_ms";
+/// The copy of the file that `--requirements` named.
+pub(crate) const REQUIREMENTS_FILE: &str = "requirements.toml";
+/// The field of `plan.json` that is true until a run on a target has finished. Other runs show that
+/// by the journals of their last stage.
+pub(crate) const RUNNING_FIELD: &str = "is_running";
+
 /// The sections of `environment.json`, by name.
 pub(crate) type Environment = BTreeMap<&'static str, Facts>;
 
@@ -41,7 +50,35 @@ pub fn begin(out: &Path, plan: &impl Serialize) -> io::Result<()> {
         );
         return Err(io::Error::other(message));
     }
+    write_plan(out, plan)
+}
+
+pub(super) fn write_plan(out: &Path, plan: &impl Serialize) -> io::Result<()> {
     std::fs::write(out.join("plan.json"), serde_json::to_vec_pretty(plan)?)
+}
+
+/// Awaits a command that records a run in `out`. If it fails before its first journal, removes the
+/// files that describe the run, so that the corrected command can use the same directory.
+pub(crate) async fn record_in<E>(
+    out: &Path,
+    command: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    let was_empty = std::fs::read_dir(out).map_or(true, |mut files| files.next().is_none());
+    let result = command.await;
+    if result.is_err() && was_empty && !has_journals(out) {
+        let sqlite = ["sale.db", "sale.db-shm", "sale.db-wal"];
+        for name in ["plan.json", "environment.json", REQUIREMENTS_FILE]
+            .iter()
+            .chain(&sqlite)
+        {
+            let _absent = std::fs::remove_file(out.join(name));
+        }
+    }
+    result
+}
+
+pub(crate) fn has_journals(out: &Path) -> bool {
+    journal::files(out).is_ok_and(|files| !files.is_empty())
 }
 
 /// Writes the properties of the machine and of `servers` to `environment.json` in `out`.
@@ -62,7 +99,7 @@ pub(super) async fn describe_with(
         .output()
         .await?;
     let machine = server::facts(&String::from_utf8_lossy(&machine.stdout));
-    environment.insert("machine", machine);
+    environment.entry("machine").or_default().extend(machine);
     for nodes in servers {
         let facts = nodes[0].shown().await;
         let section = environment.entry(section_of(nodes[0].kind));

@@ -1,9 +1,11 @@
 //! Service processes under test, and an HTTP client that records its requests in a journal.
 
+mod connection;
 mod counters;
 mod response;
 mod terms;
 
+use std::net::SocketAddrV4;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +14,17 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use self::connection::Connections;
 pub(super) use self::counters::{Counters, count_own_cpu};
 pub(crate) use self::response::Limits;
-use self::response::{Body, Failure, is_settled, send, send_change, send_purchase};
+use self::response::{
+    Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
+};
 use self::terms::activity_terms;
 pub(super) use self::terms::sku_name;
 use crate::harness::bench::journal::{Answer, Call, Change, Event, EventKind, Journal, now, then};
 use crate::harness::bench::plan::Trial;
+use crate::harness::bench::remote::Remote;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::flashlock::FLASHLOCK;
 
@@ -35,7 +41,11 @@ pub(super) const ID_MARKER: u32 = 0xf1a5_410c;
 pub struct Services {
     /// The processes that receive requests.
     pub services: Vec<Arc<Node>>,
+    /// The deployment that receives the requests instead, if the lab did not start it.
+    remote: Option<Arc<Remote>>,
     http: reqwest::Client,
+    /// The connections for purchases from the lab's processes.
+    connections: Arc<Connections>,
     limits: Limits,
 }
 
@@ -61,9 +71,32 @@ impl Services {
     pub fn of(services: Vec<Arc<Node>>) -> Result<Self, LabError> {
         Ok(Self {
             services,
+            remote: None,
             http: http_client(REQUEST_TIMEOUT)?,
+            connections: Connections::new(REQUEST_TIMEOUT),
             limits: Limits::Off,
         })
+    }
+
+    /// Creates a client for a deployment that the lab did not start.
+    pub(crate) fn at(remote: Remote) -> Self {
+        Self {
+            services: Vec::new(),
+            http: remote.http.clone(),
+            remote: Some(Arc::new(remote)),
+            connections: Connections::new(REQUEST_TIMEOUT),
+            limits: Limits::Off,
+        }
+    }
+
+    pub(crate) fn remote(&self) -> Option<&Remote> {
+        self.remote.as_deref()
+    }
+
+    /// Returns the number of processes or URLs that requests rotate through.
+    pub(crate) fn endpoints(&self) -> usize {
+        self.remote()
+            .map_or(self.services.len(), |remote| remote.urls.len())
     }
 
     /// Returns the processes that receive requests.
@@ -79,9 +112,9 @@ impl Services {
     /// Returns a client with connections of its own, which abandons a request after `timeout`.
     pub(crate) fn with_timeout(&self, timeout: Duration) -> reqwest::Result<Self> {
         Ok(Self {
-            services: self.services.clone(),
             http: http_client(timeout)?,
-            limits: self.limits,
+            connections: Connections::new(timeout),
+            ..self.clone()
         })
     }
 
@@ -95,8 +128,7 @@ impl Services {
     pub(crate) fn through(&self, processes: &[Arc<Node>]) -> Self {
         Self {
             services: processes.to_vec(),
-            http: self.http.clone(),
-            limits: self.limits,
+            ..self.clone()
         }
     }
 
@@ -125,21 +157,24 @@ impl Services {
 
     /// Ends an activity, so that background jobs stop maintaining it.
     pub(crate) async fn close(&self, activity: Uuid) {
-        let _stays_open = self.operate(activity, "close").await;
+        match self.remote() {
+            Some(remote) => remote.close(activity).await,
+            None => drop(self.operate(activity, "close").await),
+        }
     }
 
     async fn operate(&self, activity: Uuid, action: &str) -> reqwest::Result<()> {
-        let url = format!(
-            "{}/v1/activities/{activity}/{action}",
-            self.services[0].url()
-        );
+        let url = format!("{}/v1/activities/{activity}/{action}", self.url(0));
         send(self.http.post(url).json(&json!({}))).await
     }
 
     /// The client chooses the id, which makes it safe to retry after a lost response.
     async fn create(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
+        if let Some(remote) = self.remote() {
+            remote.own(id);
+        }
         let terms = activity_terms(id, trial, self.limits);
-        let url = format!("{}/v1/activities", self.services[0].url());
+        let url = format!("{}/v1/activities", self.url(0));
 
         let started = now();
         while let Err(error) = send(self.http.post(&url).json(&terms)).await {
@@ -158,10 +193,7 @@ impl Services {
     ///
     /// Gives up after [`SALE_MAX`] and leaves any remaining difference for the checks to report.
     pub async fn settle(&self, activity: Uuid, live_orders_max: usize) {
-        let url = format!(
-            "{}/v1/activities/{activity}/reconciliation",
-            self.services[0].url()
-        );
+        let url = format!("{}/v1/activities/{activity}/reconciliation", self.url(0));
         let started = now();
         while !has_timed_out(started) {
             let report: Value = self.get(&url).await.unwrap_or_default();
@@ -224,20 +256,39 @@ impl Services {
         via: usize,
         purchase: &Purchase<'_>,
     ) -> (Answer, Option<String>) {
+        self.attempt_since(now(), sale, via, purchase).await
+    }
+
+    /// Like [`Self::attempt`], for a request that has waited for a connection since `sent`.
+    pub(crate) async fn attempt_since(
+        &self,
+        sent: u64,
+        sale: &Sale<'_>,
+        via: usize,
+        purchase: &Purchase<'_>,
+    ) -> (Answer, Option<String>) {
         let &Purchase {
             user,
             key,
             due,
             sku,
         } = purchase;
-        let body = json!({"user_id": user, "lines": [{"sku": sku_name(sku), "quantity": 1}]});
-        let url = format!("{}/v1/activities/{}/orders", self.url(via), sale.activity);
-        let sent = now();
-        let request = self
-            .http
-            .post(url)
-            .header("idempotency-key", u16::from(key));
-        let (answer, order) = send_purchase(request.json(&body), self.limits).await;
+        let path = format!("/v1/activities/{}/orders", sale.activity);
+        let body = format!(
+            r#"{{"user_id":{},"lines":[{{"sku":"{}","quantity":1}}]}}"#,
+            Value::from(self.user_id(user)),
+            sku_name(sku)
+        );
+        let response = if self.remote.is_some() {
+            let request = self.http.post(self.url(via) + &path);
+            // Boxed, because every waiting buyer would otherwise reserve room for it.
+            Box::pin(send_purchase(request, key, body)).await
+        } else {
+            let node = &self.services[via % self.services.len()];
+            let service = SocketAddrV4::new(node.ip, node.kind.port);
+            self.connections.post(service, &path, key, &body).await.ok()
+        };
+        let (answer, order) = purchase_outcome(response, self.limits);
 
         let call = Call {
             due,
@@ -252,7 +303,17 @@ impl Services {
     }
 
     fn url(&self, via: usize) -> String {
-        self.services[via % self.services.len()].url()
+        let index = via % self.endpoints();
+        match self.remote() {
+            Some(remote) => remote.urls[index].clone(),
+            None => self.services[index].url(),
+        }
+    }
+
+    /// Returns the id under which the service knows the buyer that journals call `user`.
+    fn user_id(&self, user: &str) -> String {
+        self.remote()
+            .map_or_else(|| user.to_string(), |_| Remote::user_id(user))
     }
 
     /// Polls an asynchronously accepted order until it is decided, records the outcome, and returns
@@ -266,8 +327,9 @@ impl Services {
         order: &str,
     ) -> bool {
         let url = format!(
-            "{}/v1/orders/{order}?user_id={user}",
-            self.services[0].url()
+            "{}/v1/orders/{order}?user_id={}",
+            self.url(0),
+            self.user_id(user)
         );
         let started = now();
         let mut answer = Answer::Open;
@@ -275,8 +337,10 @@ impl Services {
         while answer == Answer::Open && !has_timed_out(started) {
             let body: Body = self.get(&url).await.unwrap_or_default();
             // Prefer the database's timestamp, because polling can lag far behind the booking.
+            // Another host's clock is not comparable with this one's.
             at = body
                 .created_at
+                .filter(|_| self.remote.is_none())
                 .map_or_else(now, |at| then(at.as_millisecond()).max(due));
             answer = body.booking_outcome();
             if answer == Answer::Open {
@@ -325,8 +389,12 @@ impl Services {
         user: &str,
         order: &str,
     ) {
-        let mut terms = json!({"user_id": user});
+        let mut terms = json!({"user_id": self.user_id(user)});
         if kind == Change::PAYMENT {
+            // A payment on somebody's deployment could ship goods.
+            if self.remote.is_some() {
+                return;
+            }
             terms["provider"] = json!("bank");
             terms["provider_txn"] = json!(order);
         }

@@ -1,5 +1,6 @@
 //! Starts a topology, creates the activities of trials, and reads their final state.
 
+mod hold;
 mod recorder;
 mod servers;
 
@@ -12,8 +13,10 @@ pub use self::servers::replace_ip;
 pub(crate) use self::servers::{DATABASE_URL, Servers};
 use crate::harness::bench::final_state;
 use crate::harness::bench::journal::Evidence;
+use crate::harness::bench::plan::Target;
 use crate::harness::bench::record::Record;
-use crate::harness::bench::services::Services;
+use crate::harness::bench::remote::Remote;
+use crate::harness::bench::services::{Limits, Services};
 use crate::harness::bench::topology::{Role, Service, Topology};
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
@@ -31,6 +34,8 @@ pub(crate) struct Testbed {
     pub services: Services,
     /// For each server, the proxies between the proxied service and the nodes that it reaches.
     pub proxies: Vec<Vec<Proxy>>,
+    /// The variables with which the services that are not proxied reach the servers.
+    pub addresses: Vec<Variable>,
     recorder: Option<Recorder>,
 }
 
@@ -38,7 +43,24 @@ impl Testbed {
     /// Starts the servers, and then the services.
     pub(crate) async fn start(lab: &Lab, topology: Topology) -> Result<Self, LabError> {
         let servers = Servers::start(lab, &topology).await?;
-        Self::start_on(lab, servers, topology).await
+        let testbed = Self::start_on(lab, servers, topology).await?;
+        if testbed.topology.has_hold {
+            hold::install(&testbed.servers.database_url()).await?;
+        }
+        Ok(testbed)
+    }
+
+    /// Returns the testbed of services that are already running. It needs no lab.
+    pub(crate) fn connect(target: &Target, limits: Limits) -> Result<Self, LabError> {
+        Ok(Self {
+            services: Services::at(Remote::new(target)?).with_limits(limits),
+            topology: Topology::default(),
+            servers: Servers::default(),
+            processes: Vec::new(),
+            proxies: Vec::new(),
+            addresses: Vec::new(),
+            recorder: None,
+        })
     }
 
     /// Starts the services of `topology` on servers that are already running.
@@ -50,15 +72,18 @@ impl Testbed {
         let database = servers.nodes.first().filter(|_| topology.records_writes);
         let recorder = database.map(|nodes| Recorder::new(&nodes[0])).transpose()?;
 
+        let addresses = servers.addresses(lab, &topology)?;
         let mut proxies = Vec::new();
         let mut environments = Vec::new();
         for service in &topology.services {
             let mut env = service_env(&topology, service);
             env.extend(recorder.as_ref().map(Recorder::variable));
             if service.is_proxied {
-                proxies = servers.add_proxied_addresses(lab, &mut env).await?;
+                proxies = servers
+                    .add_proxied_addresses(lab, &topology, &mut env)
+                    .await?;
             } else {
-                servers.add_addresses(&mut env);
+                env.extend(addresses.iter().cloned());
             }
             environments.push(env);
         }
@@ -82,16 +107,20 @@ impl Testbed {
             servers,
             processes,
             proxies,
+            addresses,
             recorder,
         })
     }
 
-    /// Creates the activity of a trial, and loads its gate.
+    /// Creates the activity of a trial, loads its gate, and applies the trial's delays.
     pub(crate) async fn open(&self, record: &Record) -> Result<(), LabError> {
         self.servers.distance.set_round_trip(0.0);
         self.services
             .open_as(record.activity, &record.trial)
             .await?;
+        if self.topology.has_hold && record.trial.hold_ms > 0.0 {
+            hold::apply(&self.servers.database_url(), record).await?;
+        }
         self.servers.distance.set_round_trip(record.trial.rtt_ms);
         Ok(())
     }
@@ -104,7 +133,8 @@ impl Testbed {
 
         // A gate can be briefly out of date, and only a job reconciles it.
         let services = &self.topology.services;
-        if services.iter().any(|service| service.has_jobs) {
+        let remote = self.services.remote();
+        if remote.is_some() || services.iter().any(|service| service.has_jobs) {
             let activities: Vec<_> = gated().map(|record| record.activity).collect();
             join_all(
                 activities
@@ -112,6 +142,16 @@ impl Testbed {
                     .map(|id| self.services.settle(id, usize::MAX)),
             )
             .await;
+        }
+        if let Some(remote) = remote {
+            for record in records {
+                remote
+                    .read(record.activity)
+                    .await?
+                    .add_to(&record.journal, None);
+                self.services.close(record.activity).await;
+            }
+            return Ok(());
         }
         if !self.topology.keeps_running {
             self.stop().await;

@@ -12,13 +12,21 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Clone, Default)]
 pub struct Distance {
     one_way_us: Arc<AtomicU64>,
+    /// The time that a round trip spends in the proxy's threads without any delay.
+    overhead_us: Arc<AtomicU64>,
 }
 
 impl Distance {
     /// Sets the added round-trip time in milliseconds. Each direction is delayed by half of it.
     pub fn set_round_trip(&self, ms: f64) {
-        self.one_way_us
-            .store((ms * 500.0) as u64, Ordering::Relaxed);
+        let overhead_us = self.overhead_us.load(Ordering::Relaxed);
+        let delay_us = ((ms * 1e3) as u64).saturating_sub(overhead_us);
+        self.one_way_us.store(delay_us / 2, Ordering::Relaxed);
+    }
+
+    /// Shortens the delays that are set from now on by the proxy's own latency.
+    pub(crate) fn set_overhead(&self, ms: f64) {
+        self.overhead_us.store((ms * 1e3) as u64, Ordering::Relaxed);
     }
 
     /// Starts a proxy from `at:port` to `server:port`, which runs until this process exits.

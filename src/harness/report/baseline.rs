@@ -6,6 +6,7 @@
 
 use std::collections::HashSet;
 
+use crate::harness::bench::plan::PROCESSES;
 use crate::harness::bench::stats::{self, LogMean};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Difference, Outcome, Row, Run, THROUGHPUT, Value};
@@ -13,7 +14,9 @@ use crate::harness::server;
 use crate::harness::text::{Text, text};
 
 /// The options that must be equal in both runs.
-const MATCHING_OPTIONS: &[&str] = &["stock", "crowd", "rate", "arrivals", "database", "vary"];
+const MATCHING_OPTIONS: &[&str] = &[
+    "stock", "crowd", "rate", "arrivals", "database", "vary", "target",
+];
 /// The properties of the machine that must be equal in both runs.
 const MATCHING_HARDWARE: &[&str] = &["cpu", "cores"];
 /// The largest factor that is attributed to drift. Without a bound, a regression in code that all
@@ -79,6 +82,23 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
         .filter(|name| machine_property(run, name) != machine_property(baseline, name));
     let mut differences: Vec<_> = options.chain(hardware).copied().collect();
 
+    for ((name, own), (_, other)) in
+        std::iter::zip(fixed_conditions(run), fixed_conditions(baseline))
+    {
+        if own != other {
+            differences.push(name);
+        }
+    }
+    let buyers = |run: &Run| {
+        run.choices()
+            .next()
+            .filter(|_| run.is_own_sale())?
+            .trial
+            .buyers()
+    };
+    if buyers(run) != buyers(baseline) {
+        differences.push("buyers");
+    }
     if run.product() != baseline.product() && !differences.contains(&"database") {
         differences.push("database");
     }
@@ -98,6 +118,20 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
         "the runs are not comparable: they differ in {}",
         differences.join(", ")
     ))
+}
+
+/// Returns the value of each condition, which has its default unless the run fixed it.
+fn fixed_conditions(run: &Run) -> [(&'static str, f64); 4] {
+    let fixed = run.fixed_conditions();
+    [
+        ("rtt_ms", fixed.rtt_ms.unwrap_or_default()),
+        ("hold_ms", fixed.hold_ms.unwrap_or_default()),
+        (
+            "processes",
+            fixed.processes.map_or(PROCESSES as f64, f64::from),
+        ),
+        ("skus", fixed.skus.unwrap_or(1).into()),
+    ]
 }
 
 /// Tabulates the ratio of each metric to its baseline value, and whether it changed significantly.
@@ -151,9 +185,10 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
 }
 
 /// Returns the row of `baseline` with the same name as `row`. The control and the order expiry
-/// trials have no counterpart, because they do not measure performance.
+/// trials have no counterpart, because they do not measure performance, and neither has a step
+/// towards saturation, because its two slices are too few to compare.
 pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
-    if row.is_control() || row.trial.pay_window_s.is_some() {
+    if row.is_control() || row.trial.pay_window_s.is_some() || row.trial.is_saturation_step() {
         return None;
     }
     baseline
@@ -182,7 +217,7 @@ impl Pair<'_> {
 
     /// Returns the ratio with its sampling error, if both runs measured `metric` repeatedly.
     fn estimate(&self, metric: &str) -> Option<LogMean> {
-        let mean = |row: &Row| LogMean::of(&row.samples(metric));
+        let mean = |row: &Row| LogMean::of_series(&row.samples(metric));
         Some(mean(self.new)?.ratio_to(mean(self.old)?))
     }
 }
@@ -191,15 +226,20 @@ impl Metric {
     /// Returns a table row for this metric, or `None` if the baseline lacks it.
     fn compare(&self, pair: &Pair, drift: f64, alpha: f64) -> Option<Vec<Cell>> {
         pair.old.metric(self.name)?;
-        let interval = |alpha| pair.estimate(self.name)?.interval(alpha);
+        let interval = pair
+            .estimate(self.name)
+            .and_then(|ratio| ratio.interval(alpha));
         let ratio = pair.ratio(self.name);
 
-        let change = match (ratio, interval(alpha)) {
+        let change = match (ratio, interval) {
             // A metric disappears when a trial fails to sell out or requests get no response.
             (None, _) => text!("baseline-worse"),
             (Some(_), None) => text!("ranking-too-few-blocks"),
             (Some(ratio), Some(interval)) => {
-                match Difference::of(interval, drift).filter(|_| ratio != bounded(ratio)) {
+                match Difference::of(interval, drift).filter(|it| {
+                    ratio != bounded(ratio) && Difference::of(interval, 1.0) == Some(*it)
+                }) {
+                    None if Difference::of(interval, 1.0).is_some() => text!("baseline-drift"),
                     None => text!("not-significant"),
                     Some(difference) if difference == self.better => text!("baseline-improved"),
                     Some(_) => text!("baseline-worse"),
@@ -209,10 +249,7 @@ impl Metric {
         Some(vec![
             Cell::Text(pair.new.label()),
             Cell::text(self.name),
-            Cell::value(ratio.map(|value| Value {
-                value,
-                interval: interval(stats::ALPHA),
-            })),
+            Cell::value(ratio.map(|value| Value { value, interval })),
             Cell::Text(change),
         ])
     }

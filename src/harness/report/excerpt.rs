@@ -80,8 +80,13 @@ pub(crate) fn sales_chart(sales: impl Iterator<Item = (Text, Vec<Point>)>) -> Lo
             x_label: text!("throughput-x-axis"),
             y_label: text!("throughput-y-axis"),
             series: sales
-                .map(|(name, points)| Series { name, points })
+                .map(|(name, points)| Series {
+                    name,
+                    points,
+                    marks: Vec::new(),
+                })
                 .collect(),
+            is_logarithmic: false,
         }),
     })
 }

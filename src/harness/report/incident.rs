@@ -33,17 +33,15 @@ pub(super) fn summary(results: &Results) -> Summary {
         text!("incident-after"),
         text!("result"),
     ];
+    let headline = text!(
+        "incident-headline",
+        count = fixed.count(),
+        total = incidents.len()
+    );
     Summary {
-        setup: setup(results),
-        headline: text!(
-            "incident-headline",
-            count = fixed.count(),
-            total = incidents.len()
-        ),
-        reasons: Vec::new(),
-        chart: None,
         table: Table::new(headings, incidents.iter().map(summary_row)),
         notes: incidents.iter().filter_map(problem).collect(),
+        ..Summary::new(setup(results), headline, Vec::new())
     }
 }
 

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use super::baseline::counterpart;
 use crate::harness::bench::metrics;
 use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
+use crate::service::logging::print_notice;
 
 /// A condition that fails a run, such as `redis-lua.selling_rate_per_s < 0.9 * baseline`.
 ///
@@ -102,7 +103,11 @@ impl Limit {
             }
         }
 
-        if !is_measured {
+        if !is_measured && baseline.is_some_and(|baseline| self.is_unplanned(run, baseline)) {
+            print_notice(format_args!(
+                "{source}: skipped, because this run does not plan that metric"
+            ));
+        } else if !is_measured {
             let runs = if baseline.is_some() {
                 "this run or the baseline"
             } else {
@@ -113,6 +118,16 @@ impl Limit {
         Ok(breaches)
     }
 
+    /// Returns whether only the baseline has the kind of trial that measures the metric, as when
+    /// its profile measured the latency of more configurations.
+    fn is_unplanned(&self, run: &Run, baseline: &Run) -> bool {
+        baseline.loads.iter().any(|old| {
+            self.applies_to(old)
+                && old.figure(self.metric).is_some()
+                && counterpart(old, run).is_none()
+        })
+    }
+
     fn applies_to(&self, row: &Row) -> bool {
         let trial = &row.trial;
         let is_representative = match trial.lasts_ms {
@@ -120,6 +135,8 @@ impl Limit {
                 metrics::FLOW.iter().any(|flow| flow.name == self.metric)
             }
             None => trial.pay_window_s.is_none(),
+            Some(_) if trial.is_own_sale() => true,
+            Some(_) if trial.varied.is_some() => false,
             // A capacity ramp ends in overload, so its other metrics are not representative.
             Some(_) => {
                 trial.load_percent == Some(TYPICAL_LOAD_PERCENT)

@@ -1,21 +1,27 @@
 //! Selects and orders the sections of a report.
 
+mod conclusions;
 mod decision;
 mod designs;
 pub(super) mod faults;
+mod latency;
 mod method;
 mod notes;
 mod overview;
+mod own_sale;
 mod performance;
 mod safety;
+pub(super) mod setup;
 mod summary;
+mod sweep;
 
 use std::path::Path;
 
+pub(super) use self::decision::{servers_cell, shortlist};
 pub(super) use self::notes::unrecorded_gates;
 pub(super) use self::safety::finding_cell;
 use crate::harness::document::{Chapter, Document, Section};
-use crate::harness::run::{Row, Run};
+use crate::harness::run::Run;
 use crate::harness::text::{Text, text};
 
 /// Lays out the report on `run`, omitting sections without data. `dir` is the run's directory,
@@ -26,8 +32,8 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
     safety.extend(safety::violations(run, &dir));
 
     let method = vec![
-        method::method(run),
-        method::limitations(),
+        method::method(run).collapsed(),
+        method::limitations(run).collapsed(),
         method::reproduction(run, &dir).collapsed(),
         method::environment(run).collapsed(),
         safety::invariants(run).collapsed(),
@@ -57,7 +63,7 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
 
     Document {
         title: text!("report-title"),
-        summary: summary::summary(run),
+        summary: summary::summary(run, &dir),
         chapters,
     }
 }
@@ -71,32 +77,18 @@ fn chapter(anchor: &'static str, title: Text, sections: Vec<Section>) -> Chapter
 }
 
 fn performance_sections(run: &Run) -> Vec<Section> {
-    let (controls, strategies): (Vec<&Row>, Vec<&Row>) =
-        run.results.iter().partition(|row| row.is_control());
-    let Some(first) = strategies.first() else {
-        return performance::sweep(run).into_iter().collect();
-    };
-
-    let mut sections = vec![match first.trial.rate {
-        Some(rate) => performance::latency(&strategies, rate),
-        None => Section {
-            chart: overview::batched_chart(run),
-            ..performance::throughput(&strategies)
-        },
-    }];
-    sections.extend(performance::capacity(run));
-    sections.extend(performance::whole_flow(run));
-    sections.extend(performance::sweep(run));
-
-    if first.trial.rate.is_none() {
-        sections.extend(performance::ranking(run, &strategies).map(Section::collapsed));
-        sections.push(performance::sales(&strategies).collapsed());
+    if run.is_own_sale() {
+        return own_sale::details(run).into_iter().collect();
     }
-    sections.push(performance::cost(&strategies).collapsed());
-    if !controls.is_empty() {
-        sections.push(performance::controls(&controls).collapsed());
-    }
-    sections
+    let sections = [
+        sweep::section(run),
+        latency::saturation(run),
+        latency::latency(run),
+        performance::whole_flow(run),
+        performance::throughput(run),
+        performance::cost(run),
+    ];
+    sections.into_iter().flatten().collect()
 }
 
 /// Quotes `word` for a POSIX shell, unless it needs no quoting.
@@ -112,7 +104,7 @@ pub(super) fn shell_word(word: &str) -> String {
 }
 
 /// Returns the distinct items in the order of their first appearance.
-fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+pub(super) fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut distinct = Vec::new();
     for item in items {
         if !distinct.contains(&item) {

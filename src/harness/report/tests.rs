@@ -26,6 +26,7 @@ fn every_id_has_a_message_that_matches_its_definition() {
         metrics::FLOW,
         metrics::CHECKOUT,
         metrics::ANSWERS,
+        metrics::OWN_SALE,
     ]
     .concat()
     {

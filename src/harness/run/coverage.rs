@@ -3,12 +3,14 @@
 use std::sync::LazyLock;
 
 use serde::Deserialize;
+use serde_json::json;
 
 use super::{Row, Run};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
-use crate::harness::bench::plan::{Database, Servers};
+use crate::harness::bench::plan::{CONTROL, Database, Servers};
+use crate::harness::bench::run_directory::RUNNING_FIELD;
 use crate::harness::bench::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
 use crate::harness::server::Facts;
 
@@ -47,6 +49,9 @@ impl Run {
         if let Ok(plan) = FaultPlan::deserialize(&self.plan) {
             return self.faults.len() < self.planned_scenarios(&plan);
         }
+        if self.is_remote() {
+            return self.plan[RUNNING_FIELD] == true;
+        }
         let Ok(plan) = ComparisonPlan::deserialize(&self.plan) else {
             return false;
         };
@@ -55,7 +60,10 @@ impl Run {
             .loads
             .iter()
             .any(|row| row.trial.pay_window_s.is_some());
-        let lacks_expiry_trials = self.choices().next().is_some() && !has_expiry_trial;
+        // A plan that names only the control has no expiry trial.
+        let has_subject =
+            self.choices().next().is_some() || self.plan["strategies"] != json!([CONTROL]);
+        let lacks_expiry_trials = has_subject && !has_expiry_trial;
 
         let plans_faults = plan.database == Database::Postgres
             && plan.servers != Servers::Config

@@ -70,7 +70,7 @@ impl Design<'_> {
         } else {
             text!(
                 "design-effect",
-                ratio = self.row.throughput_ratio(self.baseline)?.to_string(),
+                ratio = format_number(self.row.throughput_ratio(self.baseline)?.value),
                 size = self.row.trial.batch_max
             )
         };

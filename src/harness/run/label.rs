@@ -5,6 +5,9 @@ use super::row::Row;
 use crate::domain::activity::{Booking, Guard};
 use crate::harness::text::{Text, by_id, text};
 
+/// The batch size of an activity that does not set one.
+const DEFAULT_BATCH_MAX: u16 = 64;
+
 impl Row {
     /// Returns the translatable form of [`Row::name`].
     pub(crate) fn label(&self) -> Text {
@@ -14,11 +17,13 @@ impl Row {
         if trial.is_twin {
             label = text!("row-repeat", row = label);
         }
-        if let Some(percent) = trial.load_percent {
+        if trial.is_saturation_step() {
+            label = Text::list([label, text!("setup-clients", count = trial.crowd)]);
+        } else if let Some(percent) = trial.load_percent {
             label = Text::list([label, format!("{percent} %").into()]);
         } else if trial.is_whole_flow {
             label = text!("row-flow", row = label);
-        } else if trial.lasts_ms.is_some() && !trial.is_slice() {
+        } else if trial.lasts_ms.is_some() && !trial.is_slice() && !trial.is_own_sale() {
             label = text!("row-ramp", row = label);
         }
         if let Some((parameter, value)) = &trial.varied {
@@ -40,6 +45,15 @@ impl Row {
             label = text!("row-batch", row = label, size = self.trial.batch_max);
         }
         self.with_booking(label)
+    }
+
+    /// Names the configuration, without its batch size if that is the service's default.
+    pub(crate) fn short_label(&self) -> Text {
+        if self.trial.batch_max == DEFAULT_BATCH_MAX {
+            self.with_booking(self.strategy_label())
+        } else {
+            self.configuration_label()
+        }
     }
 
     /// Names the strategy, its variant and its guard.

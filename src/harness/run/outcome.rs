@@ -62,9 +62,12 @@ impl Outcome {
             .map(|row| row.expectation().is_met())
             .collect();
 
-        // A run of fault scenarios alone needs no control.
+        // A run of fault scenarios alone needs no control, and somebody's deployment must not get one.
         let has_only_faults = sales.is_empty() && !faults.is_empty();
-        let is_valid = has_only_faults || sales.iter().any(|row| row.validates_load());
+        let is_valid = has_only_faults
+            || sales
+                .iter()
+                .any(|row| row.validates_load() || row.is_remote);
 
         if worst == Some(Verdict::Violated) || expectations.contains(&Some(false)) {
             Self::Violated

@@ -1,38 +1,41 @@
 //! Aggregates the repetitions of a trial into one row of results.
 
+mod scenario;
+mod stored;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use strum::IntoEnumIterator;
 
-use super::fault::{Confirmation, Expectation, FaultVerdict, ScenarioId, add_violations};
+pub(super) use self::stored::StoredRow;
+use super::fault::{Confirmation, add_violations};
 use super::files::StoredJournal;
-use super::metrics::{Metrics, Samples, THROUGHPUT};
+use super::metrics::{ACCEPTANCE, Metrics, Samples, THROUGHPUT};
 use super::timeline::Timeline;
 use super::value::Value;
-use crate::domain::activity::Guard;
+use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
 use crate::harness::bench::compare::PAUSE_UNDER_LOAD;
 use crate::harness::bench::fault::is_standalone;
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{self, Answer, Event, EventKind};
-use crate::harness::bench::metrics;
-use crate::harness::bench::plan::{CONTROL, Product, Trial};
-use crate::harness::bench::stats;
+use crate::harness::bench::metrics::{self, TYPICAL_LOAD_PERCENT};
+use crate::harness::bench::plan::{Arrivals, CONTROL, Product, Trial};
 use crate::harness::text::Text;
 
 /// The id of the invariant that no more units are sold than were in stock.
 pub(crate) const NO_OVERSELLING: &str = "S1";
-/// The fraction of capacity at which headline latencies are reported: busy, but not saturated.
-pub(crate) const TYPICAL_LOAD_PERCENT: u8 = 70;
 
 /// The load generator runs on one core. Above this utilization, it is the bottleneck.
 const CLIENT_CORES_MAX: f64 = 0.85;
 /// If the load generator sends requests later than this at p99, its delay distorts latencies.
 const SEND_DELAY_MAX_MS: f64 = 1.0;
+/// Latencies include that delay, so a longer one is harmless while it is this small a part of p99.
+const SEND_DELAY_SHARE_MAX: f64 = 0.25;
 
 /// The aggregated results of trials that differ only in their block (their repetition).
 #[derive(Debug, Serialize)]
@@ -78,16 +81,16 @@ pub struct Row {
     #[serde(skip)]
     pub(super) damaged_journals: Vec<String>,
     /// The number of service processes that the load was spread over.
-    #[serde(skip)]
     pub(crate) processes: usize,
+    /// Whether the final state was read through the API of somebody's deployment.
     #[serde(skip)]
+    pub(crate) is_remote: bool,
+    /// `report.json` has the rates of each block, so that it supports the same paired tests.
+    #[serde(serialize_with = "serialize_rates")]
     samples: BTreeMap<&'static str, Samples>,
-    /// Units sold (y) by elapsed seconds (x), in the middle block.
+    /// Units sold (y) by elapsed seconds (x), in a reader's own sale.
     #[serde(skip)]
     pub(crate) sales_curve: Vec<Point>,
-    /// Latency in milliseconds (y) by percentile (x), over all blocks.
-    #[serde(skip)]
-    pub(crate) latency_curve: Vec<Point>,
 }
 
 /// A point on a curve.
@@ -103,13 +106,17 @@ impl Row {
         let exceeds = |name, max| self.figure(name).is_some_and(|value| value > max);
         // Near saturation, requests are always sent late, so the delay is not evidence there.
         let is_near_saturation = self.trial.lasts_ms.is_some()
+            && !self.trial.is_own_sale()
             && self
                 .trial
                 .load_percent
                 .is_none_or(|percent| percent > TYPICAL_LOAD_PERCENT);
 
+        let p99_ms = self.worst_p99_ms().or(self.figure("booked_p99_ms"));
+        let delay_max_ms = SEND_DELAY_MAX_MS.max(p99_ms.unwrap_or_default() * SEND_DELAY_SHARE_MAX);
+
         exceeds("buyers_cores", CLIENT_CORES_MAX)
-            || (!is_near_saturation && exceeds("late_p99_ms", SEND_DELAY_MAX_MS))
+            || (!is_near_saturation && exceeds("late_p99_ms", delay_max_ms))
     }
 
     /// Returns whether every trial sold out, apart from those in which a server died.
@@ -175,7 +182,6 @@ impl Row {
             None => histories.split_at(0),
         };
         let first = &histories[0];
-        let middle = &histories[histories.len() / 2];
         let valid = || histories.iter().filter(|history| !history.is_void());
 
         let metrics = Metrics::of(histories, slices);
@@ -217,13 +223,14 @@ impl Row {
             scenario: first.cell().cloned(),
             timeline: Timeline::of(first).filter(|_| has_injection_point(first)),
             processes: count_processes(first),
+            is_remote: first.is_remote(),
             samples: metrics.samples,
-            sales_curve: middle
-                .sold_over_time()
-                .into_iter()
-                .map(|(x, y)| Point { x, y })
+            sales_curve: std::iter::zip(metrics::own_sale::sales_s(first), 1..)
+                .map(|(x, units)| Point {
+                    x,
+                    y: f64::from(units),
+                })
                 .collect(),
-            latency_curve: latency_curve(valid().flat_map(History::waits).collect()),
         }
     }
 
@@ -237,6 +244,32 @@ impl Row {
         self.metric(THROUGHPUT)
     }
 
+    /// Returns the rate at which buyers get a unit: acceptances with async booking, or else orders.
+    pub(crate) fn intake(&self) -> Option<Value> {
+        self.metric(ACCEPTANCE).or(self.throughput())
+    }
+
+    /// Returns the higher p99 of winners and losers, if this row is a reader's own sale.
+    pub(crate) fn worst_p99_ms(&self) -> Option<f64> {
+        let both = ["winner_p99_ms", "loser_p99_ms"].map(|name| self.figure(name));
+        both.into_iter().flatten().reduce(f64::max)
+    }
+
+    /// Returns whether orders share transactions. Runs without slices may predate the queue, which
+    /// batches whatever `batch_max` is.
+    pub(crate) fn is_batched(&self) -> bool {
+        let has_queue = self.slices > 0 || self.trial.is_own_sale();
+        self.trial.batch_max > 1 || (self.trial.booking == Booking::Async && has_queue)
+    }
+
+    /// Returns whether the row is a step towards saturation, a ramp or a latency trial.
+    pub(crate) fn is_load_test(&self) -> bool {
+        let trial = &self.trial;
+        let is_ramp =
+            trial.lasts_ms.is_some() && trial.rate.is_some() && trial.arrivals == Arrivals::Stairs;
+        is_ramp || trial.load_percent.is_some()
+    }
+
     /// Returns the highest sustainable orders per second, if this row is a capacity ramp.
     pub(crate) fn capacity(&self) -> Option<Value> {
         self.metric(metrics::CAPACITY.name)
@@ -244,12 +277,12 @@ impl Row {
 
     /// Returns the ratio of this row's throughput to `other`'s, paired by block.
     pub(crate) fn throughput_ratio(&self, other: &Self) -> Option<Value> {
-        Value::mean_of(&self.paired_ratios(THROUGHPUT, other))
+        Value::mean_of(&self.paired_ratios(other))
     }
 
-    /// Divides this row's metric `rate` by the throughput of `other`, in each block that has both.
-    pub(super) fn paired_ratios(&self, rate: &str, other: &Self) -> Vec<f64> {
-        let own = self.samples.get(rate).into_iter().flatten();
+    /// Divides this row's throughput by that of `other`, in each block that has both.
+    pub(super) fn paired_ratios(&self, other: &Self) -> Vec<f64> {
+        let own = self.samples.get(THROUGHPUT).into_iter().flatten();
         own.filter_map(|(block, value)| Some(value / other.samples.get(THROUGHPUT)?.get(block)?))
             .collect()
     }
@@ -277,6 +310,11 @@ impl Row {
         self.trial.way() == other.trial.way()
     }
 
+    /// Returns whether both have the same configuration and the same value of a varied parameter.
+    pub(crate) fn has_setting_of(&self, other: &Self) -> bool {
+        self.has_configuration_of(other) && self.trial.varied == other.trial.varied
+    }
+
     /// Returns whether the strategy is `no-lock`, which is expected to oversell.
     pub(crate) fn is_control(&self) -> bool {
         self.trial.strategy == CONTROL
@@ -301,94 +339,6 @@ impl Row {
     /// Returns whether a journal of an earlier release lacks the final state of the gate.
     pub(crate) fn lacks_gate(&self) -> bool {
         self.checks.values().any(Finding::lacks_gate)
-    }
-
-    pub(crate) fn scenario_id(&self) -> Option<ScenarioId<'_>> {
-        ScenarioId::parse(&self.scenario.as_ref()?.name)
-    }
-
-    /// Returns whether an independent observation confirmed that the row's fault took effect.
-    pub(crate) fn is_fault_confirmed(&self) -> bool {
-        self.confirmation.is_some()
-    }
-
-    /// Returns the worst verdict of a fault scenario, which is at best unknown unless its fault was
-    /// confirmed.
-    pub(super) fn worst_under_fault(&self) -> Verdict {
-        if self.is_fault_confirmed() {
-            self.worst()
-        } else {
-            self.worst().max(Verdict::Unknown)
-        }
-    }
-
-    /// Returns the verdict that the row's fault scenario produced.
-    pub(crate) fn observed_verdict(&self) -> FaultVerdict {
-        match self.worst_under_fault() {
-            Verdict::Ok | Verdict::NotTried => FaultVerdict::Ok,
-            Verdict::Unknown => FaultVerdict::Unknown,
-            Verdict::Violated => FaultVerdict::violation(self.oversold_units()),
-        }
-    }
-
-    /// Returns the verdict that the row's fault scenario predicts. The number of oversold units is
-    /// known only for a confirmed fault, because it depends on what other clients bought.
-    pub(crate) fn expected_verdict(&self) -> FaultVerdict {
-        if self
-            .scenario
-            .as_ref()
-            .is_none_or(|scenario| scenario.breaks.is_empty())
-        {
-            return FaultVerdict::Ok;
-        }
-        FaultVerdict::violation(
-            self.confirmation
-                .map_or(0, |confirmation| confirmation.expected_oversold),
-        )
-    }
-
-    /// Compares the result of the row's fault scenario with its prediction.
-    pub(crate) fn expectation(&self) -> Expectation {
-        let Some(scenario) = &self.scenario else {
-            return Expectation::Undecided;
-        };
-        // This counts even if the fault was not confirmed.
-        let has_surprise = self.checks.iter().any(|(id, finding)| {
-            finding.verdict == Verdict::Violated && !scenario.predicts_violation(id)
-        });
-        if has_surprise {
-            return Expectation::WrongResult;
-        }
-
-        let Some(confirmation) = self.confirmation else {
-            return Expectation::Undecided;
-        };
-        if self
-            .checks
-            .values()
-            .any(|finding| finding.verdict == Verdict::Unknown)
-        {
-            return Expectation::Undecided;
-        }
-
-        let has_recovered = self
-            .figure("recovery_ms")
-            .is_some_and(|ms| ms <= scenario.recovery_ms_max as f64);
-        if !has_recovered {
-            return Expectation::SlowRecovery;
-        }
-
-        let violations_match = self.checks.iter().all(|(id, finding)| {
-            scenario.predicts_violation(id) == (finding.verdict == Verdict::Violated)
-        });
-        if violations_match
-            && confirmation.is_response_expected
-            && confirmation.expected_oversold == self.oversold_units()
-        {
-            Expectation::Met
-        } else {
-            Expectation::WrongResult
-        }
     }
 }
 
@@ -415,18 +365,9 @@ fn has_oversold(history: &History) -> bool {
     })
 }
 
-/// Returns the latency at every tenth of a percentile that has enough samples above it.
-fn latency_curve(mut latencies_ms: Vec<f64>) -> Vec<Point> {
-    latencies_ms.sort_unstable_by(f64::total_cmp);
-    let count = latencies_ms.len();
-
-    (1..1000)
-        .map(|permille| f64::from(permille) / 1000.0)
-        .filter(|q| stats::has_quantile(count, *q))
-        .map(|q| Point {
-            x: q * 100.0,
-            y: latencies_ms[(count as f64 * q) as usize],
-        })
-        .filter(|point| point.y.is_finite())
-        .collect()
+fn serialize_rates<S: Serializer>(
+    samples: &BTreeMap<&'static str, Samples>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(samples.iter().filter(|(name, _)| **name == THROUGHPUT))
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::harness::bench::metrics::Part;
-use crate::harness::bench::stats;
+use crate::harness::bench::stats::{self, LogMean};
 
 /// The value of a metric, aggregated over blocks.
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -85,7 +85,11 @@ impl Value {
         }
         match total {
             Some(total) => Some(Self::without_interval(total as f64)),
-            None => Self::mean_of(&per_block),
+            None => Some(Self {
+                interval: LogMean::of_series(&per_block)
+                    .and_then(|mean| mean.interval(stats::ALPHA)),
+                ..Self::mean_of(&per_block)?
+            }),
         }
     }
 }

@@ -100,24 +100,23 @@ pub(crate) fn summary(results: &Verification) -> Summary {
         ));
     }
 
+    let setup = text!(
+        "verify-setup",
+        name = record.library.name.as_str(),
+        version = record.library.version.as_str(),
+        backend = record.backend.to_string(),
+        lease = record.lease_ms,
+        capabilities = label::capabilities(record.library.capabilities)
+    );
+    let headline = match results.outcome {
+        Outcome::Held => text!("verify-no-defect"),
+        Outcome::Violated => text!("verify-defect"),
+        _ => text!("verify-inconclusive"),
+    };
     Summary {
-        setup: text!(
-            "verify-setup",
-            name = record.library.name.as_str(),
-            version = record.library.version.as_str(),
-            backend = record.backend.to_string(),
-            lease = record.lease_ms,
-            capabilities = label::capabilities(record.library.capabilities)
-        ),
-        headline: match results.outcome {
-            Outcome::Held => text!("verify-no-defect"),
-            Outcome::Violated => text!("verify-defect"),
-            _ => text!("verify-inconclusive"),
-        },
-        reasons,
-        chart: None,
         table: overview(results),
         notes: notes(results),
+        ..Summary::new(setup, headline, reasons)
     }
 }
 

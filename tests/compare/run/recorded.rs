@@ -159,7 +159,7 @@ fn only_verbose_output_has_the_full_tables() {
     let summary = run.command(&["report"]).output;
     let verbose = run.command(&["report", "--verbose"]).output;
 
-    let setup = "PostgreSQL 15, 2 service processes, 4 clients, 2 cores";
+    let setup = "PostgreSQL 15, 2 service processes, 4 clients, 2 shared cores";
     assert!(summary.contains(setup), "{summary}");
     assert!(summary.contains("safe, stalls 10 s"), "{summary}");
     assert!(!summary.contains("Results by invariant"));
@@ -263,6 +263,7 @@ fn advice_says_when_the_requirements_exceed_what_was_measured() {
         fs::write(&file, requirements).unwrap();
         run.command(&["advise", "--requirements", file.to_str().unwrap(), "--run"])
             .output
+            .replace("\n ", "")
     };
 
     assert!(!advice("peak_rate_per_s = 10").contains("extrapolation"));
@@ -314,5 +315,41 @@ fn a_fault_run_stays_complete_when_the_matrix_grows() {
         let environment = json!({"matrix": {"scenarios": planned}});
         fs::write(run.path("environment.json"), environment.to_string()).unwrap();
         assert_eq!(run.json()["validity"]["is_partial"], is_partial);
+    }
+}
+
+#[test]
+fn advice_on_a_published_report_fits_one_screen_and_names_its_source() {
+    let run = Recorded::new();
+    let file = run.path("sale.toml");
+    fs::write(
+        &file,
+        "stock = 10000\npeak_rate_per_s = 5000\nbatching = false\nrtt_ms = 2\np99_ms = 50",
+    )
+    .unwrap();
+
+    for (report, database) in [
+        ("docs/results/compare/report.json", "PostgreSQL"),
+        ("tests/fixtures/a54a5ab/published.json", "PostgreSQL"),
+    ] {
+        let arguments = [
+            "advise",
+            "--run",
+            report,
+            "--requirements",
+            file.to_str().unwrap(),
+        ];
+        for arguments in [&arguments[..], &arguments[..3]] {
+            let Finished { code, output } = flashlock(arguments);
+            let width = output.lines().map(textwrap::core::display_width).max();
+            assert!(
+                code == Some(0) && output.lines().count() <= 50 && width <= Some(100),
+                "{output}"
+            );
+            assert!(
+                output.contains(database) && output.contains("db-conditional-update"),
+                "{output}"
+            );
+        }
     }
 }

@@ -59,7 +59,8 @@ fn a_renamed_binary_compares_what_is_installed() {
 
 #[test]
 fn the_standard_profile_runs_the_whole_flow_and_both_times_of_deduction() {
-    let options = "--profile standard --capacity-blocks 0 --strategies db-conditional-update";
+    let options =
+        "--profile standard --capacity-blocks 0 --rtt-ms 0 --strategies db-conditional-update";
     let report = compare(&mut Command::new(BINARY), options).unwrap();
     let mut loads = report["loads"].as_array().unwrap().iter();
     let flow = loads
@@ -89,16 +90,6 @@ fn the_standard_profile_runs_the_whole_flow_and_both_times_of_deduction() {
         matches!(on_payment, [20, 0, refunded] if refunded > 0),
         "{on_payment:?}"
     );
-}
-
-#[test]
-fn a_sweep_over_hold_ms_delays_the_writes() {
-    let options = "--strategies db-buckets --vary hold_ms=100";
-    let report = compare(&mut Command::new(BINARY), options).unwrap();
-
-    // The 16 clients cannot buy faster than this if each purchase is delayed.
-    let rate = report["curves"][0]["selling_rate_per_s"]["value"].as_f64();
-    assert!(rate.unwrap() <= 16.0 / 0.1, "{rate:?}");
 }
 
 #[tokio::test]

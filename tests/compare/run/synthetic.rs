@@ -1,5 +1,6 @@
 //! Tests of `report` and `advise` on synthetic journals, which need no servers.
 
+mod conditions;
 mod slices;
 
 use std::path::Path;
@@ -32,8 +33,10 @@ struct Sale {
     lasts_ms: Option<u64>,
     pay_window_s: Option<u32>,
     batch_max: u16,
-    /// The value of a sweep over `rtt_ms`.
-    rtt_ms: Option<f64>,
+    /// The parameter of a sweep, and its value.
+    varied: Option<(&'static str, f64)>,
+    /// The number of clients in a step towards saturation.
+    saturating: Option<u16>,
     /// The name of a confirmed fault that the sale survives.
     fault: Option<&'static str>,
 }
@@ -51,7 +54,8 @@ impl Sale {
             lasts_ms: None,
             pay_window_s: None,
             batch_max: 1,
-            rtt_ms: None,
+            varied: None,
+            saturating: None,
             fault: None,
         }
     }
@@ -99,7 +103,9 @@ impl Sale {
             lasts_ms: self.lasts_ms,
             is_twin: self.is_a_a_run,
             batch_max: self.batch_max,
-            varied: self.rtt_ms.map(|ms| ("rtt_ms".to_string(), ms)),
+            varied: self.varied.map(|(name, value)| (name.to_string(), value)),
+            crowd: self.saturating.unwrap_or_default(),
+            load_percent: self.saturating.map(|_| 100),
             fault: self.fault.map(String::from),
             ..Trial::default()
         };
@@ -451,7 +457,7 @@ fn only_a_significant_difference_beats_the_simplest_strategy() {
 #[test]
 fn a_missing_point_of_a_sweep_leaves_its_cell_empty() {
     let point = |strategy, ms| Sale {
-        rtt_ms: Some(ms),
+        varied: Some(("rtt_ms", ms)),
         ..Sale::sold_out(strategy)
     };
     let report = Report::of(&[
@@ -466,9 +472,12 @@ fn a_missing_point_of_a_sweep_leaves_its_cell_empty() {
 #[test]
 fn the_summary_says_when_to_choose_a_faster_strategy() {
     let markdown = report_with(&[]).markdown;
-    assert!(markdown.contains("Recommended: db-conditional-update"));
-    assert!(markdown.contains("orders/s, use redis-lua"), "{markdown}");
-    assert!(!markdown.contains("Orders/s, batched"));
+    assert!(markdown.contains("One order per transaction: db-conditional-update"));
+    assert!(
+        markdown.contains("redis-lua is 2.0× as fast, but needs Redis"),
+        "{markdown}"
+    );
+    assert!(!markdown.contains("Batched"));
 }
 
 #[test]
@@ -487,7 +496,7 @@ fn the_summary_of_a_large_run_fits_one_screen() {
         }
     }
 
-    for (lang, batched) in [("en", " batched"), ("zh", "批量")] {
+    for (lang, batched) in [("en", " Batched"), ("zh", "批量")] {
         let output = flashlock(&["report", dir.path().to_str().unwrap(), "--lang", lang]).output;
         let width = output.lines().map(textwrap::core::display_width).max();
         assert!(

@@ -117,6 +117,10 @@ pub(super) fn phantoms(history: &History) -> Result<Violations, Verdict> {
 
 /// S6: each state transition of an order has exactly one event, delivered or in the outbox.
 pub(super) fn event_mismatch(history: &History) -> Result<Violations, Verdict> {
+    if history.is_remote() {
+        return Err(Verdict::NotTried);
+    }
+
     let mut deliveries: HashMap<&str, i64> = HashMap::new();
     for (_, change) in history.changes().filter(|(_, change)| change.is_delivery()) {
         if let Some((_, purchase)) = change.order.split_once('.') {

@@ -3,59 +3,57 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use uuid::Uuid;
+
 use super::external;
+use super::probe::{self, Link};
 use super::tables::Tables;
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::plan::{
-    Database, Parameter, Plan, Product, Servers, Trial, kinds_of, servers_of,
+    CompareOptions, Database, Parameter, Plan, Product, Servers, Trial, kinds_of, servers_of,
 };
 use crate::harness::bench::record::Record;
-use crate::harness::bench::run_directory::{Environment, describe_with, section_of};
+use crate::harness::bench::run_directory::{Environment, FSYNC_FIELD, describe_with, section_of};
+use crate::harness::bench::services::Limits;
+use crate::harness::bench::spike;
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
 use crate::harness::bench::topology::{Server, Service, Topology};
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::ServerKind;
 
-/// The default number of service processes.
-const SERVICES: usize = 2;
-
-/// Installs a trigger that sleeps while the stock row is locked, to simulate a longer critical
-/// section.
-const INSTALL_DELAY: &str = "psql -h $IP -U flashlock flashlock -Xq -v ON_ERROR_STOP=1 <<'END'
-    CREATE TABLE comparison_delay (activity_id text PRIMARY KEY, s float8);
-    CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS
-        'BEGIN PERFORM pg_sleep(s) FROM comparison_delay WHERE activity_id = NEW.activity_id;
-        RETURN NEW; END';
-    CREATE TRIGGER hold BEFORE UPDATE OF available ON activity_sku
-        FOR EACH ROW EXECUTE FUNCTION hold();
-    CREATE FUNCTION hold_buckets() RETURNS trigger LANGUAGE plpgsql AS
-        'BEGIN PERFORM pg_sleep(s) FROM comparison_delay
-            WHERE activity_id IN (SELECT activity_id FROM written);
-        RETURN NULL; END';
-    CREATE TRIGGER hold AFTER UPDATE ON stock_bucket REFERENCING NEW TABLE AS written
-        FOR EACH STATEMENT EXECUTE FUNCTION hold_buckets();
-END";
-
-/// Sets the trigger's delay for `$ACTIVITY` to `$S` seconds.
-const SET_DELAY: &str = r#"psql -h $IP -U flashlock flashlock -Xq -v of="$ACTIVITY" -v s="$S" \
-    <<<"INSERT INTO comparison_delay VALUES (:'of', :s)""#;
-
-/// The testbed of a comparison, with direct access to its tables.
+/// The testbed of a comparison.
 pub(super) struct Deployment {
     pub(super) testbed: Testbed,
+    /// `None` for a target, which is reached through REST alone.
+    pub(super) local: Option<Local>,
+}
+
+/// What a comparison has if it starts the services itself.
+pub(super) struct Local {
+    pub(super) lab: Lab,
     pub(super) tables: Tables,
+    /// `None` for SQLite.
+    link: Option<Link>,
 }
 
 impl Deployment {
     /// Starts everything, and adds its description to `environment` in `out`.
     pub(super) async fn start(
-        lab: &Lab,
-        plan: &Plan,
-        product: Product,
+        options: &CompareOptions,
         out: &Path,
         mut environment: Environment,
     ) -> Result<Self, LabError> {
-        let topology = topology(plan, product, out)?;
+        if let Some(target) = &options.target {
+            describe_with(out, &[], environment).await?;
+            return Ok(Self {
+                testbed: Testbed::connect(target, limits(options))?,
+                local: None,
+            });
+        }
+
+        let plan = &options.plan;
+        let lab = Lab::new()?;
+        let topology = topology(options, out)?;
         if plan.servers == Servers::Config {
             // This comes before the services start, because they create tables and run jobs.
             let url = value_of(&topology.external, DATABASE_URL);
@@ -63,54 +61,100 @@ impl Deployment {
             let tables = Tables::new(plan.database, &url)?;
             tables.ensure_disposable().await?;
 
-            for kind in required_servers(plan, product) {
+            for kind in required_servers(plan, options.product) {
                 let urls = value_of(&topology.external, kind.option);
                 environment.insert(section_of(kind), external::describe(kind, &urls).await);
             }
+        } else {
+            let is_sqlite = options.product == Product::Sqlite;
+            let fsync_ms = probe::fsync_ms(if is_sqlite { out } else { &lab.dir })?;
+            environment.insert(
+                "machine",
+                [(FSYNC_FIELD.to_string(), format!("{fsync_ms:.2}"))].into(),
+            );
         }
 
-        let testbed = Testbed::start(lab, topology).await?;
+        let testbed = Testbed::start(&lab, topology).await?;
         describe_with(out, &testbed.servers.nodes, environment).await?;
-        // The trigger needs the tables, which the services create at startup.
-        if plan.varied_parameter() == Some(Parameter::HoldMs) {
-            testbed.servers.nodes[0][0].sh(INSTALL_DELAY).await?;
-        }
+        let local = Local {
+            lab,
+            tables: Tables::new(plan.database, &testbed.servers.database_url())?,
+            link: link(&testbed).await?,
+        };
+        Ok(Self {
+            testbed,
+            local: Some(local),
+        })
+    }
 
-        let tables = Tables::new(plan.database, &testbed.servers.database_url())?;
-        Ok(Self { testbed, tables })
+    /// Replaces the services with ones that reach the servers through the proxies that add latency,
+    /// or directly. Even without any delay, a proxy would slow the results on loopback.
+    pub(super) async fn reroute(&mut self, has_latency: bool) -> Result<(), LabError> {
+        let differs = self.testbed.topology.has_latency != has_latency;
+        let Some(local) = self.local.as_mut().filter(|_| differs) else {
+            return Ok(());
+        };
+        self.testbed.finish(&[]).await?;
+        let topology = Topology {
+            has_latency,
+            ..self.testbed.topology.clone()
+        };
+        self.testbed =
+            Testbed::start_on(&local.lab, self.testbed.servers.clone(), topology).await?;
+        local.link = link(&self.testbed).await?;
+        Ok(())
     }
 
     /// Restarts the services on empty tables, so that results do not depend on earlier stages.
     pub(super) async fn reset(&self) -> Result<(), LabError> {
+        let Some(local) = &self.local else {
+            return Ok(());
+        };
         self.testbed.finish(&[]).await?;
-        self.tables.clear().await?;
+        local.tables.clear().await?;
         self.testbed.services.revive().await
     }
 
-    /// Creates the activity of `trial`, and applies the trial's delays.
+    /// Creates the activity of `trial`.
     pub(super) async fn open(&self, trial: Trial) -> Result<Record, LabError> {
         let record = Record::new(trial);
         self.testbed.open(&record).await?;
-        if record.trial.hold_ms > 0.0 {
-            let env = [
-                ("ACTIVITY", record.activity.to_string()),
-                ("S", (record.trial.hold_ms / 1e3).to_string()),
-            ];
-            let database = &self.testbed.servers.nodes[0][0];
-            database.sh_with(SET_DELAY, &env).await?;
-        }
         Ok(record)
     }
 
-    /// Runs the workload of [`Buyers`] on a new activity.
+    /// Runs the workload of `trial` on a new activity.
     pub(super) async fn sell(&self, trial: Trial) -> Result<Record, LabError> {
         let services = self.testbed.services.for_trial(&trial);
         let record = self.open(trial).await?;
-        Buyers::new(&services, &record.sale(), &record.trial)
-            .sell_out(&self.nodes_of(&record.trial))
-            .await;
+        self.measure_round_trip(&record).await?;
+
+        let nodes = self.nodes_of(&record.trial);
+        if record.trial.is_own_sale() {
+            spike::run(&services, &record, &nodes).await;
+        } else {
+            Buyers::new(&services, &record.sale(), &record.trial)
+                .sell_out(&nodes)
+                .await;
+        }
         self.testbed.services.revive().await?;
         Ok(record)
+    }
+
+    /// Records the time of a round trip to the database, if there is a network path to measure.
+    pub(super) async fn measure_round_trip(&self, record: &Record) -> io::Result<()> {
+        match self.local.as_ref().and_then(|local| local.link.as_ref()) {
+            Some(link) => link.measure(&record.journal).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the available units of `activity` in the database, summed over its SKUs.
+    pub(super) async fn available(&self, activity: Uuid) -> Result<i64, LabError> {
+        match (&self.local, self.testbed.services.remote()) {
+            (Some(local), _) => Ok(local.tables.available(activity).await?),
+            (None, Some(remote)) => remote.available(activity).await,
+            (None, None) => unreachable!("a deployment is local or remote"),
+        }
     }
 
     /// Returns the server nodes that `trial` uses.
@@ -137,32 +181,45 @@ pub(super) fn journal_file(out: &Path, name: &str, index: usize) -> PathBuf {
     out.join(format!("{name}-{index:02}.jsonl"))
 }
 
-fn topology(plan: &Plan, product: Product, out: &Path) -> io::Result<Topology> {
-    let varied = plan.varied_parameter();
-    let needs_lab = matches!(varied, Some(Parameter::RttMs | Parameter::HoldMs));
-    if needs_lab && plan.servers == Servers::Config {
-        return Err(io::Error::other(
-            "varying rtt_ms or hold_ms needs --servers lab",
-        ));
+/// Connects to the database as the services do, and calibrates any latency on that path.
+async fn link(testbed: &Testbed) -> io::Result<Option<Link>> {
+    let url = value_of(&testbed.addresses, DATABASE_URL);
+    if url.starts_with("sqlite") {
+        return Ok(None);
     }
-    if varied == Some(Parameter::HoldMs) && product != Product::Postgres {
-        return Err(io::Error::other(
-            "varying hold_ms needs --database postgres",
-        ));
+    let link = Link::new(&url)?;
+    if testbed.topology.has_latency {
+        let direct = Link::new(&testbed.servers.database_url())?;
+        link.calibrate(&direct, &testbed.servers.distance).await?;
     }
+    Ok(Some(link))
+}
 
+/// A reader's own sale has the limits that it would have in production.
+fn limits(options: &CompareOptions) -> Limits {
+    if options.own_sale.is_some() {
+        Limits::On
+    } else {
+        Limits::Off
+    }
+}
+
+fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
+    let CompareOptions { plan, product, .. } = options;
     let mut topology = Topology {
-        services: vec![Service::default(); plan.services_max(SERVICES)],
-        has_latency: varied == Some(Parameter::RttMs),
+        services: vec![Service::default(); options.processes()],
+        has_latency: options.conditions.rtt_ms > Some(0.0),
+        has_hold: options.sets(Parameter::HoldMs),
+        limits: limits(options),
         ..Topology::default()
     };
-    for kind in required_servers(plan, product) {
+    for kind in required_servers(plan, *product) {
         match plan.servers {
             Servers::Config => topology.external.push(from_config(kind)?),
             Servers::Lab => topology.servers.push(with_durability(plan, kind)),
         }
     }
-    if product == Product::Sqlite {
+    if *product == Product::Sqlite {
         let file = std::path::absolute(out)?.join("sale.db");
         let url = format!("sqlite:{}", file.display());
         topology.external.push((DATABASE_URL, url));

@@ -16,6 +16,9 @@ pub(super) async fn run(testbed: &Testbed, base: Trial) -> Result<Record, LabErr
         stock: STOCK,
         crowd: 2,
         rate: None,
+        // With more SKUs or slower writes, the first orders would expire before the stock is sold.
+        skus: 1,
+        hold_ms: 0.0,
         pay_window_s: Some(PAY_WINDOW_S),
         ..base
     };

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::deployment::{Deployment, write_block};
+use super::deployment::{Deployment, Local, write_block};
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::journal::{Change, Event, EventKind, now, then};
 use crate::harness::bench::plan::Trial;
@@ -23,7 +23,7 @@ use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Limits, SALE_MAX};
 use crate::harness::bench::testbed::Testbed;
-use crate::harness::lab::{Lab, LabError};
+use crate::harness::lab::LabError;
 
 /// A paid order has the events `order.created` and `order.paid`.
 const EVENTS_PER_ORDER: usize = 2;
@@ -45,14 +45,15 @@ struct Order {
 
 /// Runs `trials` on service processes of their own. The deployment's must have stopped.
 pub(super) async fn run(
-    lab: &Lab,
     deployment: &Deployment,
+    local: &Local,
     trials: Vec<Trial>,
     out: &Path,
 ) -> Result<(), LabError> {
     let progress = Progress::start("Whole flow", trials.len());
     // Earlier stages had no receiver, and their events must not be delivered now.
-    deployment.tables.clear().await?;
+    let Local { lab, tables, .. } = local;
+    tables.clear().await?;
 
     let listener = TcpListener::bind((lab.address()?, 0)).await?;
     let url = format!("http://{}/", listener.local_addr()?);

@@ -1,7 +1,9 @@
-//! Finds a configuration's capacity with a ramp, then measures latency at fractions of it.
+//! Finds a configuration's capacity with a ramp, then measures latency at a fraction of it.
 
 use super::deployment::Deployment;
-use crate::harness::bench::metrics;
+use super::finalists::Contender;
+use super::slice;
+use crate::harness::bench::metrics::{self, TYPICAL_LOAD_PERCENT};
 use crate::harness::bench::plan::{Arrivals, Trial, UNLIMITED_STOCK};
 use crate::harness::bench::record::Record;
 use crate::harness::lab::LabError;
@@ -11,71 +13,51 @@ const RAMP_MAX_MS: u64 = 20_000;
 /// The ramp's first rate, as a fraction of closed-loop throughput. A ramp that sustains no step has
 /// started too high, and is repeated from the next fraction.
 const RAMP_STARTS: [f64; 3] = [0.6, 0.3, 0.1];
+/// A p99 needs 10,000 orders. The rest allows for the randomness of arrivals.
+const ORDERS: f64 = 10_500.0;
+/// The shortest trial still meets the periodic work of the service and the database.
+const DURATION_S: std::ops::RangeInclusive<f64> = 5.0..=90.0;
 
-/// An open-loop load at a percentage of a strategy's capacity.
-struct Load {
-    percent: u8,
-    duration_ms: u64,
-}
-/// The loads at which latency is measured. Recommendations use 70%, so that trial runs longest.
-const LOADS: [Load; 4] = [
-    Load {
-        percent: 25,
-        duration_ms: 1000,
-    },
-    Load {
-        percent: 50,
-        duration_ms: 1000,
-    },
-    Load {
-        percent: 70,
-        duration_ms: 2500,
-    },
-    Load {
-        percent: 90,
-        duration_ms: 1000,
-    },
-];
-
-/// Runs the ramp and the loads of the configuration `base`, given its closed-loop `throughput`.
-pub(super) async fn run(
+/// Runs a ramp, and returns it with the capacity that it found, if any.
+pub(super) async fn ramp(
     deployment: &Deployment,
-    base: Trial,
-    throughput: f64,
-) -> Result<Vec<Record>, LabError> {
-    let base = Trial {
-        stock: UNLIMITED_STOCK,
-        ..base
-    };
-
-    let mut records = Vec::new();
-    let mut capacity = None;
-    for fraction in RAMP_STARTS {
+    contender: &Contender,
+) -> Result<(Record, Option<f64>), LabError> {
+    let mut starts = RAMP_STARTS.iter().peekable();
+    loop {
+        let fraction = starts.next().expect("the loop ends with the last start");
         let ramp = Trial {
             arrivals: Arrivals::Stairs,
+            stock: UNLIMITED_STOCK,
             lasts_ms: Some(RAMP_MAX_MS),
-            rate: Some(throughput * fraction),
-            ..base.clone()
+            rate: Some(contender.rate() * fraction),
+            ..contender.trial.clone()
         };
         let record = deployment.sell(ramp).await?;
-        capacity = record.measure(metrics::capacity).filter(|rate| *rate > 0.0);
-        records = vec![record];
-        if capacity.is_some() {
-            break;
+        let capacity = record.measure(metrics::capacity).filter(|rate| *rate > 0.0);
+        if capacity.is_some() || starts.peek().is_none() {
+            return Ok((record, capacity));
         }
     }
+}
 
-    let Some(capacity) = capacity else {
-        return Ok(records);
+/// Runs a steady open loop for long enough to give a p99, on services that have been reset since
+/// the ramp overloaded them.
+pub(super) async fn steady(
+    deployment: &Deployment,
+    contender: &Contender,
+    capacity: f64,
+) -> Result<Record, LabError> {
+    slice::warm_up(deployment, &contender.trial).await?;
+
+    let rate = capacity * f64::from(TYPICAL_LOAD_PERCENT) / 100.0;
+    let duration_s = (ORDERS / rate).clamp(*DURATION_S.start(), *DURATION_S.end());
+    let trial = Trial {
+        load_percent: Some(TYPICAL_LOAD_PERCENT),
+        lasts_ms: Some((duration_s * 1e3) as u64),
+        rate: Some(rate),
+        stock: UNLIMITED_STOCK,
+        ..contender.trial.clone()
     };
-    for load in LOADS {
-        let trial = Trial {
-            load_percent: Some(load.percent),
-            lasts_ms: Some(load.duration_ms),
-            rate: Some(capacity * f64::from(load.percent) / 100.0),
-            ..base.clone()
-        };
-        records.push(deployment.sell(trial).await?);
-    }
-    Ok(records)
+    deployment.sell(trial).await
 }

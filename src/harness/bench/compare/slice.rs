@@ -9,14 +9,15 @@ use futures::{StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use super::deployment::Deployment;
-use crate::harness::bench::journal::{EventKind, Phase, now};
-use crate::harness::bench::plan::Trial;
+use crate::harness::bench::journal::{EventKind, Phase, REST, now};
+use crate::harness::bench::plan::{Trial, UNLIMITED_STOCK};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{SALE_MAX, Services, count_own_cpu};
 use crate::harness::lab::{LabError, Node};
 
 /// Reading the servers' CPU time is slow, so only one in this many blocks does it.
 const CPU_EVERY: u16 = 4;
+const WARM_UP_MS: u64 = 300;
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Runs a slice, and returns once all its orders are in the database.
@@ -29,10 +30,11 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     let journal = &record.journal;
 
     // One purchase through each process makes it load the activity before the clock starts.
-    let warm_up = services.processes().len();
+    let warm_up = services.endpoints();
     let mut sold = buy(&services, &record, 0..warm_up).await;
     drain(deployment, &record, sold).await?;
 
+    deployment.measure_round_trip(&record).await?;
     sample_cpu(&record, &nodes);
     count_own_cpu(journal);
     journal.add("buyers", EventKind::Phase(Phase::Selling));
@@ -45,7 +47,7 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     count_own_cpu(journal);
 
     let stock = drain(deployment, &record, sold).await?;
-    journal.add("database", stock);
+    journal.add(services.remote().map_or("database", |_| REST), stock);
     sample_cpu(&record, &nodes);
     for node in nodes.iter().filter(|node| node.process.ended().is_some()) {
         journal.add(node.kind.name, EventKind::Died);
@@ -55,6 +57,18 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     services.revive().await?;
     services.close(record.activity).await;
     Ok(record)
+}
+
+/// Opens the connections that the configuration of `trial` needs, with a slice that is discarded.
+pub(super) async fn warm_up(deployment: &Deployment, trial: &Trial) -> Result<(), LabError> {
+    let slice = Trial {
+        stock: UNLIMITED_STOCK,
+        lasts_ms: Some(WARM_UP_MS),
+        rate: None,
+        hold_ms: 0.0,
+        ..trial.clone()
+    };
+    run(deployment, slice).await.map(drop)
 }
 
 /// Lets the numbered `buyers` buy one unit each, and returns how many were given an order.
@@ -87,7 +101,7 @@ async fn drain(
     let total = i64::from(record.trial.stock);
     let started = Instant::now();
     loop {
-        let available = deployment.tables.available(record.activity).await?;
+        let available = deployment.available(record.activity).await?;
         if total - available >= sold as i64 || started.elapsed() > SALE_MAX {
             return Ok(EventKind::Stock { total, available });
         }

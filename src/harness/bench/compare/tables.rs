@@ -23,7 +23,7 @@ const SALE_TABLES: [(&str, &str); 9] = [
     ("stock_bucket", "activity_id"),
     ("activity", "id"),
 ];
-/// The table of delays that `--vary hold_ms` adds, and its column with the activity's id.
+/// The table of delays that `hold_ms` adds, and its column with the activity's id.
 const DELAY_TABLE: (&str, &str) = ("comparison_delay", "activity_id");
 
 /// The table that shows that the service created the schema.

@@ -10,7 +10,7 @@ use super::catalogue::Definition;
 use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::{Database, Product, Variant};
+use crate::harness::bench::plan::{Conditions, Database, Product, Variant};
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::run_directory::{begin, describe_with, planned_scenarios};
 use crate::harness::lab::{Lab, LabError};
@@ -82,24 +82,27 @@ pub(crate) async fn run_on(
     let mut environment = selection.environment();
     environment.extend([planned_scenarios(cells.len())]);
     describe_with(out, &[lab.start(server, &[]).await?], environment).await?;
-    run_cells(&lab, &cells, database, injection(plan), out).await
+    let runner = CellRunner::new(&lab, database, Conditions::default(), injection(plan));
+    run_cells(&runner, &cells, out).await
 }
 
 /// Runs the plan's cells on PostgreSQL and writes one journal per attempt to `out`.
 ///
 /// Every testbed has its own servers, so concurrent faults do not affect each other.
 pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    play_on(lab, plan, Product::Postgres, out).await
+    play_on(lab, plan, Product::Postgres, Conditions::default(), out).await
 }
 
-/// Like [`play`], on any database server.
+/// Like [`play`], on any database server and under fixed conditions.
 pub(crate) async fn play_on(
     lab: &Lab,
     plan: &FaultPlan,
     database: Product,
+    conditions: Conditions,
     out: &Path,
 ) -> Result<(), LabError> {
-    run_cells(lab, &plan.cells(), database, injection(plan), out).await
+    let runner = CellRunner::new(lab, database, conditions, injection(plan));
+    run_cells(&runner, &plan.cells(), out).await
 }
 
 fn injection(plan: &FaultPlan) -> Injection {
@@ -110,14 +113,8 @@ fn injection(plan: &FaultPlan) -> Injection {
     }
 }
 
-async fn run_cells(
-    lab: &Lab,
-    cells: &[Cell],
-    database: Product,
-    injection: Injection,
-    out: &Path,
-) -> Result<(), LabError> {
-    let mut groups = group_cells(cells, injection, out);
+async fn run_cells(runner: &CellRunner<'_>, cells: &[Cell], out: &Path) -> Result<(), LabError> {
+    let mut groups = group_cells(cells, runner.injection, out);
     // Start the largest groups first, so that none of them runs alone at the end.
     groups.sort_by_key(|group| Reverse(group.len()));
 
@@ -127,7 +124,7 @@ async fn run_cells(
         .partition(|group| Definition::of(group[0].cell.fault).runs_alone);
     for (groups, concurrency) in [(together, TESTBEDS_MAX), (alone, 1)] {
         stream::iter(groups)
-            .map(|group| run_group(CellRunner::new(lab, database, injection), group, &progress))
+            .map(|group| run_group(runner.sibling(), group, &progress))
             .buffer_unordered(concurrency)
             .try_collect::<()>()
             .await?;

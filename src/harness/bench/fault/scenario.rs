@@ -12,7 +12,7 @@ use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::Family;
 use crate::harness::bench::journal;
 use crate::harness::bench::lifecycle::{Ending, Experiment, Observation, Scenario};
-use crate::harness::bench::plan::{Database, Product, Trial, Variant, guard_name};
+use crate::harness::bench::plan::{Conditions, Database, Product, Trial, Variant, guard_name};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::{Lab, LabError};
@@ -20,6 +20,8 @@ use crate::service::logging::print_notice;
 
 const CELL_TIMEOUT: Duration = Duration::from_secs(60);
 const ATTEMPTS_MAX: u32 = 2;
+/// This outlasts the purchases of the victim and its rivals, which all want the same SKU.
+const STOCK_PER_SKU_MIN: u32 = 8;
 /// After this many failures to start a testbed, the cells that share it are not run.
 const FAILED_STARTS_MAX: usize = 2;
 
@@ -27,7 +29,8 @@ const FAILED_STARTS_MAX: usize = 2;
 pub(super) struct CellRunner<'a> {
     lab: &'a Lab,
     database: Product,
-    injection: Injection,
+    conditions: Conditions,
+    pub injection: Injection,
     testbed: Option<FaultTestbed>,
     /// The errors of the latest starts that failed in a row.
     failed_starts: Vec<String>,
@@ -61,14 +64,25 @@ pub(super) fn setup(cell: &Cell, injection: Injection) -> Setup {
 }
 
 impl<'a> CellRunner<'a> {
-    pub(super) fn new(lab: &'a Lab, database: Product, injection: Injection) -> Self {
+    pub(super) fn new(
+        lab: &'a Lab,
+        database: Product,
+        conditions: Conditions,
+        injection: Injection,
+    ) -> Self {
         Self {
             lab,
             database,
+            conditions,
             injection,
             testbed: None,
             failed_starts: Vec::new(),
         }
+    }
+
+    /// Returns a runner with the same settings, which starts a testbed of its own.
+    pub(super) fn sibling(&self) -> Self {
+        Self::new(self.lab, self.database, self.conditions, self.injection)
     }
 
     /// Runs `cell` and writes its journal to `file`. If it fails, its outcome is unknown.
@@ -77,7 +91,8 @@ impl<'a> CellRunner<'a> {
             Injection::Enabled => ATTEMPTS_MAX,
             Injection::DryRun => 1,
         };
-        let scenario = scenario(cell, self.database.family(), attempts_max, file);
+        let mut scenario = scenario(cell, self.database.family(), attempts_max, file);
+        scenario.trial = self.trial(cell);
         let mut run = SharedRun { runner: self, cell };
         if let Ending::Failed(error) = scenario.run(&mut run).await? {
             print_failure(cell, &error);
@@ -85,8 +100,19 @@ impl<'a> CellRunner<'a> {
         Ok(())
     }
 
+    /// Returns the trial of `cell` under the conditions, except for the number of processes: a
+    /// scenario always has a victim and a rival.
+    fn trial(&self, cell: &Cell) -> Trial {
+        let mut trial = self.conditions.apply(trial(cell, self.database.family()));
+        trial.processes = None;
+        if let Some(skus) = self.conditions.skus {
+            trial.stock = trial.stock.max(STOCK_PER_SKU_MIN * u32::from(skus));
+        }
+        trial
+    }
+
     async fn start(&self, cell: &Cell) -> Result<FaultTestbed, LabError> {
-        let subject = trial(cell, self.database.family());
+        let subject = self.trial(cell);
         let setup = setup(cell, self.injection);
         let mut topology = topology(self.lab, self.database, &subject, setup)?;
         if let Some(change) = Definition::of(cell.fault).topology {

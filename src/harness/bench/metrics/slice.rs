@@ -9,7 +9,7 @@ use crate::harness::server::flashlock::FLASHLOCK;
 /// Returns whether the slice `history` measures `metric`. Sell-out trials measure the others.
 pub(crate) fn measures(history: &History, metric: &Metric) -> bool {
     match metric.name {
-        "selling_rate_per_s" | "accepted_per_s" | "buyers_cores" => true,
+        "selling_rate_per_s" | "accepted_per_s" | "buyers_cores" | "round_trip_ms" => true,
         "cpu_us" | "service_cpu_us" | "database_cpu_us" | "lock_server_cpu_us" => history
             .work(Phase::Selling, &[FLASHLOCK.name], "cpu_us")
             .is_some(),

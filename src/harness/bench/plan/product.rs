@@ -1,16 +1,20 @@
 //! The database products. [`Database`] names only their families, and cannot grow.
 
+use clap::ValueEnum;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
+use serde::{Deserialize, Serialize};
 
-use super::{Database, Plan};
+use super::Database;
 use crate::harness::server::ServerKind;
 use crate::harness::server::mariadb::MARIADB;
 use crate::harness::server::mysql::MYSQL;
 use crate::harness::server::postgres::POSTGRES;
 
 /// The database that stores the orders.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, strum::Display)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, strum::Display,
+)]
+#[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum Product {
     #[default]
@@ -18,13 +22,6 @@ pub(crate) enum Product {
     Mariadb,
     Mysql,
     Sqlite,
-}
-
-/// The options of `flashlock compare`: the plan, and the product that `--database` names.
-#[derive(Debug)]
-pub(crate) struct CompareOptions {
-    pub plan: Plan,
-    pub product: Product,
 }
 
 impl Product {
@@ -70,37 +67,5 @@ impl From<Database> for Product {
             Database::Mariadb => Self::Mariadb,
             Database::Sqlite => Self::Sqlite,
         }
-    }
-}
-
-/// The id of [`Plan::database`] among the arguments.
-const DATABASE_ARGUMENT: &str = "database";
-
-impl Args for CompareOptions {
-    fn augment_args(command: Command) -> Command {
-        Plan::augment_args(command).mut_arg(DATABASE_ARGUMENT, |argument| {
-            argument.value_parser(Product::parser(|_| true).map(Product::family))
-        })
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl FromArgMatches for CompareOptions {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let plan = Plan::from_arg_matches(matches)?;
-        let mut names = matches.get_raw(DATABASE_ARGUMENT).into_iter().flatten();
-        let named = names.find_map(|name| Product::from_str(name.to_str()?, false).ok());
-        Ok(Self {
-            product: named.unwrap_or(plan.database.into()),
-            plan,
-        })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
     }
 }

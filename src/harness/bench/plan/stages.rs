@@ -10,6 +10,7 @@ use strum::IntoEnumIterator;
 use super::{Parameter, Plan, Profile, Trial, Variant};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Server, StrategyKind};
+use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 
 /// The stock of a timed trial, which is large enough never to sell out.
 pub(crate) const UNLIMITED_STOCK: u32 = 1_000_000;
@@ -103,12 +104,14 @@ impl Plan {
     /// Returns in one of how many blocks `trial` has a slice.
     ///
     /// An unbatched lock needs several slice lengths to serve each client once. Unless it is the
-    /// baseline or nothing is batched, that time is better spent on more blocks.
-    fn blocks_per_slice(&self, trial: &Trial) -> u16 {
+    /// baseline or nothing is batched, that time is better spent on more blocks, once it has enough
+    /// for a ranking.
+    fn blocks_per_slice(&self, trial: &Trial, block: u16) -> u16 {
         let is_slow = trial.kind().has_lock()
             && trial.kind() != self.subjects()[0]
             && trial.batch_max == 1
-            && self.batch_max.len() > 1;
+            && self.batch_max.len() > 1
+            && usize::from(block) >= RANKED_BLOCKS_MIN;
         if self.is_secondary(trial) || self.repeats_async(trial.booking, trial.batch_max) {
             SECONDARY_EVERY
         } else if (is_slow || trial.variant.is_some()) && self.blocks >= MANY_BLOCKS {
@@ -124,7 +127,7 @@ impl Plan {
             .trials(0)
             .into_iter()
             .filter(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout())
-            .filter(|trial| block.is_multiple_of(self.blocks_per_slice(trial)))
+            .filter(|trial| block.is_multiple_of(self.blocks_per_slice(trial, block)))
             .map(|trial| Trial {
                 block,
                 stock: UNLIMITED_STOCK,

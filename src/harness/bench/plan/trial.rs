@@ -6,6 +6,9 @@ use super::{Arrivals, Database, Variant, guard_name};
 use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::{Server, StrategyKind};
 
+/// The value of [`Trial::load_percent`] that marks a slice as a step towards saturation.
+pub(crate) const SATURATION_PERCENT: u8 = 100;
+
 /// The parameters of one sale. They form the first line of its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -32,7 +35,7 @@ pub struct Trial {
     pub rate: Option<f64>,
     /// The arrival process of an open loop.
     pub arrivals: Arrivals,
-    /// The duration of a timed trial, whose stock is too large to sell out.
+    /// The time for which new buyers arrive. Without it, they arrive until the stock is sold out.
     pub lasts_ms: Option<u64>,
     /// The rate as a percentage of the strategy's measured capacity.
     pub load_percent: Option<u8>,
@@ -97,8 +100,10 @@ impl Trial {
     pub fn name(&self) -> String {
         let repeat = if self.is_twin { " (again)" } else { "" };
         let load = match self.load_percent {
+            Some(_) if self.is_slice() => format!(", {} clients", self.crowd),
             Some(percent) => format!(", {percent} %"),
             None if self.is_whole_flow => ", whole flow".to_string(),
+            None if self.is_own_sale() => String::new(),
             None if self.lasts_ms.is_some() && self.rate.is_some() => ", stairs".to_string(),
             None => String::new(),
         };
@@ -124,6 +129,30 @@ impl Trial {
     /// of the sell-out trial with the same name.
     pub(crate) fn is_slice(&self) -> bool {
         self.lasts_ms.is_some() && self.rate.is_none() && self.fault.is_none()
+    }
+
+    /// Returns whether this slice belongs to the search for a saturation rate.
+    pub(crate) fn is_saturation_step(&self) -> bool {
+        self.is_slice() && self.load_percent == Some(SATURATION_PERCENT)
+    }
+
+    /// Returns whether this is a reader's own sale, to which a fixed number of buyers come.
+    pub(crate) fn is_own_sale(&self) -> bool {
+        self.lasts_ms.is_some()
+            && self.rate.is_some()
+            && self.arrivals != Arrivals::Stairs
+            && self.load_percent.is_none()
+            && self.fault.is_none()
+    }
+
+    /// Returns the number of buyers that a timed open loop schedules.
+    pub(crate) fn buyers(&self) -> Option<usize> {
+        Some((self.rate? * self.lasts_ms? as f64 / 1e3).round() as usize)
+    }
+
+    /// Returns whether orders share transactions. The queue batches whatever `batch_max` is.
+    pub(crate) fn is_batched(&self) -> bool {
+        self.batch_max > 1 || self.booking == Booking::Async
     }
 
     /// Returns the name of the strategy, with that of the variant.

@@ -18,7 +18,7 @@ pub struct Vary {
 }
 
 /// A field of [`Trial`] that a sweep can vary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, VariantNames)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString, VariantNames)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Parameter {
     RttMs,
@@ -40,7 +40,24 @@ impl Parameter {
         }
     }
 
-    fn set(self, trial: &mut Trial, value: f64) {
+    /// Returns `value` if the parameter can take it.
+    pub(crate) fn validate(self, value: f64) -> Result<f64, String> {
+        let range = self.range();
+        let is_duration = matches!(self, Self::RttMs | Self::HoldMs);
+        if range.contains(&value) && (is_duration || value.fract() == 0.0) {
+            // This turns a negative zero, which would name a row of its own, into zero.
+            return Ok(value.abs());
+        }
+        let kind = if is_duration { "" } else { "a whole number " };
+        let (min, max) = range.into_inner();
+        Err(format!("{self} must be {kind}from {min} to {max}"))
+    }
+
+    pub(super) fn parse(self, text: &str) -> Result<f64, String> {
+        self.validate(text.trim().parse().unwrap_or(f64::NAN))
+    }
+
+    pub(super) fn set(self, trial: &mut Trial, value: f64) {
         match self {
             Self::RttMs => trial.rtt_ms = value,
             Self::HoldMs => trial.hold_ms = value,
@@ -80,15 +97,16 @@ impl FromStr for Vary {
             return Err(format!("the parameter must be one of {names}"));
         };
 
-        let range = parameter.range();
-        let values = values
-            .split(',')
-            .map(|value| value.parse().ok().filter(|value| range.contains(value)))
-            .collect::<Option<Vec<f64>>>()
-            .ok_or_else(|| format!("{name} must be from {} to {}", range.start(), range.end()))?;
+        let mut distinct = Vec::new();
+        for value in values.split(',') {
+            let value = parameter.parse(value)?;
+            if !distinct.contains(&value) {
+                distinct.push(value);
+            }
+        }
         Ok(Self {
             name: name.to_string(),
-            values,
+            values: distinct,
         })
     }
 }

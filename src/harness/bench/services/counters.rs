@@ -83,9 +83,10 @@ impl Services {
     }
 }
 
-/// Records the CPU time of the load generator.
+/// Records the CPU time of the load generator, which runs on the calling thread. Other threads of
+/// this process are the proxies that add latency.
 pub(crate) fn count_own_cpu(journal: &Journal) {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
+    let time = clock_gettime(ClockId::ThreadCPUTime);
     let cpu_us = time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1000;
     journal.add(
         "buyers",

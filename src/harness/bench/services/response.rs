@@ -132,19 +132,38 @@ pub(super) async fn send_change(request: RequestBuilder) -> reqwest::Result<Body
     request.send().await?.error_for_status()?.json().await
 }
 
-/// Sends a purchase and returns its outcome and order id.
+/// The status and the body of a response.
+pub(super) struct Response {
+    pub status: StatusCode,
+    pub body: Vec<u8>,
+}
+
+/// Sends a purchase with a general HTTP client, and returns the response if one arrives.
 pub(super) async fn send_purchase(
     request: RequestBuilder,
+    key: u8,
+    body: String,
+) -> Option<Response> {
+    let request = request
+        .header("idempotency-key", u16::from(key))
+        .header("content-type", "application/json");
+    let response = request.body(body).send().await.ok()?;
+    Some(Response {
+        status: response.status(),
+        body: response.bytes().await.ok()?.into(),
+    })
+}
+
+/// Returns the outcome of a purchase and its order id. Without a readable response, it is open.
+pub(super) fn purchase_outcome(
+    response: Option<Response>,
     limits: Limits,
 ) -> (Answer, Option<String>) {
-    let Ok(response) = request.send().await else {
-        return (Answer::Open, None);
-    };
-    let status = response.status();
-    match response.json::<Body>().await {
-        Ok(body) => (body.purchase_outcome(status, limits), body.id),
-        Err(_) => (Answer::Open, None),
-    }
+    let outcome = response.and_then(|Response { status, body }| {
+        let body: Body = serde_json::from_slice(&body).ok()?;
+        Some((body.purchase_outcome(status, limits), body.id))
+    });
+    outcome.unwrap_or((Answer::Open, None))
 }
 
 /// Returns whether a reconciliation report shows no reservations, a gate that agrees with the

@@ -1,5 +1,6 @@
 //! The running servers of a testbed, and the addresses at which its services reach them.
 
+use std::io;
 use std::net::Ipv4Addr;
 
 use futures::future::try_join_all;
@@ -26,8 +27,6 @@ pub(crate) struct Servers {
     pub partition: Option<Partition>,
     /// The latency between the services and the servers, if the topology has any.
     pub distance: Distance,
-    /// Where the services reach each server, unless they are proxied.
-    addresses: Vec<Variable>,
     external: Vec<Variable>,
     /// The index in `nodes` of the partitioned cluster.
     partitioned: Option<usize>,
@@ -53,22 +52,10 @@ impl Servers {
             partition,
         } in started.await?
         {
-            let mut reachable = &nodes[..];
             if partition.is_some() {
-                reachable = &nodes[1..];
                 servers.partitioned = Some(servers.nodes.len());
                 servers.partition = partition;
             }
-
-            let mut address = lab::option(reachable);
-            if topology.has_latency {
-                for node in reachable {
-                    let ip = lab.address()?;
-                    servers.distance.lead(ip, node.ip, node.kind.port)?;
-                    reroute(&mut address, node, ip);
-                }
-            }
-            servers.addresses.push(address);
             servers.replica = servers.replica.or(replica);
             servers.nodes.push(nodes);
         }
@@ -91,15 +78,43 @@ impl Servers {
             .map_or_else(|| self.address(DATABASE_URL), Node::own_url)
     }
 
-    /// Adds the address of every server to the environment of a service.
-    pub(super) fn add_addresses(&self, env: &mut Vec<Variable>) {
-        env.extend(self.addresses.iter().chain(&self.external).cloned());
+    /// Returns the variables with which a service reaches every server.
+    pub(super) fn addresses(&self, lab: &Lab, topology: &Topology) -> io::Result<Vec<Variable>> {
+        let mut addresses = self.external.clone();
+        for (index, nodes) in self.nodes.iter().enumerate() {
+            let reachable = &nodes[usize::from(self.partitioned == Some(index))..];
+            let mut address = lab::option(reachable);
+            for node in reachable {
+                let entry = self.entry(lab, topology, node.ip, node.kind.port)?;
+                reroute(&mut address, node, entry);
+            }
+            addresses.push(address);
+        }
+        Ok(addresses)
     }
 
-    /// Like [`Self::add_addresses`], but through new proxies, which it returns by server.
+    /// Returns the address at which a service reaches `ip`, with any latency of the topology.
+    fn entry(
+        &self,
+        lab: &Lab,
+        topology: &Topology,
+        ip: Ipv4Addr,
+        port: u16,
+    ) -> io::Result<Ipv4Addr> {
+        if !topology.has_latency {
+            return Ok(ip);
+        }
+        let entry = lab.address()?;
+        self.distance.lead(entry, ip, port)?;
+        Ok(entry)
+    }
+
+    /// Adds the variables of [`Self::addresses`] to `env`, but through new proxies, which it returns
+    /// by server.
     pub(super) async fn add_proxied_addresses(
         &self,
         lab: &Lab,
+        topology: &Topology,
         env: &mut Vec<Variable>,
     ) -> Result<Vec<Vec<Proxy>>, LabError> {
         let mut all = Vec::new();
@@ -115,7 +130,8 @@ impl Servers {
             for node in reachable {
                 let ip = lab.address()?;
                 proxies.push(Proxy::for_node(ip, node).await?);
-                reroute(&mut address, node, ip);
+                let entry = self.entry(lab, topology, ip, node.kind.port)?;
+                reroute(&mut address, node, entry);
             }
             env.push(address);
             all.push(proxies);

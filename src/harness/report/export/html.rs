@@ -3,7 +3,9 @@
 use minijinja::{Environment, Value, context};
 
 use super::svg;
-use crate::harness::document::{Cell, Chapter, Chart, Document, Section, Summary, Table};
+use crate::harness::document::{
+    Cell, Chapter, Chart, Conclusion, Document, Section, Summary, Table,
+};
 use crate::harness::text::{Language, Text, text};
 use crate::service::console::{BASE_STYLE, CHART_STYLE};
 
@@ -46,11 +48,19 @@ impl Page {
         context! {
             title => self.text(&text!("chapter-summary")),
             setup => self.text(&summary.setup),
-            headline => self.text(&summary.headline),
-            reasons => self.texts(&summary.reasons),
-            chart => summary.chart.as_ref().map(|chart| self.chart(chart)),
+            conclusions => summary.conclusions.iter().map(|it| self.conclusion(it)).collect::<Value>(),
+            warnings => self.texts(&summary.warnings),
+            next => summary.next.as_ref().map(|next| self.text(next)),
             table => self.table(&summary.table),
             notes => self.texts(&summary.notes),
+        }
+    }
+
+    fn conclusion(self, conclusion: &Conclusion) -> Value {
+        context! {
+            headline => self.text(&conclusion.headline),
+            reasons => self.texts(&conclusion.reasons),
+            chart => conclusion.chart.as_ref().map(|chart| self.chart(chart)),
         }
     }
 
@@ -91,7 +101,7 @@ impl Page {
         let text = cell.render(self.0);
         match cell {
             Cell::Missing => context! { text, class => "missing" },
-            Cell::Number(value) | Cell::Rate { value, .. } => {
+            Cell::Number(value) | Cell::Rate(value) => {
                 context! { text, class => "number", value => value.value.min(f64::MAX) }
             }
             Cell::Text(_) => context! { text, class => "text" },

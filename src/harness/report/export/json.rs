@@ -2,9 +2,9 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::harness::advise::recommend;
+use crate::harness::advise::{Field, Ranking, SaleRequirements};
 use crate::harness::bench::check::{CHECKS, Verdict};
-use crate::harness::run::{NO_OVERSELLING, Outcome, Row, Run};
+use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
 
@@ -17,11 +17,23 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         .map(|row| result(run, row))
         .collect();
     let curves: Json = run.curves.iter().map(|row| result(run, row)).collect();
+    let requirements = SaleRequirements::of(run);
+    let recommended = |field| {
+        let best = Ranking::of(run, &requirements, field, run.asked_condition()).recommended()?;
+        Some(&best.row.name)
+    };
+    let recommendations: Json = run
+        .conditions()
+        .into_iter()
+        .map(|condition| recommendations(run, &requirements, condition))
+        .collect();
 
     json!({
         "schema": SCHEMA_VERSION,
         "outcome": run.outcome,
-        "recommendation": recommend(run).map(|row| &row.name),
+        "recommendation": recommended(Field::All),
+        "unbatched_recommendation": recommended(Field::Unbatched),
+        "recommendations": recommendations,
         "validity": validity(run),
         "plan": run.plan,
         "environment": run.environment,
@@ -37,6 +49,40 @@ pub(in crate::harness::report) fn faults(run: &Run) -> Json {
     run.faults.iter().map(scenario).collect()
 }
 
+fn recommendations(run: &Run, requirements: &SaleRequirements, condition: Condition) -> Json {
+    let choice = |field| {
+        let ranking = Ranking::of(run, requirements, field, condition);
+        let tied: Vec<_> = ranking.tied().iter().map(|other| &other.row.name).collect();
+        Some(json!({"name": ranking.recommended()?.row.name, "tied_with": tied}))
+    };
+    json!({
+        "varied": condition.0.map(|(parameter, value)| (parameter.to_string(), value)),
+        "unbatched": choice(Field::Unbatched),
+        "batched": choice(Field::Batched),
+        "lock": choice(Field::Locks),
+    })
+}
+
+fn model(run: &Run, row: &Row) -> Option<Json> {
+    let model = run
+        .model(row)
+        .filter(|_| row.trial.varied.is_none() && row.is_candidate())?;
+    let errors: Json = run
+        .conditions()
+        .into_iter()
+        .filter_map(|condition| {
+            let error = model.error(run.at(row, condition)?)?;
+            Some(json!({"rtt_ms": run.added_rtt_ms(condition), "error": error}))
+        })
+        .collect();
+    Some(json!({
+        "fixed_ms": 1e3 / model.rate_at(0.0),
+        "round_trips_per_order": model.round_trips,
+        "gives_estimates": model.gives_estimates,
+        "errors": errors,
+    }))
+}
+
 fn validity(run: &Run) -> Json {
     let control = run.results.iter().find(|row| row.is_control());
     json!({
@@ -46,8 +92,9 @@ fn validity(run: &Run) -> Json {
         "control_oversold": control.map(|row| [row.oversold_in, row.trials]),
         "a_a_band": run.band().and_then(|(_, ratio)| ratio.interval),
         "a_a_ratio": run.band().map(|(_, ratio)| ratio.value),
-        "passes_a_a_check": run.passes_a_a_check(),
-        "detectable_difference": run.detectable_difference(),
+        "passes_a_a_check": run.passes_a_a_check(Condition::BASE),
+        "a_a_run": run.a_a_run(Condition::BASE).map(|(_, repeat)| repeat),
+        "detectable_difference": run.detectable_difference(Condition::BASE),
         "client_bound": names_where(run, Row::is_client_bound),
         "disturbed": names_where(run, |row| row.is_disturbed),
     })
@@ -70,6 +117,16 @@ fn result(run: &Run, row: &Row) -> Json {
             .max()
     };
     let (lock, database) = run.durability(row);
+    let saturation = run
+        .saturation(row)
+        .filter(|_| !row.trial.is_twin)
+        .map(|saturation| {
+            json!({
+                "rate_per_s": saturation.rate.value,
+                "clients": saturation.row.trial.crowd,
+                "is_lower_bound": saturation.is_lower_bound,
+            })
+        });
     let summary = json!({
         "strategy": row.trial.strategy,
         "database": row.trial.database,
@@ -80,6 +137,8 @@ fn result(run: &Run, row: &Row) -> Json {
         "time_to_sell_out_s": row.figure("time_to_sell_out_s"),
         "answers_per_s_after": row.figure("answers_per_s_after"),
         "capacity_per_s": run.capacity(row).map(|capacity| capacity.value),
+        "saturation": saturation,
+        "model": model(run, row),
         "durability": {"lock": lock, "database": database},
         "stall": {
             "is_derived": true,

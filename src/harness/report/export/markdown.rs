@@ -19,14 +19,22 @@ pub(in crate::harness::report) fn render(document: &Document, language: Language
     let summary = &document.summary;
     markdown.text("# ", &document.title);
     markdown.text("", &summary.setup);
-    markdown.text("## ", &summary.headline);
-    for reason in &summary.reasons {
-        markdown.text("", reason);
+    for conclusion in &summary.conclusions {
+        markdown.text("## ", &conclusion.headline);
+        for reason in &conclusion.reasons {
+            markdown.text("", reason);
+        }
+        markdown.chart(conclusion.chart.as_ref());
     }
-    markdown.chart(summary.chart.as_ref());
+    for warning in &summary.warnings {
+        markdown.text("", warning);
+    }
     markdown.table(&summary.table);
     for note in &summary.notes {
         markdown.text("- ", note);
+    }
+    if let Some(next) = &summary.next {
+        markdown.text("", next);
     }
 
     for chapter in &document.chapters {

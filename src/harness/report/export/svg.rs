@@ -77,6 +77,10 @@ impl Canvas {
         );
     }
 
+    fn circle(&mut self, class: &str, x: f64, y: f64) {
+        self.elements += &format!("<circle class='{class}' cx='{x:.1}' cy='{y:.1}' r='3'/>\n");
+    }
+
     /// Draws a line through `[x, y]` points.
     fn line(&mut self, class: &str, points: impl IntoIterator<Item = [f64; 2]>) {
         let points: Vec<_> = points

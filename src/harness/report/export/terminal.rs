@@ -13,7 +13,6 @@ const FULL_TABLE_WIDTH: u16 = 160;
 const SUMMARY_LINES_MAX: usize = 48;
 /// A table with more data columns is split, so that names and numbers do not wrap.
 const COLUMNS_MAX: usize = 5;
-const BAR_WIDTH: f64 = 8.0;
 
 /// Renders the summary on one screen, omitting the last rows of its table if necessary.
 pub(in crate::harness::report) fn summary(summary: &Summary, language: Language) -> String {
@@ -29,13 +28,22 @@ pub(in crate::harness::report) fn summary(summary: &Summary, language: Language)
 
 fn summary_with_rows(summary: &Summary, shown: usize, language: Language) -> String {
     let mut output = paragraph(&summary.setup, "", language) + "\n";
-    output += &paragraph(&summary.headline, "", language);
-    for reason in &summary.reasons {
-        output += &paragraph(reason, "  ", language);
+    for conclusion in &summary.conclusions {
+        output += &paragraph(&conclusion.headline, "", language);
+        for reason in &conclusion.reasons {
+            output += &paragraph(reason, "  ", language);
+        }
+    }
+    for warning in &summary.warnings {
+        output += &paragraph(warning, "", language);
     }
 
-    let (rows, omitted) = summary.table.rows.split_at(shown);
-    output += &table(&summary.table.headings, rows, WIDTH, language);
+    let Table { headings, rows } = &summary.table;
+    let (rows, omitted) = rows.split_at(shown);
+    if !rows.is_empty() {
+        let columns: Vec<usize> = (1..headings.len()).collect();
+        output += &table_part(headings, rows, &columns, WIDTH, language);
+    }
     if !omitted.is_empty() {
         output += &paragraph(
             &text!("summary-omitted", count = omitted.len()),
@@ -49,6 +57,10 @@ fn summary_with_rows(summary: &Summary, shown: usize, language: Language) -> Str
     }
     for note in &summary.notes {
         output += &paragraph(note, "", language);
+    }
+    if let Some(next) = &summary.next {
+        // A command is not wrapped, so that it can be copied.
+        output += &format!("\n{}\n", next.render(language));
     }
     output
 }
@@ -120,25 +132,22 @@ fn table_part(
     table.load_preset(BORDERS);
     table.set_content_arrangement(ContentArrangement::Dynamic);
     table.set_width(width);
-    table.set_header(columns().map(|column| headings[column].render(language)));
+    // A heading of two parts, such as a metric and its condition, takes two lines.
+    table.set_header(columns().map(|column| {
+        match &headings[column] {
+            Text::List(parts) => parts
+                .iter()
+                .map(|part| part.render(language))
+                .collect::<Vec<_>>()
+                .join("\n"),
+            heading => heading.render(language),
+        }
+    }));
     for row in rows {
-        table.add_row(columns().map(|column| cell(&row[column], language)));
+        table.add_row(columns().map(|column| row[column].render(language)));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 1));
     }
     format!("\n{}\n", table.trim_fmt())
-}
-
-fn cell(cell: &Cell, language: Language) -> String {
-    let text = cell.render(language);
-    match cell {
-        Cell::Rate {
-            bar: Some(length), ..
-        } => format!(
-            "{text:<11} {}",
-            "█".repeat((length * BAR_WIDTH).round().max(1.0) as usize)
-        ),
-        _ => text,
-    }
 }

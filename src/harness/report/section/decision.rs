@@ -1,20 +1,20 @@
-//! The decision table, and the stalls that a paused process causes.
+//! The decision table.
 
 use crate::harness::bench::check::Verdict;
 use crate::harness::document::{Cell, Section, Status, Table};
-use crate::harness::run::{Row, Run, Stall};
+use crate::harness::run::{Condition, Row, Run, Stall};
 use crate::harness::text::{Text, by_id, text};
 
 pub(super) fn sections(run: &Run) -> Vec<Section> {
-    if run.choices().next().is_none() {
+    if run.choices().next().is_none() || run.is_own_sale() {
         return Vec::new();
     }
-    vec![decision_table(run), stalls(run).collapsed()]
+    vec![decision_table(run).collapsed()]
 }
 
 /// Returns the configurations worth choosing from. An unguarded lock is left out if the run has
 /// the same lock with a guard.
-pub(super) fn shortlist(run: &Run) -> impl Iterator<Item = &Row> {
+pub(in crate::harness::report) fn shortlist(run: &Run) -> impl Iterator<Item = &Row> {
     run.choices().filter(|row| {
         !row.is_unguarded_lock()
             || !run
@@ -24,9 +24,12 @@ pub(super) fn shortlist(run: &Run) -> impl Iterator<Item = &Row> {
 }
 
 fn decision_table(run: &Run) -> Section {
+    let condition = run.headline_condition();
+    let mut throughput = vec![text!("decision-throughput")];
+    throughput.extend((condition != Condition::BASE).then(|| condition.label()));
     let headings = [
         text!("decision-consistency"),
-        text!("decision-throughput"),
+        Text::List(throughput),
         by_id::metric("overtaken_buyers"),
         text!("decision-reliability"),
         text!("durability"),
@@ -39,9 +42,18 @@ fn decision_table(run: &Run) -> Section {
     let rows = shortlist(run)
         .filter(|row| Some(row.trial.batch_max) == batch_max)
         .map(|row| decision_row(run, row));
+    let mut note = vec![text!("decision-note")];
+    // The API does not show which database a target has.
+    let first = run.choices().next().filter(|_| !run.is_remote());
+    note.extend(first.map(|row| {
+        text!(
+            "decision-worst-stall",
+            stall = stall_with_setting(row.worst_stall())
+        )
+    }));
     Section::new(
-        Text::EMPTY,
-        text!("decision-note"),
+        text!("decision-title"),
+        Text::Sentences(note),
         Table::new(headings, rows),
     )
 }
@@ -52,7 +64,7 @@ fn decision_row(run: &Run, row: &Row) -> Vec<Cell> {
     vec![
         Cell::Text(row.label()),
         consistency,
-        rate_cell(Some(row), None),
+        rate_cell(run.at(row, run.headline_condition())),
         Cell::number(row.figure("overtaken_buyers").map(f64::round)),
         Cell::Text(stall_label(row.stall_before_write())),
         Cell::Text(by_id::durability(run.class(row))),
@@ -60,21 +72,6 @@ fn decision_row(run: &Run, row: &Row) -> Vec<Cell> {
         Cell::number(row.figure("cpu_us")),
         Cell::Text(by_id::use_case(row.kind())),
     ]
-}
-
-fn stalls(run: &Run) -> Section {
-    let mut strategies: Vec<_> = run.choices().collect();
-    strategies.dedup_by_key(|row| row.kind());
-
-    let rows = strategies.into_iter().map(|row| {
-        vec![
-            Cell::text(row.trial.strategy.as_str()),
-            Cell::Text(stall_with_setting(row.stall_before_write())),
-            Cell::Text(stall_with_setting(row.worst_stall())),
-        ]
-    });
-    let table = Table::new([text!("stalls-before-write"), text!("stalls-worst")], rows);
-    Section::new(text!("stalls-title"), text!("stalls-note"), table)
 }
 
 /// Returns why `row` cannot be called safe under load and faults, or `None` if it can.
@@ -93,16 +90,13 @@ pub(super) fn safety_problem(run: &Run, row: &Row) -> Option<Cell> {
     }
 }
 
-/// Shows a throughput, with a bar if `full_bar` gives the throughput of the longest one.
-pub(super) fn rate_cell(row: Option<&Row>, full_bar: Option<f64>) -> Cell {
+/// Shows a throughput with its margin of error.
+pub(super) fn rate_cell(row: Option<&Row>) -> Cell {
     row.and_then(Row::throughput)
-        .map_or(Cell::Missing, |value| Cell::Rate {
-            value,
-            bar: full_bar.map(|max| value.value / max),
-        })
+        .map_or(Cell::Missing, Cell::Rate)
 }
 
-pub(super) fn servers_cell(row: &Row) -> Cell {
+pub(in crate::harness::report) fn servers_cell(row: &Row) -> Cell {
     Cell::list(row.servers().into_iter().map(by_id::server).collect())
 }
 
@@ -114,7 +108,7 @@ pub(super) fn stall_label(stall: Stall) -> Text {
     }
 }
 
-pub(super) fn stall_with_setting(stall: Stall) -> Text {
+fn stall_with_setting(stall: Stall) -> Text {
     match stall {
         Stall::Bounded { setting, .. } => {
             text!("qualified", name = stall_label(stall), qualifier = setting)

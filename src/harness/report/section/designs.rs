@@ -1,7 +1,7 @@
 //! The sections on the optional designs.
 
 use super::decision::rate_cell;
-use super::performance::{interpret_ratio, metrics_table};
+use super::performance::{comparison_cells, metrics_table};
 use crate::harness::bench::buyers::{CHECKOUT_TIME, NON_PAYER_EVERY};
 use crate::harness::bench::metrics::CHECKOUT;
 use crate::harness::document::{Cell, Section, Table};
@@ -13,7 +13,7 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
         .designs()
         .partition(|design| design.row.trial.has_checkout());
     let mut sections = Vec::new();
-    if !others.is_empty() && !run.is_partial() {
+    if !others.is_empty() && !run.is_partial() && !run.is_own_sale() {
         sections.push(performance(run, &others));
     }
     sections.extend(checkouts.iter().map(deduction));
@@ -39,18 +39,19 @@ fn performance(run: &Run, designs: &[Design]) -> Section {
              baseline,
              purpose,
          }| {
-            let ratio = row.throughput_ratio(baseline);
+            let [ratio, verdict] = match row.throughput() {
+                Some(_) => comparison_cells(run, row, baseline),
+                None => [Cell::Missing, Cell::Missing],
+            };
             vec![
                 Cell::Text(row.label()),
                 Cell::Text(baseline.label()),
-                rate_cell(Some(baseline), None),
-                rate_cell(Some(row), None),
+                rate_cell(Some(baseline)),
+                rate_cell(Some(row)),
                 Cell::value(baseline.metric("booked_p50_ms")),
                 Cell::value(row.metric("booked_p50_ms")),
-                Cell::value(ratio),
-                ratio.map_or(Cell::Missing, |_| {
-                    Cell::Text(interpret_ratio(run, row, baseline))
-                }),
+                ratio,
+                verdict,
                 Cell::Text(purpose.clone()),
             ]
         },

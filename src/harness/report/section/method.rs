@@ -1,9 +1,11 @@
 //! The sections on a run's validity, its environment and how to reproduce it.
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::shell_word;
 use crate::domain::activity::Guard;
+use crate::harness::advise::SaleRequirements;
+use crate::harness::bench::run_directory::{REQUIREMENTS_FILE, RUNNING_FIELD};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
 use crate::harness::text::{Text, by_id, text};
@@ -27,16 +29,18 @@ pub(super) fn method(run: &Run) -> Section {
         .find(|row| row.is_control() && row.has_guard(Guard::None));
     let oversold = control.map_or(Cell::Missing, |row| {
         Cell::Text(text!(
-            "count-of-total",
+            "validity-control-result",
             count = row.oversold_in,
-            total = row.trials
+            total = row.trials,
+            sold = i64::from(row.trial.stock) + row.oversold_units(),
+            stock = i64::from(row.trial.stock)
         ))
     });
-    let a_a_ratio = Cell::value(run.band().map(|(_, ratio)| ratio));
+    let a_a_ratio = Cell::value(run.a_a_ratio(run.headline_condition()));
 
     let planned = run.plan["blocks"].as_u64().unwrap_or(0);
     let completed = run
-        .choices()
+        .rows_at(run.headline_condition())
         .map(|row| row.trials.max(row.slices))
         .max()
         .unwrap_or(0);
@@ -45,15 +49,24 @@ pub(super) fn method(run: &Run) -> Section {
     let client_bound = results_where(run, Row::is_client_bound);
     let disturbed = results_where(run, |row| row.is_disturbed);
 
-    let rows = [
+    let cores = run.choices().filter_map(|row| row.figure("buyers_cores"));
+    let cores = Cell::number(cores.reduce(f64::max));
+
+    let mut rows = vec![
         vec![Cell::Text(text!("validity-control")), oversold],
         vec![Cell::Text(text!("validity-a-a-ratio")), a_a_ratio],
         vec![Cell::Text(text!("validity-blocks")), blocks],
+        vec![Cell::Text(text!("validity-generator")), cores],
         vec![Cell::Text(text!("validity-client-bound")), client_bound],
         vec![Cell::Text(text!("validity-disturbed")), disturbed],
     ];
+    rows.retain(|row| !matches!(row[1], Cell::Missing));
     let table = Table::new([Text::EMPTY], rows);
-    let mut note = vec![text!("validity-note")];
+    let mut note = vec![if run.is_own_sale() {
+        text!("method-own-sale")
+    } else {
+        text!("validity-note")
+    }];
     if run.has_slices() {
         note.insert(0, text!("method-slices"));
     }
@@ -63,10 +76,15 @@ pub(super) fn method(run: &Run) -> Section {
     Section::new(text!("validity-title"), Text::Sentences(note), table)
 }
 
-pub(super) fn limitations() -> Section {
+pub(super) fn limitations(run: &Run) -> Section {
+    let machine = if run.is_remote() {
+        text!("limitations-remote")
+    } else {
+        text!("limitations-local")
+    };
     Section::new(
         text!("limitations-title"),
-        text!("limitations-note"),
+        Text::Sentences(vec![machine, text!("limitations-note")]),
         Table::default(),
     )
 }
@@ -109,24 +127,58 @@ pub(super) fn environment(run: &Run) -> Section {
 
 /// Lists the commands that repeat the run or analyse it again.
 pub(super) fn reproduction(run: &Run, dir: &str) -> Section {
-    let subcommand = subcommand(run);
-    let arguments: Vec<_> = plan_fields(run)
-        .filter_map(|(name, value)| match run.product() {
-            // The plan names only the family.
-            Some(product) if name == "database" => Some(format!("--database {product}")),
-            _ => to_argument(name, value),
-        })
-        .collect();
-    let arguments = arguments.join(" ");
-
     let rows = [
-        command_row(text!("reproduce-run"), format!("{subcommand} {arguments}")),
+        vec![
+            Cell::Text(text!("reproduce-run")),
+            Cell::text(command(run, dir)),
+        ],
         command_row(text!("reproduce-report"), format!("report {dir}")),
         command_row(text!("reproduce-check"), format!("check {dir}")),
         command_row(text!("reproduce-advise"), format!("advise --run {dir}")),
     ];
     let table = Table::new([Text::EMPTY], rows);
     Section::new(text!("reproduce-title"), Text::EMPTY, table)
+}
+
+/// Returns the command that repeats the run in `dir`.
+pub(super) fn command(run: &Run, dir: &str) -> String {
+    let mut words = vec!["flashlock".to_string(), subcommand(run).to_string()];
+    if run.is_own_sale() {
+        words.push(format!("--requirements {dir}/{REQUIREMENTS_FILE}"));
+    }
+    let fields = plan_fields(run).filter(|(name, value)| is_option(run, name, value));
+    words.extend(fields.filter_map(|(name, value)| match run.product() {
+        // The plan names only the family.
+        Some(product) if name == "database" => Some(format!("--database {product}")),
+        _ => to_argument(name, value),
+    }));
+    if run.is_remote() {
+        words.push("--create-real-orders".to_string());
+    }
+    words.join(" ")
+}
+
+/// Returns whether a field of the plan belongs on the command line. Most fields of a reader's own
+/// sale follow from its file.
+fn is_option(run: &Run, name: &str, value: &Json) -> bool {
+    if !run.is_own_sale() {
+        return name != RUNNING_FIELD;
+    }
+    let is_in_file = !run.plan["requirements"][name].is_null();
+    match name {
+        "database" => !is_in_file && value != "postgres",
+        "rtt_ms" | "hold_ms" | "processes" => !is_in_file,
+        "strategies" => *value != json!(SaleRequirements::of(run).candidates()),
+        "servers" => value != "lab",
+        _ => [
+            "skus",
+            "seed",
+            "target",
+            "database_durability",
+            "lock_durability",
+        ]
+        .contains(&name),
+    }
 }
 
 /// Returns the subcommand that recorded the run.

@@ -1,32 +1,32 @@
 //! The notes under the summary's table: what the run showed, and how far to trust it.
 
-use super::decision::stall_with_setting;
 use super::distinct;
 use crate::domain::activity::Guard;
-use crate::harness::bench::buyers::RUNAWAY_FACTOR;
-use crate::harness::run::{ACCEPTANCE, Row, Run};
+use crate::domain::strategy::Server;
+use crate::harness::bench::check::{CHECKS, Verdict};
+use crate::harness::bench::plan::Product;
+use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
+/// Returns at most three notes. The section on the method has the rest.
 pub(super) fn notes(run: &Run) -> Vec<Text> {
-    let stall = run.choices().next().map(|row| {
-        text!(
-            "summary-stall",
-            stall = stall_with_setting(row.worst_stall())
-        )
-    });
-    [
-        skipped_note(run),
-        unrecorded_gates(run.rows_without_faults().chain(&run.faults)),
-        acceptance_note(run),
-        fencing_note(run),
-        control_note(run),
-        precision_note(run),
-        generator_note(run),
-        stall,
-    ]
-    .into_iter()
-    .flatten()
-    .collect()
+    let notes = [
+        vec![fencing(run), not_run(run)],
+        vec![precision(run), control(run)],
+        vec![lower_bounds(run), flattery(run)],
+    ];
+    notes
+        .into_iter()
+        .map(|sentences| sentences.into_iter().flatten().collect::<Vec<_>>())
+        .filter(|sentences| !sentences.is_empty())
+        .map(Text::Sentences)
+        .collect()
+}
+
+/// Names the servers that were skipped, and the evidence that an earlier release did not record.
+pub(super) fn omissions(run: &Run) -> impl Iterator<Item = Text> {
+    let gates = unrecorded_gates(run.rows_without_faults().chain(&run.faults));
+    skipped(run).into_iter().chain(gates)
 }
 
 /// Counts the rows in which an earlier release did not record the gate, if there are any.
@@ -37,7 +37,7 @@ pub(in crate::harness::report) fn unrecorded_gates<'a>(
     (count > 0).then(|| text!("summary-gate-not-recorded", count = count))
 }
 
-fn fencing_note(run: &Run) -> Option<Text> {
+pub(super) fn fencing(run: &Run) -> Option<Text> {
     let paused = || {
         run.faults
             .iter()
@@ -56,81 +56,103 @@ fn fencing_note(run: &Run) -> Option<Text> {
     (total > 0).then(|| text!("summary-fencing", count = oversold.len(), total = total))
 }
 
-fn control_note(run: &Run) -> Option<Text> {
+/// Lists what a run on somebody's deployment could not test.
+pub(super) fn not_run(run: &Run) -> Option<Text> {
+    let was_checked = |id| {
+        let mut rows = run.rows_without_faults();
+        rows.any(|row| row.checks[id].verdict != Verdict::NotTried)
+    };
+    let unchecked = CHECKS.iter().filter(|check| !was_checked(check.id));
+    let invariants = Text::list(unchecked.map(|check| by_id::invariant_with_id(check.id)));
+    run.is_remote()
+        .then(|| text!("summary-not-run", invariants = invariants))
+}
+
+fn control(run: &Run) -> Option<Text> {
     let control = run
         .results
         .iter()
         .find(|row| row.is_control() && row.has_guard(Guard::None))?;
-    if !control.validates_load() {
-        return Some(text!(
+    Some(if control.validates_load() {
+        text!("summary-control")
+    } else {
+        text!(
             "summary-weak-control",
             count = control.oversold_in,
             total = control.trials
-        ));
-    }
-    let stock = i64::from(control.trial.stock);
-    let sold = stock + control.oversold_units();
-    let mut note = vec![text!("summary-control", sold = sold, stock = stock)];
-    if sold >= stock * i64::from(RUNAWAY_FACTOR) {
-        note.push(text!("summary-control-capped"));
-    }
-    Some(Text::Sentences(note))
+        )
+    })
 }
 
-fn precision_note(run: &Run) -> Option<Text> {
-    let (_, ratio) = run
-        .band()
-        .filter(|(row, _)| row.throughput().is_some() && !run.is_partial())?;
-    if run.passes_a_a_check() == Some(false) {
-        return Some(text!("summary-biased", ratio = ratio.to_string()));
+fn precision(run: &Run) -> Option<Text> {
+    let headline = run.headline_condition();
+    let (original, _) = run.a_a_run(headline)?;
+    original.throughput().filter(|_| !run.is_partial())?;
+
+    let is_biased = |condition: &_| run.passes_a_a_check(*condition) == Some(false);
+    if let Some(condition) = run.conditions().into_iter().find(is_biased) {
+        let note = text!(
+            "summary-biased",
+            ratio = run.a_a_ratio(condition)?.to_string()
+        );
+        return Some(match run.varied_parameter() {
+            Some(_) => text!(
+                "summary-at",
+                condition = condition.label(),
+                statement = note
+            ),
+            None => note,
+        });
     }
-    Some(match run.detectable_difference() {
-        Some(fraction) => text!(
-            "summary-precision",
-            percent = (fraction * 100.0).ceil(),
-            ratio = ratio.to_string()
-        ),
+    Some(match run.detectable_difference(headline) {
+        Some(fraction) => text!("summary-precision", percent = (fraction * 100.0).ceil()),
         None => text!("summary-no-precision"),
     })
 }
 
-fn acceptance_note(run: &Run) -> Option<Text> {
-    let batch_max = run.choices().map(|row| row.trial.batch_max).max()?;
-    let rates: Vec<_> = run
+fn lower_bounds(run: &Run) -> Option<Text> {
+    let has_any = run
         .choices()
-        .filter(|row| row.trial.batch_max == batch_max && row.trial.rate.is_none())
-        .filter_map(|row| {
-            Some(format!(
-                "{} {}",
-                row.trial.strategy,
-                row.metric(ACCEPTANCE)?.with_margin()
-            ))
-        })
-        .collect();
-    (!rates.is_empty()).then(|| text!("summary-acceptance", rates = Text::list(rates)))
+        .any(|row| row.throughput().is_some() && row.is_batched());
+    has_any.then(|| text!("summary-lower-bounds"))
 }
 
-/// States whether the load generator limited any result, or else how much CPU it took.
-fn generator_note(run: &Run) -> Option<Text> {
-    let limited: Vec<_> = run
-        .choices()
-        .filter(|row| row.is_client_bound())
+/// States what makes results better here than in production.
+pub(super) fn flattery(run: &Run) -> Option<Text> {
+    let uses = |server| {
+        run.choices()
+            .any(|row| row.kind().spec().server == Some(server))
+    };
+    let mut advantages = Vec::new();
+    let single = [Server::Zookeeper, Server::Etcd]
+        .into_iter()
+        .filter(|server| uses(*server));
+    let single: Vec<_> = single.map(|server| by_id::server(server.into())).collect();
+    if !single.is_empty() && run.plan["servers"] != "config" {
+        advantages.push(text!("flattery-single-node", servers = Text::List(single)));
+    }
+    if run.product() == Some(Product::Postgres) && run.choices().next().is_some() {
+        advantages.push(text!("flattery-one-statement"));
+    }
+    let is_relevant = !advantages.is_empty() && !run.is_remote();
+    is_relevant.then(|| text!("summary-flattery", advantages = Text::Clauses(advantages)))
+}
+
+/// Names the results that the load generator limited.
+pub(super) fn client_bound(run: &Run) -> Option<Text> {
+    let conditions = run.conditions();
+    let rows = conditions
+        .iter()
+        .flat_map(|condition| run.rows_at(*condition));
+    let limited: Vec<_> = rows
+        .filter(|row| row.is_candidate() && row.is_client_bound())
         .map(Row::label)
         .collect();
-    if !limited.is_empty() {
-        return Some(text!(
-            "summary-client-bound",
-            rows = Text::abbreviated(limited, 1)
-        ));
-    }
-    let cores = run
-        .choices()
-        .filter_map(|row| row.figure("buyers_cores"))
-        .reduce(f64::max)?;
-    Some(text!("summary-generator", cores = format!("{cores:.1}")))
+    (!limited.is_empty())
+        .then(|| text!("summary-client-bound", rows = Text::abbreviated(limited, 1)))
 }
 
-fn skipped_note(run: &Run) -> Option<Text> {
+fn skipped(run: &Run) -> Option<Text> {
     let skipped = run.skipped_servers()?;
     let servers = skipped.keys().map(|server| by_id::server(server));
     let packages = distinct(skipped.values().map(String::as_str)).join(" ");

@@ -1,12 +1,11 @@
-//! The table and the bar chart of the summary.
+//! The table and the bar charts of the summary.
 
-use super::decision::{rate_cell, safety_problem, servers_cell, shortlist, stall_label};
+use super::decision::{safety_problem, shortlist, stall_label};
 use super::distinct;
-use crate::domain::activity::Booking;
-use crate::harness::advise::recommend;
+use crate::harness::advise::Field;
 use crate::harness::document::{Bar, Cell, Chart, Plot, Status, Table};
-use crate::harness::run::{Row, Run};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::run::{Condition, ROUND_TRIPS, Row, Run, THROUGHPUT};
+use crate::harness::text::{Text, text};
 
 /// The results of one strategy, guard and booking mode, at its smallest and largest batch size.
 struct Entry<'a> {
@@ -15,99 +14,91 @@ struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    fn unbatched(&self) -> Option<&'a Row> {
-        (!is_batched(self.smallest)).then_some(self.smallest)
-    }
-
-    fn batched(&self) -> Option<&'a Row> {
-        is_batched(self.largest).then_some(self.largest)
+    /// Returns the unbatched or the batched measurement under `condition`.
+    fn row(&self, run: &'a Run, field: Field, condition: Condition) -> Option<&'a Row> {
+        let row = if field == Field::Batched {
+            self.largest
+        } else {
+            self.smallest
+        };
+        run.at(row, condition).filter(|_| field.contains(run, row))
     }
 }
 
-/// The queue batches whatever `batch_max` is. Runs without slices may predate the queue.
-fn is_batched(row: &Row) -> bool {
-    row.trial.batch_max > 1 || (row.trial.booking == Booking::Async && row.slices > 0)
-}
-
-/// Lists the shortlisted configurations. Columns that the run did not measure are omitted.
+/// Lists the shortlisted configurations under the run's first and last condition. Columns that the
+/// run did not measure are omitted.
 pub(super) fn table(run: &Run) -> Table {
-    let entries = entries(run);
-    let full_bar = entries
-        .iter()
-        .filter_map(Entry::unbatched)
-        .map(rate)
-        .reduce(f64::max)
-        .filter(|_| !run.is_partial());
+    let mut conditions = run.conditions();
+    conditions.drain(1..conditions.len().max(2) - 1);
+    let is_open_loop = run.choices().any(|row| row.trial.rate.is_some());
 
-    let headings = [
-        text!("summary-unbatched"),
-        text!("summary-batched"),
-        by_id::metric("booked_p50_ms"),
-        text!("summary-pause"),
-        text!("summary-servers"),
-    ];
-    let rows = entries.iter().map(|entry| {
-        vec![
-            Cell::Text(label(entry.smallest)),
-            rate_cell(entry.unbatched(), full_bar),
-            rate_cell(entry.batched(), None),
-            Cell::number(entry.largest.figure("booked_p50_ms")),
-            pause_cell(run, entry),
-            servers_cell(entry.smallest),
-        ]
+    let mut columns = Vec::new();
+    let mut headings = Vec::new();
+    for field in [Field::Unbatched, Field::Batched] {
+        for &condition in &conditions {
+            let mut parts = vec![field_label(field)];
+            parts.extend((conditions != [Condition::BASE]).then(|| condition.label()));
+            headings.push(Text::List(parts));
+            columns.push((field, condition));
+        }
+    }
+    headings.extend([text!("round-trips-heading"), text!("summary-pause")]);
+
+    let rows = entries(run).into_iter().map(|entry| {
+        let mut cells = vec![Cell::Text(label(entry.smallest))];
+        for &(field, condition) in &columns {
+            let row = entry.row(run, field, condition);
+            let metric = if is_open_loop {
+                "booked_p50_ms"
+            } else {
+                THROUGHPUT
+            };
+            cells.push(Cell::number(row.and_then(|row| row.figure(metric))));
+        }
+        cells.push(round_trips_cell(entry.smallest));
+        cells.push(pause_cell(run, &entry));
+        cells
     });
-    Table::new(headings, rows)
+    let mut table = Table::new(headings, rows);
+    table.headings[0] = if is_open_loop {
+        text!("summary-p50")
+    } else {
+        text!("decision-throughput")
+    };
+    table
 }
 
-/// Charts unbatched throughput, or batched throughput if the run has no other.
-pub(super) fn chart(run: &Run) -> Option<Chart> {
-    unbatched_chart(run)
-        .or_else(|| bar_chart(run, "throughput", text!("summary-batched"), Entry::batched))
+pub(super) fn round_trips_cell(row: &Row) -> Cell {
+    let count = row.figure(ROUND_TRIPS);
+    count.map_or(Cell::Missing, |count| Cell::text(format!("{count:.1}")))
 }
 
-/// Charts batched throughput, unless [`chart`] already shows it.
-pub(super) fn batched_chart(run: &Run) -> Option<Chart> {
-    unbatched_chart(run)?;
-    bar_chart(run, "batched", text!("summary-batched"), Entry::batched)
-}
-
-fn unbatched_chart(run: &Run) -> Option<Chart> {
-    bar_chart(
-        run,
-        "throughput",
-        text!("summary-unbatched"),
-        Entry::unbatched,
-    )
-}
-
-/// Charts one row of each entry, fastest first. A partial run has no chart, which would rank it.
-fn bar_chart<'a>(
-    run: &'a Run,
-    id: &str,
-    metric: Text,
-    select: fn(&Entry<'a>) -> Option<&'a Row>,
-) -> Option<Chart> {
-    let recommended = recommend(run).map(label);
+/// Charts the measurements that the `recommended` row of `field` was chosen from, fastest first.
+pub(super) fn chart(run: &Run, field: Field, recommended: &Row) -> Option<Chart> {
+    let condition = run.headline_condition();
     let mut bars: Vec<_> = entries(run)
         .iter()
-        .filter_map(|entry| bar(run, select(entry)?, recommended.as_ref()))
+        .filter_map(|entry| bar(run, entry.row(run, field, condition)?, recommended))
         .collect();
-    if bars.is_empty() || run.is_partial() {
-        return None;
-    }
-
     bars.sort_by(|a, b| b.value.value.total_cmp(&a.value.value));
-    Some(Chart {
-        id: id.to_string(),
-        title: text!("summary-chart", metric = metric),
+
+    let mut subject = vec![field_label(field)];
+    subject.extend((condition != Condition::BASE).then(|| condition.label()));
+    (!bars.is_empty()).then(|| Chart {
+        id: if field == Field::Batched {
+            "batched"
+        } else {
+            "throughput"
+        }
+        .to_string(),
+        title: text!("summary-chart", subject = Text::List(subject)),
         plot: Plot::Bars(bars),
     })
 }
 
-fn bar(run: &Run, row: &Row, recommended: Option<&Text>) -> Option<Bar> {
-    let label = label(row);
+fn bar(run: &Run, row: &Row, recommended: &Row) -> Option<Bar> {
     let status = match safety_problem(run, row) {
-        _ if recommended == Some(&label) => Some(Status::Good),
+        _ if label(row) == label(recommended) => Some(Status::Good),
         Some(Cell::Status {
             status: Status::Bad,
             ..
@@ -115,7 +106,7 @@ fn bar(run: &Run, row: &Row, recommended: Option<&Text>) -> Option<Bar> {
         _ => None,
     };
     Some(Bar {
-        label,
+        label: label(row),
         value: row.throughput()?,
         status,
     })
@@ -135,8 +126,10 @@ fn entries(run: &Run) -> Vec<Entry<'_>> {
         .collect();
 
     if !run.is_partial() {
-        entries.sort_by(|a, b| rate(b.smallest).total_cmp(&rate(a.smallest)));
-        entries.sort_by_key(|entry| entry.unbatched().is_none());
+        let condition = run.headline_condition();
+        let speed = |entry: &Entry| run.at(entry.smallest, condition).map_or(0.0, rate);
+        entries.sort_by(|a, b| speed(b).total_cmp(&speed(a)));
+        entries.sort_by_key(|entry| entry.smallest.is_batched());
     }
     entries
 }
@@ -147,6 +140,14 @@ fn pause_cell(run: &Run, entry: &Entry) -> Cell {
         let stall = stall_label(worse.stall_before_write());
         Cell::status(Status::Good, Text::list([text!("verdict-safe"), stall]))
     })
+}
+
+fn field_label(field: Field) -> Text {
+    if field == Field::Batched {
+        text!("summary-batched")
+    } else {
+        text!("summary-unbatched")
+    }
 }
 
 fn label(row: &Row) -> Text {

@@ -50,6 +50,14 @@ metric-buyers_cores = Load generator cores
 metric-paid_units = Units paid for
 metric-unpaid_units = Units held by non-payers
 metric-refunded_buyers = Buyers who paid and got nothing
+metric-accepted_p99_ms = Acceptance p99 (ms)
+metric-units_sold = Units sold
+metric-winner_p50_ms = Winners p50 (ms)
+metric-winner_p99_ms = Winners p99 (ms)
+metric-loser_p50_ms = Losers p50 (ms)
+metric-loser_p99_ms = Losers p99 (ms)
+metric-undecided_buyers = Buyers who gave up
+metric-retried_share = Share of 503s
 
 ## Invariants
 

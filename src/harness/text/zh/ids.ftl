@@ -50,6 +50,14 @@ metric-buyers_cores = 压测客户端占用核数
 metric-paid_units = 已付款件数
 metric-unpaid_units = 未付款者占用的件数
 metric-refunded_buyers = 付了款却没买到的买家
+metric-accepted_p99_ms = 受理 p99（毫秒）
+metric-units_sold = 售出件数
+metric-winner_p50_ms = 抢到者 p50（毫秒）
+metric-winner_p99_ms = 抢到者 p99（毫秒）
+metric-loser_p50_ms = 未抢到者 p50（毫秒）
+metric-loser_p99_ms = 未抢到者 p99（毫秒）
+metric-undecided_buyers = 放弃的买家数
+metric-retried_share = 503 占比
 
 ## Invariants
 

@@ -15,7 +15,7 @@ const STRATEGIES: [&str; 5] = [
 ];
 
 /// Creates a run of 25 blocks, in which `speed` gives each configuration's true relative speed.
-fn sliced_run(seed: u64, speed: impl Fn(&Sale) -> f64) -> TempDir {
+pub(super) fn sliced_run(seed: u64, speed: impl Fn(&Sale) -> f64) -> TempDir {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut configurations = STRATEGIES.map(Sale::sold_out).to_vec();
     configurations.push(Sale {
@@ -40,7 +40,7 @@ fn sliced_run(seed: u64, speed: impl Fn(&Sale) -> f64) -> TempDir {
     dir
 }
 
-fn speed_of(strategy: &str, speed: f64) -> impl Fn(&Sale) -> f64 {
+pub(super) fn speed_of(strategy: &str, speed: f64) -> impl Fn(&Sale) -> f64 {
     move |sale| {
         if sale.strategy == strategy {
             speed
@@ -121,21 +121,6 @@ fn a_truncated_slice_is_named() {
     let json = report(&run).json;
     assert_eq!(json["validity"]["damaged_journals"][0], file);
     assert_eq!(json["outcome"], "unknown");
-}
-
-#[test]
-fn async_booking_is_advised_only_if_it_accepted_faster() {
-    for (speed, is_advised) in [(0.5, false), (2.0, true)] {
-        let run = sliced_run(1, speed_of("redis-lua", speed));
-        replace(run.path(), "redis-lua", &[(r#""sync""#, r#""async""#)]);
-        replace(run.path(), "redis-lua-slice", &[("booked", "accepted")]);
-        let markdown = report(&run).markdown;
-        assert_eq!(
-            markdown.contains("use redis-lua with async"),
-            is_advised,
-            "{markdown}"
-        );
-    }
 }
 
 #[test]

@@ -1,0 +1,102 @@
+//! `flashlock compare`: combines its options, and reports what it has even if it is interrupted.
+
+use std::error::Error;
+use std::io;
+use std::path::PathBuf;
+
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use crate::harness::advise::plan_own_sale;
+use crate::harness::bench::compare::compare_with;
+use crate::harness::bench::plan::CompareOptions;
+use crate::harness::bench::run_directory::{has_journals, record_in};
+use crate::harness::report;
+use crate::service::logging::print_notice;
+
+/// The status with which a shell reports a command that Ctrl-C ended.
+const EXIT_INTERRUPTED: i32 = 130;
+
+#[derive(clap::Args)]
+pub(super) struct Compare {
+    #[command(flatten)]
+    options: CompareOptions,
+    /// Run your own sale, described in this TOML file, with the plausible strategies
+    #[arg(long, value_name = "FILE")]
+    #[arg(conflicts_with_all = [
+        "profile", "stock", "rate", "arrivals", "vary", "blocks", "capacity_blocks", "batch_max", "guards", "time_max_s",
+    ])]
+    requirements: Option<PathBuf>,
+    /// Confirm that the deployment in --target may receive real orders and send their events
+    #[arg(long, requires = "target")]
+    create_real_orders: bool,
+    /// A new directory for the journals and the report
+    #[arg(long, default_value_os_t = report::new_folder("compare"))]
+    out: PathBuf,
+    #[command(flatten)]
+    presentation: report::Presentation,
+}
+
+impl Compare {
+    pub(super) async fn run(self) -> Result<(), Box<dyn Error>> {
+        let Self {
+            mut options,
+            out,
+            presentation,
+            ..
+        } = self;
+        if options.target.is_some() && !self.create_real_orders {
+            return Err(
+                "--target creates activities and many orders there, and their events reach \
+                that deployment's consumers; add --create-real-orders to confirm"
+                    .into(),
+            );
+        }
+        if let Some(file) = &self.requirements {
+            plan_own_sale(&mut options, file)?;
+        }
+
+        let interrupt = watch_for_interrupts()?;
+        match record_in(&out, compare_with(options, &out, &interrupt)).await {
+            Ok(()) => report::present(&out, &presentation)?.exit(),
+            Err(error) if interrupt.is_cancelled() => {
+                if !error.is_interrupt() {
+                    print_notice(format_args!("flashlock: {error}"));
+                }
+                if has_journals(&out) {
+                    report::present(&out, &presentation)?;
+                } else {
+                    print_notice(format_args!(
+                        "No trial had finished, so there is no report."
+                    ));
+                }
+                std::process::exit(EXIT_INTERRUPTED)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Returns a token that the first Ctrl-C or SIGTERM cancels. The second ends the process.
+fn watch_for_interrupts() -> io::Result<CancellationToken> {
+    let mut interrupts = signal(SignalKind::interrupt())?;
+    let mut terminations = signal(SignalKind::terminate())?;
+    let token = CancellationToken::new();
+    let interrupt = token.clone();
+    tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                _ = interrupts.recv() => {}
+                _ = terminations.recv() => {}
+            }
+            if interrupt.is_cancelled() {
+                std::process::exit(EXIT_INTERRUPTED);
+            }
+            interrupt.cancel();
+            print_notice(format_args!(
+                "\nInterrupted. Saving the finished trials; press Ctrl-C again to quit immediately."
+            ));
+        }
+    });
+    Ok(token)
+}

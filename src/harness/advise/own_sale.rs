@@ -1,0 +1,150 @@
+//! Turns requirements into the comparison that runs the reader's own sale.
+
+use std::io;
+use std::path::Path;
+
+use serde::Deserialize;
+use serde_json::json;
+
+use super::requirements::SaleRequirements;
+use crate::domain::activity::Guard;
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::plan::{
+    CROSS_ZONE_RTT_MS, CompareOptions, Conditions, OwnSale, Servers,
+};
+use crate::harness::bench::spike::SALE_LIMIT;
+use crate::harness::run::{Run, file_error};
+
+/// Each buyer leaves several lines in a journal, which is kept in memory.
+const BUYERS_MAX: u32 = 1_000_000;
+const STOCK_MAX: f64 = 1_000_000.0;
+/// The buyers per unit if the requirements do not say.
+const DEFAULT_DEMAND: f64 = 5.0;
+const DEFAULT_BATCH_MAX: u16 = 64;
+
+/// Makes `options` run the sale that `file` describes.
+pub(crate) fn plan_own_sale(options: &mut CompareOptions, file: &Path) -> io::Result<()> {
+    let (requirements, source) = SaleRequirements::from_file(file)?;
+    configure(options, &requirements, source)
+        .map_err(|error| file_error(file, io::Error::other(error)))
+}
+
+fn configure(
+    options: &mut CompareOptions,
+    requirements: &SaleRequirements,
+    source: String,
+) -> Result<(), String> {
+    let stock = requirements.stock;
+    if !(1.0..=STOCK_MAX).contains(&stock) || stock.fract() != 0.0 {
+        return Err("stock must be a whole number from 1 to 1,000,000".to_string());
+    }
+    let buyers = requirements
+        .buyers
+        .unwrap_or((stock * DEFAULT_DEMAND) as u32);
+    if !(1..=BUYERS_MAX).contains(&buyers) {
+        return Err("buyers must be from 1 to 1,000,000; the default is five per unit".to_string());
+    }
+    // Without a rate, all buyers arrive within a second.
+    let rate = Some(requirements.peak_rate_per_s).filter(|rate| *rate > 0.0);
+    let rate = rate.unwrap_or(buyers.into());
+    let arrival_s = f64::from(buyers) / rate;
+    if arrival_s > SALE_LIMIT.as_secs_f64() {
+        return Err(format!(
+            "the buyers arrive over {arrival_s:.0} s, but a candidate is stopped after {} s; \
+             describe the opening spike with fewer buyers",
+            SALE_LIMIT.as_secs()
+        ));
+    }
+
+    // On servers that the lab does not start, the delays are whatever they are.
+    if options.target.is_none() {
+        options.conditions = conditions(options, requirements)?;
+    }
+    let named = options.is_product_named.then_some(options.product);
+    options.product = agree("database", named, requirements.database)?.unwrap_or_default();
+
+    let plan = &mut options.plan;
+    plan.database = options.product.family();
+    plan.stock = stock as u32;
+    plan.rate = Some(rate);
+    plan.blocks = 1;
+    plan.guards = vec![Guard::Fence.to_string()];
+    plan.batch_max = match requirements.batching {
+        Some(false) => vec![1],
+        Some(true) | None => vec![DEFAULT_BATCH_MAX],
+    };
+    if plan.strategies.is_empty() {
+        plan.strategies = requirements.candidates();
+    }
+    options.own_sale = Some(OwnSale {
+        buyers,
+        requirements: json!(requirements),
+        source,
+    });
+    Ok(())
+}
+
+fn conditions(
+    options: &CompareOptions,
+    requirements: &SaleRequirements,
+) -> Result<Conditions, String> {
+    let flags = options.conditions;
+    let mut conditions = Conditions {
+        processes: agree("processes", flags.processes, requirements.processes)?,
+        ..flags
+    };
+    if options.plan.servers == Servers::Lab {
+        let cross_zone = (requirements.zones > 1).then_some(CROSS_ZONE_RTT_MS);
+        conditions.rtt_ms = agree("rtt_ms", flags.rtt_ms, requirements.rtt_ms)?.or(cross_zone);
+        conditions.hold_ms = agree("hold_ms", flags.hold_ms, requirements.hold_ms)?;
+    }
+    Ok(conditions)
+}
+
+/// Returns the value that an option or the file gives. Fails if they differ.
+fn agree<T: PartialEq>(
+    name: &str,
+    option: Option<T>,
+    file: Option<T>,
+) -> Result<Option<T>, String> {
+    match (option, file) {
+        (Some(option), Some(file)) if option != file => {
+            Err(format!("{name} differs from --{}", name.replace('_', "-")))
+        }
+        (option, file) => Ok(option.or(file)),
+    }
+}
+
+impl SaleRequirements {
+    /// Returns the requirements that a reader's own sale ran with, or else the defaults.
+    pub(crate) fn of(run: &Run) -> Self {
+        Self::deserialize(&run.plan["requirements"]).unwrap_or_default()
+    }
+
+    /// Returns one strategy for each design that could win: the simplest, the fastest in the
+    /// database alone, a gate, and a lock on a server that is already in operation.
+    pub(crate) fn candidates(&self) -> Vec<StrategyKind> {
+        let operates = |server: &str| self.servers.iter().any(|name| name == server);
+        let locks = [
+            ("redis", StrategyKind::RedisSetNx),
+            ("zookeeper", StrategyKind::Zookeeper),
+            ("etcd", StrategyKind::Etcd),
+            ("redlock", StrategyKind::Redlock),
+        ];
+        let (_, lock) = locks
+            .into_iter()
+            .find(|(server, _)| operates(server))
+            .unwrap_or(locks[0]);
+        let second = if self.fairness {
+            StrategyKind::DbForUpdate
+        } else {
+            StrategyKind::DbBuckets
+        };
+        vec![
+            StrategyKind::DbConditionalUpdate,
+            second,
+            StrategyKind::RedisLua,
+            lock,
+        ]
+    }
+}

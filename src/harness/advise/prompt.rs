@@ -1,0 +1,127 @@
+//! Asks for requirements at the terminal, and turns the answers into TOML.
+
+use std::io::{self, BufRead, Write};
+
+use serde_json::json;
+
+struct Question {
+    field: &'static str,
+    prompt: &'static str,
+    /// Converts an answer in lower case to a TOML value, or says what was expected.
+    to_toml: fn(&str) -> Result<String, &'static str>,
+}
+
+const QUESTIONS: &[Question] = &[
+    Question {
+        field: "peak_rate_per_s",
+        prompt: "How many buyers arrive per second when the sale opens?",
+        to_toml: number,
+    },
+    Question {
+        field: "stock",
+        prompt: "How many units are on sale?",
+        to_toml: number,
+    },
+    Question {
+        field: "tolerated_loss",
+        prompt: "Which confirmed orders may be lost in a power failure: nothing, second (the last \
+            second's) or all?",
+        to_toml: word,
+    },
+    Question {
+        field: "servers",
+        prompt: "Which servers do you already operate: redis, redlock, zookeeper, etcd, or none?",
+        to_toml: words,
+    },
+    Question {
+        field: "fairness",
+        prompt: "Must buyers be served in order of arrival (y/n)?",
+        to_toml: flag,
+    },
+    Question {
+        field: "failover",
+        prompt: "Must sales continue while a server other than the database is unavailable (y/n)?",
+        to_toml: flag,
+    },
+    Question {
+        field: "zones",
+        prompt: "How many availability zones do the servers span?",
+        to_toml: number,
+    },
+];
+
+/// Returns a line of TOML for each question that was answered. A question is repeated until
+/// `validate` accepts its line, or the answer is empty.
+pub(super) fn ask(
+    input: &mut impl BufRead,
+    output: &mut impl Write,
+    validate: impl Fn(&str) -> Result<(), String>,
+) -> io::Result<String> {
+    let mut document = String::new();
+    for Question {
+        field,
+        prompt,
+        to_toml,
+    } in QUESTIONS
+    {
+        loop {
+            writeln!(output, "{prompt}")?;
+            let mut answer = String::new();
+            input.read_line(&mut answer)?;
+            let answer = answer.trim().to_lowercase();
+            if answer.is_empty() {
+                break;
+            }
+
+            let line = to_toml(&answer).map(|value| format!("{field} = {value}\n"));
+            match line
+                .map_err(String::from)
+                .and_then(|line| validate(&line).map(|()| line))
+            {
+                Ok(line) => {
+                    document += &line;
+                    break;
+                }
+                // The lines before the last quote the TOML, which the user has not written.
+                Err(error) => writeln!(output, "{}", error.lines().last().unwrap_or_default())?,
+            }
+        }
+    }
+    Ok(document)
+}
+
+/// Accepts thousands separators, but only between groups of three digits.
+fn number(answer: &str) -> Result<String, &'static str> {
+    let (whole, _) = answer.split_once('.').unwrap_or((answer, ""));
+    let is_separator = |c| matches!(c, ',' | '_' | ' ');
+    let is_grouped = whole
+        .split(is_separator)
+        .skip(1)
+        .all(|group| group.len() == 3);
+    let number = answer.replace(is_separator, "").parse::<f64>().ok();
+    let number = number.filter(|number| is_grouped && number.is_finite());
+    number
+        .map(|it| it.to_string())
+        .ok_or("expected a number, such as 5,000")
+}
+
+fn flag(answer: &str) -> Result<String, &'static str> {
+    match answer {
+        "y" | "yes" | "true" => Ok("true".to_string()),
+        "n" | "no" | "false" => Ok("false".to_string()),
+        _ => Err("expected y or n"),
+    }
+}
+
+fn word(answer: &str) -> Result<String, &'static str> {
+    match answer.trim_matches(['"', '\'']) {
+        "none" | "n" | "no" => Ok(json!("nothing").to_string()),
+        word => Ok(json!(word).to_string()),
+    }
+}
+
+fn words(answer: &str) -> Result<String, &'static str> {
+    let words = answer.split([',', ' ', '[', ']', '"', '\'']);
+    let words = words.filter(|word| !["", "and", "none", "n", "no"].contains(word));
+    Ok(json!(words.collect::<Vec<_>>()).to_string())
+}

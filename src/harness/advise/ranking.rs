@@ -1,0 +1,178 @@
+//! Orders a run's configurations for a set of requirements, under the condition that matches them.
+
+use super::candidate::Candidate;
+use super::requirements::SaleRequirements;
+use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
+use crate::harness::run::{Condition, Outcome, Row, Run};
+use crate::harness::text::{Text, by_id, text};
+
+pub(crate) struct Ranking<'a> {
+    /// The configurations that no requirement rules out, best first.
+    pub ranked: Vec<Candidate<'a>>,
+    pub ruled_out: Vec<Candidate<'a>>,
+    pub condition: Condition,
+}
+
+/// The configurations that one recommendation chooses among.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Field {
+    All,
+    Unbatched,
+    Batched,
+    /// The locks on a server of their own, unbatched unless the run has no such results.
+    Locks,
+}
+
+impl Field {
+    pub(crate) fn contains(self, run: &Run, row: &Row) -> bool {
+        match self {
+            Self::All => true,
+            Self::Unbatched => !row.is_batched(),
+            Self::Batched => row.is_batched(),
+            Self::Locks => {
+                let has_unbatched = run.choices().any(|row| !row.is_batched());
+                row.kind().has_lock()
+                    && !row.servers().is_empty()
+                    && row.is_batched() != has_unbatched
+            }
+        }
+    }
+}
+
+impl<'a> Ranking<'a> {
+    /// Ranks all configurations, under the measured condition that best matches `requirements`.
+    pub(crate) fn new(run: &'a Run, requirements: &'a SaleRequirements) -> Self {
+        Self::of(
+            run,
+            requirements,
+            Field::All,
+            matching_condition(run, requirements),
+        )
+    }
+
+    pub(crate) fn of(
+        run: &'a Run,
+        requirements: &'a SaleRequirements,
+        field: Field,
+        condition: Condition,
+    ) -> Self {
+        let (qualified, ruled_out) = run
+            .choices()
+            .filter(|row| field.contains(run, row))
+            .map(|row| Candidate {
+                run,
+                row,
+                requirements,
+                condition,
+            })
+            .partition(|candidate| candidate.objections().is_empty());
+        Self {
+            ranked: best_first(qualified),
+            ruled_out,
+            condition,
+        }
+    }
+
+    /// Returns the first choice, if the run passed and shows it to be fast enough.
+    pub(crate) fn recommended(&self) -> Option<Candidate<'a>> {
+        let best = self.ranked.first().copied();
+        best.filter(|best| best.run.outcome == Outcome::Held && best.is_shown_fast_enough())
+    }
+
+    /// Returns the candidates that another run could have put first.
+    pub(crate) fn tied(&self) -> Vec<Candidate<'a>> {
+        let Some((best, others)) = self.ranked.split_first() else {
+            return Vec::new();
+        };
+        others
+            .iter()
+            .filter(|other| best.is_tied_with(other))
+            .copied()
+            .collect()
+    }
+}
+
+/// Orders the candidates by repeatedly taking the simplest one that no remaining one outperforms.
+///
+/// A comparison sort would not work, because "no significant difference" is not transitive.
+fn best_first(mut remaining: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
+    remaining.sort_by_key(Candidate::complexity);
+
+    let mut ranked = Vec::new();
+    while !remaining.is_empty() {
+        let best = remaining
+            .iter()
+            .position(|candidate| !remaining.iter().any(|other| other.outperforms(candidate)));
+        ranked.push(remaining.remove(best.unwrap_or(0)));
+    }
+    ranked
+}
+
+/// Returns the condition closest to the value that `requirements` give the varied parameter, or the
+/// one that the run was asked for if they give none.
+fn matching_condition(run: &Run, requirements: &SaleRequirements) -> Condition {
+    let Some(parameter) = run.varied_parameter() else {
+        return Condition::BASE;
+    };
+    let mut conditions = run.conditions();
+    let mut wanted = requirements
+        .conditions()
+        .fixed()
+        .find_map(|(name, value)| (name == parameter).then_some(value));
+    if parameter == Parameter::RttMs {
+        conditions.push(Condition::BASE);
+        wanted = wanted.or(match requirements.zones {
+            0 => None,
+            1 => Some(0.0),
+            _ => Some(CROSS_ZONE_RTT_MS),
+        });
+        // Several zones are never judged on loopback if any delay was measured.
+        if requirements.rtt_ms.is_none() && requirements.zones > 1 {
+            conditions.retain(|condition| run.added_rtt_ms(*condition) > 0.0);
+        }
+    }
+
+    let closest = wanted.and_then(|wanted| {
+        let distance = |it: &Condition| (it.value_of(parameter).unwrap_or_default() - wanted).abs();
+        conditions
+            .into_iter()
+            .min_by(|a, b| distance(a).total_cmp(&distance(b)))
+    });
+    closest.unwrap_or_else(|| run.asked_condition())
+}
+
+/// Names the requirements that the run did not measure under `condition`.
+pub(crate) fn unmeasured(
+    run: &Run,
+    requirements: &SaleRequirements,
+    condition: Condition,
+) -> Option<Text> {
+    let mut missing = Vec::new();
+    if let Some(database) = requirements
+        .database
+        .filter(|it| Some(*it) != run.product())
+    {
+        missing.push(by_id::server(&database.to_string()));
+    }
+
+    let trial = &run.rows_at(condition).next()?.trial;
+    let processes = run.rows_at(condition).next()?.processes;
+    for (parameter, wanted) in requirements.conditions().fixed() {
+        let measured = match parameter {
+            Parameter::RttMs => run.added_rtt_ms(condition),
+            Parameter::HoldMs => trial.hold_ms,
+            _ => processes as f64,
+        };
+        if wanted != measured && !run.is_remote() {
+            missing.push(format!("{parameter}={wanted}").into());
+        }
+    }
+    let is_local = run.added_rtt_ms(condition) == 0.0 && !run.is_remote();
+    if requirements.zones > 1 && requirements.rtt_ms.is_none() && is_local {
+        missing.push(format!("zones={}", requirements.zones).into());
+    }
+    if let Some(p99_ms) = requirements.p99_ms.filter(|_| !run.is_own_sale()) {
+        missing.push(format!("p99_ms={p99_ms}").into());
+    }
+    (!missing.is_empty()).then(|| text!("reason-not-measured", conditions = Text::List(missing)))
+}

@@ -1,0 +1,69 @@
+//! Raises the number of clients until a configuration's rate stops rising.
+
+use super::deployment::Deployment;
+use super::finalists::Contender;
+use super::slice;
+use crate::harness::bench::metrics::{self, SATURATION_GAIN_MIN};
+use crate::harness::bench::plan::{SATURATION_PERCENT, Trial};
+use crate::harness::bench::record::Record;
+use crate::harness::bench::stats;
+use crate::harness::lab::LabError;
+
+/// Each step has this many times the clients of the one before.
+const STEP_FACTOR: u16 = 4;
+const CLIENTS_MAX: u16 = 4096;
+const SLICES_PER_STEP: u16 = 2;
+/// This is long enough for each of a thousand clients to buy several times.
+const SLICE_MS: u64 = 500;
+/// No step is tried at which a client would wait longer than this, because the service would start
+/// to refuse requests.
+const WAIT_MAX_S: f64 = 2.5;
+
+/// Returns the slices of every step. The contender's own slices are the first step.
+pub(super) async fn run(
+    deployment: &Deployment,
+    contender: &Contender,
+) -> Result<Vec<Record>, LabError> {
+    let mut records = Vec::new();
+    let mut best = contender.rate();
+    let mut clients = contender.trial.crowd.saturating_mul(STEP_FACTOR);
+
+    while clients <= CLIENTS_MAX && f64::from(clients) / best <= WAIT_MAX_S {
+        let step = Trial {
+            crowd: clients,
+            lasts_ms: Some(SLICE_MS),
+            load_percent: Some(SATURATION_PERCENT),
+            ..contender.trial.clone()
+        };
+        // One purchase per client opens the connections. Without batching, that hardly matters.
+        if step.is_batched() {
+            slice::run(
+                deployment,
+                Trial {
+                    lasts_ms: Some(0),
+                    ..step.clone()
+                },
+            )
+            .await?;
+        }
+
+        let mut rates = Vec::new();
+        for block in 0..SLICES_PER_STEP {
+            let trial = Trial {
+                block,
+                ..step.clone()
+            };
+            let record = slice::run(deployment, trial).await?;
+            rates.extend(record.measure(metrics::intake));
+            records.push(record);
+        }
+
+        let rate = stats::mean(&rates);
+        if rates.is_empty() || rate < best * SATURATION_GAIN_MIN {
+            break;
+        }
+        best = rate;
+        clients *= STEP_FACTOR;
+    }
+    Ok(records)
+}

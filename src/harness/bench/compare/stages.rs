@@ -1,0 +1,336 @@
+//! The stages that measure a deployment, and the time that each may take.
+//!
+//! Trials without added latency run first, and then those with it. Each such *leg* has services of
+//! its own, and an equal share of the time that is left.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::deployment::{Deployment, journal_file, write_block};
+use super::finalists::Standings;
+use super::{flow, latency, saturation, slice};
+use crate::harness::bench::plan::{CompareOptions, Parameter, Profile, Trial};
+use crate::harness::bench::progress::Progress;
+use crate::harness::bench::record::Record;
+use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
+use crate::harness::lab::LabError;
+
+/// The share of a leg for sell-out trials and slices, if only saturation follows.
+const THROUGHPUT_SHARE: f64 = 0.85;
+/// The same share if latency is measured too.
+const THROUGHPUT_SHARE_WITH_LATENCY: f64 = 0.5;
+/// The part of that share after which sell-out trials give way to slices.
+const SELL_OUT_SHARE: f64 = 0.33;
+/// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
+/// larger database.
+const BLOCKS_PER_RESET: u16 = 25;
+
+/// A comparison in progress. Each stage starts the services if they have stopped.
+pub(super) struct Comparison<'a> {
+    pub options: &'a CompareOptions,
+    pub out: &'a Path,
+    pub deployment: Deployment,
+    pub interrupt: &'a CancellationToken,
+}
+
+/// The trials with added latency, or those without.
+struct Leg {
+    has_latency: bool,
+    /// What sets this leg's journals apart from those of the first.
+    suffix: &'static str,
+    started: Instant,
+    budget: Duration,
+    standings: Standings,
+}
+
+impl Leg {
+    fn select(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
+        trials.retain(|trial| (trial.rtt_ms > 0.0) == self.has_latency);
+        trials
+    }
+
+    /// Returns the time until `share` of the budget is spent.
+    fn time_left(&self, share: f64) -> Duration {
+        self.budget
+            .mul_f64(share)
+            .saturating_sub(self.started.elapsed())
+    }
+
+    fn progress(&self, stage: &str, steps: usize) -> Progress {
+        let delayed = if self.has_latency { ", delayed" } else { "" };
+        Progress::start(format!("{stage}{delayed}"), steps)
+    }
+}
+
+impl Comparison<'_> {
+    /// Runs every stage that comes before the pauses and the expiry trials.
+    pub(super) async fn measure(&mut self) -> Result<(), LabError> {
+        let trials = [
+            self.options.sell_outs(0),
+            self.options.slices(0),
+            self.options.own_sales(),
+        ]
+        .concat();
+        let mut legs = vec![false, true];
+        legs.retain(|has_latency| trials.iter().any(|it| (it.rtt_ms > 0.0) == *has_latency));
+
+        let budget = Duration::from_secs(self.options.plan.time_max_s);
+        let started = Instant::now();
+        for (index, &has_latency) in legs.iter().enumerate() {
+            self.deployment.reroute(has_latency).await?;
+            let mut leg = Leg {
+                has_latency,
+                suffix: if index == 0 { "" } else { "-delayed" },
+                started: Instant::now(),
+                budget: budget.saturating_sub(started.elapsed()) / (legs.len() - index) as u32,
+                standings: Standings::default(),
+            };
+            self.run_leg(&mut leg).await?;
+        }
+        self.deployment.reroute(legs.first() == Some(&true)).await
+    }
+
+    async fn run_leg(&self, leg: &mut Leg) -> Result<(), LabError> {
+        let plan = &self.options.plan;
+        let share = if plan.capacity_blocks > 0 {
+            THROUGHPUT_SHARE_WITH_LATENCY
+        } else {
+            THROUGHPUT_SHARE
+        };
+        if plan.has_slices() {
+            self.run_sell_outs(leg, share * SELL_OUT_SHARE).await?;
+            self.run_slices(leg, share).await?;
+            self.run_saturation(leg).await?;
+        } else {
+            self.run_sell_outs(leg, share).await?;
+            self.run_own_sales(leg).await?;
+        }
+
+        let flows = leg.select(self.options.flows());
+        if let Some(local) = &self.deployment.local
+            && !flows.is_empty()
+            && !leg.time_left(1.0).is_zero()
+        {
+            self.deployment.testbed.finish(&[]).await?;
+            self.unless_interrupted(flow::run(&self.deployment, local, flows, self.out))
+                .await?;
+        }
+        self.run_latency(leg).await
+    }
+
+    async fn run_sell_outs(&self, leg: &mut Leg, share: f64) -> Result<(), LabError> {
+        let blocks: Vec<_> = (0..self.options.plan.sell_out_blocks())
+            .map(|block| leg.select(self.options.sell_outs(block)))
+            .collect();
+        if blocks[0].is_empty() {
+            return Ok(());
+        }
+        let progress = leg.progress("Sell-out trials", blocks.iter().map(Vec::len).sum());
+
+        for (block, trials) in blocks.into_iter().enumerate() {
+            let started = Instant::now();
+            let mut records = Vec::new();
+            let selling = self.unless_interrupted(async {
+                self.deployment.testbed.services.revive().await?;
+                let _warm_up = self.deployment.sell(trials[0].clone()).await?;
+                for trial in &trials {
+                    records.push(self.deployment.sell(trial.clone()).await?);
+                    progress.advance_within(leg.time_left(share), trials.len() - records.len());
+                }
+                Ok(())
+            });
+            // The trials that have finished are kept even if the block has not.
+            let result = selling.await;
+            self.end_block(&records, &format!("{block:03}{}", leg.suffix))
+                .await?;
+            result?;
+
+            records.iter().for_each(|record| leg.standings.note(record));
+            if started.elapsed() > leg.time_left(share) {
+                break;
+            }
+        }
+        progress.finish();
+        Ok(())
+    }
+
+    async fn run_slices(&self, leg: &mut Leg, share: f64) -> Result<(), LabError> {
+        let blocks: Vec<_> = (0..self.options.plan.blocks)
+            .map(|block| leg.select(self.options.slices(block)))
+            .collect();
+        let progress = leg.progress("Throughput", blocks.iter().map(Vec::len).sum());
+        let blocks_min = if self.options.is_budget_named {
+            1
+        } else {
+            RANKED_BLOCKS_MIN
+        };
+        let required = blocks.iter().take(blocks_min);
+        let mut unavoidable: usize = required.map(Vec::len).sum();
+        leg.standings = Standings::default();
+
+        for (block, slices) in (0_u16..).zip(blocks) {
+            if block.is_multiple_of(BLOCKS_PER_RESET) {
+                self.deployment.reset().await?;
+                self.unless_interrupted(self.warm_up(leg)).await?;
+            }
+
+            let started = Instant::now();
+            let name = format!("slice-{block:03}{}", leg.suffix);
+            unavoidable = unavoidable.max(slices.len());
+            for (index, trial) in slices.into_iter().enumerate() {
+                let record = self
+                    .unless_interrupted(slice::run(&self.deployment, trial))
+                    .await?;
+                leg.standings.note(&record);
+                record.write(&journal_file(self.out, &name, index))?;
+                unavoidable -= 1;
+                progress.advance_within(leg.time_left(share), unavoidable);
+            }
+            if unavoidable == 0 && started.elapsed() > leg.time_left(share) {
+                break;
+            }
+        }
+        progress.finish();
+        Ok(())
+    }
+
+    /// Opens connections and fills caches with one slice per configuration, which is not recorded.
+    async fn warm_up(&self, leg: &Leg) -> Result<(), LabError> {
+        let mut warm = Vec::new();
+        for trial in leg.select(self.options.slices(1)) {
+            if !warm.contains(&trial.way()) {
+                warm.push(trial.way());
+                let undelayed = Trial {
+                    rtt_ms: 0.0,
+                    hold_ms: 0.0,
+                    ..trial
+                };
+                slice::run(&self.deployment, undelayed).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A run with too few blocks for a ranking has no finalists.
+    async fn run_saturation(&self, leg: &Leg) -> Result<(), LabError> {
+        let plan = &self.options.plan;
+        if usize::from(plan.blocks) < RANKED_BLOCKS_MIN || self.options.sets(Parameter::Crowd) {
+            return Ok(());
+        }
+        let contenders = match plan.profile {
+            Profile::Quick => leg.standings.finalists(),
+            Profile::Standard | Profile::Thorough => leg.standings.unsaturated(),
+        };
+        let progress = leg.progress("Saturation", contenders.len());
+        // The finalists come first, and only a time budget that was named can skip them.
+        let required = if self.options.is_budget_named {
+            0
+        } else {
+            leg.standings.finalists().len()
+        };
+
+        for (index, contender) in contenders.iter().enumerate() {
+            if leg.time_left(1.0).is_zero() && index >= required {
+                break;
+            }
+            let records = self
+                .unless_interrupted(saturation::run(&self.deployment, contender))
+                .await?;
+            write_block(
+                &records,
+                self.out,
+                &format!("saturation-{index:03}{}", leg.suffix),
+            )?;
+            progress.advance_within(
+                leg.time_left(1.0),
+                required.saturating_sub(index + 1).max(1),
+            );
+        }
+        progress.finish();
+        Ok(())
+    }
+
+    async fn run_latency(&self, leg: &Leg) -> Result<(), LabError> {
+        let blocks = self.options.plan.capacity_blocks;
+        let finalists = leg.standings.finalists();
+        if blocks == 0 || finalists.is_empty() || leg.time_left(1.0).is_zero() {
+            return Ok(());
+        }
+        let progress = leg.progress("Latency", usize::from(blocks) * finalists.len());
+
+        for block in 0..blocks {
+            let started = Instant::now();
+            for (index, mut finalist) in finalists.iter().cloned().enumerate() {
+                finalist.trial.block = block;
+                let name = format!("{block:03}-{index:02}{}", leg.suffix);
+
+                self.deployment.reset().await?;
+                let (ramp, capacity) = self
+                    .unless_interrupted(latency::ramp(&self.deployment, &finalist))
+                    .await?;
+                self.end_block(&[ramp], &format!("ramp-{name}")).await?;
+
+                if let Some(capacity) = capacity {
+                    self.deployment.reset().await?;
+                    let steady = latency::steady(&self.deployment, &finalist, capacity);
+                    let record = self.unless_interrupted(steady).await?;
+                    self.end_block(&[record], &format!("load-{name}")).await?;
+                }
+                progress.advance_within(leg.time_left(1.0), finalists.len() - index - 1);
+            }
+            if started.elapsed() > leg.time_left(1.0) {
+                break;
+            }
+        }
+        progress.finish();
+        Ok(())
+    }
+
+    /// Gives each candidate the reader's sale, on empty tables and warm services.
+    async fn run_own_sales(&self, leg: &Leg) -> Result<(), LabError> {
+        let trials = leg.select(self.options.own_sales());
+        if trials.is_empty() {
+            return Ok(());
+        }
+        let progress = Progress::start("Your sale", trials.len());
+
+        for (index, trial) in trials.into_iter().enumerate() {
+            self.deployment.reset().await?;
+            let selling = self.unless_interrupted(async {
+                slice::warm_up(&self.deployment, &trial).await?;
+                self.deployment.sell(trial).await
+            });
+            self.end_block(&[selling.await?], &format!("sale-{index:03}"))
+                .await?;
+            progress.advance();
+        }
+        progress.finish();
+        Ok(())
+    }
+
+    /// Reads the final state of `records`, and writes their journals.
+    pub(super) async fn end_block(&self, records: &[Record], name: &str) -> Result<(), LabError> {
+        self.deployment.testbed.finish(records).await?;
+        Ok(write_block(records, self.out, name)?)
+    }
+
+    pub(super) async fn unless_interrupted<T>(
+        &self,
+        step: impl Future<Output = Result<T, LabError>>,
+    ) -> Result<T, LabError> {
+        unless_interrupted(self.interrupt, step).await
+    }
+}
+
+/// Awaits `step`, or abandons it with [`io::ErrorKind::Interrupted`].
+pub(super) async fn unless_interrupted<T>(
+    interrupt: &CancellationToken,
+    step: impl Future<Output = Result<T, LabError>>,
+) -> Result<T, LabError> {
+    let result = interrupt.run_until_cancelled(Box::pin(step)).await;
+    result.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::Interrupted).into()))
+}

@@ -1,0 +1,256 @@
+//! The summary's recommendations: with one order per transaction, with batching, and among locks.
+
+use super::overview;
+use crate::domain::activity::Booking;
+use crate::harness::advise::{Candidate, Field, Ranking, SaleRequirements, tie};
+use crate::harness::bench::check::Verdict;
+use crate::harness::document::Conclusion;
+use crate::harness::run::{Condition, ROUND_TRIPS, Row, Run, format_number};
+use crate::harness::text::{Text, by_id, text};
+
+/// Returns the recommendations that the run supports.
+pub(super) fn all(run: &Run) -> Vec<Conclusion> {
+    let requirements = SaleRequirements::default();
+    let choice = |field| {
+        let ranking = Ranking::of(run, &requirements, field, run.headline_condition());
+        Some(Choice {
+            best: ranking.recommended()?,
+            ranking,
+            field,
+        })
+    };
+    let [unbatched, batched, lock] = [Field::Unbatched, Field::Batched, Field::Locks].map(choice);
+
+    let mut conclusions = Vec::new();
+    conclusions.extend(unbatched.iter().chain(&batched).map(Choice::conclusion));
+    if let Some((lock, overall)) = lock.zip(unbatched.or(batched))
+        && !overall.best.row.kind().has_lock()
+    {
+        conclusions.push(lock.alternative_to(overall.best));
+    }
+    conclusions
+}
+
+/// The first choice within one field, under the run's headline condition.
+struct Choice<'a> {
+    best: Candidate<'a>,
+    ranking: Ranking<'a>,
+    field: Field,
+}
+
+impl Choice<'_> {
+    fn conclusion(&self) -> Conclusion {
+        let Candidate { run, row, .. } = self.best;
+        let headline = match self.field {
+            Field::Batched => text!("summary-batched-choice", row = row.short_label()),
+            _ => text!("summary-unbatched-choice", row = row.short_label()),
+        };
+
+        let standing = [self.standing(), self.faster_with_more_servers()];
+        let mut reasons =
+            vec![self.under_condition(Text::Sentences(standing.into_iter().flatten().collect()))];
+        let limits = [
+            self.saturation(),
+            self.spike_advice(),
+            self.other_conditions(),
+        ];
+        reasons.push(Text::Sentences(limits.into_iter().flatten().collect()));
+
+        let mut caveats = Vec::new();
+        caveats.extend(
+            row.servers()
+                .first()
+                .map(|server| text!("reason-extra-servers", servers = by_id::server(server))),
+        );
+        if run.confirmed_faults(row).next().is_none() && !run.is_remote() {
+            caveats.push(text!("reason-no-fault"));
+        }
+        if run.purchase_durability(row).is_none() {
+            caveats.push(text!("reason-unknown-durability"));
+        }
+        reasons.push(Text::Sentences(caveats));
+        reasons.retain(|reason| *reason != Text::Sentences(Vec::new()));
+
+        Conclusion {
+            headline,
+            reasons,
+            chart: overview::chart(run, self.field, row),
+        }
+    }
+
+    /// Presents the best lock, with what it costs against the `overall` choice.
+    fn alternative_to(&self, overall: Candidate) -> Conclusion {
+        let Candidate { run, row, .. } = self.best;
+        let mut sentences = Vec::new();
+        if run.is_faster(overall.measured(), self.best.measured()) {
+            sentences.extend(
+                ratio(overall.measured(), self.best.measured()).map(|ratio| {
+                    text!(
+                        "summary-lock-cost",
+                        ratio = ratio,
+                        row = overall.row.short_label()
+                    )
+                }),
+            );
+        }
+        let round_trips = row.figure(ROUND_TRIPS);
+        sentences.extend(
+            round_trips.map(|count| text!("summary-round-trips", count = format!("{count:.1}"))),
+        );
+        sentences.extend(tie(&self.ranking));
+        sentences.extend(is_untested(&self.ranking).then(|| text!("summary-not-compared")));
+
+        let mut reasons = Vec::new();
+        if !sentences.is_empty() {
+            reasons.push(self.under_condition(Text::Sentences(sentences)));
+        }
+        reasons.extend(self.other_conditions());
+        Conclusion {
+            headline: text!("summary-lock-choice", row = row.short_label()),
+            reasons,
+            chart: None,
+        }
+    }
+
+    fn under_condition(&self, statement: Text) -> Text {
+        let condition = self.ranking.condition;
+        if condition == Condition::BASE || statement == Text::Sentences(Vec::new()) {
+            return statement;
+        }
+        text!(
+            "summary-at",
+            condition = condition.label(),
+            statement = statement
+        )
+    }
+
+    /// Names a tie, or else the lead over the simplest other choice that needs no more servers.
+    fn standing(&self) -> Option<Text> {
+        if let Some(tie) = tie(&self.ranking) {
+            return Some(tie);
+        }
+        if is_untested(&self.ranking) {
+            return Some(text!("summary-not-compared"));
+        }
+        let simplest = rivals(&self.ranking).min_by_key(|rival| rival.complexity())?;
+        let ratio = self
+            .best
+            .run
+            .tested_ratio(self.best.measured(), simplest.measured());
+        Some(match ratio {
+            Ok(ratio) => text!(
+                "summary-lead",
+                ratio = format!("{:.1}", ratio.value),
+                row = simplest.row.short_label()
+            ),
+            Err(_) => text!("summary-not-compared"),
+        })
+    }
+
+    /// Explains a bar that is clearly longer than the recommended one.
+    fn faster_with_more_servers(&self) -> Option<Text> {
+        let Candidate { run, .. } = self.best;
+        let faster = self
+            .ranking
+            .ranked
+            .iter()
+            .find(|it| run.is_faster(it.measured(), self.best.measured()))?;
+        Some(text!(
+            "summary-faster",
+            row = faster.row.short_label(),
+            ratio = ratio(faster.measured(), self.best.measured())?,
+            servers = by_id::server(faster.extra_servers().first()?)
+        ))
+    }
+
+    fn saturation(&self) -> Option<Text> {
+        let saturation = self.best.run.saturation(self.best.measured())?;
+        let rate = format_number(saturation.rate.value);
+        let clients = format_number(saturation.row.trial.crowd.into());
+        Some(if saturation.is_lower_bound {
+            text!("summary-unsaturated", rate = rate, clients = clients)
+        } else {
+            text!("summary-saturated", rate = rate, clients = clients)
+        })
+    }
+
+    /// Suggests async booking only if it accepted clearly more than the batched choice's limit.
+    fn spike_advice(&self) -> Option<Text> {
+        let Candidate { run, condition, .. } = self.best;
+        let limit = run
+            .saturation(self.best.measured())
+            .filter(|it| !it.is_lower_bound)?;
+        run.choices()
+            .filter(|_| self.field == Field::Batched)
+            .filter(|row| row.trial.booking == Booking::Async && run.verdict(row) == Verdict::Ok)
+            .filter_map(|row| run.saturation(run.at(row, condition)?))
+            .find(|accepting| accepting.clearly_exceeds(limit))
+            .map(|accepting| {
+                text!(
+                    "summary-spikes",
+                    row = accepting.row.strategy_label(),
+                    rate = format_number(accepting.rate.value)
+                )
+            })
+    }
+
+    /// Names the winner under each of the run's other conditions.
+    fn other_conditions(&self) -> Option<Text> {
+        let Candidate {
+            run, requirements, ..
+        } = self.best;
+        let others = run
+            .conditions()
+            .into_iter()
+            .filter(|it| *it != self.ranking.condition);
+        let winners: Vec<_> = others
+            .map(|condition| {
+                let ranking = Ranking::of(run, requirements, self.field, condition);
+                let mut winner = ranking
+                    .recommended()
+                    .map_or(text!("advice-nothing"), |best| best.row.short_label());
+                let tied = ranking.tied();
+                if !tied.is_empty() {
+                    let rows =
+                        Text::abbreviated(tied.iter().map(|other| other.row.short_label()), 1);
+                    winner = text!("summary-tied-winner", row = winner, rows = rows);
+                } else if is_untested(&ranking) {
+                    winner = text!("summary-untested-winner", row = winner);
+                }
+                text!(
+                    "summary-winner-at",
+                    condition = condition.label(),
+                    row = winner
+                )
+            })
+            .collect();
+        (!winners.is_empty()).then(|| text!("summary-winners", winners = Text::Clauses(winners)))
+    }
+}
+
+/// Returns the other choices that need no more servers than the first.
+fn rivals<'a>(ranking: &'a Ranking) -> impl Iterator<Item = &'a Candidate<'a>> {
+    let servers = ranking
+        .ranked
+        .first()
+        .map(|best| best.extra_servers().len());
+    ranking
+        .ranked
+        .iter()
+        .skip(1)
+        .filter(move |it| Some(it.extra_servers().len()) <= servers)
+}
+
+/// Returns whether a rival that looks at least as fast could not be compared with the first choice.
+fn is_untested(ranking: &Ranking) -> bool {
+    ranking.ranked.first().is_some_and(|best| {
+        rivals(ranking).map(Candidate::measured).any(|rival| {
+            let looks_as_fast = overview::rate(rival) >= overview::rate(best.measured());
+            looks_as_fast && best.run.tested_ratio(best.measured(), rival).is_err()
+        })
+    })
+}
+
+fn ratio(row: &Row, other: &Row) -> Option<String> {
+    Some(format!("{:.1}", row.throughput_ratio(other)?.value))
+}

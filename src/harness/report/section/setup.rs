@@ -1,0 +1,148 @@
+//! The line above every summary, which states the conditions of all numbers below it.
+
+use crate::harness::bench::metrics::ROUND_TRIP;
+use crate::harness::bench::plan::{Parameter, Product};
+use crate::harness::bench::run_directory::FSYNC_FIELD;
+use crate::harness::run::{Condition, Row, Run, format_number};
+use crate::harness::text::{Text, by_id, text};
+
+/// Describes the command, the database, the load and the machine, as far as they are recorded.
+pub(super) fn header(run: &Run) -> Text {
+    let mut command = format!("flashlock {}", super::method::subcommand(run));
+    if let Some(profile) = run.plan["profile"].as_str() {
+        command += &format!(" ({profile})");
+    }
+    let conditions = run.conditions();
+    let facts = [
+        deployment(run, &conditions),
+        load(run, &conditions),
+        machine(run, &conditions),
+    ];
+    text!(
+        "labelled",
+        label = command,
+        content = Text::List(facts.concat())
+    )
+}
+
+/// Names the database or the target, and the conditions that differ from a bare loopback.
+pub(in crate::harness::report) fn deployment(run: &Run, conditions: &[Condition]) -> Vec<Text> {
+    let rows = representatives(run, conditions);
+    let mut facts = Vec::new();
+    if let Some(urls) = run.plan["target"].as_array() {
+        let urls = urls.iter().filter_map(|url| url.as_str());
+        facts.push(text!("setup-target", urls = Text::abbreviated(urls, 2)));
+    } else {
+        facts.extend(database(run));
+        facts.extend(
+            values(&rows, |row| row.processes as f64).map(|count| match count.as_str() {
+                "1" => text!("setup-process"),
+                _ => text!("setup-processes", count = count),
+            }),
+        );
+    }
+
+    let above = |floor: f64, value: &dyn Fn(&Row) -> f64| {
+        values(&rows, value).filter(|_| rows.iter().any(|row| value(row) > floor))
+    };
+    let added_ms = |row: &Row| run.added_rtt_ms(Condition::of(row));
+    facts.extend(above(0.0, &added_ms).map(|ms| text!("setup-rtt", ms = ms)));
+    facts.extend(above(0.0, &|row| row.trial.hold_ms).map(|ms| text!("setup-hold", ms = ms)));
+    facts.extend(
+        above(1.0, &|row| row.trial.skus.into()).map(|count| text!("setup-skus", count = count)),
+    );
+    facts
+}
+
+pub(in crate::harness::report) fn load(run: &Run, conditions: &[Condition]) -> Vec<Text> {
+    let rows = representatives(run, conditions);
+    let mut facts = Vec::new();
+    match rows.first().and_then(|row| row.trial.rate) {
+        Some(rate) => facts.push(text!("setup-rate", rate = format_number(rate))),
+        None => facts.extend(
+            values(&rows, |row| row.trial.crowd.into())
+                .map(|count| text!("setup-clients", count = count)),
+        ),
+    }
+    if run.varied_parameter() == Some(Parameter::Stock) {
+        facts.extend(
+            values(&rows, |row| row.trial.stock.into())
+                .map(|count| text!("setup-stock", count = count)),
+        );
+    }
+    facts
+}
+
+/// States the cores, and the measured times of an fsync and of a round trip to the database.
+pub(in crate::harness::report) fn machine(run: &Run, conditions: &[Condition]) -> Vec<Text> {
+    let mut facts = Vec::new();
+    if !run.is_remote() {
+        facts.extend(machine_fact(run, "cores").map(|count| text!("setup-cores", count = count)));
+    }
+    facts.extend(machine_fact(run, FSYNC_FIELD).map(|ms| text!("setup-fsync", ms = ms)));
+
+    let shown = if run.varied_parameter() == Some(Parameter::RttMs) {
+        conditions
+    } else {
+        &conditions[..conditions.len().min(1)]
+    };
+    let times: Vec<_> = shown
+        .iter()
+        .filter_map(|it| round_trip_ms(run, *it))
+        .map(format_number)
+        .collect();
+    if !times.is_empty() {
+        facts.push(text!("setup-round-trip", ms = times.join(" / ")));
+    }
+    facts
+}
+
+pub(in crate::harness::report) fn machine_fact<'a>(run: &'a Run, name: &str) -> Option<&'a str> {
+    run.environment
+        .get("machine")?
+        .get(name)
+        .map(String::as_str)
+}
+
+/// Returns the median of the rows' measured round trips.
+fn round_trip_ms(run: &Run, condition: Condition) -> Option<f64> {
+    let mut times: Vec<_> = run
+        .rows_at(condition)
+        .filter_map(|row| row.figure(ROUND_TRIP.name))
+        .collect();
+    times.sort_by(f64::total_cmp);
+    times.get(times.len() / 2).copied()
+}
+
+/// Returns a row for each condition that ran with the run's usual load.
+fn representatives<'a>(run: &'a Run, conditions: &[Condition]) -> Vec<&'a Row> {
+    let usual = |condition: &Condition| {
+        let rows = run.rows_at(*condition);
+        rows.min_by_key(|row| (row.is_control(), row.trial.variant.is_some()))
+    };
+    conditions.iter().filter_map(usual).collect()
+}
+
+/// Lists the distinct values of `rows`, unless there are no rows.
+fn values(rows: &[&Row], value: impl Fn(&Row) -> f64) -> Option<String> {
+    let values = super::distinct(rows.iter().map(|row| value(row).to_string()));
+    (!values.is_empty()).then(|| values.join(" / "))
+}
+
+/// Names the database and its major version, which has two parts except for PostgreSQL.
+fn database(run: &Run) -> Option<Text> {
+    let product = run.product()?;
+    let (field, parts) = match product {
+        Product::Postgres => ("server_version", 1),
+        Product::Mariadb | Product::Mysql | Product::Sqlite => ("version", 2),
+    };
+    let mut name = by_id::server(&product.to_string());
+    if let Some(version) = run.database_fact(field) {
+        let major: Vec<_> = version.split('.').take(parts).collect();
+        name = format!("{name} {}", major.join(".")).into();
+    }
+    if run.has_stand_in() {
+        name = text!("setup-stand-in", database = name);
+    }
+    Some(name)
+}

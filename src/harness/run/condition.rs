@@ -1,0 +1,95 @@
+//! The conditions under which a run measured its configurations.
+
+use serde::Deserialize;
+
+use super::{Row, Run};
+use crate::harness::bench::plan::{Conditions, Parameter};
+use crate::harness::text::{Text, text};
+
+/// One value of the parameter that a run varies, or the run's fixed conditions alone.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Condition(pub Option<(Parameter, f64)>);
+
+impl Condition {
+    /// The condition of [`Run::results`].
+    pub(crate) const BASE: Self = Self(None);
+
+    pub(crate) fn of(row: &Row) -> Self {
+        let varied = row.trial.varied.as_ref();
+        Self(varied.and_then(|(name, value)| Some((name.parse().ok()?, *value))))
+    }
+
+    /// Returns the value of `parameter`, if that is the one which is varied.
+    pub(crate) fn value_of(self, parameter: Parameter) -> Option<f64> {
+        self.0
+            .and_then(|(varied, value)| (varied == parameter).then_some(value))
+    }
+
+    /// Names the condition among those of its run. Only a run that adds a delay shows its base
+    /// beside other conditions.
+    pub(crate) fn label(self) -> Text {
+        match self.0 {
+            None | Some((Parameter::RttMs, 0.0)) => text!("condition-loopback"),
+            Some((Parameter::RttMs, ms)) => format!("{ms} ms").into(),
+            Some((parameter, value)) => format!("{parameter}={value}").into(),
+        }
+    }
+}
+
+impl Run {
+    /// Returns the conditions that the report is about, in ascending order: the values of a sweep,
+    /// or else the base and any delay that the run added by default.
+    pub(crate) fn conditions(&self) -> Vec<Condition> {
+        let mut conditions: Vec<_> = self.curves.iter().map(Condition::of).collect();
+        if conditions.is_empty() || !self.plan["vary"].is_object() {
+            conditions.push(Condition::BASE);
+        }
+        let value = |condition: &Condition| condition.0.map_or(-1.0, |(_, value)| value);
+        conditions.sort_by(|a, b| value(a).total_cmp(&value(b)));
+        conditions.dedup();
+        conditions
+    }
+
+    /// Returns the condition of the summary's recommendations, which is the last one.
+    pub(crate) fn headline_condition(&self) -> Condition {
+        self.conditions().pop().unwrap_or(Condition::BASE)
+    }
+
+    /// Returns the last condition that was asked for, which excludes a delay added by default.
+    pub(crate) fn asked_condition(&self) -> Condition {
+        if self.plan["vary"].is_object() {
+            self.headline_condition()
+        } else {
+            Condition::BASE
+        }
+    }
+
+    /// Returns the parameter that differs between the run's conditions.
+    pub(crate) fn varied_parameter(&self) -> Option<Parameter> {
+        self.headline_condition().0.map(|(parameter, _)| parameter)
+    }
+
+    pub(crate) fn fixed_conditions(&self) -> Conditions {
+        Conditions::deserialize(&self.plan).unwrap_or_default()
+    }
+
+    /// Returns the latency that was added to each round trip under `condition`.
+    pub(crate) fn added_rtt_ms(&self, condition: Condition) -> f64 {
+        let varied = condition.value_of(Parameter::RttMs);
+        varied
+            .or(self.fixed_conditions().rtt_ms)
+            .unwrap_or_default()
+    }
+
+    /// Returns the main rows under `condition`, including the A/A run.
+    pub(crate) fn rows_at(&self, condition: Condition) -> impl Iterator<Item = &Row> {
+        let rows = self.results.iter().chain(&self.curves);
+        rows.filter(move |row| Condition::of(row) == condition)
+    }
+
+    /// Returns the measurement of `row`'s configuration under `condition`.
+    pub(crate) fn at(&self, row: &Row, condition: Condition) -> Option<&Row> {
+        self.rows_at(condition)
+            .find(|other| !other.trial.is_twin && other.has_configuration_of(row))
+    }
+}

@@ -1,0 +1,97 @@
+//! The time per order as a function of network latency: `fixed + round trips × RTT`.
+//!
+//! The line goes through the results on loopback and at the delay closest to 1 ms. Any other delay
+//! that the run measured tests it.
+
+use super::{Condition, Row, Run, Value};
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::metrics::ROUND_TRIP;
+use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
+
+/// The name of the metric for the slope of the line.
+pub(crate) const ROUND_TRIPS: &str = "round_trips_per_order";
+
+/// The line is tested up to this delay. Beyond it, connection pools start to limit the rate.
+const ESTIMATED_RTT_MAX_MS: f64 = 5.0;
+/// A smaller slope is noise on a strategy that holds nothing during a round trip. Extrapolation
+/// would magnify it.
+const ROUND_TRIPS_MIN: f64 = 0.5;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Model {
+    /// The round trips that an order adds to the time for which others must wait.
+    pub round_trips: f64,
+    /// Whether the line is known to hold beyond the delays that it was fitted to.
+    pub gives_estimates: bool,
+    /// The added delay of the second point, and the time per order there.
+    delay_ms: f64,
+    order_ms: f64,
+}
+
+impl Model {
+    /// Returns the orders per second with `rtt_ms` added to each round trip.
+    pub(crate) fn rate_at(self, rtt_ms: f64) -> f64 {
+        let slope = if self.round_trips < ROUND_TRIPS_MIN {
+            0.0
+        } else {
+            self.round_trips
+        };
+        1e3 / (self.order_ms + slope * (rtt_ms - self.delay_ms))
+    }
+
+    /// Returns [`Self::rate_at`] where it can be relied on.
+    pub(crate) fn estimate(self, rtt_ms: f64) -> Option<f64> {
+        (self.gives_estimates && rtt_ms <= ESTIMATED_RTT_MAX_MS).then(|| self.rate_at(rtt_ms))
+    }
+
+    /// Returns the relative error of the line at a delay that `row` measured, unless the line was
+    /// fitted to it.
+    pub(crate) fn error(self, row: &Row) -> Option<f64> {
+        let rtt_ms = Condition::of(row).value_of(Parameter::RttMs)?;
+        let is_test = rtt_ms != self.delay_ms && rtt_ms > 0.0;
+        is_test.then_some(self.rate_at(rtt_ms) / row.throughput()?.value - 1.0)
+    }
+}
+
+impl Run {
+    /// Fits the model of `row`'s configuration, if it is unbatched and ran at two delays.
+    pub(crate) fn model(&self, row: &Row) -> Option<Model> {
+        let distance = |ms: &f64| (ms - CROSS_ZONE_RTT_MS).abs();
+        let delay_ms = self
+            .conditions()
+            .into_iter()
+            .filter_map(|condition| condition.value_of(Parameter::RttMs))
+            .filter(|ms| *ms > 0.0)
+            .min_by(|a, b| distance(a).total_cmp(&distance(b)))?;
+        let near = self
+            .at(row, Condition::BASE)
+            .filter(|row| !row.is_batched())?;
+        let far = self.at(row, Condition(Some((Parameter::RttMs, delay_ms))))?;
+
+        let order_ms = |row: &Row| Some(1e3 / row.throughput()?.value);
+        // The proxy may add somewhat more than it is asked to. Earlier releases did not measure that.
+        let measured = far
+            .figure(ROUND_TRIP.name)
+            .zip(near.figure(ROUND_TRIP.name));
+        let added_ms = measured.map_or(delay_ms, |(far, near)| (far - near).max(delay_ms));
+        let round_trips = (order_ms(far)? - order_ms(near)?) / added_ms;
+        round_trips.is_finite().then_some(Model {
+            round_trips: round_trips.max(0.0),
+            // WATCH takes turns in Redis, which only becomes the limit at longer delays.
+            gives_estimates: near.is_serial() && near.kind() != StrategyKind::RedisWatch,
+            delay_ms,
+            order_ms: order_ms(far)?,
+        })
+    }
+
+    /// Adds [`ROUND_TRIPS`] to the metrics of each result that has a model.
+    pub(super) fn add_round_trips(&mut self) {
+        let models: Vec<_> = self.results.iter().map(|row| self.model(row)).collect();
+        for (row, model) in self.results.iter_mut().zip(models) {
+            if let Some(model) = model.filter(|_| row.is_candidate()) {
+                row.figures
+                    .insert(ROUND_TRIPS, Value::without_interval(model.round_trips));
+            }
+        }
+    }
+}

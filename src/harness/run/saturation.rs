@@ -1,0 +1,74 @@
+//! Tells a rate that is a configuration's limit from one that more clients could raise.
+
+use super::metrics::{ACCEPTANCE, THROUGHPUT};
+use super::{Row, Run, Value};
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::metrics::SATURATION_GAIN_MIN;
+
+/// A saturation rate rests on two slices, so only this large a lead counts.
+const LEAD_MIN: f64 = 1.25;
+
+/// The highest rate that a configuration reached as its clients were multiplied.
+#[derive(Clone, Copy)]
+pub(crate) struct Saturation<'a> {
+    /// The step with that rate.
+    pub row: &'a Row,
+    /// Acceptances per second with async booking, or else orders per second.
+    pub rate: Value,
+    /// Whether the rate was still rising, or the load generator limited it.
+    pub is_lower_bound: bool,
+}
+
+impl Saturation<'_> {
+    /// Returns whether every slice of this rate exceeds every slice of `other` by a clear margin.
+    pub(crate) fn clearly_exceeds(self, other: Self) -> bool {
+        let slices = |saturation: Self| {
+            let is_async = saturation.row.metric(ACCEPTANCE).is_some();
+            saturation
+                .row
+                .samples(if is_async { ACCEPTANCE } else { THROUGHPUT })
+        };
+        let slowest = slices(self).into_iter().reduce(f64::min);
+        let fastest = slices(other).into_iter().reduce(f64::max);
+        slowest
+            .zip(fastest)
+            .is_some_and(|(slowest, fastest)| slowest >= fastest * LEAD_MIN)
+    }
+}
+
+impl Run {
+    /// Returns `None` unless the run raised the clients of `row`'s configuration and condition.
+    pub(crate) fn saturation<'a>(&'a self, row: &'a Row) -> Option<Saturation<'a>> {
+        let is_step = |step: &&Row| step.trial.is_saturation_step() && step.has_setting_of(row);
+        let mut steps: Vec<_> = std::iter::once(row)
+            .chain(self.loads.iter().filter(is_step))
+            .filter_map(|step| Some((step, step.intake()?)))
+            .collect();
+        steps.sort_by_key(|(step, _)| step.trial.crowd);
+
+        let fastest = |steps: &[(&'a Row, Value)]| {
+            steps
+                .iter()
+                .copied()
+                .max_by(|(_, a), (_, b)| a.value.total_cmp(&b.value))
+        };
+        let ((last, last_rate), earlier) = steps.split_last()?;
+        let (_, earlier_rate) = fastest(earlier)?;
+        let (row, rate) = fastest(&steps)?;
+        let is_rising = last_rate.value >= earlier_rate.value * SATURATION_GAIN_MIN;
+        Some(Saturation {
+            row,
+            rate,
+            is_lower_bound: is_rising || row.is_client_bound() || last.is_client_bound(),
+        })
+    }
+}
+
+impl Row {
+    /// Returns whether orders pass one row or lock one at a time while others wait, so that more
+    /// clients could not raise the rate.
+    pub(crate) fn is_serial(&self) -> bool {
+        let is_spread = self.kind() == StrategyKind::DbBuckets || self.trial.skus > 1;
+        !self.is_batched() && !is_spread && self.trial.crowd != 1 && !self.is_client_bound()
+    }
+}

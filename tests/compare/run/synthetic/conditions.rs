@@ -1,0 +1,325 @@
+//! Tests that reports and advice describe the conditions which were asked for, and claim no more
+//! than was measured.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::slices::{sliced_run, speed_of};
+use super::{Finished, Language, Report, Sale, advise, flashlock, replace, run_of};
+
+const SIMPLEST: &str = "db-conditional-update";
+/// A synthetic slice lasts for three responses, of which two are orders.
+const RESPONSES_PER_ORDER: f64 = 1.5;
+
+/// Writes six slices of `sale`, and of its A/A run if it is the simplest strategy.
+fn write_slices(dir: &Path, sale: Sale) {
+    for block in 0..6 {
+        for is_a_a_run in [false, true] {
+            // The two runs alternate between slightly faster and slightly slower.
+            let noise = if (block % 2 == 0) == is_a_a_run {
+                1.01
+            } else {
+                0.99
+            };
+            let slice = Sale {
+                block,
+                is_a_a_run,
+                lasts_ms: Some(100),
+                ms_per_order: sale.ms_per_order * noise / RESPONSES_PER_ORDER,
+                ..sale
+            };
+            if !is_a_a_run || sale.strategy == SIMPLEST {
+                slice.write(dir);
+            }
+        }
+    }
+}
+
+/// Creates a run in which `ms_per_order` gives the time of a strategy at a value of `parameter`,
+/// which is zero for the base rows.
+fn sweep(parameter: &'static str, values: &[f64], ms_per_order: fn(&str, f64) -> f64) -> TempDir {
+    let sales = [SIMPLEST, "db-for-update", "db-buckets"].map(Sale::sold_out);
+    let repeat = Sale {
+        is_a_a_run: true,
+        ..sales[0]
+    };
+    let dir = run_of(&[&sales[..], &[repeat, Sale::oversold("no-lock")]].concat());
+    for sale in sales {
+        write_slices(
+            dir.path(),
+            sale.with_ms_per_order(ms_per_order(sale.strategy, 0.0)),
+        );
+        for &value in values {
+            let point = Sale {
+                varied: Some((parameter, value)),
+                ..sale
+            };
+            write_slices(
+                dir.path(),
+                point.with_ms_per_order(ms_per_order(sale.strategy, value)),
+            );
+        }
+    }
+    write_plan(
+        dir.path(),
+        &json!({"vary": {"name": parameter, "values": values}}),
+    );
+    dir
+}
+
+fn write_plan(dir: &Path, plan: &Value) {
+    std::fs::write(dir.join("plan.json"), plan.to_string()).unwrap();
+}
+
+/// The buckets are the slowest without a delay, and the fastest with one.
+fn buckets_gain(strategy: &str, delay_ms: f64) -> f64 {
+    match strategy {
+        SIMPLEST => 1.0 + delay_ms,
+        "db-for-update" => 1.5 + 3.0 * delay_ms,
+        _ => 2.0 + delay_ms * delay_ms / 100.0,
+    }
+}
+
+fn report(dir: &TempDir) -> Report {
+    Report::new(dir.path(), Language::En)
+}
+
+#[test]
+fn a_sweep_recommends_from_the_values_that_were_asked_for() {
+    let dir = sweep("hold_ms", &[5.0], buckets_gain);
+    let Report { json, markdown, .. } = report(&dir);
+    assert_eq!(json["recommendation"], "db-buckets");
+    assert!(
+        markdown.contains("One order per transaction: db-buckets"),
+        "{markdown}"
+    );
+    assert!(
+        markdown.contains("Unbatched, hold_ms=5: orders/s"),
+        "{markdown}"
+    );
+    assert!(!markdown.contains("sweep.svg"), "one value draws no line");
+    assert_eq!(advise(dir.path(), "")["ranked"][0]["name"], "db-buckets");
+
+    let dir = sweep("hold_ms", &[0.0, 5.0], buckets_gain);
+    let Report { json, markdown, .. } = report(&dir);
+    let winners = [0, 1].map(|index| &json["recommendations"][index]["unbatched"]["name"]);
+    assert_eq!(winners, [SIMPLEST, "db-buckets"]);
+    assert!(
+        markdown.contains("at hold_ms=0: db-conditional-update") && markdown.contains("sweep.svg")
+    );
+    assert_eq!(
+        advise(dir.path(), "hold_ms = 0")["ranked"][0]["name"],
+        SIMPLEST
+    );
+}
+
+#[test]
+fn a_default_run_leads_with_the_delay_and_keeps_its_loopback_fields() {
+    let dir = sweep("rtt_ms", &[1.0], |strategy, ms| {
+        buckets_gain(strategy, 3.0 * ms)
+    });
+    write_plan(dir.path(), &json!({}));
+    let Report { json, markdown, .. } = report(&dir);
+    assert_eq!(
+        [&json["recommendation"], &json["unbatched_recommendation"]],
+        [SIMPLEST; 2]
+    );
+    assert!(
+        markdown.contains("One order per transaction: db-buckets"),
+        "{markdown}"
+    );
+    assert!(
+        markdown.contains("at loopback: db-conditional-update"),
+        "{markdown}"
+    );
+    assert_eq!(
+        advise(dir.path(), "zones = 2")["ranked"][0]["name"],
+        "db-buckets"
+    );
+}
+
+#[test]
+fn the_model_counts_round_trips_and_labels_its_estimates() {
+    let dir = sweep("rtt_ms", &[1.0, 5.0], buckets_gain);
+    let model = &report(&dir).json["results"][1]["model"];
+    assert!(
+        (model["round_trips_per_order"].as_f64().unwrap() - 3.0).abs() < 0.01,
+        "{model}"
+    );
+    assert!(
+        model["errors"][0]["error"].as_f64().unwrap().abs() < 0.01,
+        "{model}"
+    );
+
+    let advice = advise(dir.path(), "rtt_ms = 2.5");
+    let rate = |name: &str| {
+        let mut ranked = advice["ranked"].as_array().unwrap().iter();
+        ranked.find(|choice| choice["name"] == name).unwrap()["rate"].clone()
+    };
+    assert_eq!(rate("db-for-update")["basis"], "estimate");
+    assert_eq!(
+        rate("db-for-update")["per_s"].as_f64().unwrap().round(),
+        111.0
+    );
+    assert_eq!(rate("db-buckets")["basis"], "other_delay");
+}
+
+#[test]
+fn seeds_that_disagree_on_the_winner_report_a_tie() {
+    let choices: Vec<_> = (1..=10)
+        .map(|seed| report(&sliced_run(seed, speed_of("db-advisory", 1.1))).json)
+        .map(|json| json["recommendations"][0]["unbatched"].clone())
+        .collect();
+    for winner in [SIMPLEST, "db-advisory"] {
+        assert!(
+            choices.iter().any(|choice| choice["name"] == winner),
+            "{choices:?}"
+        );
+        for choice in choices.iter().filter(|choice| choice["name"] != winner) {
+            assert!(
+                choice["tied_with"]
+                    .as_array()
+                    .unwrap()
+                    .contains(&json!(winner)),
+                "{choice}"
+            );
+        }
+    }
+
+    let clear = report(&sliced_run(1, speed_of("db-advisory", 2.0))).json;
+    assert_eq!(
+        clear["recommendations"][0]["unbatched"]["tied_with"],
+        json!([])
+    );
+}
+
+/// Creates a run whose batched strategy books 1,000 orders/s, and then the rates of `steps` as its
+/// clients are multiplied. Async booking accepts 5,000/s.
+fn saturation(steps: &[f64]) -> TempDir {
+    let [booked, accepted] = [SIMPLEST, "redis-lua"].map(|strategy| Sale {
+        batch_max: 64,
+        ..Sale::sold_out(strategy)
+    });
+    let dir = run_of(&[booked, accepted, Sale::oversold("no-lock")]);
+    for (sale, first, steps) in [(booked, 1000.0, steps), (accepted, 5000.0, &[5000.0])] {
+        let slice = Sale {
+            lasts_ms: Some(100),
+            ..sale
+        };
+        slice
+            .with_ms_per_order(1e3 / first / RESPONSES_PER_ORDER)
+            .write(dir.path());
+        for (rate, clients) in steps.iter().zip([256, 1024]) {
+            let step = Sale {
+                saturating: Some(clients),
+                ..slice
+            };
+            step.with_ms_per_order(1e3 / rate / RESPONSES_PER_ORDER)
+                .write(dir.path());
+        }
+    }
+    replace(dir.path(), "redis-lua", &[(r#""sync""#, r#""async""#)]);
+    for prefix in ["redis-lua, batch 64-slice", "redis-lua, batch 64, 256"] {
+        replace(dir.path(), prefix, &[("booked", "accepted")]);
+    }
+    dir
+}
+
+#[test]
+fn only_a_saturated_rate_is_a_threshold() {
+    let too_much = "stock = 100000";
+    for (steps, is_saturated) in [
+        (&[][..], false),
+        (&[2000.0, 3000.0], false),
+        (&[2000.0, 2100.0], true),
+    ] {
+        let dir = saturation(steps);
+        let markdown = report(&dir).markdown;
+        assert_eq!(
+            markdown.contains("It saturates at 2,100"),
+            is_saturated,
+            "{markdown}"
+        );
+        assert_eq!(
+            markdown.contains("use redis-lua with async"),
+            is_saturated,
+            "{markdown}"
+        );
+
+        let advice = advise(dir.path(), too_much);
+        let is_ranked = advice["ranked"][0]["name"] == "db-conditional-update, batch 64";
+        assert_eq!(is_ranked, !is_saturated, "{advice}");
+    }
+
+    let markdown = report(&saturation(&[4800.0, 4900.0])).markdown;
+    assert!(!markdown.contains("use redis-lua with async"), "{markdown}");
+}
+
+#[test]
+fn an_interval_never_contradicts_its_verdict() {
+    let mut checked = 0;
+    for seed in 1..=3 {
+        let [run, baseline] =
+            [1.08, 1.0].map(|speed| sliced_run(seed, speed_of("db-advisory", speed)));
+        let [run_dir, baseline_dir] = [&run, &baseline].map(|dir| dir.path().to_str().unwrap());
+        let against = flashlock(&["report", run_dir, "--against", baseline_dir]).output;
+        let text = report(&run).markdown.replace('\\', "") + &against;
+
+        for line in text
+            .lines()
+            .filter(|line| line.contains("no significant difference"))
+        {
+            let (_, interval) = line.rsplit_once('[').unwrap();
+            let (low, high) = interval.split_once(']').unwrap().0.split_once('–').unwrap();
+            let [low, high] = [low, high].map(|end| end.parse::<f64>().unwrap());
+            assert!((low..=high).contains(&1.0), "{line}");
+            checked += 1;
+        }
+    }
+    assert!(checked > 10, "{checked}");
+}
+
+#[test]
+fn a_published_report_gives_the_same_advice_as_its_journals() {
+    let dir = sweep("rtt_ms", &[1.0, 5.0], buckets_gain);
+    report(&dir);
+    let published = tempfile::tempdir().unwrap();
+    std::fs::copy(
+        dir.path().join("report.json"),
+        published.path().join("report.json"),
+    )
+    .unwrap();
+
+    let summary = |advice: Value| {
+        [&advice["ranked"], &advice["ruled_out"]].map(|choices| {
+            let choices = choices.as_array().unwrap().iter();
+            choices
+                .map(|choice| [choice["name"].clone(), choice["reasons"].clone()])
+                .collect::<Vec<_>>()
+        })
+    };
+    for requirements in ["", "zones = 1", "rtt_ms = 3\nstock = 1000"] {
+        let [stored, original] =
+            [&published, &dir].map(|dir| summary(advise(dir.path(), requirements)));
+        assert_eq!(stored, original, "{requirements}");
+    }
+}
+
+#[test]
+fn runs_under_different_conditions_are_not_comparable() {
+    let [run, baseline] = [1, 2].map(|seed| sliced_run(seed, |_| 1.0));
+    let [run_dir, baseline_dir] = [&run, &baseline].map(|dir| dir.path().to_str().unwrap());
+    for (plan, expected_code) in [
+        (json!({"rtt_ms": 0.0, "processes": 2}), 0),
+        (json!({"rtt_ms": 1.0}), 2),
+        (json!({"hold_ms": 1.0}), 2),
+        (json!({"processes": 3}), 2),
+        (json!({"skus": 2}), 2),
+    ] {
+        write_plan(run.path(), &plan);
+        let Finished { code, output } = flashlock(&["report", run_dir, "--against", baseline_dir]);
+        assert_eq!(code, Some(expected_code), "{plan}: {output}");
+    }
+}
