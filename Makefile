@@ -152,13 +152,18 @@ TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk 
 IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
 TESTS = $(IN_MEMORY) $(CARGO) test --locked
 
+# These take a minute each, on unusual set-ups. `make test-topologies` runs them.
+SLOW_TESTS := a_conversion_that_is_killed_repeatedly every_invariant_holds_with_the_queue_on_redis_cluster \
+	locks::restart::zookeeper_ensemble ids_round_trip_under_any_mariadb_defaults \
+	mariadb_is_used_only_without_foreign_data open_loop_latency_reveals_a_stall
+
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
 test: deps
 	@# The linters run, and the browser is installed, while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) lint-python lint-adapters browser & others=$$!; $(MAKE) build && wait $$others && wait
-	$(TESTS) --test all $(ARGS)
+	$(TESTS) --test all $(or $(ARGS),-- $(addprefix --skip ,$(SLOW_TESTS)))
 	@# These two detect delays, so each runs alone.
 	$(TESTS) --test all -- --ignored every_fault_meets_its_prediction_on_postgres
 	$(TESTS) --test all -- --ignored an_exhausted_pool_stalls_pages
@@ -176,6 +181,7 @@ test-quick: deps test-units
 
 test-topologies: deps
 	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
+	$(if $(ARGS),,RUST_TEST_THREADS=3 $(TESTS) --test all -- $(SLOW_TESTS))
 
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture service::soak::

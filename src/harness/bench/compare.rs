@@ -91,8 +91,12 @@ pub(crate) async fn compare_with(
     };
     let measured = comparison.measure().await;
     if let Some(remote) = comparison.deployment.testbed.services.remote() {
-        remote.close_all().await?;
-        measured?;
+        match (measured, remote.close_all().await) {
+            (Err(error), Err(left_open)) if !error.is_interrupt() => {
+                return Err(LabError::other(format!("{error}; {left_open}")));
+            }
+            (measured, closed) => closed.and(measured)?,
+        }
         return Ok(write_plan(out, &options.to_json())?);
     }
     measured?;

@@ -328,7 +328,7 @@ impl Plan {
     }
 
     /// Returns whether async booking also runs with a larger batch size, which behaves the same.
-    fn repeats_async(&self, booking: Booking, batch_max: u16) -> bool {
+    pub(super) fn repeats_async(&self, booking: Booking, batch_max: u16) -> bool {
         booking == Booking::Async && self.batch_max.iter().any(|other| *other > batch_max)
     }
 

@@ -185,7 +185,9 @@ impl Comparison<'_> {
                 let record = self
                     .unless_interrupted(slice::run(&self.deployment, trial))
                     .await?;
-                leg.standings.note(&record);
+                if !self.options.plan.repeats_async(record.trial.booking, record.trial.batch_max) {
+ leg.standings.note(&record);
+}
                 record.write(&journal_file(self.out, &name, index))?;
                 unavoidable -= 1;
                 progress.advance_within(leg.time_left(share), unavoidable);

@@ -174,23 +174,21 @@ impl Choice<'_> {
         })
     }
 
-    /// Suggests async booking only if it accepted clearly more than the batched choice's limit.
+    /// Suggests async booking only if it accepted clearly more than the limit of the batched choice,
+    /// and than every rival that was driven to saturation.
     fn spike_advice(&self) -> Option<Text> {
         let Candidate { run, condition, .. } = self.best;
-        let limit = run
-            .saturation(self.best.measured())
-            .filter(|it| !it.is_lower_bound)?;
+        let limit = run.saturation(self.best.measured()).filter(|it| !it.is_lower_bound)?;
+        let rivals = rivals(&self.ranking).filter_map(|rival| run.saturation(rival.measured()));
+        let booking: Vec<_> = rivals.chain([limit]).collect();
+
         run.choices()
             .filter(|_| self.field == Field::Batched)
             .filter(|row| row.trial.booking == Booking::Async && run.verdict(row) == Verdict::Ok)
             .filter_map(|row| run.saturation(run.at(row, condition)?))
-            .find(|accepting| accepting.clearly_exceeds(limit))
+            .find(|accepting| booking.iter().all(|it| accepting.clearly_exceeds(*it)))
             .map(|accepting| {
-                text!(
-                    "summary-spikes",
-                    row = accepting.row.strategy_label(),
-                    rate = format_number(accepting.rate.value)
-                )
+                text!("summary-spikes", row = accepting.row.strategy_label(), rate = format_number(accepting.rate.value))
             })
     }
 

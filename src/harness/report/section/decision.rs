@@ -9,7 +9,7 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
     if run.choices().next().is_none() || run.is_own_sale() {
         return Vec::new();
     }
-    vec![decision_table(run).collapsed()]
+    vec![decision_table(run)]
 }
 
 /// Returns the configurations worth choosing from. An unguarded lock is left out if the run has
@@ -52,7 +52,7 @@ fn decision_table(run: &Run) -> Section {
         )
     }));
     Section::new(
-        text!("decision-title"),
+        Text::EMPTY,
         Text::Sentences(note),
         Table::new(headings, rows),
     )

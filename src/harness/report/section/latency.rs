@@ -60,7 +60,7 @@ pub(super) fn saturation(run: &Run) -> Option<Section> {
     })
 }
 
-/// Reports the open-loop trials: those of `--rate`, or else those at a fraction of capacity.
+/// Reports the open-loop trials: those of `--rate`, and those at a fraction of capacity.
 pub(super) fn latency(run: &Run) -> Option<Section> {
     let conditions = run.conditions();
     let main_rows = || {
@@ -73,17 +73,14 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
     let mut rows = Vec::new();
 
     for row in main_rows() {
-        let steady = run.under_load(row, TYPICAL_LOAD_PERCENT);
-        let Some(load) = steady.or(row.trial.rate.map(|_| row)) else {
-            continue;
-        };
-        let mut cells = vec![Cell::Text(row.label()), Cell::value(run.capacity(row))];
-        cells.extend(LATENCY_METRICS.map(|name| Cell::value(load.metric(name))));
-        let delay = load
-            .figure("late_p99_ms")
-            .filter(|_| load.is_client_bound());
-        cells.push(Cell::number(delay));
-        rows.push(cells);
+        let at_fixed_rate = row.trial.rate.map(|_| row);
+        for load in at_fixed_rate.into_iter().chain(run.under_load(row, TYPICAL_LOAD_PERCENT)) {
+            let mut cells = vec![Cell::Text(row.label()), Cell::value(run.capacity(row))];
+            cells.extend(LATENCY_METRICS.map(|name| Cell::value(load.metric(name))));
+            let delay = load.figure("late_p99_ms").filter(|_| load.is_client_bound());
+            cells.push(Cell::number(delay));
+            rows.push(cells);
+        }
     }
     if main_rows().any(|row| run.capacity(row).is_some()) {
         note.push(text!(

@@ -127,7 +127,6 @@ totals-seeded = Seeded bugs detected
 ## Decision table
 
 decision-note = Consistency, throughput and CPU time are measured. Stalls are derived from the service's defaults, and use cases are general guidance. Locks appear with their guard, which protects against a holder whose lease has expired.
-decision-title = Each strategy by consistency, speed, reliability and cost
 decision-worst-stall = In the worst case, a pause in an open transaction such as a cancellation, every strategy { $stall }.
 decision-throughput = Orders/s
 decision-consistency = Consistency

@@ -127,7 +127,6 @@ totals-seeded = 检出的植入缺陷
 ## Decision table
 
 decision-note = 一致性、吞吐量和 CPU 时间为实测值，阻塞时长由服务的默认配置推导，适用场景为一般性建议。锁名称后是其防护方式，用于防止租约过期的持锁者写入。
-decision-title = 各策略的一致性、速度、可靠性与成本
 decision-worst-stall = 最坏情况是在未提交的事务（如取消订单）中暂停，此时所有策略都会{ $stall }。
 decision-throughput = 单/秒
 decision-consistency = 一致性
