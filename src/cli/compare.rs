@@ -1,10 +1,11 @@
 //! `flashlock compare`: combines its options, and reports what it has even if it is interrupted.
 
 use std::error::Error;
-use std::io;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
-use tokio::signal::unix::{SignalKind, signal};
+use futures::future::OptionFuture;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::harness::advise::plan_own_sale;
@@ -24,7 +25,7 @@ pub(super) struct Compare {
     /// Run your own sale, described in this TOML file, with the plausible strategies
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = [
-        "profile", "stock", "rate", "arrivals", "vary", "blocks", "capacity_blocks", "batch_max", "guards", "time_max_s",
+        "profile", "stock", "rate", "arrivals", "vary", "blocks", "capacity_blocks", "batch_max", "guards", "time_max_s", "booking", "crowd",
     ])]
     requirements: Option<PathBuf>,
     /// Confirm that the deployment in --target may receive real orders and send their events
@@ -47,8 +48,8 @@ impl Compare {
         } = self;
         if options.target.is_some() && !self.create_real_orders {
             return Err(
-                "--target creates activities and many orders there, and their events reach \
-                that deployment's consumers; add --create-real-orders to confirm"
+                "--target drives that deployment to its limit with real orders, whose events reach \
+                its consumers; add --create-real-orders to confirm"
                     .into(),
             );
         }
@@ -77,10 +78,15 @@ impl Compare {
     }
 }
 
-/// Returns a token that the first Ctrl-C or SIGTERM cancels. The second ends the process.
+/// Returns a token that the first Ctrl-C, SIGTERM or hang-up cancels. The second ends the process.
 fn watch_for_interrupts() -> io::Result<CancellationToken> {
     let mut interrupts = signal(SignalKind::interrupt())?;
     let mut terminations = signal(SignalKind::terminate())?;
+    // A handler would undo `nohup`, which takes standard error off the terminal.
+    let is_attended = io::stderr().is_terminal();
+    let mut hang_ups = is_attended
+        .then(|| signal(SignalKind::hangup()))
+        .transpose()?;
     let token = CancellationToken::new();
     let interrupt = token.clone();
     tokio::spawn(async move {
@@ -88,6 +94,7 @@ fn watch_for_interrupts() -> io::Result<CancellationToken> {
             tokio::select! {
                 _ = interrupts.recv() => {}
                 _ = terminations.recv() => {}
+                Some(_) = OptionFuture::from(hang_ups.as_mut().map(Signal::recv)) => {}
             }
             if interrupt.is_cancelled() {
                 std::process::exit(EXIT_INTERRUPTED);

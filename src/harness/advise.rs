@@ -134,6 +134,7 @@ pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text
     };
     let recommended = first(requirements);
     Variation::iter()
+        .filter(|variation| variation.is_measured(run))
         .filter_map(|variation| {
             let best = first(&variation.apply(requirements.clone()));
             let is_changed = best != recommended;
@@ -173,6 +174,15 @@ fn print_choices(title: Text, choices: &[Choice]) {
 }
 
 impl Variation {
+    /// Returns whether `run` has the results that the changed requirements would be judged by.
+    fn is_measured(self, run: &Run) -> bool {
+        match self {
+            Self::LessStock | Self::MoreStock => !run.is_own_sale(),
+            Self::ForbidBatching => run.choices().any(|row| !row.is_batched()),
+            _ => true,
+        }
+    }
+
     fn apply(self, mut requirements: SaleRequirements) -> SaleRequirements {
         match self {
             Self::LessStock => requirements.stock /= 10.0,

@@ -122,16 +122,11 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Returns whether this is preferable to `other` although it may be less simple.
+    /// Returns whether this is significantly faster than `other` without needing more servers.
     ///
-    /// One that is shown to be fast enough beats one that is not. Among the former, operating fewer
-    /// servers outweighs any speed-up.
+    /// Among configurations that are fast enough, operating fewer servers outweighs any speed-up.
     pub(super) fn outperforms(&self, other: &Self) -> bool {
-        match (self.is_shown_fast_enough(), other.is_shown_fast_enough()) {
-            (true, false) => true,
-            (false, true) => false,
-            _ => self.extra_servers().len() <= other.extra_servers().len() && self.is_faster(other),
-        }
+        self.extra_servers().len() <= other.extra_servers().len() && self.is_faster(other)
     }
 
     fn validity_objection(&self) -> Option<Text> {

@@ -56,7 +56,11 @@ fn configure(
         ));
     }
 
-    // On servers that the lab does not start, the delays are whatever they are.
+    // On servers that the lab does not start, the round-trip time is whatever it is.
+    let is_lab = options.target.is_none() && options.plan.servers == Servers::Lab;
+    if !is_lab && requirements.hold_ms > Some(0.0) {
+        return Err("hold_ms needs --servers lab, and no --target".to_string());
+    }
     if options.target.is_none() {
         options.conditions = conditions(options, requirements)?;
     }
@@ -119,6 +123,25 @@ impl SaleRequirements {
     /// Returns the requirements that a reader's own sale ran with, or else the defaults.
     pub(crate) fn of(run: &Run) -> Self {
         Self::deserialize(&run.plan["requirements"]).unwrap_or_default()
+    }
+
+    /// Names the fields that describe another load than that of `run`, if that is a reader's own sale.
+    pub(crate) fn differences_from_sale(&self, run: &Run) -> Vec<String> {
+        if !run.is_own_sale() {
+            return Vec::new();
+        }
+        let load = |sale: &Self| {
+            let buyers = sale.buyers.map_or(0.0, f64::from);
+            [
+                ("stock", sale.stock),
+                ("buyers", buyers),
+                ("peak_rate_per_s", sale.peak_rate_per_s),
+            ]
+        };
+        std::iter::zip(load(self), load(&Self::of(run)))
+            .filter(|((_, wanted), (_, measured))| *wanted > 0.0 && wanted != measured)
+            .map(|((name, wanted), _)| format!("{name}={wanted}"))
+            .collect()
     }
 
     /// Returns one strategy for each design that could win: the simplest, the fastest in the

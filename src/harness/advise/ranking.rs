@@ -95,15 +95,31 @@ impl<'a> Ranking<'a> {
 /// Orders the candidates by repeatedly taking the simplest one that no remaining one outperforms.
 ///
 /// A comparison sort would not work, because "no significant difference" is not transitive.
-fn best_first(mut remaining: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
-    remaining.sort_by_key(Candidate::complexity);
+fn best_first(mut candidates: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
+    candidates.sort_by_key(Candidate::complexity);
+    // One that is shown to be fast enough beats any that is not.
+    let (shown, unproven): (Vec<_>, Vec<_>) = candidates
+        .into_iter()
+        .partition(Candidate::is_shown_fast_enough);
 
     let mut ranked = Vec::new();
-    while !remaining.is_empty() {
-        let best = remaining
+    for group in [shown, unproven] {
+        let superiors: Vec<Vec<bool>> = group
             .iter()
-            .position(|candidate| !remaining.iter().any(|other| other.outperforms(candidate)));
-        ranked.push(remaining.remove(best.unwrap_or(0)));
+            .map(|candidate| {
+                group
+                    .iter()
+                    .map(|other| other.outperforms(candidate))
+                    .collect()
+            })
+            .collect();
+        let mut remaining: Vec<usize> = (0..group.len()).collect();
+        while !remaining.is_empty() {
+            let is_unbeaten =
+                |index: &usize| !remaining.iter().any(|other| superiors[*index][*other]);
+            let best = remaining.iter().position(is_unbeaten).unwrap_or(0);
+            ranked.push(group[remaining.remove(best)]);
+        }
     }
     ranked
 }
@@ -119,8 +135,10 @@ fn matching_condition(run: &Run, requirements: &SaleRequirements) -> Condition {
         .conditions()
         .fixed()
         .find_map(|(name, value)| (name == parameter).then_some(value));
-    if parameter == Parameter::RttMs {
+    if matches!(parameter, Parameter::RttMs | Parameter::HoldMs) {
         conditions.push(Condition::BASE);
+    }
+    if parameter == Parameter::RttMs {
         wanted = wanted.or(match requirements.zones {
             0 => None,
             1 => Some(0.0),
@@ -147,7 +165,12 @@ pub(crate) fn unmeasured(
     requirements: &SaleRequirements,
     condition: Condition,
 ) -> Option<Text> {
-    let mut missing = Vec::new();
+    let mut missing = Vec::from_iter(
+        requirements
+            .differences_from_sale(run)
+            .into_iter()
+            .map(Text::from),
+    );
     if let Some(database) = requirements
         .database
         .filter(|it| Some(*it) != run.product())

@@ -210,7 +210,7 @@ impl<'a> Buyers<'a> {
         };
         let polling = orders.for_each_concurrent(POLLS_MAX, |order| self.poll_order(order));
         // Polling would double the load whose latency is being measured.
-        if self.trial.rate.is_some() && self.trial.lasts_ms.is_some() {
+        if self.trial.rate.is_some() && self.trial.lasts_ms.is_some() && self.shop.can_poll_late() {
             purchases.await;
             polling.await;
         } else {

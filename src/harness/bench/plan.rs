@@ -23,7 +23,7 @@ use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
 pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions};
-pub(crate) use self::options::{CompareOptions, OwnSale, PROCESSES};
+pub(crate) use self::options::{CompareOptions, DEFAULT_BUDGET_FIELD, OwnSale, PROCESSES};
 pub(crate) use self::product::Product;
 pub(crate) use self::stages::UNLIMITED_STOCK;
 pub(crate) use self::target::{Target, TargetOptions};

@@ -93,6 +93,12 @@ impl Services {
         self.remote.as_deref()
     }
 
+    /// Returns whether a poll learns when an order was booked, however long ago that was. Another
+    /// host's clock is not comparable with this one's, so there only the time of the poll counts.
+    pub(super) fn can_poll_late(&self) -> bool {
+        self.remote.is_none()
+    }
+
     /// Returns the number of processes or URLs that requests rotate through.
     pub(crate) fn endpoints(&self) -> usize {
         self.remote()
@@ -337,10 +343,9 @@ impl Services {
         while answer == Answer::Open && !has_timed_out(started) {
             let body: Body = self.get(&url).await.unwrap_or_default();
             // Prefer the database's timestamp, because polling can lag far behind the booking.
-            // Another host's clock is not comparable with this one's.
             at = body
                 .created_at
-                .filter(|_| self.remote.is_none())
+                .filter(|_| self.can_poll_late())
                 .map_or_else(now, |at| then(at.as_millisecond()).max(due));
             answer = body.booking_outcome();
             if answer == Answer::Open {

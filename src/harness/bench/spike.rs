@@ -1,18 +1,19 @@
 //! The load of a reader's own sale: a fixed number of buyers arrive on schedule, whatever the service
 //! does, and each retries until it has a decision.
 
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::{join, ready};
-use futures::{StreamExt, stream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::harness::bench::buyers::{DUPLICATE_EVERY, POLLS_MAX, arrivals};
-use crate::harness::bench::journal::{Answer, EventKind, Phase, now};
+use crate::harness::bench::journal::{Answer, Call, EventKind, Phase, now};
 use crate::harness::bench::record::Record;
-use crate::harness::bench::services::{Counters, Purchase, Services};
+use crate::harness::bench::services::{Counters, Purchase, SALE_MAX, Services};
 use crate::harness::lab::Node;
 
 /// No request is sent after this time. Those in flight still complete.
@@ -32,9 +33,12 @@ struct Spike<'a> {
     services: &'a Services,
     record: &'a Record,
     connections: Semaphore,
+    /// Whether this machine allows too few open files, so that a wait for a connection is the load
+    /// generator's delay rather than the service's.
+    lacks_connections: bool,
     stop_at: Instant,
-    /// The purchases that received 202, with the ids of their orders.
-    accepted: Mutex<Vec<(Attempts, String)>>,
+    /// Receives the purchases that were answered with 202, and the ids of their orders.
+    accepted: UnboundedSender<(Attempts, String)>,
 }
 
 /// The requests that share one idempotency key.
@@ -51,20 +55,31 @@ pub(super) async fn run(services: &Services, record: &Record, servers: &[&Node])
     services.count(journal, servers, Counters::CpuOnly).await;
     journal.add("buyers", EventKind::Phase(Phase::Selling));
 
+    let (accepted, orders) = mpsc::unbounded();
     let spike = Spike {
         services,
         record,
         connections: Semaphore::new(connections_max()),
+        lacks_connections: connections_max() < CONNECTIONS_MAX,
         stop_at: Instant::now() + SALE_LIMIT,
-        accepted: Mutex::default(),
+        accepted,
     };
-    arrivals(trial.arrivals, trial.rate.unwrap_or(1.0), trial.seed)
-        .take(trial.buyers().unwrap_or_default())
-        .take_while(|_| ready(Instant::now() < spike.stop_at))
-        .enumerate()
-        .for_each_concurrent(None, |(buyer, due)| spike.visit(buyer, due))
-        .await;
-    spike.poll_accepted_orders().await;
+    let purchases = async move {
+        arrivals(trial.arrivals, trial.rate.unwrap_or(1.0), trial.seed)
+            .take(trial.buyers().unwrap_or_default())
+            .take_while(|_| ready(Instant::now() < spike.stop_at))
+            .enumerate()
+            .for_each_concurrent(None, |(buyer, due)| spike.visit(buyer, due))
+            .await;
+    };
+    let polling = poll(services, record, orders);
+    // Polling would add to the load of the sale.
+    if services.can_poll_late() {
+        purchases.await;
+        polling.await;
+    } else {
+        join(purchases, polling).await;
+    }
 
     services.count(journal, servers, Counters::CpuOnly).await;
     journal.add("buyers", EventKind::Phase(Phase::Over));
@@ -96,9 +111,14 @@ impl Spike<'_> {
 
         let mut delay = FIRST_RETRY_DELAY;
         for via in buyer + usize::from(key).. {
-            let sent = now();
+            let queued = now();
             let Ok(connection) = timeout_at(give_up_at, self.connections.acquire()).await else {
                 return;
+            };
+            let sent = if self.lacks_connections {
+                now()
+            } else {
+                queued
             };
             let sale = self.record.sale();
             let (answer, order) = self
@@ -108,8 +128,8 @@ impl Spike<'_> {
             drop(connection);
 
             if let (Answer::Accepted, Some(order)) = (answer, order) {
-                let mut accepted = self.accepted.lock().expect("the mutex is not poisoned");
-                accepted.push((attempts, order));
+                // Sending cannot fail, because the receiver outlives all purchases.
+                let _ = self.accepted.unbounded_send((attempts, order));
             }
             // Jitter keeps buyers who were refused together from returning together.
             let pause = delay.mul_f64(rand::random_range(1.0..1.5));
@@ -120,23 +140,33 @@ impl Spike<'_> {
             delay = RETRY_DELAY_MAX.min(delay * 2);
         }
     }
+}
 
-    /// Learns when each accepted order was booked. This waits until the sale is over, because
-    /// polling would add to its load.
-    async fn poll_accepted_orders(&self) {
-        let accepted =
-            std::mem::take(&mut *self.accepted.lock().expect("the mutex is not poisoned"));
-        let sale = self.record.sale();
-        stream::iter(accepted)
-            .for_each_concurrent(POLLS_MAX, |(Attempts { buyer, key, due }, order)| {
-                let sale = &sale;
-                async move {
-                    let user = format!("u{buyer}");
-                    self.services.is_booked(sale, &user, key, due, &order).await;
-                }
-            })
+/// Learns when each accepted order was booked. Once one stays undecided for [`SALE_MAX`], booking
+/// has stopped, and the outcomes of the rest are left open.
+async fn poll(services: &Services, record: &Record, orders: UnboundedReceiver<(Attempts, String)>) {
+    let has_stopped = AtomicBool::new(false);
+    let poll_one = async |(Attempts { buyer, key, due }, order): (Attempts, String)| {
+        let user = format!("u{buyer}");
+        if has_stopped.load(Ordering::Relaxed) {
+            let answer = Answer::Open;
+            let call = Call {
+                due,
+                sent: due,
+                user,
+                key,
+                answer,
+                order: Some(order),
+            };
+            return record.journal.add("buyer", EventKind::Call(call));
+        }
+        let started = Instant::now();
+        services
+            .is_booked(&record.sale(), &user, key, due, &order)
             .await;
-    }
+        has_stopped.fetch_or(started.elapsed() >= SALE_MAX, Ordering::Relaxed);
+    };
+    orders.for_each_concurrent(POLLS_MAX, &poll_one).await;
 }
 
 /// Idle connections to one process stay open while others are busy, so half the limit is reserve.

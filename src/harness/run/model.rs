@@ -77,8 +77,10 @@ impl Run {
         let round_trips = (order_ms(far)? - order_ms(near)?) / added_ms;
         round_trips.is_finite().then_some(Model {
             round_trips: round_trips.max(0.0),
-            // WATCH takes turns in Redis, which only becomes the limit at longer delays.
-            gives_estimates: near.is_serial() && near.kind() != StrategyKind::RedisWatch,
+            // WATCH takes turns in Redis, which only becomes the limit at longer delays, and the
+            // random backoff of rslock matters less as they grow.
+            gives_estimates: near.is_serial()
+                && !matches!(near.kind(), StrategyKind::RedisWatch | StrategyKind::Rslock),
             delay_ms,
             order_ms: order_ms(far)?,
         })

@@ -307,7 +307,16 @@ impl Row {
     }
 
     pub(crate) fn has_configuration_of(&self, other: &Self) -> bool {
-        self.trial.way() == other.trial.way()
+        let [own, other] = [self, other].map(|Self { trial, .. }| {
+            (
+                &trial.strategy,
+                trial.variant,
+                &trial.guard,
+                trial.batch_max.max(1),
+                trial.booking,
+            )
+        });
+        own == other
     }
 
     /// Returns whether both have the same configuration and the same value of a varied parameter.

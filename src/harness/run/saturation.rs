@@ -8,6 +8,9 @@ use crate::harness::bench::metrics::SATURATION_GAIN_MIN;
 /// A saturation rate rests on two slices, so only this large a lead counts.
 const LEAD_MIN: f64 = 1.25;
 
+/// With fewer clients, a row or lock can stand idle while they make their other round trips.
+const SLICE_CLIENTS_MIN: u16 = 16;
+
 /// The highest rate that a configuration reached as its clients were multiplied.
 #[derive(Clone, Copy)]
 pub(crate) struct Saturation<'a> {
@@ -69,6 +72,12 @@ impl Row {
     /// clients could not raise the rate.
     pub(crate) fn is_serial(&self) -> bool {
         let is_spread = self.kind() == StrategyKind::DbBuckets || self.trial.skus > 1;
-        !self.is_batched() && !is_spread && self.trial.crowd != 1 && !self.is_client_bound()
+        let clients_min = if self.slices > 0 {
+            SLICE_CLIENTS_MIN
+        } else {
+            2
+        };
+        let lacks_clients = (1..clients_min).contains(&self.trial.crowd);
+        !self.is_batched() && !is_spread && !lacks_clients && !self.is_client_bound()
     }
 }

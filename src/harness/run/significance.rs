@@ -55,9 +55,14 @@ impl Run {
     /// Returns whether the throughput of `row` is significantly higher than that of `other`, and by
     /// enough to matter.
     pub(crate) fn is_faster(&self, row: &Row, other: &Row) -> bool {
-        self.tested_ratio(row, other).is_ok_and(|ratio| {
-            ratio.difference() == Some(Difference::Higher) && ratio.value >= SPEED_UP_MIN
-        })
+        // Most pairs fail this first test, which is far cheaper than the second.
+        let looks_faster = row
+            .throughput_ratio(other)
+            .is_none_or(|ratio| ratio.value >= SPEED_UP_MIN);
+        looks_faster
+            && self.tested_ratio(row, other).is_ok_and(|ratio| {
+                ratio.difference() == Some(Difference::Higher) && ratio.value >= SPEED_UP_MIN
+            })
     }
 
     /// Returns the configuration that ran twice under `condition`, and its repeat.

@@ -353,3 +353,28 @@ fn advice_on_a_published_report_fits_one_screen_and_names_its_source() {
         }
     }
 }
+
+#[test]
+fn the_results_of_one_sale_are_no_evidence_for_another() {
+    let run = Recorded::new();
+    let file = run.path("sale.toml");
+    let advice = |requirements| {
+        fs::write(&file, requirements).unwrap();
+        let file = file.to_str().unwrap();
+        flashlock(&[
+            "advise",
+            "--run",
+            "docs/results/sale",
+            "--requirements",
+            file,
+        ])
+        .output
+    };
+
+    assert!(advice(include_str!("../../../examples/sale.toml")).contains("Recommended:"));
+    let other = advice("stock = 1000000");
+    assert!(
+        other.contains("did not measure stock=1000000") && !other.contains("Recommended:"),
+        "{other}"
+    );
+}

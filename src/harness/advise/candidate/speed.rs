@@ -58,7 +58,11 @@ impl Candidate<'_> {
             return rate(saturation.row.throughput()?.value, basis(is_limit));
         }
         // A run without slices has only sell-out trials, which are too short to show a limit.
-        if let Some(capacity) = self.run.capacity(measured).filter(|_| measured.slices == 0) {
+        if let Some(capacity) = self
+            .run
+            .capacity(measured)
+            .filter(|_| measured.slices == 0 && measured.trial.rate.is_none())
+        {
             return rate(capacity.value, Basis::Limit);
         }
         rate(measured.throughput()?.value, basis(measured.is_serial()))
@@ -67,7 +71,7 @@ impl Candidate<'_> {
     /// Rules the configuration out only if a limit was reached, and not the load generator's.
     pub(super) fn speed_objection(&self) -> Option<Text> {
         let is_conclusive = if self.row.trial.is_own_sale() {
-            !self.row.is_client_bound()
+            !self.row.is_client_bound() && self.applies()
         } else {
             self.rate()
                 .is_none_or(|rate| matches!(rate.basis, Basis::Limit | Basis::Estimate { .. }))
@@ -76,7 +80,17 @@ impl Candidate<'_> {
     }
 
     pub(crate) fn is_shown_fast_enough(&self) -> bool {
-        self.shortfall().is_none()
+        self.shortfall().is_none() && self.applies()
+    }
+
+    /// Returns false if the speed was measured for another sale, or at a shorter delay than the
+    /// required one.
+    fn applies(&self) -> bool {
+        let is_optimistic = self.rate().is_some_and(|rate| {
+            matches!(rate.basis, Basis::OtherDelay { measured_ms } if self.requirements.rtt_ms > Some(measured_ms))
+        });
+        let matters = self.requirements.stock > 0.0;
+        !(is_optimistic && matters) && self.requirements.differences_from_sale(self.run).is_empty()
     }
 
     /// Says how the measured speed falls short of the requirements, if it does.

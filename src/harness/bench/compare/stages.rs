@@ -185,9 +185,13 @@ impl Comparison<'_> {
                 let record = self
                     .unless_interrupted(slice::run(&self.deployment, trial))
                     .await?;
-                if !self.options.plan.repeats_async(record.trial.booking, record.trial.batch_max) {
- leg.standings.note(&record);
-}
+                if !self
+                    .options
+                    .plan
+                    .repeats_async(record.trial.booking, record.trial.batch_max)
+                {
+                    leg.standings.note(&record);
+                }
                 record.write(&journal_file(self.out, &name, index))?;
                 unavoidable -= 1;
                 progress.advance_within(leg.time_left(share), unavoidable);
@@ -259,7 +263,8 @@ impl Comparison<'_> {
     async fn run_latency(&self, leg: &Leg) -> Result<(), LabError> {
         let blocks = self.options.plan.capacity_blocks;
         let finalists = leg.standings.finalists();
-        if blocks == 0 || finalists.is_empty() || leg.time_left(1.0).is_zero() {
+        let is_too_late = self.options.is_budget_named && leg.time_left(1.0).is_zero();
+        if blocks == 0 || finalists.is_empty() || is_too_late {
             return Ok(());
         }
         let progress = leg.progress("Latency", usize::from(blocks) * finalists.len());

@@ -15,6 +15,8 @@ use crate::domain::activity::Guard;
 
 /// The id of [`Plan::database`] among the arguments.
 const DATABASE_ARGUMENT: &str = "database";
+/// The field of `plan.json` that is true if `--time-max-s` was not given.
+pub(crate) const DEFAULT_BUDGET_FIELD: &str = "has_default_budget";
 /// The default number of service processes.
 pub(crate) const PROCESSES: usize = 2;
 /// The stock of the control that accompanies a reader's own sale.
@@ -27,7 +29,7 @@ pub(crate) struct CompareOptions {
     pub product: Product,
     /// Whether `--database` was given. It must then agree with a file of requirements.
     pub is_product_named: bool,
-    /// Whether `--time-max-s` was given. The default budget yields to what a ranking needs.
+    /// Whether `--time-max-s` was given. The default budget yields to what a ranking and a p99 need.
     pub is_budget_named: bool,
     pub conditions: Conditions,
     pub own_sale: Option<OwnSale>,
@@ -101,6 +103,9 @@ impl CompareOptions {
         let conditions = json!(self.conditions);
         for (name, value) in conditions.as_object().into_iter().flatten() {
             json[name] = value.clone();
+        }
+        if !self.is_budget_named {
+            json[DEFAULT_BUDGET_FIELD] = true.into();
         }
         if let Some(sale) = &self.own_sale {
             json["requirements"] = sale.requirements.clone();

@@ -178,7 +178,9 @@ impl Choice<'_> {
     /// and than every rival that was driven to saturation.
     fn spike_advice(&self) -> Option<Text> {
         let Candidate { run, condition, .. } = self.best;
-        let limit = run.saturation(self.best.measured()).filter(|it| !it.is_lower_bound)?;
+        let limit = run
+            .saturation(self.best.measured())
+            .filter(|it| !it.is_lower_bound)?;
         let rivals = rivals(&self.ranking).filter_map(|rival| run.saturation(rival.measured()));
         let booking: Vec<_> = rivals.chain([limit]).collect();
 
@@ -188,7 +190,11 @@ impl Choice<'_> {
             .filter_map(|row| run.saturation(run.at(row, condition)?))
             .find(|accepting| booking.iter().all(|it| accepting.clearly_exceeds(*it)))
             .map(|accepting| {
-                text!("summary-spikes", row = accepting.row.strategy_label(), rate = format_number(accepting.rate.value))
+                text!(
+                    "summary-spikes",
+                    row = accepting.row.strategy_label(),
+                    rate = format_number(accepting.rate.value)
+                )
             })
     }
 

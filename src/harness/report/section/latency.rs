@@ -74,10 +74,15 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
 
     for row in main_rows() {
         let at_fixed_rate = row.trial.rate.map(|_| row);
-        for load in at_fixed_rate.into_iter().chain(run.under_load(row, TYPICAL_LOAD_PERCENT)) {
+        for load in at_fixed_rate
+            .into_iter()
+            .chain(run.under_load(row, TYPICAL_LOAD_PERCENT))
+        {
             let mut cells = vec![Cell::Text(row.label()), Cell::value(run.capacity(row))];
             cells.extend(LATENCY_METRICS.map(|name| Cell::value(load.metric(name))));
-            let delay = load.figure("late_p99_ms").filter(|_| load.is_client_bound());
+            let delay = load
+                .figure("late_p99_ms")
+                .filter(|_| load.is_client_bound());
             cells.push(Cell::number(delay));
             rows.push(cells);
         }

@@ -5,6 +5,7 @@ use serde_json::{Value as Json, json};
 use super::shell_word;
 use crate::domain::activity::Guard;
 use crate::harness::advise::SaleRequirements;
+use crate::harness::bench::plan::DEFAULT_BUDGET_FIELD;
 use crate::harness::bench::run_directory::{REQUIREMENTS_FILE, RUNNING_FIELD};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
@@ -162,7 +163,8 @@ pub(super) fn command(run: &Run, dir: &str) -> String {
 /// sale follow from its file.
 fn is_option(run: &Run, name: &str, value: &Json) -> bool {
     if !run.is_own_sale() {
-        return name != RUNNING_FIELD;
+        let is_default = name == "time_max_s" && run.plan[DEFAULT_BUDGET_FIELD] == true;
+        return !is_default && ![RUNNING_FIELD, DEFAULT_BUDGET_FIELD].contains(&name);
     }
     let is_in_file = !run.plan["requirements"][name].is_null();
     match name {

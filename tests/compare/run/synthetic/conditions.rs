@@ -101,6 +101,10 @@ fn a_sweep_recommends_from_the_values_that_were_asked_for() {
     );
     assert!(!markdown.contains("sweep.svg"), "one value draws no line");
     assert_eq!(advise(dir.path(), "")["ranked"][0]["name"], "db-buckets");
+    assert_eq!(
+        advise(dir.path(), "hold_ms = 0")["ranked"][0]["name"],
+        SIMPLEST
+    );
 
     let dir = sweep("hold_ms", &[0.0, 5.0], buckets_gain);
     let Report { json, markdown, .. } = report(&dir);
@@ -164,6 +168,14 @@ fn the_model_counts_round_trips_and_labels_its_estimates() {
         111.0
     );
     assert_eq!(rate("db-buckets")["basis"], "other_delay");
+
+    // The buckets are the fastest at 5 ms, but that says nothing about 50 ms.
+    let far = advise(dir.path(), "rtt_ms = 50\nstock = 10").to_string();
+    assert_eq!(
+        far.matches("does not show that it is fast enough").count(),
+        3,
+        "{far}"
+    );
 }
 
 #[test]
@@ -196,7 +208,7 @@ fn seeds_that_disagree_on_the_winner_report_a_tie() {
 }
 
 /// Creates a run whose batched strategy books 1,000 orders/s, and then the rates of `steps` as its
-/// clients are multiplied. Async booking accepts 5,000/s.
+/// clients are multiplied. Async booking books 5,000/s, and accepts 7,500/s.
 fn saturation(steps: &[f64]) -> TempDir {
     let [booked, accepted] = [SIMPLEST, "redis-lua"].map(|strategy| Sale {
         batch_max: 64,
@@ -253,7 +265,7 @@ fn only_a_saturated_rate_is_a_threshold() {
         assert_eq!(is_ranked, !is_saturated, "{advice}");
     }
 
-    let markdown = report(&saturation(&[4800.0, 4900.0])).markdown;
+    let markdown = report(&saturation(&[7000.0, 7100.0])).markdown;
     assert!(!markdown.contains("use redis-lua with async"), "{markdown}");
 }
 
