@@ -129,7 +129,12 @@ pub(crate) fn tie(ranking: &Ranking) -> Option<Text> {
 /// Returns each change to one requirement that gives another first choice, with that choice.
 pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text> {
     let first = |requirements: &SaleRequirements| {
-        let best = Ranking::new(run, requirements).ranked.first()?.row;
+        let ranking = Ranking::new(run, requirements);
+        let best = ranking
+            .ranked
+            .first()
+            .filter(|best| best.is_shown_fast_enough())?
+            .row;
         Some((best.name.clone(), best.label()))
     };
     let recommended = first(requirements);

@@ -26,11 +26,17 @@ pub(crate) struct Model {
     /// The added delay of the second point, and the time per order there.
     delay_ms: f64,
     order_ms: f64,
+    /// The time per order on loopback.
+    fixed_ms: f64,
 }
 
 impl Model {
     /// Returns the orders per second with `rtt_ms` added to each round trip.
     pub(crate) fn rate_at(self, rtt_ms: f64) -> f64 {
+        if rtt_ms < self.delay_ms {
+            let share = rtt_ms / self.delay_ms;
+            return 1e3 / (self.fixed_ms + (self.order_ms - self.fixed_ms) * share);
+        }
         let slope = if self.round_trips < ROUND_TRIPS_MIN {
             0.0
         } else {
@@ -83,6 +89,7 @@ impl Run {
                 && !matches!(near.kind(), StrategyKind::RedisWatch | StrategyKind::Rslock),
             delay_ms,
             order_ms: order_ms(far)?,
+            fixed_ms: order_ms(near)?,
         })
     }
 

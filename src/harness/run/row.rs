@@ -36,6 +36,10 @@ const CLIENT_CORES_MAX: f64 = 0.85;
 const SEND_DELAY_MAX_MS: f64 = 1.0;
 /// Latencies include that delay, so a longer one is harmless while it is this small a part of p99.
 const SEND_DELAY_SHARE_MAX: f64 = 0.25;
+/// A reader's own sale did not get its load if buyers came later than by this share of its arrival
+/// time, or by this many milliseconds in a short sale.
+const SCHEDULE_SLIP_SHARE_MAX: f64 = 0.1;
+const SCHEDULE_SLIP_MS: f64 = 100.0;
 
 /// The aggregated results of trials that differ only in their block (their repetition).
 #[derive(Debug, Serialize)]
@@ -114,8 +118,11 @@ impl Row {
 
         let p99_ms = self.worst_p99_ms().or(self.figure("booked_p99_ms"));
         let delay_max_ms = SEND_DELAY_MAX_MS.max(p99_ms.unwrap_or_default() * SEND_DELAY_SHARE_MAX);
+        let arrivals_ms = self.trial.lasts_ms.unwrap_or_default() as f64;
+        let slip_max_ms = SCHEDULE_SLIP_MS.max(arrivals_ms * SCHEDULE_SLIP_SHARE_MAX);
 
         exceeds("buyers_cores", CLIENT_CORES_MAX)
+            || (self.trial.is_own_sale() && exceeds("late_p99_ms", slip_max_ms))
             || (!is_near_saturation && exceeds("late_p99_ms", delay_max_ms))
     }
 

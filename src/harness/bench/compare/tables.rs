@@ -97,7 +97,10 @@ impl Tables {
         for row in self.query(sql.to_string()).await? {
             let name = text(&row, "name").map_err(database_error)?;
             let is_own = BOOKKEEPING_TABLES.contains(&name.as_str())
-                || SALE_TABLES.iter().any(|(table, _)| *table == name);
+                || SALE_TABLES
+                    .iter()
+                    .chain([&DELAY_TABLE])
+                    .any(|(table, _)| *table == name);
             names.push(match self.database {
                 Database::Mariadb if !is_own => format!("`{}`", name.replace('`', "``")),
                 _ => name,

@@ -9,7 +9,7 @@ use super::place::PAY;
 use super::workload::{HOLD_MAX, RIVALS, Workload, lease};
 use super::{Cell, Expect, FaultTestbed, Injection, Setup, topology};
 use crate::domain::activity::{Booking, Guard};
-use crate::domain::strategy::Family;
+use crate::domain::strategy::{Family, StrategyKind};
 use crate::harness::bench::journal;
 use crate::harness::bench::lifecycle::{Ending, Experiment, Observation, Scenario};
 use crate::harness::bench::plan::{Conditions, Database, Product, Trial, Variant, guard_name};
@@ -106,7 +106,14 @@ impl<'a> CellRunner<'a> {
         let mut trial = self.conditions.apply(trial(cell, self.database.family()));
         trial.processes = None;
         if let Some(skus) = self.conditions.skus {
-            trial.stock = trial.stock.max(STOCK_PER_SKU_MIN * u32::from(skus));
+            // With fewer units, a purchase would lock all buckets instead of one.
+            let is_segmented = trial.kind() == StrategyKind::DbBuckets;
+            let per_sku = if is_segmented {
+                trial.stock
+            } else {
+                STOCK_PER_SKU_MIN
+            };
+            trial.stock = trial.stock.max(per_sku * u32::from(skus));
         }
         trial
     }
