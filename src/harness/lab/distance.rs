@@ -12,21 +12,16 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Clone, Default)]
 pub struct Distance {
     one_way_us: Arc<AtomicU64>,
-    /// The time that a round trip spends in the proxy's threads without any delay.
-    overhead_us: Arc<AtomicU64>,
 }
 
 impl Distance {
     /// Sets the added round-trip time in milliseconds. Each direction is delayed by half of it.
+    ///
+    /// Waking the proxy's threads adds a little more. That is not deducted, because it shrinks when
+    /// the cores are busy, and the delay must never be shorter than requested.
     pub fn set_round_trip(&self, ms: f64) {
-        let overhead_us = self.overhead_us.load(Ordering::Relaxed);
-        let delay_us = ((ms * 1e3) as u64).saturating_sub(overhead_us);
-        self.one_way_us.store(delay_us / 2, Ordering::Relaxed);
-    }
-
-    /// Shortens the delays that are set from now on by the proxy's own latency.
-    pub(crate) fn set_overhead(&self, ms: f64) {
-        self.overhead_us.store((ms * 1e3) as u64, Ordering::Relaxed);
+        self.one_way_us
+            .store((ms * 500.0) as u64, Ordering::Relaxed);
     }
 
     /// Starts a proxy from `at:port` to `server:port`, which runs until this process exits.
@@ -65,6 +60,10 @@ impl Distance {
             }
         });
         thread::spawn(move || {
+            // By default, Linux may end each sleep 50 µs late.
+            #[cfg(target_os = "linux")]
+            let _stays_late = rustix::thread::set_current_timer_slack(std::num::NonZero::new(1));
+
             for (due, bytes) in receiver {
                 thread::sleep(due.saturating_duration_since(Instant::now()));
                 if to.write_all(&bytes).is_err() {

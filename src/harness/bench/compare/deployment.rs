@@ -79,7 +79,7 @@ impl Deployment {
         let local = Local {
             lab,
             tables: Tables::new(plan.database, &testbed.servers.database_url())?,
-            link: link(&testbed).await?,
+            link: link(&testbed)?,
         };
         Ok(Self {
             testbed,
@@ -101,7 +101,7 @@ impl Deployment {
         };
         self.testbed =
             Testbed::start_on(&local.lab, self.testbed.servers.clone(), topology).await?;
-        local.link = link(&self.testbed).await?;
+        local.link = link(&self.testbed)?;
         Ok(())
     }
 
@@ -181,18 +181,12 @@ pub(super) fn journal_file(out: &Path, name: &str, index: usize) -> PathBuf {
     out.join(format!("{name}-{index:02}.jsonl"))
 }
 
-/// Connects to the database as the services do, and calibrates any latency on that path.
-async fn link(testbed: &Testbed) -> io::Result<Option<Link>> {
+/// Connects to the database as the services do.
+fn link(testbed: &Testbed) -> io::Result<Option<Link>> {
     let url = value_of(&testbed.addresses, DATABASE_URL);
-    if url.starts_with("sqlite") {
-        return Ok(None);
-    }
-    let link = Link::new(&url)?;
-    if testbed.topology.has_latency {
-        let direct = Link::new(&testbed.servers.database_url())?;
-        link.calibrate(&direct, &testbed.servers.distance).await?;
-    }
-    Ok(Some(link))
+    (!url.starts_with("sqlite"))
+        .then(|| Link::new(&url))
+        .transpose()
 }
 
 /// A reader's own sale has the limits that it would have in production.
