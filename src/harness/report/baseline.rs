@@ -186,7 +186,7 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
 
 /// Returns the row of `baseline` with the same name as `row`. The control and the order expiry
 /// trials have no counterpart, because they do not measure performance, and neither has a step
-/// towards saturation, because its two slices are too few to compare.
+/// towards saturation, because its slices are too few to compare.
 pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
     if row.is_control() || row.trial.pay_window_s.is_some() || row.trial.is_saturation_step() {
         return None;

@@ -5,7 +5,7 @@ use super::{Row, Run, Value};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::metrics::SATURATION_GAIN_MIN;
 
-/// A saturation rate rests on two slices, so only this large a lead counts.
+/// A saturation rate rests on a few slices, so only this large a lead counts.
 const LEAD_MIN: f64 = 1.25;
 
 /// With fewer clients, a row or lock can stand idle while they make their other round trips.

@@ -1,5 +1,7 @@
 //! Raises the number of clients until a configuration's rate stops rising.
 
+use std::ops::RangeInclusive;
+
 use super::deployment::Deployment;
 use super::finalists::Contender;
 use super::slice;
@@ -12,7 +14,9 @@ use crate::harness::lab::LabError;
 /// Each step has this many times the clients of the one before.
 const STEP_FACTOR: u16 = 4;
 const CLIENTS_MAX: u16 = 4096;
-const SLICES_PER_STEP: u16 = 2;
+/// A step ends early once its rate has risen. One that ends the search has all its slices, so that a
+/// brief disturbance does not pass for a limit.
+const SLICES_PER_STEP: RangeInclusive<usize> = 2..=4;
 /// This is long enough for each of a thousand clients to buy several times.
 const SLICE_MS: u64 = 500;
 /// No step is tried at which a client would wait longer than this, because the service would start
@@ -47,10 +51,14 @@ pub(super) async fn run(
             .await?;
         }
 
+        let has_risen = |rates: &[f64]| stats::mean(rates) >= best * SATURATION_GAIN_MIN;
         let mut rates = Vec::new();
-        for block in 0..SLICES_PER_STEP {
+        for block in 0..*SLICES_PER_STEP.end() {
+            if block >= *SLICES_PER_STEP.start() && has_risen(&rates) {
+                break;
+            }
             let trial = Trial {
-                block,
+                block: block as u16,
                 ..step.clone()
             };
             let record = slice::run(deployment, trial).await?;
@@ -58,11 +66,10 @@ pub(super) async fn run(
             records.push(record);
         }
 
-        let rate = stats::mean(&rates);
-        if rates.is_empty() || rate < best * SATURATION_GAIN_MIN {
+        if rates.is_empty() || !has_risen(&rates) {
             break;
         }
-        best = rate;
+        best = stats::mean(&rates);
         clients *= STEP_FACTOR;
     }
     Ok(records)
