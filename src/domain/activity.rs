@@ -16,6 +16,9 @@ use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, StrategyKind};
 pub use rate_limit::{Rate, RateLimits};
 
+/// The batch size of an activity that does not set one.
+pub(crate) const DEFAULT_BATCH_MAX: u16 = 64;
+
 /// The settings of a flash sale. Only its times and its stock can change after creation.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -48,7 +51,7 @@ pub struct Activity {
     pub units_per_user_max: i64,
     /// The maximum number of purchases in one critical section. Queued orders are booked in
     /// larger batches.
-    #[serde(default = "number::<64>")]
+    #[serde(default = "number::<{ DEFAULT_BATCH_MAX as i64 }>")]
     #[schema(default = 64, minimum = 1, maximum = 256)]
     pub batch_max: i64,
     #[serde(default)]

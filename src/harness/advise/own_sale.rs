@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::requirements::SaleRequirements;
-use crate::domain::activity::Guard;
+use crate::domain::activity::{DEFAULT_BATCH_MAX, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{
     CROSS_ZONE_RTT_MS, CompareOptions, Conditions, OwnSale, Servers,
@@ -20,7 +20,6 @@ const BUYERS_MAX: u32 = 1_000_000;
 const STOCK_MAX: f64 = 1_000_000.0;
 /// The buyers per unit if the requirements do not say.
 const DEFAULT_DEMAND: f64 = 5.0;
-const DEFAULT_BATCH_MAX: u16 = 64;
 
 /// Makes `options` run the sale that `file` describes.
 pub(crate) fn plan_own_sale(options: &mut CompareOptions, file: &Path) -> io::Result<()> {

@@ -2,11 +2,8 @@
 
 use super::fault::Expectation;
 use super::row::Row;
-use crate::domain::activity::{Booking, Guard};
+use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX, Guard};
 use crate::harness::text::{Text, by_id, text};
-
-/// The batch size of an activity that does not set one.
-const DEFAULT_BATCH_MAX: u16 = 64;
 
 impl Row {
     /// Returns the translatable form of [`Row::name`].

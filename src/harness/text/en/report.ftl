@@ -136,7 +136,7 @@ decision-cpu = CPU per order (µs)
 decision-use-case = Suitable for
 stall-none = no stall
 stall-bounded = stalls { $seconds } s
-stall-unbounded = stalls until the process resumes
+stall-unbounded = stalls until resumed
 
 ## Safety
 
