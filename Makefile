@@ -80,9 +80,9 @@ results-compare: servers release
 	$(call publish,compare,$(COMPARE_RUN),compare --profile standard)
 
 results-mysql: servers mysql release
-	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql)
+	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql --time-max-s 1400)
 
-MODEL_OPTIONS := --vary rtt_ms=1,2,5 --batch-max 1 --booking sync --guards fence --stock 20 --blocks 8 --time-max-s 900
+MODEL_OPTIONS := --vary rtt_ms=1,2,5 --batch-max 1 --booking sync --guards fence --stock 20 --blocks 20 --time-max-s 1800
 results-model: servers release
 	$(call publish,model,$(MODEL_RUN),compare $(MODEL_OPTIONS))
 
