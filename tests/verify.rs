@@ -7,7 +7,7 @@ mod faulty;
 use std::path::PathBuf;
 use std::process::Command;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::docs::read;
@@ -75,12 +75,16 @@ impl Run {
 
 #[test]
 fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
-    let run = verify("--backend redis --only checks,holder_pause", &TEXTBOOK, 0);
+    let checks = "load,contention,crash,renewal,stale-holder,stale-release,lost-reply,interleaving";
+    let options = format!("--backend redis --only {checks},holder_pause");
+    let run = verify(&options, &TEXTBOOK, 0);
     // Seven fixed checks, and three for the one command of each of acquire, renew and release.
     assert_eq!(run.column("checks", "verdict"), ["pass"; 16]);
     assert_eq!(run.column("faults", "verdict"), ["lease-limit", "safe"]);
     assert_eq!(run.column("faults", "oversold"), [1, 0]);
     run.assert_prints("limit of leases");
+    assert!(!run.output.contains('✗'), "{}", run.output);
+    assert_eq!(run.report()["untested"], json!(["reentry", "extend"]));
     run.assert_prints("database's tokens");
     assert!(read(run.file("charts/timeline-0.svg")).contains("Stale write accepted"));
 
@@ -102,7 +106,12 @@ fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
 
 #[test]
 fn a_librarys_tokens_fence_a_sale_and_the_stored_run_can_be_checked() {
-    let adapter = ["python3", "tests/verify/unusual.py", "Counting"];
+    let adapter = [
+        "python3",
+        "tests/verify/unusual.py",
+        "Counting",
+        "fencing_token",
+    ];
     let run = verify("--backend redis --only redis_empty", &adapter, 0);
     assert_eq!(run.column("faults", "verdict"), ["server-limit", "safe"]);
     run.assert_prints("library's tokens");
@@ -129,6 +138,28 @@ fn our_own_locks_pass_on_the_other_backends() {
             });
         }
     });
+}
+
+#[test]
+fn slow_runs_of_every_check_pass_the_correct_locks() {
+    let textbook = verify("--backend redis --only checks", &TEXTBOOK, 0);
+    assert!(
+        textbook
+            .column("checks", "verdict")
+            .iter()
+            .all(|it| it == "pass")
+    );
+    for backend in ["redis", "redlock", "zookeeper", "etcd", "postgres"] {
+        let options = format!("--backend {backend} --only checks");
+        verify(&options, &[FLASHLOCK, "adapter"], 0);
+    }
+}
+
+#[test]
+fn a_clock_that_the_adapter_does_not_read_is_untested() {
+    let adapter = [&["env", "--unset=LD_PRELOAD"][..], &TEXTBOOK].concat();
+    let run = verify("--backend redis --only clock", &adapter, 0);
+    assert_eq!(run.column("checks", "verdict"), ["untested"]);
 }
 
 #[test]

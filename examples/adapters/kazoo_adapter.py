@@ -49,5 +49,5 @@ if __name__ == "__main__":
         name="kazoo",
         version=version("kazoo"),
         settings="Lock with session timeout = lease, and a state listener",
-        capabilities={"renewal": True, "loss_notification": True},
+        capabilities={"renewal": True, "loss_notification": True, "is_held": True},
     )

@@ -21,7 +21,12 @@ def start(servers: list[str], lease_s: float) -> Acquire:
         lock = create(attempt.name)
         if not lock.acquire(timeout=attempt.wait_s):
             return None
-        return Hold(lock.locked, lock.release)
+
+        def extend() -> bool:
+            lock.extend()
+            return True
+
+        return Hold(lock.locked, lock.release, extend=extend)
 
     return acquire
 
@@ -32,4 +37,5 @@ if __name__ == "__main__":
         name="pottery",
         version=version("pottery"),
         settings=f"Redlock with auto_release_time = lease, on redis-py {version('redis')}",
+        capabilities={"is_held": True, "extend": True},
     )

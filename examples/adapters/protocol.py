@@ -5,8 +5,8 @@ import os
 import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
-from threading import Lock
+from dataclasses import dataclass, field
+from threading import Event, Lock
 from typing import Any
 
 Message = dict[str, Any]
@@ -19,6 +19,7 @@ class Hold:
     is_held: Callable[[], object]
     release: Callable[[], object]
     token: int | None = None
+    extend: Callable[[], object] = lambda: False
 
 
 @dataclass
@@ -28,6 +29,8 @@ class Attempt:
     id: int
     name: str
     wait_s: float
+    owner: str | None = None
+    cancelled: Event = field(default_factory=Event)
 
     def report_loss(self) -> None:
         send({"event": "lost", "hold": self.id})
@@ -47,19 +50,27 @@ def serve(start: Callable[[list[str], float], Acquire], **library: object) -> No
     hello = json.loads(sys.stdin.readline())
     acquire = start(hello["servers"], hello["lease_ms"] / 1000)
     send({"id": hello["id"], "protocol": 1, **library})
+    attempts: dict[int, Attempt] = {}
     holds: dict[int, Hold] = {}
 
     def execute(request: Message) -> Message:
         if request["op"] == "acquire":
-            hold = acquire(Attempt(request["id"], request["name"], request["wait_ms"] / 1000))
+            try:
+                hold = acquire(attempts[request["id"]])
+            finally:
+                del attempts[request["id"]]
             if hold is None:
                 return {"acquired": False}
             holds[request["id"]] = hold
             return {"acquired": True, "token": hold.token}
         if request["op"] == "is_held":
             return {"held": bool(holds[request["hold"]].is_held())}
+        if request["op"] == "extend":
+            return {"extended": bool(holds[request["hold"]].extend())}
         if request["op"] == "release":
             holds.pop(request["hold"]).release()
+        if request["op"] == "cancel" and (attempt := attempts.get(request["hold"])):
+            attempt.cancelled.set()
         return {}
 
     def handle(request: Message) -> None:
@@ -71,6 +82,12 @@ def serve(start: Callable[[list[str], float], Acquire], **library: object) -> No
 
     threads = ThreadPoolExecutor(32)
     for line in sys.stdin:
-        threads.submit(handle, json.loads(line))
+        request = json.loads(line)
+        # An attempt is registered here, so that it cannot be overtaken by its cancellation.
+        if request["op"] == "acquire":
+            attempts[request["id"]] = Attempt(
+                request["id"], request["name"], request["wait_ms"] / 1000, request.get("owner")
+            )
+        threads.submit(handle, request)
     # A normal exit would wait for threads that are blocked in the library.
     os._exit(0)

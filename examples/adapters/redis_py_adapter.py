@@ -20,9 +20,9 @@ def start(servers: list[str], lease_s: float) -> Acquire:
 
     def acquire(attempt: Attempt) -> Hold | None:
         lock = create(attempt.name)
-        if not lock.acquire(blocking_timeout=attempt.wait_s):
+        if not lock.acquire(blocking=attempt.wait_s > 0, blocking_timeout=attempt.wait_s):
             return None
-        return Hold(lock.owned, lock.release)
+        return Hold(lock.owned, lock.release, extend=lock.reacquire)
 
     return acquire
 
@@ -33,4 +33,5 @@ if __name__ == "__main__":
         name="redis-py",
         version=redis.__version__,
         settings="Lock with timeout = lease and thread_local = False",
+        capabilities={"is_held": True, "extend": True, "try_once": True},
     )

@@ -13,10 +13,13 @@ IF_OWNER = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call({}) 
 RELEASE = IF_OWNER.format("'DEL', KEYS[1]")
 RENEW = IF_OWNER.format("'PEXPIRE', KEYS[1], ARGV[2]")
 RETRY_S = 0.05
+CAPABILITIES = ["renewal", "loss_notification", "is_held", "cancel", "try_once"]
 
 
 class Textbook:
     """One acquisition of a lock."""
+
+    timeout_s = 10
 
     def __init__(self, url: str, name: str, lease_s: float) -> None:
         self.url = urlsplit(url)
@@ -43,9 +46,8 @@ class Textbook:
     def acquire(self, attempt: Attempt) -> Hold | None:
         deadline = time.monotonic() + attempt.wait_s
         while not self.take():
-            if time.monotonic() + RETRY_S > deadline:
+            if time.monotonic() + RETRY_S > deadline or attempt.cancelled.wait(RETRY_S):
                 return None
-            time.sleep(RETRY_S)
         Thread(target=self.keep_alive, args=[attempt]).start()
         return Hold(self.is_held, self.release)
 
@@ -64,7 +66,8 @@ class Textbook:
         """Runs a Redis command. A connection per command is slow, but needs no pool."""
         command = f"*{len(words)}\r\n" + "".join(f"${len(str(w))}\r\n{w}\r\n" for w in words)
         address = (self.url.hostname, self.url.port or 6379)
-        with socket.create_connection(address, timeout=10) as server, server.makefile() as replies:
+        server = socket.create_connection(address, self.timeout_s)
+        with server, server.makefile() as replies:
             server.sendall(command.encode())
             header = replies.readline().strip()
             if not header or header.startswith("-"):
@@ -78,7 +81,7 @@ def serve_lock(name: str, lock: type[Textbook], **extra: bool) -> None:
     def start(servers: list[str], lease_s: float) -> Acquire:
         return lambda attempt: lock(servers[0], attempt.name, lease_s).acquire(attempt)
 
-    capabilities = {"renewal": True, "loss_notification": True, **extra}
+    capabilities = dict.fromkeys(CAPABILITIES, True) | extra
     serve(start, name=name, version="1", capabilities=capabilities)
 
 

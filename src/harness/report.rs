@@ -63,12 +63,12 @@ pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
 pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
     let language = presentation.options.lang;
     let mut is_detailed = presentation.verbose;
-    let mut defects = Vec::new();
+    let mut evidence = Vec::new();
 
     // The files come first, so that they exist even if standard output is closed early.
     let (document, outcome) = if let Some(results) = Verification::load(dir)? {
         write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
-        defects = verify::report::defects(&results);
+        evidence = verify::report::evidence(&results);
         (verify::report::document(&results), results.outcome)
     } else if let Some(results) = Results::load(dir)? {
         write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
@@ -84,8 +84,8 @@ pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
     if is_detailed {
         print!("{}", terminal::details(&document, language));
     } else {
-        for defect in &defects {
-            println!("{}", terminal::section(defect, language));
+        for section in &evidence {
+            println!("{}", terminal::section(section, language));
         }
     }
     println!("{}", terminal::summary(&document.summary, language));

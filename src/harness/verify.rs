@@ -9,6 +9,7 @@
 pub(crate) mod adapter;
 pub(crate) mod builtin;
 mod check;
+mod clock;
 mod expiry;
 mod faults;
 mod load;
@@ -18,6 +19,7 @@ pub(crate) mod report;
 pub(crate) mod results;
 mod schedule;
 mod testbed;
+mod trace;
 
 use std::error::Error;
 use std::path::Path;
@@ -25,6 +27,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
+use self::adapter::Launch;
+use self::clock::Clock;
 pub(crate) use self::plan::VerifyPlan;
 use self::record::{Group, Record};
 use crate::harness::bench::compare::{begin, describe};
@@ -61,6 +65,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         library: adapter.library.clone(),
         only: plan.only.clone(),
         is_finished: false,
+        bypasses_clock: false,
         performance: None,
         checks: Vec::new(),
         scenarios: scenarios.iter().map(Into::into).collect(),
@@ -76,18 +81,40 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
             lab: &lab,
             launch: &launch,
             shared: &servers[0],
+            starting: &tokio::sync::Mutex::default(),
         };
-        schedule::run(site, &groups, &mut record).await?;
+        let must_stop = |record: &Record| record.has_defect() && !plan.keep_going;
+        if !must_stop(&record) {
+            schedule::run(site, &groups, plan.keep_going, &mut record).await?;
+        }
+        if must_stop(&record) {
+            record.scenarios.clear();
+            return Ok(false);
+        }
+
+        if scenarios.iter().any(faults::Scenario::steps_adapter_clock) {
+            record.bypasses_clock = bypasses_clock(&lab, &direct).await?;
+        }
         if !scenarios.is_empty() {
             faults::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
         }
-        Ok::<(), Box<dyn Error>>(())
+        Ok::<bool, Box<dyn Error>>(true)
     };
     let result = timeout_at(deadline, stages).await;
-    record.is_finished = matches!(result, Ok(Ok(())));
+    record.is_finished = matches!(result, Ok(Ok(true)));
     record.write(out)?;
-    result.unwrap_or_else(|_| {
-        print_notice(format_args!("Stopped at the time limit of {TIME_LIMIT:?}."));
-        Ok(())
-    })
+    match result {
+        Ok(result) => result.map(drop),
+        Err(_elapsed) => {
+            print_notice(format_args!("Stopped at the time limit of {TIME_LIMIT:?}."));
+            Ok(())
+        }
+    }
+}
+
+/// Returns whether an adapter uses a lock without reading the clock that it is given.
+async fn bypasses_clock(lab: &Lab, launch: &Launch) -> Result<bool, Box<dyn Error>> {
+    let mut launch = launch.clone();
+    let clock = Clock::install(lab, &mut launch)?;
+    Ok(!clock.is_read_by(&load::smoke_test(&launch).await?))
 }

@@ -7,11 +7,11 @@ const BROKEN: &str = "examples/adapters/broken.py";
 const UNUSUAL: &str = "tests/verify/unusual.py";
 
 fn run(script: &str, variant: &str, check: &str, status: i32) -> Run {
-    verify(
-        &format!("--backend redis --only {check}"),
-        &["python3", script, variant],
-        status,
-    )
+    let adapter: Vec<_> = ["python3", script]
+        .into_iter()
+        .chain(variant.split(' '))
+        .collect();
+    verify(&format!("--backend redis --only {check}"), &adapter, status)
 }
 
 struct Mistake {
@@ -112,7 +112,143 @@ fn other_mistakes_are_caught_under_other_key_names() {
 }
 
 #[test]
-fn a_lease_that_is_merely_long_is_inconclusive() {
-    let run = run(UNUSUAL, "FixedLease", "crash", 3);
-    assert_eq!(run.column("checks", "verdict"), ["inconclusive"]);
+fn a_wrong_lease_and_a_failure_on_a_healthy_server_are_defects() {
+    let lease = run(UNUSUAL, "MillisecondsAsSeconds", "crash,holder_pause", 1);
+    lease.assert_prints("The library or its adapter has a defect");
+    lease.assert_prints("2,000 s, expected 2 s");
+    assert!(lease.column("faults", "fault").is_empty(), "the run stops");
+
+    let failure = run(UNUSUAL, "RaisesWhenRefused", "contention", 1);
+    failure.assert_prints("keeps failing on a healthy server");
+    failure.assert_prints("TypeError('no retry delay')");
+}
+
+#[test]
+fn an_inconclusive_run_prints_the_librarys_error() {
+    let run = run(UNUSUAL, "RaisesWhenRefused", "clock", 3);
+    run.assert_prints("TypeError('no retry delay')");
+}
+
+#[test]
+fn a_quorum_of_the_reachable_servers_is_caught() {
+    let adapter = ["python3", "tests/verify/minority.py"];
+    let run = verify("--backend redlock --only quorum", &adapter, 1);
+    assert_eq!(run.column("checks", "reason"), ["small-quorum"]);
+    run.assert_prints("Reaches only servers 4, 5");
+}
+
+#[test]
+fn mistakes_of_holders_and_waiters_are_caught() {
+    let mistakes = [
+        Mistake {
+            variant: "RetakesOnRenewal",
+            check: "retake",
+            defect: "retaken",
+            step: "is_held returns true",
+        },
+        Mistake {
+            variant: "CountsTheWait",
+            check: "long-wait",
+            defect: "expired-grant",
+            step: "Starts to wait",
+        },
+        Mistake {
+            variant: "ExtendsBlindly extend no-renewal",
+            check: "extend",
+            defect: "false-extension",
+            step: "extend returns true",
+        },
+        Mistake {
+            variant: "ForgetsOuterHold owners reentrancy",
+            check: "reentry",
+            defect: "inner-release",
+            step: "Calls release",
+        },
+    ];
+    assert_all_found(UNUSUAL, &mistakes);
+}
+
+/// Some of these verdicts need a responsive machine, so the runs do not overlap.
+#[test]
+fn slow_mistakes_under_faults_are_caught() {
+    let mistakes = [
+        Mistake {
+            variant: "IgnoresErrors",
+            check: "failed-request",
+            defect: "overlap",
+            step: "Loses the request",
+        },
+        Mistake {
+            variant: "StopsRenewingOnError",
+            check: "failed-request",
+            defect: "renewal-stopped",
+            step: "Request is held: EVAL",
+        },
+        Mistake {
+            variant: "RenewsUntilDeleted",
+            check: "failed-request",
+            defect: "never-expires",
+            step: "Calls release",
+        },
+        Mistake {
+            variant: "CountsResends",
+            check: "late-reply",
+            defect: "not-released",
+            step: "Receives the reply",
+        },
+        Mistake {
+            variant: "ExpiresByOwnClock",
+            check: "clock",
+            defect: "overlap",
+            step: "Clock is set to -60 s",
+        },
+        Mistake {
+            variant: "StealsByOwnClock",
+            check: "clock",
+            defect: "overlap",
+            step: "Clock is set to +60 s",
+        },
+        Mistake {
+            variant: "YieldsToWaiters no-renewal",
+            check: "waiters",
+            defect: "never-expires",
+            step: "Is killed",
+        },
+        Mistake {
+            variant: "NeverRenewsAfterLoss",
+            check: "stale-holder",
+            defect: "renewal-stopped",
+            step: "The fault is over",
+        },
+        Mistake {
+            variant: "KeepsCancelledGrant",
+            check: "cancel",
+            defect: "never-expires",
+            step: "Cancels the acquire",
+        },
+    ];
+    for mistake in mistakes {
+        mistake.assert_found(UNUSUAL);
+    }
+}
+
+#[test]
+fn slow_limits_are_reported_without_failing() {
+    for (variant, check, limit) in [
+        (
+            "StealsByOwnClock needs_synchronized_clocks",
+            "clock",
+            "needs-synchronized-clocks",
+        ),
+        ("ExitsOnError", "failed-request", "exits-on-failure"),
+    ] {
+        let run = run(UNUSUAL, variant, check, 0);
+        assert!(
+            run.column("checks", "reason").contains(&limit.into()),
+            "{}",
+            run.output
+        );
+    }
+    let correct = run(UNUSUAL, "Extends extend no-renewal", "extend,long-wait", 0);
+    assert_eq!(correct.column("checks", "verdict"), ["pass"; 4]);
 }

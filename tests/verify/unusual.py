@@ -1,10 +1,17 @@
-"""Variants of the textbook lock with hashed key names: `unusual.py CLASS`."""
+"""Variants of the textbook lock with hashed key names: `unusual.py CLASS [CAPABILITY…]`."""
 
 import hashlib
+import os
 import sys
+import time
+from contextlib import suppress
 
 from protocol import Attempt, Hold
 from textbook import Textbook, serve_lock
+
+# The names of the locks that this process has lost, and the holds of each persistent owner.
+lost: set[str] = set()
+held: dict[tuple[str | None, str], Hold] = {}
 
 
 class Hashed(Textbook):
@@ -30,11 +37,155 @@ class ExpireWhenRefused(Hashed):
         return is_taken
 
 
-class FixedLease(Hashed):
-    """A correct lock that ignores the requested lease."""
-
+class MillisecondsAsSeconds(Hashed):
     def __init__(self, url: str, name: str, lease_s: float) -> None:
-        super().__init__(url, name, 300)
+        super().__init__(url, name, lease_s * 1000)
+
+
+class RaisesWhenRefused(Hashed):
+    def take(self) -> bool:
+        if not super().take():
+            raise TypeError("no retry delay")
+        return True
+
+
+class IgnoresErrors(Hashed):
+    def take(self) -> bool:
+        with suppress(OSError):
+            return super().take()
+        return True
+
+
+class StopsRenewingOnError(Hashed):
+    def keep_alive(self, attempt: Attempt) -> None:
+        while not self.released.wait(self.lease_ms / 1000 / 3) and self.renew():
+            pass
+
+
+class RenewsUntilDeleted(Hashed):
+    def release(self) -> None:
+        self.delete()
+        self.released.set()
+
+
+class ExitsOnError(Hashed):
+    """A correct lock, apart from its manners."""
+
+    def renew(self) -> bool:
+        with suppress(OSError):
+            return super().renew()
+        os._exit(1)
+
+
+class CountsResends(Hashed):
+    """Is re-entrant, so that a resent command counts as a second hold."""
+
+    timeout_s = 1
+    TAKE = """if redis.call('EXISTS', KEYS[1]) > redis.call('HEXISTS', KEYS[1], ARGV[1]) then
+        return 0 end
+        redis.call('HINCRBY', KEYS[1], ARGV[1], 1) return redis.call('PEXPIRE', KEYS[1], ARGV[2])"""
+    GIVE = """if redis.call('HEXISTS', KEYS[1], ARGV[1]) == 1
+        and redis.call('HINCRBY', KEYS[1], ARGV[1], -1) == 0 then redis.call('DEL', KEYS[1]) end"""
+
+    def take(self) -> bool:
+        command = ["EVAL", self.TAKE, 1, self.key, self.owner, self.lease_ms]
+        with suppress(TimeoutError):
+            return self.call(*command) == "1"
+        return self.call(*command) == "1"
+
+    def is_held(self) -> bool:
+        return self.call("HEXISTS", self.key, self.owner) == "1"
+
+    def renew(self) -> bool:
+        return self.is_held() and self.call("PEXPIRE", self.key, self.lease_ms) == "1"
+
+    def delete(self) -> None:
+        self.call("EVAL", self.GIVE, 1, self.key, self.owner)
+
+
+class ExpiresByOwnClock(Hashed):
+    def take(self) -> bool:
+        end_ms = int(time.time() * 1000) + self.lease_ms
+        return self.call("SET", self.key, self.owner, "NX", "PXAT", end_ms) == "OK"
+
+
+class StealsByOwnClock(Hashed):
+    def take(self) -> bool:
+        if 0 < int(self.call("PEXPIRETIME", self.key) or 0) < time.time() * 1000:
+            self.call("DEL", self.key)
+        return super().take()
+
+
+class RetakesOnRenewal(Hashed):
+    def renew(self) -> bool:
+        return super().renew() or self.take()
+
+
+class CountsTheWait(Hashed):
+    """Lets the lease run from the start of the wait."""
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        end = time.monotonic() + self.lease_ms / 1000
+        if (hold := super().acquire(attempt)) and time.monotonic() > end:
+            hold.is_held = lambda: False
+        return hold
+
+
+class YieldsToWaiters(Hashed):
+    """Gives way to a registered waiter, even a dead one."""
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        if self.call("SET", self.key + "w", self.owner, "NX") != "OK":
+            return None
+        try:
+            return super().acquire(attempt)
+        finally:
+            self.call("DEL", self.key + "w")
+
+
+class NeverRenewsAfterLoss(Hashed):
+    def keep_alive(self, attempt: Attempt) -> None:
+        if self.key not in lost:
+            super().keep_alive(attempt)
+
+    def renew(self) -> bool:
+        if not super().renew():
+            lost.add(self.key)
+        return self.key not in lost
+
+
+class ForgetsOuterHold(Hashed):
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        owner = (attempt.owner, self.key)
+        if attempt.owner and owner in held and held[owner].is_held():
+            return held[owner]
+        if hold := super().acquire(attempt):
+            held[owner] = hold
+        return hold
+
+
+class Extends(Hashed):
+    """A correct lock that its caller extends."""
+
+    def keep_alive(self, attempt: Attempt) -> None:
+        pass
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        if hold := super().acquire(attempt):
+            hold.extend = self.renew
+        return hold
+
+
+class ExtendsBlindly(Extends):
+    def renew(self) -> bool:
+        super().renew()
+        return True
+
+
+class KeepsCancelledGrant(Hashed):
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        hold = super().acquire(attempt)
+        return None if attempt.cancelled.is_set() else hold
 
 
 class Counting(Hashed):
@@ -46,5 +197,6 @@ class Counting(Hashed):
         return hold
 
 
-variant = globals()[sys.argv[1]]
-serve_lock(sys.argv[1], variant, fencing_token=variant is Counting)
+name, *changes = sys.argv[1:]
+declared = {change.removeprefix("no-"): not change.startswith("no-") for change in changes}
+serve_lock(name, globals()[name], **declared)

@@ -36,6 +36,14 @@ impl Progress {
         self.advance_within(Duration::MAX, 0);
     }
 
+    /// Counts one of several steps that run together. They finish in bursts, which predict nothing,
+    /// so no estimate is shown.
+    pub(crate) fn advance_concurrently(&self) {
+        self.bar.inc(1);
+        self.bar.set_message("running");
+        self.print_occasionally();
+    }
+
     /// Counts one finished step of a stage that stops once `time_left` has passed, but not before
     /// the `unavoidable` steps that remain in its current block.
     pub(crate) fn advance_within(&self, time_left: Duration, unavoidable: usize) {
@@ -46,23 +54,32 @@ impl Progress {
         let step = elapsed.div_f64(done as f64);
         let seconds = seconds_left(step, remaining, time_left, unavoidable);
         self.bar.set_message(format!("about {seconds} s left"));
+        self.print_occasionally();
+    }
 
+    fn print_occasionally(&self) {
+        let elapsed_s = self.bar.elapsed().as_secs();
         let next_line_s = self.printed_s.load(Ordering::Relaxed) + LINE_INTERVAL_S;
-        if remaining > 0 && elapsed.as_secs() >= next_line_s {
-            self.printed_s.store(elapsed.as_secs(), Ordering::Relaxed);
+        if Some(self.bar.position()) < self.bar.length() && elapsed_s >= next_line_s {
+            self.printed_s.store(elapsed_s, Ordering::Relaxed);
             self.print_line();
         }
+    }
+
+    /// Ends the stage early, for a `reason` other than the time limit.
+    pub(crate) fn abandon(self, reason: &'static str) {
+        self.bar.abandon_with_message(reason);
+        self.print_line();
     }
 
     /// Ends the stage. Any remaining steps were skipped because of the time limit.
     pub(crate) fn finish(self) {
         let is_complete = Some(self.bar.position()) >= self.bar.length();
-        self.bar.abandon_with_message(if is_complete {
+        self.abandon(if is_complete {
             "done"
         } else {
             "time limit reached"
         });
-        self.print_line();
     }
 
     fn print_line(&self) {

@@ -9,9 +9,16 @@
 #include <time.h>
 #include <unistd.h>
 
+// Keeps $CLOCK_HOME open, which shows that this program reads the clock through this library.
+static void show_use(const char *home) {
+    static int is_shown;
+    if (home && !__atomic_exchange_n(&is_shown, 1, __ATOMIC_RELAXED)) open(home, O_RDONLY | O_CLOEXEC);
+}
+
 static time_t ahead_s(void) {
     char path[4096] = "", text[16] = "";
     const char *home = getenv("CLOCK_HOME");
+    show_use(home);
     if (!home) home = getenv("HOME");
     if (!home || strlen(home) > 4000) return 0;
     strcat(strcpy(path, home), "/ahead_s");

@@ -1,5 +1,6 @@
 //! Reconstructs what each service process did during a fault scenario.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::fault::ScenarioId;
@@ -8,6 +9,7 @@ use crate::harness::bench::history::History;
 use crate::harness::bench::impact::struck;
 use crate::harness::bench::journal::{self, Answer, Event, EventKind, StockWrite};
 use crate::harness::lab::proxy::ABORTED;
+use crate::harness::text::{Text, text};
 
 /// The user whose purchase the fault interrupts.
 const VICTIM_USER: &str = "victim";
@@ -112,6 +114,40 @@ impl Action {
     pub(crate) fn is_inferred(self) -> bool {
         matches!(self, Self::Read { .. } | Self::RejectedWrite)
     }
+
+    /// Describes this action, which is one of `steps`.
+    pub(crate) fn label(self, steps: &[Step]) -> Text {
+        match self {
+            Self::Acquire { token: None } => text!("timeline-acquire"),
+            Self::Acquire { token: Some(token) } => {
+                text!("timeline-acquire-token", token = token_rank(token, steps))
+            }
+            Self::LeaseExpiry => text!("timeline-expiry"),
+            Self::FaultStart => text!("timeline-fault-start"),
+            Self::FaultEnd => text!("timeline-fault-end"),
+            Self::Read { stock } => text!("timeline-read", stock = stock),
+            Self::Write { before, after } => {
+                text!("timeline-write", before = before, after = after)
+            }
+            Self::StaleWrite { before, after } => {
+                text!("timeline-accepted", before = before, after = after)
+            }
+            Self::RejectedWrite => text!("timeline-rejected"),
+        }
+    }
+}
+
+/// Numbers the tokens from 1 in ascending order. Real tokens have up to 16 digits, and only their
+/// order matters.
+fn token_rank(token: i64, steps: &[Step]) -> usize {
+    let tokens: BTreeSet<i64> = steps
+        .iter()
+        .filter_map(|step| match step.action {
+            Action::Acquire { token } => token,
+            _ => None,
+        })
+        .collect();
+    tokens.range(..=token).count()
 }
 
 impl Builder<'_> {

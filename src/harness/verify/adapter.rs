@@ -84,8 +84,7 @@ impl Lock for AdapterLock {
 impl Hold {
     async fn acquire(lock: AdapterLock, activity: Uuid, wait_ms: u64) -> Result<Self, Refusal> {
         let adapter = &lock.adapter;
-        let name = activity.to_string();
-        let pending = adapter.send(Operation::Acquire { name, wait_ms });
+        let pending = adapter.send(Operation::acquire(activity, wait_ms));
         let id = pending.id;
         lock.record(activity, id, Step::Asked);
 

@@ -27,7 +27,7 @@ const QUEUE_MAX: usize = 64;
 struct Session {
     client: LockClient,
     lease: Duration,
-    /// The inbox of the task that owns each guard.
+    /// The inbox of the task that serves each `acquire`, until it is refused or released.
     holds: Mutex<HashMap<u64, mpsc::Sender<Request>>>,
 }
 
@@ -50,7 +50,7 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
     reply(id, json!(describe(hello.backend)));
 
     for request in requests {
-        tokio::spawn(Arc::clone(&session).handle(request?));
+        session.dispatch(request?);
     }
     Ok(())
 }
@@ -89,27 +89,55 @@ fn describe(backend: Backend) -> Library {
             renewal: true,
             fencing_token: backend != Backend::Redlock,
             loss_notification: true,
+            is_held: true,
+            cancel: true,
+            try_once: true,
+            ..Capabilities::default()
         },
     }
 }
 
 impl Session {
-    async fn handle(self: Arc<Self>, request: Request) {
+    fn dispatch(self: &Arc<Self>, request: Request) {
         let id = request.id;
         match request.operation {
             Operation::Ping => reply(id, json!(Done {})),
             Operation::Hello(_) => fail(id, "hello was already received"),
-            Operation::Acquire { name, wait_ms } => self.acquire(id, &name, wait_ms).await,
+            Operation::Extend { .. } => fail(id, "the library renews by itself"),
+            Operation::Acquire { name, wait_ms, .. } => {
+                let (inbox, requests) = mpsc::channel(QUEUE_MAX);
+                self.holds().insert(id, inbox);
+                let session = Arc::clone(self);
+                tokio::spawn(async move {
+                    session.acquire(id, &name, wait_ms, requests).await;
+                    session.holds().remove(&id);
+                });
+            }
+            Operation::Cancel { hold } => {
+                let _already_answered = self.forward(hold, request);
+                reply(id, json!(Done {}));
+            }
             Operation::IsHeld { hold } | Operation::Release { hold } => {
-                let inbox = self.holds().get(&hold).cloned();
-                if inbox.is_none_or(|inbox| inbox.try_send(request).is_err()) {
+                if !self.forward(hold, request) {
                     fail(id, "the hold is unknown");
                 }
             }
         }
     }
 
-    async fn acquire(&self, id: u64, name: &str, wait_ms: u64) {
+    /// Returns whether the task of `hold` has received `request`.
+    fn forward(&self, hold: u64, request: Request) -> bool {
+        let inbox = self.holds().get(&hold).cloned();
+        inbox.is_some_and(|inbox| inbox.try_send(request).is_ok())
+    }
+
+    async fn acquire(
+        &self,
+        id: u64,
+        name: &str,
+        wait_ms: u64,
+        mut requests: mpsc::Receiver<Request>,
+    ) {
         let client = self.client.with(LockOptions {
             wait: Duration::from_millis(wait_ms),
             ttl: self.lease,
@@ -119,8 +147,13 @@ impl Session {
             Ok(name) => name,
             Err(error) => return fail(id, error),
         };
-        match client.acquire(&name).await {
-            Ok(guard) => self.hold(id, guard).await,
+        let result = tokio::select! {
+            result = client.try_acquire(&name), if wait_ms == 0 => result,
+            result = client.acquire(&name), if wait_ms > 0 => result,
+            _cancel = requests.recv() => Err(AcquireError::Busy),
+        };
+        match result {
+            Ok(guard) => serve_hold(id, guard, requests).await,
             Err(AcquireError::Busy) => reply(
                 id,
                 json!(Acquired {
@@ -132,41 +165,41 @@ impl Session {
         }
     }
 
-    /// Reports the grant, and serves the requests for it until its release.
-    async fn hold(&self, hold: u64, guard: LockGuard) {
-        let (inbox, mut requests) = mpsc::channel(QUEUE_MAX);
-        self.holds().insert(hold, inbox);
-        let token = guard.fencing_token();
-        reply(
-            hold,
-            json!(Acquired {
-                acquired: true,
-                token
-            }),
-        );
-
-        let mut is_lost = false;
-        let release = loop {
-            tokio::select! {
-                () = guard.lost(), if !is_lost => {
-                    is_lost = true;
-                    println!("{}", json!(Notification::Lost { hold }));
-                }
-                Some(request) = requests.recv() => match request.operation {
-                    Operation::Release { .. } => break request.id,
-                    _ => reply(request.id, json!(HoldState { held: guard.is_held() })),
-                }
-            }
-        };
-        self.holds().remove(&hold);
-        match guard.release().await {
-            Ok(()) => reply(release, json!(Done {})),
-            Err(error) => fail(release, error),
-        }
-    }
-
     fn holds(&self) -> MutexGuard<'_, HashMap<u64, mpsc::Sender<Request>>> {
         self.holds.lock().expect("the mutex is not poisoned")
+    }
+}
+
+/// Reports the grant, and serves the requests for it until its release.
+async fn serve_hold(hold: u64, guard: LockGuard, mut requests: mpsc::Receiver<Request>) {
+    let token = guard.fencing_token();
+    reply(
+        hold,
+        json!(Acquired {
+            acquired: true,
+            token
+        }),
+    );
+
+    let mut is_lost = false;
+    let release = loop {
+        tokio::select! {
+            () = guard.lost(), if !is_lost => {
+                is_lost = true;
+                println!("{}", json!(Notification::Lost { hold }));
+            }
+            Some(request) = requests.recv() => match request.operation {
+                Operation::Release { .. } => break request.id,
+                Operation::IsHeld { .. } => {
+                    reply(request.id, json!(HoldState { held: guard.is_held() }));
+                }
+                _late_cancel => {}
+            }
+        }
+    };
+    match guard.release().await {
+        Ok(()) => reply(release, json!(Done {})),
+        Err(error) => fail(release, error),
     }
 }
 

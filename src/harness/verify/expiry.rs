@@ -1,6 +1,7 @@
-//! Reads the expiry times of keys from Redis, whatever their names and types.
+//! Reads from the servers when locks will expire, whatever the names and types of their keys.
 
 use std::io;
+use std::time::Duration;
 
 use futures::future::try_join_all;
 
@@ -67,4 +68,15 @@ async fn keys_of(server: usize, node: &Node) -> redis::RedisResult<Vec<Key>> {
             .then(|| now().saturating_add_signed(ttl_ms.saturating_mul(1_000_000))),
     });
     Ok(keys.collect())
+}
+
+/// Returns the longest time to live that any lease of the etcd server was granted with.
+pub(super) async fn longest_etcd_lease(url: &str) -> Result<Duration, etcd_client::Error> {
+    let mut client = etcd_client::Client::connect([url], None).await?;
+    let mut longest_s = 0;
+    for lease in client.leases().await?.leases() {
+        let status = client.lease_time_to_live(lease.id(), None).await?;
+        longest_s = longest_s.max(status.granted_ttl());
+    }
+    Ok(Duration::from_secs(longest_s.unsigned_abs()))
 }

@@ -142,7 +142,7 @@ async fn run_group(
         let mut runner = Runner::new(&mut testbed);
         for scenario in group {
             runner.run(scenario, out).await?;
-            progress.advance();
+            progress.advance_concurrently();
         }
         Ok(())
     };

@@ -41,6 +41,8 @@ struct History {
     holds: Vec<Hold>,
     /// The longest time without a grant, including refused attempts.
     longest_wait: Duration,
+    /// The last error that the library reported.
+    error: Option<String>,
 }
 
 /// Starts the adapter and sends each kind of request once, so that a faulty one fails promptly.
@@ -48,12 +50,8 @@ pub(super) async fn smoke_test(launch: &Launch) -> Result<Adapter, AdapterError>
     let adapter = Adapter::start(launch).await?;
     adapter.send(Operation::Ping).reply::<Done>().await?;
 
-    let name = Uuid::new_v4().to_string();
     let asked = now();
-    let pending = adapter.send(Operation::Acquire {
-        name,
-        wait_ms: FIRST_WAIT_MS,
-    });
+    let pending = adapter.send(Operation::acquire(Uuid::new_v4(), FIRST_WAIT_MS));
     let hold = pending.id;
     let grant: Acquired = pending.reply().await?;
     if !grant.acquired {
@@ -113,6 +111,7 @@ pub(super) async fn run(
         started,
         validity_ns(record.backend, first.lease),
     );
+    let error = histories.iter().find_map(|history| history.error.clone());
     let holds: Vec<Hold> = histories
         .into_iter()
         .flat_map(|history| history.holds)
@@ -120,7 +119,8 @@ pub(super) async fn run(
     let finding = if !timeline.is_empty() {
         Finding::Defect(Defect::Overlap)
     } else if holds.len() < 2 {
-        Finding::Inconclusive("the lock did not change hands under load".into())
+        let error = error.map_or_else(String::new, |error| format!(" ({error})"));
+        Finding::Inconclusive(format!("the lock did not change hands under load{error}"))
     } else if first.library.capabilities.fencing_token && !overtaking(&holds).is_empty() {
         Finding::Inconclusive(
             "the adapter declares fencing_token, but tokens do not increase".into(),
@@ -167,14 +167,15 @@ impl Client<'_> {
             process: self.process,
             holds: Vec::new(),
             longest_wait: Duration::ZERO,
+            error: None,
         };
         let deadline = end + 2 * self.adapter.lease.as_nanos() as u64;
         while now() < end {
             let wanted = now();
-            let mut hold = self.cycle().await?;
+            let mut hold = self.cycle(&mut history).await?;
             while hold.is_none() && now() < deadline {
                 sleep(RETRY_DELAY).await;
-                hold = self.cycle().await?;
+                hold = self.cycle(&mut history).await?;
             }
             let wait = Duration::from_nanos(hold.map_or_else(now, |hold| hold.granted) - wanted);
             history.longest_wait = history.longest_wait.max(wait);
@@ -183,18 +184,14 @@ impl Client<'_> {
         Ok(history)
     }
 
-    async fn cycle(self) -> Result<Option<Hold>, AdapterError> {
+    async fn cycle(self, history: &mut History) -> Result<Option<Hold>, AdapterError> {
         let asked = now();
-        let name = self.lock.to_string();
-        let pending = self.adapter.send(Operation::Acquire {
-            name,
-            wait_ms: WAIT_MS,
-        });
+        let pending = self.adapter.send(Operation::acquire(self.lock, WAIT_MS));
         let hold = pending.id;
         let Some(Acquired {
             acquired: true,
             token,
-        }) = tolerate(pending.reply().await)?
+        }) = history.tolerate(pending.reply().await)?
         else {
             return Ok(None);
         };
@@ -204,7 +201,7 @@ impl Client<'_> {
             sleep(self.work).await;
         }
         let ended = now();
-        tolerate::<Done>(self.adapter.send(Operation::Release { hold }).reply().await)?;
+        history.tolerate::<Done>(self.adapter.send(Operation::Release { hold }).reply().await)?;
         Ok(Some(Hold {
             asked,
             granted,
@@ -215,11 +212,19 @@ impl Client<'_> {
     }
 }
 
-/// Ignores an error of the library, such as its own timeout on a busy machine.
-fn tolerate<T>(reply: Result<T, AdapterError>) -> Result<Option<T>, AdapterError> {
-    match reply {
-        Err(error) if matches!(error.problem, Problem::Library { .. }) => Ok(None),
-        reply => reply.map(Some),
+impl History {
+    /// Only remembers an error of the library, which may be its own timeout on a busy machine.
+    fn tolerate<T>(&mut self, reply: Result<T, AdapterError>) -> Result<Option<T>, AdapterError> {
+        match reply {
+            Err(AdapterError {
+                problem: Problem::Library { message, .. },
+                ..
+            }) => {
+                self.error = Some(message);
+                Ok(None)
+            }
+            reply => reply.map(Some),
+        }
     }
 }
 
@@ -247,6 +252,7 @@ fn first_overlap(histories: &[History], started: u64, validity_ns: u64) -> Vec<E
         timeline.extend(steps.map(|(at, action)| Event {
             at_ms: ms(at),
             process,
+            is_other_lock: false,
             action,
         }));
     }

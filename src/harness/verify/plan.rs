@@ -28,6 +28,9 @@ pub(crate) struct VerifyPlan {
     /// a fault such as holder_pause
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
+    /// Run the remaining checks and faults even after a defect has been proven
+    #[arg(long)]
+    pub keep_going: bool,
     /// The time that the adapter may take to start or to reply, in addition to a requested wait
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=60))]
@@ -63,13 +66,8 @@ impl VerifyPlan {
 
     /// Returns the selected groups of checks that apply to the library.
     pub(super) fn groups(&self, capabilities: Capabilities) -> Vec<Group> {
-        let applies = |group: &Group| match group {
-            Group::Renewal => capabilities.renewal,
-            Group::Interleaving => !matches!(self.backend, Backend::Zookeeper | Backend::Etcd),
-            _ => true,
-        };
         Group::iter()
-            .filter(applies)
+            .filter(|group| group.applies_to(self.backend) && group.is_supported_by(capabilities))
             .filter(|group| self.selects(ALL_CHECKS, group.into()))
             .collect()
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::activity::Guard;
 use crate::harness::run::file_error;
-use crate::harness::verify::adapter::protocol::{Backend, Library};
+use crate::harness::verify::adapter::protocol::{Backend, Capabilities, Library};
 use crate::harness::verify::faults::{Risk, Scenario};
 
 const FILE: &str = "verify.json";
@@ -19,6 +19,9 @@ pub(crate) struct Record {
     pub library: Library,
     pub only: Vec<String>,
     pub is_finished: bool,
+    /// Whether the adapter reads the time in a way that the harness cannot adjust.
+    #[serde(default)]
+    pub bypasses_clock: bool,
     pub performance: Option<Performance>,
     pub checks: Vec<CheckResult>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -55,6 +58,17 @@ pub(crate) enum Group {
     StaleRelease,
     LostReply,
     Interleaving,
+    FailedRequest,
+    LateReply,
+    Retake,
+    LongWait,
+    Waiters,
+    Clock,
+    Quorum,
+    Reentry,
+    Extend,
+    Cancel,
+    TryOnce,
 }
 
 /// One experiment on one lock. `docs/verify.md` describes each.
@@ -70,6 +84,40 @@ pub(crate) enum Check {
     LostReply(Position),
     PauseBefore(Position),
     PauseAfter(Position),
+    DroppedRequest(Position),
+    ErrorReply(Position),
+    LateReply(Position),
+    Retake,
+    LongWait,
+    Waiter { fault: WaiterFault },
+    Clock,
+    Quorum,
+    Reentry,
+    Extend { lock: LockState },
+    Cancel(Position),
+    TryOnce,
+}
+
+/// What happens to a process that is waiting for the lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum WaiterFault {
+    Timeout,
+    Cancel,
+    Pause,
+    Kill,
+}
+
+/// What has become of the lock that A extends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LockState {
+    /// A still holds it.
+    Held,
+    /// B holds it.
+    Taken,
+    /// B has held it, and has released it.
+    Released,
 }
 
 /// One of the commands that a library sends for an operation.
@@ -114,6 +162,8 @@ pub(crate) struct CheckResult {
 #[serde(tag = "verdict", content = "reason", rename_all = "kebab-case")]
 pub(crate) enum Finding {
     Pass,
+    /// The experiment does not work with this library. That does not prevent a pass.
+    Untested(String),
     Limit(Limit),
     Inconclusive(String),
     Defect(Defect),
@@ -127,6 +177,12 @@ pub(crate) enum Limit {
     BoundToHolder,
     /// `is_held` stays true after another owner has acquired the lock.
     UnawareOfLoss,
+    /// The library goes on renewing after a failure, or reports it, but the lease ends first.
+    LostAfterOneFailure,
+    /// The process exits if a request fails.
+    ExitsOnFailure,
+    /// A wrong clock breaks the lock, as the library documents.
+    NeedsSynchronizedClocks,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -136,6 +192,15 @@ pub(crate) enum Defect {
     NeverExpires,
     ForeignRelease,
     Overlap,
+    RenewalStopped,
+    NotReleased,
+    Retaken,
+    ExpiredGrant,
+    SmallQuorum,
+    InnerRelease,
+    FalseExtension,
+    WrongLease,
+    FailsOnHealthyServer,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -143,6 +208,9 @@ pub(crate) struct Event {
     /// The time since the check began.
     pub at_ms: f64,
     pub process: Process,
+    /// Whether the event concerns a lock other than the one that the check is about.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_other_lock: bool,
     #[serde(flatten)]
     pub action: Action,
 }
@@ -165,6 +233,16 @@ pub(crate) enum Action {
     LossReported,
     KeyOutlivedLease { key: String },
     KeyWithoutExpiry { key: String },
+    Waiting,
+    Cancelled,
+    Extended { extended: bool },
+    RequestDropped,
+    RequestRejected,
+    ReplyDelivered,
+    ClockSet { offset_s: i64 },
+    Partitioned { servers: Vec<usize> },
+    Recovered,
+    LeaseMeasured { lease_s: f64 },
 }
 
 impl Record {
@@ -177,6 +255,10 @@ impl Record {
         fs::read(&path)
             .and_then(|json| Ok(Some(serde_json::from_slice(&json)?)))
             .map_err(|error| file_error(&path, error))
+    }
+
+    pub(super) fn has_defect(&self) -> bool {
+        self.checks.iter().any(|result| result.finding.is_defect())
     }
 
     pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
@@ -195,6 +277,36 @@ impl From<&Scenario> for PlannedScenario {
     }
 }
 
+impl Group {
+    /// Returns whether these checks make sense on `backend`.
+    pub(super) fn applies_to(self, backend: Backend) -> bool {
+        match self {
+            Self::Interleaving => !backend.has_sessions(),
+            Self::Quorum => backend == Backend::Redlock,
+            _ => true,
+        }
+    }
+
+    /// Returns whether an adapter with `capabilities` can run these checks.
+    pub(super) fn is_supported_by(self, capabilities: Capabilities) -> bool {
+        match self {
+            Self::Renewal => capabilities.renewal,
+            Self::Retake => capabilities.is_held || capabilities.loss_notification,
+            Self::Reentry => capabilities.reentrancy,
+            Self::Extend => capabilities.extend,
+            Self::Cancel => capabilities.cancel,
+            Self::TryOnce => capabilities.try_once,
+            _ => true,
+        }
+    }
+}
+
+impl Finding {
+    pub(super) fn is_defect(&self) -> bool {
+        matches!(self, Self::Defect(_))
+    }
+}
+
 impl Check {
     pub(crate) fn group(self) -> Group {
         match self {
@@ -206,6 +318,17 @@ impl Check {
             Self::StaleRelease { .. } => Group::StaleRelease,
             Self::LostReply(_) => Group::LostReply,
             Self::PauseBefore(_) | Self::PauseAfter(_) => Group::Interleaving,
+            Self::DroppedRequest(_) | Self::ErrorReply(_) => Group::FailedRequest,
+            Self::LateReply(_) => Group::LateReply,
+            Self::Retake => Group::Retake,
+            Self::LongWait => Group::LongWait,
+            Self::Waiter { .. } => Group::Waiters,
+            Self::Clock => Group::Clock,
+            Self::Quorum => Group::Quorum,
+            Self::Reentry => Group::Reentry,
+            Self::Extend { .. } => Group::Extend,
+            Self::Cancel(_) => Group::Cancel,
+            Self::TryOnce => Group::TryOnce,
         }
     }
 }
@@ -220,5 +343,23 @@ impl CheckResult {
             event.process == Process::B && matches!(event.action, Action::Acquired { .. })
         })?;
         Some(grant.at_ms - fault.at_ms)
+    }
+
+    /// Returns the last error that the library reported.
+    pub(super) fn error(&self) -> Option<&str> {
+        self.timeline
+            .iter()
+            .rev()
+            .find_map(|event| match &event.action {
+                Action::Failed { error } => Some(error.as_str()),
+                _ => None,
+            })
+    }
+
+    pub(super) fn measured_lease_s(&self) -> Option<f64> {
+        self.timeline.iter().find_map(|event| match event.action {
+            Action::LeaseMeasured { lease_s } => Some(lease_s),
+            _ => None,
+        })
     }
 }

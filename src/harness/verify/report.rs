@@ -1,26 +1,35 @@
 //! The report of `flashlock verify`.
 
 mod label;
+mod summary;
 
-use strum::IntoEnumIterator;
-
+pub(crate) use self::summary::summary;
 use crate::domain::activity::Guard;
-use crate::harness::document::{
-    Cell, Chapter, Document, Plot, Section, Summary, Table, Visibility,
-};
-use crate::harness::run::{Outcome, format_number};
+use crate::harness::document::{Cell, Chapter, Document, Plot, Section, Table, Visibility};
+use crate::harness::run::timeline::{self, Timeline};
 use crate::harness::text::{Text, by_id, text};
 use crate::harness::verify::faults::LONG_LEASE_MS;
-use crate::harness::verify::record::{CheckResult, Finding, Group, Process, Record};
-use crate::harness::verify::results::{FaultResult, Issuer, SaleVerdict, Verification};
+use crate::harness::verify::record::{CheckResult, Finding, Process};
+use crate::harness::verify::results::{FaultResult, SaleVerdict, Verification};
 
-/// The most inconclusive checks that the summary explains.
-const REASONS_MAX: usize = 3;
-
-/// Returns a timeline of each kind of defect that was found.
-pub(crate) fn defects(results: &Verification) -> Vec<Section> {
-    let defects = distinct_defects(&results.record);
-    defects.into_iter().map(check_section).collect()
+/// Returns the timelines that the terminal shows: one of each kind of defect or, without a defect,
+/// one of an unexplained oversell.
+pub(crate) fn evidence(results: &Verification) -> Vec<Section> {
+    let defects = summary::distinct_defects(&results.record);
+    if !defects.is_empty() {
+        return defects.into_iter().map(check_section).collect();
+    }
+    let mut faults = results.faults.iter();
+    let unexplained = faults.find(|fault| fault.verdict == SaleVerdict::Unexplained);
+    let section = unexplained.and_then(|fault| {
+        let table = steps(fault.timeline.as_ref()?);
+        Some(Section::new(
+            label::scenario(results, fault),
+            label::sale(fault).1,
+            table,
+        ))
+    });
+    section.into_iter().collect()
 }
 
 pub(crate) fn document(results: &Verification) -> Document {
@@ -49,6 +58,11 @@ pub(crate) fn document(results: &Verification) -> Document {
 
     let mut chapters = vec![
         chapter("findings", text!("verify-findings"), problems),
+        chapter(
+            "sales",
+            text!("verify-sales"),
+            sales(results).into_iter().collect(),
+        ),
         chapter("timelines", text!("chapter-timelines"), timelines.collect()),
         chapter("checks", text!("verify-passed-checks"), others),
         chapter("method", text!("chapter-method"), vec![method(results)]),
@@ -61,93 +75,20 @@ pub(crate) fn document(results: &Verification) -> Document {
     }
 }
 
-/// Returns the first check that found each kind of defect.
-fn distinct_defects(record: &Record) -> Vec<&CheckResult> {
-    let mut defects: Vec<_> = record
-        .checks
-        .iter()
-        .filter(|result| matches!(result.finding, Finding::Defect(_)))
-        .collect();
-    defects.sort_by_key(|result| &result.finding);
-    defects.dedup_by_key(|result| &result.finding);
-    defects
-}
-
-pub(crate) fn summary(results: &Verification) -> Summary {
-    let record = &results.record;
-    let undecided = record
-        .checks
-        .iter()
-        .filter(|result| matches!(result.finding, Finding::Inconclusive(_)));
-    let mut reasons: Vec<_> = distinct_defects(record)
-        .into_iter()
-        .chain(undecided.take(REASONS_MAX))
-        .map(|result| {
-            text!(
-                "verify-reason",
-                check = label::check(result.check),
-                finding = label::explanation(&result.finding)
-            )
-        })
-        .collect();
-    if !record.is_finished {
-        reasons.push(text!("verify-unfinished"));
-    }
-    if !record.only.is_empty() {
-        reasons.push(text!(
-            "verify-partial",
-            only = Text::list(record.only.clone())
-        ));
-    }
-
-    let setup = text!(
-        "verify-setup",
-        name = record.library.name.as_str(),
-        version = record.library.version.as_str(),
-        backend = record.backend.to_string(),
-        lease = record.lease_ms,
-        capabilities = label::capabilities(record.library.capabilities)
-    );
-    let headline = match results.outcome {
-        Outcome::Held => text!("verify-no-defect"),
-        Outcome::Violated => text!("verify-defect"),
-        _ => text!("verify-inconclusive"),
-    };
-    Summary {
-        table: overview(results),
-        notes: notes(results),
-        ..Summary::new(setup, headline, reasons)
-    }
-}
-
-/// Lists the worst finding of each group of checks, and then each fault.
-fn overview(results: &Verification) -> Table {
-    let mut rows = Vec::new();
-    for group in Group::iter() {
-        let checks = results
-            .record
-            .checks
-            .iter()
-            .filter(|result| result.check.group() == group);
-        if let Some(worst) = checks.map(|result| &result.finding).max() {
-            rows.push(vec![
-                Cell::Text(label::group(group)),
-                label::finding(worst),
-                Cell::Missing,
-            ]);
-        }
-    }
-
-    for faults in results.faults.chunk_by(|a, b| a.fault == b.fault) {
-        let name = &faults[0].fault;
-        let mut row = vec![Cell::Text(by_id::fault(name))];
-        row.extend([Guard::None, Guard::Fence].map(|guard| fault_cell(results, name, guard)));
-        rows.push(row);
-    }
-    Table::new(
-        [Guard::None, Guard::Fence].map(|guard| guard_label(results, guard)),
-        rows,
-    )
+/// Shows each fault without and with a fence.
+fn sales(results: &Verification) -> Option<Section> {
+    let guards = [Guard::None, Guard::Fence];
+    let rows = results
+        .faults
+        .chunk_by(|a, b| a.fault == b.fault)
+        .map(|faults| {
+            let name = &faults[0].fault;
+            let mut row = vec![Cell::Text(by_id::fault(name))];
+            row.extend(guards.map(|guard| fault_cell(results, name, guard)));
+            row
+        });
+    let table = Table::new(guards.map(|guard| label::guard(results, guard)), rows);
+    (!results.faults.is_empty()).then(|| Section::new(Text::EMPTY, text!("verify-limits"), table))
 }
 
 fn fault_cell(results: &Verification, name: &str, guard: Guard) -> Cell {
@@ -162,51 +103,6 @@ fn fault_cell(results: &Verification, name: &str, guard: Guard) -> Cell {
     Cell::Status { status, text, link }
 }
 
-fn guard_label(results: &Verification, guard: Guard) -> Text {
-    match (guard, results.tokens_issued_by) {
-        (Guard::Fence, Issuer::Library) => text!("verify-fence-library"),
-        (Guard::Fence, Issuer::Database) => text!("verify-fence-database"),
-        _ => text!("verify-lock-alone"),
-    }
-}
-
-fn notes(results: &Verification) -> Vec<Text> {
-    let mut notes = Vec::new();
-    let is_limit = |fault: &FaultResult| {
-        matches!(
-            fault.verdict,
-            SaleVerdict::LeaseLimit | SaleVerdict::ServerLimit
-        )
-    };
-    if results.faults.iter().any(is_limit) {
-        notes.push(text!("verify-limits"));
-    }
-    notes.extend(
-        results
-            .stall_after_crash_ms
-            .map(|ms| text!("verify-stall-crash", ms = ms)),
-    );
-    notes.extend(
-        results
-            .stall_after_lost_reply_ms
-            .map(|ms| text!("verify-stall-reply", ms = ms)),
-    );
-
-    if let Some(performance) = &results.record.performance {
-        notes.push(text!(
-            "verify-throughput",
-            alone = format_number(performance.uncontended_per_s),
-            contended = format_number(performance.contended_per_s),
-            wait = format_number(performance.longest_wait_ms)
-        ));
-        notes.push(text!(
-            "verify-pipe",
-            us = format_number(performance.pipe_round_trip_us)
-        ));
-    }
-    notes
-}
-
 /// Shows a check as a timeline with one column per process.
 fn check_section(result: &CheckResult) -> Section {
     let processes = [Process::A, Process::B, Process::C];
@@ -214,7 +110,7 @@ fn check_section(result: &CheckResult) -> Section {
         let mut row = vec![Cell::text(format!("{:.0}", event.at_ms))];
         row.extend(processes.map(|process| {
             Cell::Text(if process == event.process {
-                label::action(&event.action)
+                label::event(event)
             } else {
                 Text::EMPTY
             })
@@ -230,17 +126,14 @@ fn check_section(result: &CheckResult) -> Section {
     table.headings[0] = text!("timeline-time");
     Section::new(
         label::check(result.check),
-        label::explanation(&result.finding),
+        label::explanation(result),
         table,
     )
 }
 
 /// Shows the timeline of a sale. Those after the first fault open from the summary.
 fn fault_section(results: &Verification, index: usize, fault: &FaultResult) -> Option<Section> {
-    let title = Text::List(vec![
-        by_id::fault(&fault.fault),
-        guard_label(results, fault.guard),
-    ]);
+    let title = label::scenario(results, fault);
     let (_, verdict) = label::sale(fault);
     let mut section = Section::new(title, verdict, Table::default())
         .with_chart(timeline_id(index), Plot::Timeline(fault.timeline.clone()?));
@@ -248,6 +141,26 @@ fn fault_section(results: &Verification, index: usize, fault: &FaultResult) -> O
         section.visibility = Visibility::Linked;
     }
     Some(section)
+}
+
+/// Shows the timeline of a sale as a table.
+fn steps(Timeline { steps }: &Timeline) -> Table {
+    let processes = [timeline::Process::Victim, timeline::Process::Rival];
+    let rows = steps.iter().map(|step| {
+        let time = (!step.action.is_inferred()).then(|| format!("{:.0}", step.at_ms));
+        let mut row = vec![Cell::text(time.unwrap_or_default())];
+        row.extend(processes.map(|process| {
+            Cell::Text(if process == step.process {
+                step.action.label(steps)
+            } else {
+                Text::EMPTY
+            })
+        }));
+        row
+    });
+    let mut table = Table::new([text!("timeline-victim"), text!("timeline-rival")], rows);
+    table.headings[0] = text!("timeline-time");
+    table
 }
 
 fn timeline_id(index: usize) -> String {

@@ -5,10 +5,12 @@ use std::io;
 use std::path::Path;
 
 use serde::Serialize;
+use strum::IntoEnumIterator;
 
 use super::record::{Finding, Group, PlannedScenario, Record};
 use crate::domain::activity::Guard;
 use crate::harness::bench::check::Verdict;
+use crate::harness::bench::fault::catalogue::clock::CLOCK_STEP_SERVICE;
 use crate::harness::run::timeline::Timeline;
 use crate::harness::run::{self, NO_OVERSELLING, Outcome, Row};
 use crate::harness::server::Facts;
@@ -23,6 +25,8 @@ pub(crate) struct Verification {
     pub stall_after_crash_ms: Option<f64>,
     pub stall_after_lost_reply_ms: Option<f64>,
     pub faults: Vec<FaultResult>,
+    /// The checks that the adapter's capabilities do not allow.
+    pub untested: Vec<Group>,
     pub environment: BTreeMap<String, Facts>,
 }
 
@@ -55,6 +59,8 @@ pub(crate) enum SaleVerdict {
     /// The sale oversold although a correct lock would have prevented that.
     Unexplained,
     Inconclusive,
+    /// The fault cannot reach this adapter.
+    Untested,
 }
 
 impl Verification {
@@ -65,10 +71,20 @@ impl Verification {
         };
         record.checks.sort_by_key(|result| result.check);
         let run = run::load(dir)?;
-        let faults: Vec<_> = record
+        let mut faults: Vec<_> = record
             .scenarios
             .drain(..)
             .map(|scenario| FaultResult::new(scenario, &run.faults))
+            .collect();
+        for fault in &mut faults {
+            let is_bypassed = record.bypasses_clock && fault.fault == CLOCK_STEP_SERVICE.name;
+            if is_bypassed && fault.verdict == SaleVerdict::Safe {
+                fault.verdict = SaleVerdict::Untested;
+            }
+        }
+        let untested = Group::iter()
+            .filter(|group| group.applies_to(record.backend))
+            .filter(|group| !group.is_supported_by(record.library.capabilities))
             .collect();
 
         Ok(Some(Self {
@@ -82,12 +98,20 @@ impl Verification {
             stall_after_lost_reply_ms: longest_stall_ms(&record, Group::LostReply),
             record,
             faults,
+            untested,
             environment: run.environment,
         }))
     }
 }
 
 impl FaultResult {
+    pub(super) fn is_undecided(&self) -> bool {
+        matches!(
+            self.verdict,
+            SaleVerdict::Unexplained | SaleVerdict::Inconclusive
+        )
+    }
+
     fn new(planned: PlannedScenario, rows: &[Row]) -> Self {
         let row = rows.iter().find(|row| {
             row.scenario
@@ -115,16 +139,12 @@ impl FaultResult {
 }
 
 fn outcome(record: &Record, faults: &[FaultResult]) -> Outcome {
-    let is_open = |fault: &FaultResult| {
-        matches!(
-            fault.verdict,
-            SaleVerdict::Unexplained | SaleVerdict::Inconclusive
-        )
-    };
     match record.checks.iter().map(|result| &result.finding).max() {
         Some(Finding::Defect(_)) => Outcome::Violated,
         Some(Finding::Inconclusive(_)) => Outcome::Unknown,
-        _ if !record.is_finished || faults.iter().any(is_open) => Outcome::Unknown,
+        _ if !record.is_finished || faults.iter().any(FaultResult::is_undecided) => {
+            Outcome::Unknown
+        }
         _ => Outcome::Held,
     }
 }

@@ -1,24 +1,28 @@
 //! Three adapter processes that contend for one lock, and the timeline of what they do.
 
+mod operations;
+
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::time::Duration;
 
 use futures::{FutureExt, try_join};
 use rustix::process::Signal;
-use serde::de::DeserializeOwned;
-use tokio::time::{sleep, timeout};
+use tokio::sync::Mutex;
+use tokio::time::sleep;
 use uuid::Uuid;
 
+pub(super) use self::operations::{Attempt, Hold, Reply};
+use super::clock::Clock;
 use super::expiry::{self, Key};
 use super::record::Process::{A, B, C};
-use super::record::{Action, Defect, Event, Finding, Process};
+use super::record::{Action, Defect, Event, Finding, Limit, Process};
 use crate::harness::bench::journal::now;
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::harness::server::{ServerKind, etcd, postgres, redis, zookeeper};
-use crate::harness::verify::adapter::protocol::{Acquired, Backend, Done, HoldState, Operation};
-use crate::harness::verify::adapter::{Adapter, AdapterError, Launch, Pending, Problem};
+use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
+use crate::harness::verify::adapter::{Adapter, AdapterError, Launch};
 use crate::harness::verify::faults::{direct, proxied};
 
 /// The wait of one attempt. It is short, so that the start of a granted lease is known closely.
@@ -26,10 +30,9 @@ pub(super) const ATTEMPT_WAIT_MS: u64 = 100;
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(30);
 /// The time for commands that a library sends after it has replied.
 pub(super) const SETTLE: Duration = Duration::from_millis(100);
-const FREE_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a check ended early.
-pub(super) enum Stop {
+pub(crate) enum Stop {
     Found(Finding),
     Adapter(AdapterError),
 }
@@ -41,45 +44,42 @@ pub(super) struct Site<'a> {
     pub launch: &'a Launch,
     /// The servers of all testbeds, unless the backend is Redis.
     pub shared: &'a [Node],
+    /// Testbeds start their adapters in turn, because fifteen JVMs at once can miss their deadline.
+    pub starting: &'a Mutex<()>,
+}
+
+/// What a check needs from its testbed. Checks with the same setup can share one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Setup {
+    pub lease_ms: u64,
+    pub has_clock: bool,
+    pub has_rival_proxies: bool,
 }
 
 pub(super) struct AdapterTestbed<'a> {
     pub site: Site<'a>,
+    pub setup: Setup,
     pub lease: Duration,
     adapters: [Adapter; 3],
     /// The proxies between A and each server.
     pub proxies: Vec<Proxy>,
+    /// The proxies between B and each server, if the setup has them.
+    pub rival_proxies: Vec<Proxy>,
+    /// The wall clock of A, if the setup has it.
+    pub clock: Option<Clock>,
     /// Redis servers are not shared, so that all their keys belong to this testbed's locks.
     pub redis: Vec<Node>,
     /// The keys that existed before the check, while the lock was free.
     idle_keys: Vec<Key>,
-    lock: String,
-    started: u64,
+    /// The lock that the current check is about.
+    pub lock: Uuid,
+    pub started: u64,
     timeline: RefCell<Vec<Event>>,
     pub has_killed: Cell<bool>,
-}
-
-/// An `acquire` whose reply has not been read.
-pub(super) struct Attempt {
-    process: Process,
-    asked: u64,
-    pending: Pending,
-}
-
-/// A granted lock. The server granted it no later than `granted`, and may not expire it before
-/// `valid_until`. Delays only shorten this interval, so they cannot produce a false overlap.
-#[derive(Clone, Copy)]
-pub(super) struct Hold {
-    pub process: Process,
-    pub id: u64,
-    pub granted: u64,
-    pub valid_until: u64,
-}
-
-pub(super) enum Reply {
-    Granted(Hold),
-    Refused,
-    Failed,
+    /// Whether A acquires as one persistent owner, as opposed to a new one each time.
+    pub reuses_owner: Cell<bool>,
+    /// When the last attempt that was refused had been sent.
+    pub last_refusal: Cell<u64>,
 }
 
 pub(super) fn server_kind(backend: Backend) -> &'static ServerKind {
@@ -107,10 +107,14 @@ pub(super) fn inconclusive(reason: &str) -> Stop {
     Stop::Found(Finding::Inconclusive(reason.to_string()))
 }
 
+pub(super) fn untested(reason: &str) -> Stop {
+    Stop::Found(Finding::Untested(reason.to_string()))
+}
+
 impl<'a> AdapterTestbed<'a> {
-    pub(super) async fn start(site: Site<'a>, lease_ms: u64) -> Result<Self, Stop> {
+    pub(super) async fn start(site: Site<'a>, setup: Setup) -> Result<Self, Stop> {
         let mut launch = site.launch.clone();
-        launch.hello.lease_ms = lease_ms;
+        launch.hello.lease_ms = setup.lease_ms;
         let redis = match launch.hello.backend {
             backend @ (Backend::Redis | Backend::Redlock) => {
                 site.lab.start(server_kind(backend), &[]).await?
@@ -122,31 +126,47 @@ impl<'a> AdapterTestbed<'a> {
         } else {
             &redis
         };
-        let (victim, proxies) = proxied(site.lab, &launch, servers).await?;
-        let other = direct(&launch, servers);
+        let (mut victim, proxies) = proxied(site.lab, &launch, servers).await?;
+        let clock = setup
+            .has_clock
+            .then(|| Clock::install(site.lab, &mut victim))
+            .transpose()?;
+        let observer = direct(&launch, servers);
+        let (rival, rival_proxies) = if setup.has_rival_proxies {
+            proxied(site.lab, &launch, servers).await?
+        } else {
+            (observer.clone(), Vec::new())
+        };
+        let _turn = site.starting.lock().await;
         let adapters = try_join!(
             Adapter::start(&victim),
-            Adapter::start(&other),
-            Adapter::start(&other)
+            Adapter::start(&rival),
+            Adapter::start(&observer)
         )?;
 
         Ok(Self {
             site,
-            lease: Duration::from_millis(lease_ms),
+            setup,
+            lease: Duration::from_millis(setup.lease_ms),
             adapters: adapters.into(),
             proxies,
+            rival_proxies,
+            clock,
             redis,
             idle_keys: Vec::new(),
-            lock: String::new(),
+            lock: Uuid::nil(),
             started: now(),
             timeline: RefCell::default(),
             has_killed: Cell::new(false),
+            reuses_owner: Cell::new(false),
+            last_refusal: Cell::new(0),
         })
     }
 
     /// Switches to a new lock, and has every process use it once to connect and load scripts.
     pub(super) async fn reset(&mut self) -> Result<(), Stop> {
-        self.lock = Uuid::new_v4().to_string();
+        self.lock = Uuid::new_v4();
+        self.reuses_owner.set(self.capabilities().owners);
         self.proxies.iter().for_each(Proxy::open);
         for process in [A, B, C] {
             self.release(self.acquire_free(process).await?).await?;
@@ -160,6 +180,10 @@ impl<'a> AdapterTestbed<'a> {
 
     pub(super) fn backend(&self) -> Backend {
         self.site.launch.hello.backend
+    }
+
+    pub(super) fn capabilities(&self) -> Capabilities {
+        self.adapter(A).library.capabilities
     }
 
     pub(super) fn adapter(&self, process: Process) -> &Adapter {
@@ -179,122 +203,6 @@ impl<'a> AdapterTestbed<'a> {
         let mut keys = expiry::keys(&self.redis).await?;
         keys.retain(|key| !key.is_in(&self.idle_keys));
         Ok(keys)
-    }
-
-    pub(super) fn send_acquire(&self, process: Process, wait_ms: u64) -> Attempt {
-        let name = self.lock.clone();
-        Attempt {
-            process,
-            asked: now(),
-            pending: self
-                .adapter(process)
-                .send(Operation::Acquire { name, wait_ms }),
-        }
-    }
-
-    pub(super) async fn finish(&self, attempt: Attempt) -> Result<Reply, Stop> {
-        let Attempt {
-            process,
-            asked,
-            pending,
-        } = attempt;
-        let id = pending.id;
-        let Some(Acquired { acquired, .. }) = self.reply(process, pending).await? else {
-            return Ok(Reply::Failed);
-        };
-        if !acquired {
-            self.note(process, Action::Refused);
-            return Ok(Reply::Refused);
-        }
-
-        let valid_until = asked + validity_ns(self.backend(), self.lease);
-        let valid_until_ms = self.elapsed_ms(valid_until);
-        self.note(process, Action::Acquired { valid_until_ms });
-        Ok(Reply::Granted(Hold {
-            process,
-            id,
-            granted: now(),
-            valid_until,
-        }))
-    }
-
-    pub(super) async fn attempt(&self, process: Process) -> Result<Reply, Stop> {
-        self.finish(self.send_acquire(process, ATTEMPT_WAIT_MS))
-            .await
-    }
-
-    /// Retries until the lock is granted. The caller sets the deadline.
-    pub(super) async fn acquire(&self, process: Process) -> Result<Hold, Stop> {
-        loop {
-            if let Reply::Granted(hold) = self.attempt(process).await? {
-                return Ok(hold);
-            }
-            sleep(RETRY_DELAY).await;
-        }
-    }
-
-    /// Acquires the lock when nobody should hold it.
-    pub(super) async fn acquire_free(&self, process: Process) -> Result<Hold, Stop> {
-        let hold = timeout(FREE_LOCK_TIMEOUT, self.acquire(process)).await;
-        hold.unwrap_or_else(|_| Err(inconclusive("a free lock could not be acquired")))
-    }
-
-    /// Returns whether `process` can acquire an unrelated lock, which shows that it still works.
-    pub(super) async fn is_working(&self, process: Process) -> Result<bool, Stop> {
-        let name = Uuid::new_v4().to_string();
-        let wait_ms = ATTEMPT_WAIT_MS;
-        let pending = self
-            .adapter(process)
-            .send(Operation::Acquire { name, wait_ms });
-        let hold = pending.id;
-        let reply = self.reply::<Acquired>(process, pending).await?;
-        let is_granted = reply.is_some_and(|reply| reply.acquired);
-        if is_granted {
-            let pending = self.adapter(process).send(Operation::Release { hold });
-            self.reply::<Done>(process, pending).await?;
-        }
-        Ok(is_granted)
-    }
-
-    pub(super) fn send_release(&self, hold: Hold) -> Pending {
-        self.note(hold.process, Action::Releasing);
-        self.adapter(hold.process)
-            .send(Operation::Release { hold: hold.id })
-    }
-
-    pub(super) async fn release(&self, hold: Hold) -> Result<(), Stop> {
-        self.reply::<Done>(hold.process, self.send_release(hold))
-            .await
-            .map(drop)
-    }
-
-    pub(super) async fn is_held(&self, hold: Hold) -> Result<bool, Stop> {
-        let pending = self
-            .adapter(hold.process)
-            .send(Operation::IsHeld { hold: hold.id });
-        let state = self.reply::<HoldState>(hold.process, pending).await?;
-        let held = state.is_some_and(|state| state.held);
-        self.note(hold.process, Action::IsHeld { held });
-        Ok(held)
-    }
-
-    /// Waits for a reply. Returns `None` if the library reported an error, as it may under a fault.
-    pub(super) async fn reply<T: DeserializeOwned>(
-        &self,
-        process: Process,
-        pending: Pending,
-    ) -> Result<Option<T>, Stop> {
-        match pending.reply().await {
-            Ok(reply) => Ok(Some(reply)),
-            Err(AdapterError {
-                problem: Problem::Library { message, .. },
-                ..
-            }) => {
-                self.note(process, Action::Failed { error: message });
-                Ok(None)
-            }
-            Err(error) => Err(error.into()),
-        }
     }
 
     pub(super) fn pause(&self, process: Process) {
@@ -321,10 +229,19 @@ impl<'a> AdapterTestbed<'a> {
         self.note(A, Action::Disconnected);
     }
 
-    /// Appends an event. Of a series of equal events, only the first and the last are kept.
     pub(super) fn note(&self, process: Process, action: Action) {
+        self.note_on(self.lock, process, action);
+    }
+
+    /// Appends an event. Of a series of equal events, only the first and the last are kept.
+    fn note_on(&self, lock: Uuid, process: Process, action: Action) {
+        let is_other_lock = lock != self.lock;
         let mut timeline = self.timeline.borrow_mut();
-        let is_same = |event: &Event| event.process == process && event.action == action;
+        let is_same = |event: &Event| {
+            event.process == process
+                && event.is_other_lock == is_other_lock
+                && event.action == action
+        };
         if timeline
             .last_chunk::<2>()
             .is_some_and(|last| last.iter().all(is_same))
@@ -334,6 +251,7 @@ impl<'a> AdapterTestbed<'a> {
         timeline.push(Event {
             at_ms: self.elapsed_ms(now()),
             process,
+            is_other_lock,
             action,
         });
     }
@@ -347,19 +265,15 @@ impl<'a> AdapterTestbed<'a> {
     }
 }
 
-impl Hold {
-    /// Fails if both leases were valid at the same time. Neither may have been released.
-    pub(super) fn check_excludes(self, other: Self) -> Result<(), Stop> {
-        if self.granted.max(other.granted) < self.valid_until.min(other.valid_until) {
-            return Err(Defect::Overlap.into());
-        }
-        Ok(())
-    }
-}
-
 impl From<Defect> for Stop {
     fn from(defect: Defect) -> Self {
         Self::Found(Finding::Defect(defect))
+    }
+}
+
+impl From<Limit> for Stop {
+    fn from(limit: Limit) -> Self {
+        Self::Found(Finding::Limit(limit))
     }
 }
 

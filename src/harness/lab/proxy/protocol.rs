@@ -30,6 +30,11 @@ const QUERY: u8 = b'Q';
 const COMMAND_COMPLETE: u8 = b'C';
 const ERROR_RESPONSE: u8 = b'E';
 
+/// A statement that fails, and whose error says where it came from.
+const INVALID_SQL: &str = "SELECT error_injected_by_flashlock()";
+/// A server does not reject these and leave the transaction as it was.
+const TRANSACTION_CONTROL: [&str; 5] = ["BEGIN", "START", "COMMIT", "END", "ROLLBACK"];
+
 /// The SQL of a connection's prepared statements, by name.
 type Statements = HashMap<String, String>;
 
@@ -114,6 +119,15 @@ impl Protocol {
             }
         }
     }
+
+    /// Returns a request to send in place of `message`, which the server answers with an error.
+    pub(super) fn invalid_request(self, message: &[u8], text: &str) -> Option<Vec<u8>> {
+        match self {
+            Self::Postgres => invalid_statement(message[0], text),
+            Self::Redis => resp::invalid_command(text),
+            Self::Mysql | Self::Opaque => None,
+        }
+    }
 }
 
 /// Follows the messages of one connection.
@@ -192,6 +206,21 @@ fn executed_sql(frame: &[u8], statements: &mut Statements) -> Option<String> {
         QUERY => fields.next(),
         _ => None,
     }
+}
+
+/// Replaces a simple query with another. Replaces a `Bind` with a `Parse`, after whose failure the
+/// server skips the rest of the extended query.
+fn invalid_statement(frame_type: u8, sql: &str) -> Option<Vec<u8>> {
+    let sql = sql.trim_start().to_uppercase();
+    if TRANSACTION_CONTROL.iter().any(|word| sql.starts_with(word)) {
+        return None;
+    }
+    let (frame_type, body) = match frame_type {
+        QUERY => (QUERY, format!("{INVALID_SQL}\0")),
+        _ => (PARSE, format!("invalid\0{INVALID_SQL}\0\0\0")),
+    };
+    let length = (LENGTH_BYTES + body.len()) as u32;
+    Some([&[frame_type][..], &length.to_be_bytes(), body.as_bytes()].concat())
 }
 
 /// Returns `ERROR` and the SQLSTATE, unless the error ends the connection. The first letter of a

@@ -10,6 +10,18 @@ const HOUSEKEEPING: [&str; 9] = [
     "AUTH", "CLIENT", "COMMAND", "CONFIG", "HELLO", "INFO", "PING", "SCRIPT", "SELECT",
 ];
 
+/// The commands whose failure alone would leave a connection in a state that no real error does.
+const NEVER_REJECTED: [&str; 6] = [
+    "MULTI",
+    "EXEC",
+    "DISCARD",
+    "UNWATCH",
+    "UNSUBSCRIBE",
+    "PUNSUBSCRIBE",
+];
+/// Like a command that is refused for lack of memory, an unknown one aborts its transaction.
+const UNKNOWN_COMMAND: &[u8] = b"*1\r\n$27\r\nERROR-INJECTED-BY-FLASHLOCK\r\n";
+
 /// Reads one array of bulk strings, or one inline command.
 pub(super) async fn read_command(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
     let mut from = from.take(COMMAND_BYTES_MAX);
@@ -51,6 +63,12 @@ pub(super) fn describe(command: &str) -> Option<String> {
     };
     let name = words.first()?.to_uppercase();
     (!HOUSEKEEPING.contains(&name.as_str())).then(|| words.join(" "))
+}
+
+/// Returns a command to send in place of `command`, which the server answers with an error.
+pub(super) fn invalid_command(command: &str) -> Option<Vec<u8>> {
+    let name = describe(command)?.split(' ').next()?.to_uppercase();
+    (!NEVER_REJECTED.contains(&name.as_str())).then(|| UNKNOWN_COMMAND.to_vec())
 }
 
 #[cfg(test)]

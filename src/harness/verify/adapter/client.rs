@@ -1,8 +1,8 @@
 //! Starts an adapter, matches its replies with requests, and detects protocol violations.
 
-use std::collections::{BTreeMap, HashMap};
-use std::path::PathBuf;
-use std::process::Stdio;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ const STDERR_BYTES_MAX: usize = 2048;
 /// The length to which other text from an adapter is shortened.
 const TEXT_CHARS_MAX: usize = 200;
 const UNSENT_REQUESTS_MAX: usize = 4096;
+const LOSSES_MAX: usize = 64;
 /// How long a failed adapter gets to exit and to finish writing to stderr.
 const EXIT_WAIT: Duration = Duration::from_millis(500);
 
@@ -59,7 +60,9 @@ pub(crate) enum Problem {
         operation: &'static str,
         limit: Duration,
     },
-    /// The adapter is not running, or has violated the protocol.
+    #[error("exited unexpectedly ({0})")]
+    Exited(ExitStatus),
+    /// The adapter could not start, or has violated the protocol.
     #[error("{0}")]
     Broken(String),
 }
@@ -87,15 +90,15 @@ pub(crate) struct Pending {
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
-    failure: SetOnce<String>,
+    failure: SetOnce<Problem>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     last_id: u64,
     waiting: HashMap<u64, oneshot::Sender<Value>>,
-    /// The newest hold whose loss the adapter has reported.
-    last_lost: Option<u64>,
+    /// The newest holds whose loss the adapter has reported.
+    lost: BTreeSet<u64>,
     stderr: Vec<u8>,
 }
 
@@ -131,6 +134,9 @@ impl Adapter {
         if library.protocol != VERSION {
             let reason = format!("speaks protocol {}, not {VERSION}", library.protocol);
             return Err(adapter.shared.fail(reason));
+        }
+        if library.capabilities.reentrancy && !library.capabilities.owners {
+            return Err(adapter.reject("declares reentrancy, which needs owners"));
         }
         adapter.library = Library {
             name: shorten(&library.name),
@@ -171,9 +177,14 @@ impl Adapter {
         self.group.signal(signal);
     }
 
-    /// Returns whether the adapter has reported the loss of `hold`, which must be its newest.
+    /// Returns whether the adapter has reported the loss of `hold`, which must be recent.
     pub(crate) fn has_reported_loss(&self, hold: u64) -> bool {
-        self.shared.state().last_lost == Some(hold)
+        self.shared.state().lost.contains(&hold)
+    }
+
+    /// Returns whether the adapter's program, rather than a wrapper script, has `path` open.
+    pub(crate) fn has_open(&self, path: &Path) -> bool {
+        self.group.leaves_have_open(path)
     }
 
     /// Returns an error for a reply that is well-formed but breaks the protocol's rules.
@@ -229,13 +240,13 @@ impl Shared {
 
     /// Makes all current and future requests fail.
     fn fail(&self, reason: String) -> AdapterError {
-        let _first_reason_stays = self.failure.set(reason.clone());
-        self.error(Problem::Broken(reason))
+        let problem = Problem::Broken(reason);
+        let _first_problem_stays = self.failure.set(problem.clone());
+        self.error(problem)
     }
 
     async fn failed(&self) -> AdapterError {
-        let reason = self.failure.wait().await.clone();
-        self.error(Problem::Broken(reason))
+        self.error(self.failure.wait().await.clone())
     }
 
     /// Serves the pipes of `child` until it exits or violates the protocol.
@@ -255,10 +266,11 @@ impl Shared {
         };
         let (status, _) =
             tokio::join!(timeout(EXIT_WAIT, child.wait()), timeout(EXIT_WAIT, stderr));
-        self.fail(violation.unwrap_or_else(|| match status {
-            Ok(Ok(status)) => format!("exited unexpectedly ({status})"),
-            _ => "closed its stdout".to_string(),
-        }));
+        let _first_problem_stays = self.failure.set(match (violation, status) {
+            (Some(violation), _) => Problem::Broken(violation),
+            (None, Ok(Ok(status))) => Problem::Exited(status),
+            (None, _) => Problem::Broken("closed its stdout".to_string()),
+        });
     }
 
     async fn read_messages(&self, stdout: &mut BufReader<ChildStdout>) -> Result<(), String> {
@@ -285,7 +297,10 @@ impl Shared {
             let _caller_left = state.waiting.remove(&id)?.send(message);
         } else {
             let Notification::Lost { hold } = serde_json::from_value(message).ok()?;
-            state.last_lost = state.last_lost.max(Some(hold));
+            state.lost.insert(hold);
+            if state.lost.len() > LOSSES_MAX {
+                state.lost.pop_first();
+            }
         }
         Some(())
     }

@@ -1,6 +1,7 @@
 //! The messages of the adapter protocol, which `docs/verify.md` specifies.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 pub(crate) const VERSION: u64 = 1;
 
@@ -18,6 +19,13 @@ pub(crate) enum Backend {
     Postgres,
 }
 
+impl Backend {
+    /// Returns whether locks belong to a session, which heartbeats keep alive.
+    pub(crate) fn has_sessions(self) -> bool {
+        matches!(self, Self::Zookeeper | Self::Etcd)
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub id: u64,
@@ -31,10 +39,37 @@ pub(crate) struct Request {
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Operation {
     Hello(Hello),
-    Acquire { name: String, wait_ms: u64 },
-    IsHeld { hold: u64 },
-    Release { hold: u64 },
+    Acquire {
+        name: String,
+        wait_ms: u64,
+        /// A thread, session or handle that acquires again. Without it, the owner is new.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
+    },
+    IsHeld {
+        hold: u64,
+    },
+    Extend {
+        hold: u64,
+    },
+    Release {
+        hold: u64,
+    },
+    Cancel {
+        hold: u64,
+    },
     Ping,
+}
+
+impl Operation {
+    /// Acquires the lock `name` as a new owner.
+    pub(crate) fn acquire(name: Uuid, wait_ms: u64) -> Self {
+        Self::Acquire {
+            name: name.to_string(),
+            wait_ms,
+            owner: None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -64,6 +99,30 @@ pub(crate) struct Capabilities {
     pub renewal: bool,
     pub fencing_token: bool,
     pub loss_notification: bool,
+    pub is_held: bool,
+    pub owners: bool,
+    pub reentrancy: bool,
+    pub extend: bool,
+    pub cancel: bool,
+    pub try_once: bool,
+    pub needs_synchronized_clocks: bool,
+}
+
+impl Capabilities {
+    /// Returns the name of each capability that enables checks, and whether it is declared.
+    pub(crate) fn by_name(self) -> [(&'static str, bool); 9] {
+        [
+            ("renewal", self.renewal),
+            ("fencing_token", self.fencing_token),
+            ("loss_notification", self.loss_notification),
+            ("is_held", self.is_held),
+            ("owners", self.owners),
+            ("reentrancy", self.reentrancy),
+            ("extend", self.extend),
+            ("cancel", self.cancel),
+            ("try_once", self.try_once),
+        ]
+    }
 }
 
 /// The reply to `acquire`.
@@ -79,7 +138,13 @@ pub(crate) struct HoldState {
     pub held: bool,
 }
 
-/// The reply to `release` and `ping`.
+/// The reply to `extend`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Extended {
+    pub extended: bool,
+}
+
+/// The reply to `release`, `cancel` and `ping`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Done {}
 

@@ -1,5 +1,5 @@
-//! The two properties behind every check: a lock stays with its owner for exactly its lease, and an
-//! abandoned lock becomes free.
+//! The properties behind every check: a lock stays with its owner for exactly its lease, or for as
+//! long as that is renewed, and a released or abandoned lock becomes free.
 
 use std::cell::Cell;
 use std::collections::HashSet;
@@ -7,8 +7,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::try_join;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::lease::{diagnose, lease_too_long};
 use crate::harness::bench::journal::now;
 use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::expiry::Key;
@@ -25,9 +26,56 @@ const EFFECT_NS: u64 = 400_000_000;
 const BLIND_PATIENCE: Duration = Duration::from_secs(15);
 /// The time for a grant that is already on its way.
 const LAST_CHANCE: Duration = Duration::from_secs(1);
-/// Prints a line for each key that is attached to a lease.
-const ETCD_LEASED_KEYS: &str = r#"keys=$(curl -fs http://$IP:2379/v3/kv/range \
-    -d '{"key":"AA==","range_end":"AA=="}') && { grep -o '"lease"' <<<"$keys" || true; }"#;
+/// A renewed hold lasts two leases. A long lease shortens that to this time, but not below 1.25 leases.
+const RENEWED_HOLD_MAX: Duration = Duration::from_secs(8);
+
+/// Watches whether a process could have renewed its lease in time.
+pub(super) struct Responsiveness<'a> {
+    testbed: &'a AdapterTestbed<'a>,
+    process: Process,
+    last_sample: Instant,
+    longest_gap: Duration,
+}
+
+impl<'a> Responsiveness<'a> {
+    pub(super) fn of(testbed: &'a AdapterTestbed<'a>, process: Process) -> Self {
+        Self {
+            testbed,
+            process,
+            last_sample: Instant::now(),
+            longest_gap: Duration::ZERO,
+        }
+    }
+
+    /// Pings the process. Between samples, the caller makes a request that needs the server.
+    pub(super) async fn sample(&mut self) -> Result<(), Stop> {
+        self.testbed.ping(self.process).await?;
+        self.longest_gap = self.longest_gap.max(self.last_sample.elapsed());
+        self.last_sample = Instant::now();
+        Ok(())
+    }
+
+    /// Samples the process and the server for `duration`.
+    pub(super) async fn watch(&mut self, duration: Duration) -> Result<(), Stop> {
+        let end = Instant::now() + duration;
+        while Instant::now() < end {
+            sleep(SETTLE).await;
+            self.testbed.is_working(C).await?;
+            self.sample().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns `defect`, unless the process, the proxy or the server may have missed a renewal.
+    pub(super) fn blame(&self, defect: Defect) -> Stop {
+        // An attempt on a held lock waits, so the gaps of an idle machine are not zero.
+        if self.longest_gap < self.testbed.lease / 8 + SETTLE {
+            defect.into()
+        } else {
+            inconclusive("the machine was too busy to rely on renewals")
+        }
+    }
+}
 
 /// Returns the time after which an abandoned lock is overdue.
 pub(super) fn patience(testbed: &AdapterTestbed<'_>) -> Duration {
@@ -38,7 +86,7 @@ pub(super) fn patience(testbed: &AdapterTestbed<'_>) -> Duration {
     }
 }
 
-fn overdue(testbed: &AdapterTestbed<'_>) -> Duration {
+pub(super) fn overdue(testbed: &AdapterTestbed<'_>) -> Duration {
     testbed.lease.mul_f64(2.5)
 }
 
@@ -53,7 +101,7 @@ pub(super) async fn take_over(
         return hold;
     }
     if process == A {
-        return Err(Stop::Found(Finding::Limit(Limit::BoundToHolder)));
+        return Err(Limit::BoundToHolder.into());
     }
 
     testbed.kill_victim();
@@ -61,7 +109,7 @@ pub(super) async fn take_over(
     let next = becomes_free(testbed, grant, patience(testbed) - overdue(testbed)).await?;
     let stall = Duration::from_nanos(next.granted - killed);
     if testbed.backend() == Backend::Postgres && stall < testbed.lease / 2 {
-        return Err(Stop::Found(Finding::Limit(Limit::BoundToHolder)));
+        return Err(Limit::BoundToHolder.into());
     }
     Err(lease_too_long())
 }
@@ -79,13 +127,81 @@ pub(super) async fn becomes_free(
 
     let keys = testbed.new_keys().await?;
     confirm_taken(testbed, grant).await?;
-    if may_still_expire(testbed, &keys).await? {
-        return Err(lease_too_long());
+    Err(diagnose(testbed, keys).await?)
+}
+
+/// Has B acquire and release a lock that nobody claims to hold.
+pub(super) async fn frees_eventually(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {
+    let next = becomes_free(testbed, testbed.acquire(B), patience(testbed)).await?;
+    testbed.release(next).await
+}
+
+/// Releases `hold`. If the library reports success, the lock must be free long before it expires.
+pub(super) async fn frees(testbed: &AdapterTestbed<'_>, hold: Hold) -> Result<(), Stop> {
+    if !testbed.try_release(hold).await? {
+        return frees_eventually(testbed).await;
     }
-    if let Some(key) = keys.into_iter().find(|key| key.expires_by.is_none()) {
-        testbed.note(A, Action::KeyWithoutExpiry { key: key.name });
+    let grace = Instant::now() + testbed.lease / 4;
+    let mut refusals = 0;
+    while refusals < 2 {
+        let is_overdue = Instant::now() > grace;
+        if is_overdue {
+            testbed.ping(hold.process).await?;
+        }
+        match testbed.attempt(B).await? {
+            Reply::Granted(next) => return testbed.release(next).await,
+            _ if !is_overdue => sleep(RETRY_DELAY).await,
+            Reply::Refused if testbed.is_working(B).await? => refusals += 1,
+            _ => return frees_eventually(testbed).await,
+        }
     }
-    Err(Defect::NeverExpires.into())
+    Err(Defect::NotReleased.into())
+}
+
+/// Fails unless A keeps `holds`: for several leases if the library renews them, and otherwise for
+/// half of the first.
+pub(super) async fn keeps(testbed: &AdapterTestbed<'_>, holds: &[Hold]) -> Result<(), Stop> {
+    let is_renewed = testbed.capabilities().renewal;
+    if !is_renewed {
+        sleep_until(holds[0].granted, testbed.lease / 2).await;
+    }
+    for hold in holds {
+        if let Some(other) = testbed.probe(hold.lock).await? {
+            hold.check_excludes(other)?;
+            return Err(too_slow());
+        }
+    }
+    if !is_renewed {
+        return Ok(());
+    }
+
+    // B has met no fault, so its lock shows whether renewal works on this machine at all.
+    let control = testbed.acquire_other(B).await?;
+    let longest = RENEWED_HOLD_MAX.max(testbed.lease.mul_f64(1.25));
+    let mut responsiveness = Responsiveness::of(testbed, A);
+    responsiveness.watch(longest.min(testbed.lease * 2)).await?;
+    for hold in holds {
+        if testbed.probe(hold.lock).await?.is_some() {
+            return Err(match testbed.probe(control.lock).await? {
+                None => responsiveness.blame(Defect::RenewalStopped),
+                Some(_) => inconclusive("the adapter declares renewal, but its lease expired"),
+            });
+        }
+    }
+    testbed.release(control).await
+}
+
+/// Replaces a general defect with the one that explains it in this check.
+pub(super) fn relabel(result: Result<(), Stop>, from: Defect, to: Defect) -> Result<(), Stop> {
+    match result {
+        Err(Stop::Found(Finding::Defect(defect))) if defect == from => Err(to.into()),
+        result => result,
+    }
+}
+
+/// Sleeps until `delay` after `start`, which is on the clock of [`now`].
+pub(super) async fn sleep_until(start: u64, delay: Duration) {
+    sleep(delay.saturating_sub(Duration::from_nanos(now() - start))).await;
 }
 
 /// Fails unless the lock itself is the reason why `grant` is overdue, and not a slow machine.
@@ -102,30 +218,6 @@ pub(super) async fn confirm_taken(
     Err(inconclusive(
         "the next owner did not acquire the lock in time",
     ))
-}
-
-/// Returns whether the server is going to expire the lock. Keys that are being renewed are not.
-async fn may_still_expire(testbed: &AdapterTestbed<'_>, keys: &[Key]) -> Result<bool, Stop> {
-    if testbed.backend() == Backend::Etcd {
-        return Ok(!testbed.site.shared[0]
-            .sh(ETCD_LEASED_KEYS)
-            .await?
-            .is_empty());
-    }
-    let Some(expiry) = keys.iter().filter_map(|key| key.expires_by).max() else {
-        return Ok(false);
-    };
-    let remaining = Duration::from_nanos(expiry.saturating_sub(now()));
-    if remaining > testbed.lease {
-        return Ok(true);
-    }
-    sleep(remaining + RETRY_DELAY).await;
-    let current = testbed.new_keys().await?;
-    Ok(!keys.iter().all(|key| key.is_in(&current)))
-}
-
-fn lease_too_long() -> Stop {
-    inconclusive("the lock outlasted lease_ms, but may have a longer lease")
 }
 
 /// Runs `interference` while `owner` holds the lock, and fails if the lease ends early or late.
@@ -163,7 +255,7 @@ pub(super) async fn stays_with(
 
     if is_paused {
         testbed.resume(B);
-    } else if testbed.adapter(B).library.capabilities.renewal
+    } else if testbed.capabilities().renewal
         && let Reply::Granted(_) = testbed.attempt(C).await?
     {
         return Err(inconclusive(
@@ -236,6 +328,6 @@ async fn check_not_extended(testbed: &AdapterTestbed<'_>, mut keys: Vec<Key>) ->
     }
 }
 
-fn too_slow() -> Stop {
+pub(super) fn too_slow() -> Stop {
     inconclusive("the owner's lease ended before it could be tested")
 }

@@ -59,6 +59,10 @@ impl Scenario {
         )
     }
 
+    pub(crate) fn steps_adapter_clock(&self) -> bool {
+        self.fault.name == clock::CLOCK_STEP_SERVICE.name
+    }
+
     pub(super) fn point(&self) -> &'static str {
         match self.course {
             Course::IsUncertain => "grant",

@@ -1,27 +1,39 @@
 //! The wording of checks, findings and timeline events.
 
+use crate::domain::activity::Guard;
 use crate::harness::document::{Cell, Status};
-use crate::harness::text::{Text, text};
+use crate::harness::run::format_number;
+use crate::harness::text::{Text, by_id, text};
 use crate::harness::verify::adapter::protocol::Capabilities;
 use crate::harness::verify::record::{
-    Action, Check, Defect, Finding, Group, Limit, Position, Process,
+    Action, Check, CheckResult, Defect, Event, Finding, Group, Limit, LockState, Position, Process,
+    WaiterFault,
 };
-use crate::harness::verify::results::{FaultResult, SaleVerdict};
+use crate::harness::verify::results::{FaultResult, Issuer, SaleVerdict, Verification};
 
 pub(super) fn capabilities(capabilities: Capabilities) -> Text {
-    let declared = [
-        capabilities.renewal.then(|| text!("verify-has-renewal")),
-        capabilities
-            .fencing_token
-            .then(|| text!("verify-has-tokens")),
-        capabilities
-            .loss_notification
-            .then(|| text!("verify-has-notification")),
-    ];
-    match declared {
-        [None, None, None] => text!("verify-has-nothing"),
-        _ => Text::list(declared.into_iter().flatten()),
+    let all = capabilities.by_name().into_iter();
+    let declared: Vec<_> = all.filter_map(|(name, has)| has.then_some(name)).collect();
+    if declared.is_empty() {
+        text!("verify-has-nothing")
+    } else {
+        Text::list(declared)
     }
+}
+
+pub(super) fn guard(results: &Verification, guard: Guard) -> Text {
+    match (guard, results.tokens_issued_by) {
+        (Guard::Fence, Issuer::Library) => text!("verify-fence-library"),
+        (Guard::Fence, Issuer::Database) => text!("verify-fence-database"),
+        _ => text!("verify-lock-alone"),
+    }
+}
+
+pub(super) fn scenario(results: &Verification, fault: &FaultResult) -> Text {
+    Text::List(vec![
+        by_id::fault(&fault.fault),
+        guard(results, fault.guard),
+    ])
 }
 
 pub(super) fn group(group: Group) -> Text {
@@ -34,6 +46,17 @@ pub(super) fn group(group: Group) -> Text {
         Group::StaleRelease => text!("verify-stale-release"),
         Group::LostReply => text!("verify-lost-reply"),
         Group::Interleaving => text!("verify-interleaving"),
+        Group::FailedRequest => text!("verify-failed-request"),
+        Group::LateReply => text!("verify-late-reply"),
+        Group::Retake => text!("verify-retake"),
+        Group::LongWait => text!("verify-long-wait"),
+        Group::Waiters => text!("verify-waiters"),
+        Group::Clock => text!("verify-clock"),
+        Group::Quorum => text!("verify-quorum"),
+        Group::Reentry => text!("verify-reentry"),
+        Group::Extend => text!("verify-extend"),
+        Group::Cancel => text!("verify-cancel"),
+        Group::TryOnce => text!("verify-try-once"),
     }
 }
 
@@ -46,6 +69,21 @@ pub(super) fn check(check: Check) -> Text {
         Check::LostReply(at) => text!("verify-lost-reply-at", position = position(at)),
         Check::PauseBefore(at) => text!("verify-pause-before", position = position(at)),
         Check::PauseAfter(at) => text!("verify-pause-after", position = position(at)),
+        Check::DroppedRequest(at) => text!("verify-dropped-at", position = position(at)),
+        Check::ErrorReply(at) => text!("verify-error-at", position = position(at)),
+        Check::LateReply(at) => text!("verify-late-reply-at", position = position(at)),
+        Check::Cancel(at) => text!("verify-cancel-at", position = position(at)),
+        Check::Waiter { fault } => match fault {
+            WaiterFault::Timeout => text!("verify-waiter-timeout"),
+            WaiterFault::Cancel => text!("verify-waiter-cancel"),
+            WaiterFault::Pause => text!("verify-waiter-pause"),
+            WaiterFault::Kill => text!("verify-waiter-kill"),
+        },
+        Check::Extend { lock } => match lock {
+            LockState::Held => text!("verify-extend-held"),
+            LockState::Taken => text!("verify-extend-taken"),
+            LockState::Released => text!("verify-extend-released"),
+        },
         _ => name,
     }
 }
@@ -61,23 +99,77 @@ fn position(at: Position) -> Text {
 pub(super) fn finding(finding: &Finding) -> Cell {
     match finding {
         Finding::Pass => Cell::status(Status::Good, text!("verdict-ok")),
-        Finding::Limit(Limit::BoundToHolder) => Cell::status(Status::Good, text!("verify-blocks")),
-        Finding::Limit(Limit::UnawareOfLoss) => Cell::status(Status::Good, text!("verify-unaware")),
+        Finding::Untested(_) => Cell::status(Status::Unknown, text!("verify-untested")),
+        Finding::Limit(limit) => Cell::status(Status::Good, self::limit(*limit)),
         Finding::Inconclusive(_) => Cell::status(Status::Unknown, text!("verdict-unknown")),
         Finding::Defect(_) => Cell::status(Status::Bad, text!("verify-is-defect")),
     }
 }
 
-pub(super) fn explanation(finding: &Finding) -> Text {
-    match finding {
+fn limit(limit: Limit) -> Text {
+    match limit {
+        Limit::BoundToHolder => text!("verify-blocks"),
+        Limit::UnawareOfLoss => text!("verify-unaware"),
+        Limit::LostAfterOneFailure => text!("verify-fragile"),
+        Limit::ExitsOnFailure => text!("verify-exits"),
+        Limit::NeedsSynchronizedClocks => text!("verify-needs-clocks"),
+    }
+}
+
+/// Explains the finding. Where the library's own error may be the cause, that is quoted.
+pub(super) fn explanation(result: &CheckResult) -> Text {
+    let explanation = match &result.finding {
         Finding::Pass => text!("verify-why-pass"),
+        Finding::Untested(reason) => text!("verify-why-untested", reason = reason.as_str()),
         Finding::Limit(Limit::BoundToHolder) => text!("verify-why-blocks"),
         Finding::Limit(Limit::UnawareOfLoss) => text!("verify-why-unaware"),
+        Finding::Limit(Limit::LostAfterOneFailure) => text!("verify-why-fragile"),
+        Finding::Limit(Limit::ExitsOnFailure) => text!("verify-why-exits"),
+        Finding::Limit(Limit::NeedsSynchronizedClocks) => text!("verify-why-clocks"),
         Finding::Inconclusive(reason) => text!("verify-why-unknown", reason = reason.as_str()),
-        Finding::Defect(Defect::ForeignRelease) => text!("verify-why-release"),
-        Finding::Defect(Defect::ForeignExtension) => text!("verify-why-extension"),
-        Finding::Defect(Defect::Overlap) => text!("verify-why-overlap"),
-        Finding::Defect(Defect::NeverExpires) => text!("verify-why-no-expiry"),
+        Finding::Defect(found) => defect(*found, result),
+    };
+    let error = result.error().filter(|_| {
+        matches!(
+            result.finding,
+            Finding::Inconclusive(_) | Finding::Defect(Defect::FailsOnHealthyServer)
+        )
+    });
+    match error {
+        Some(error) => {
+            Text::Sentences(vec![explanation, text!("verify-last-error", error = error)])
+        }
+        None => explanation,
+    }
+}
+
+fn defect(defect: Defect, result: &CheckResult) -> Text {
+    match defect {
+        Defect::ForeignRelease => text!("verify-why-release"),
+        Defect::ForeignExtension => text!("verify-why-extension"),
+        Defect::Overlap => text!("verify-why-overlap"),
+        Defect::NeverExpires => text!("verify-why-no-expiry"),
+        Defect::RenewalStopped => text!("verify-why-renewal-stopped"),
+        Defect::NotReleased => text!("verify-why-not-released"),
+        Defect::Retaken => text!("verify-why-retaken"),
+        Defect::ExpiredGrant => text!("verify-why-expired-grant"),
+        Defect::SmallQuorum => text!("verify-why-quorum"),
+        Defect::InnerRelease => text!("verify-why-inner-release"),
+        Defect::FalseExtension => text!("verify-why-false-extension"),
+        Defect::FailsOnHealthyServer => text!("verify-why-fails"),
+        Defect::WrongLease => text!(
+            "verify-why-wrong-lease",
+            actual = seconds(result.measured_lease_s().unwrap_or_default()),
+            expected = result.lease_ms / 1000
+        ),
+    }
+}
+
+fn seconds(whole: f64) -> String {
+    if whole < 1000.0 {
+        whole.to_string()
+    } else {
+        format_number(whole)
     }
 }
 
@@ -89,10 +181,19 @@ pub(super) fn sale(fault: &FaultResult) -> (Status, Text) {
         SaleVerdict::ServerLimit => (Status::Bad, text!("verify-server-limit", units = units)),
         SaleVerdict::Unexplained => (Status::Bad, text!("verify-unexplained", units = units)),
         SaleVerdict::Inconclusive => (Status::Unknown, text!("verdict-unknown")),
+        SaleVerdict::Untested => (Status::Unknown, text!("verify-untested")),
     }
 }
 
-pub(super) fn action(action: &Action) -> Text {
+pub(super) fn event(event: &Event) -> Text {
+    if event.is_other_lock {
+        text!("verify-other-lock", action = action(&event.action))
+    } else {
+        action(&event.action)
+    }
+}
+
+fn action(action: &Action) -> Text {
     match action {
         Action::Acquired { valid_until_ms } => text!("verify-acquired", until = *valid_until_ms),
         Action::Refused => text!("verify-refused"),
@@ -109,5 +210,21 @@ pub(super) fn action(action: &Action) -> Text {
         Action::LossReported => text!("verify-loss-reported"),
         Action::KeyOutlivedLease { key } => text!("verify-key-extended", key = key.as_str()),
         Action::KeyWithoutExpiry { key } => text!("verify-key-persistent", key = key.as_str()),
+        Action::Waiting => text!("verify-waiting"),
+        Action::Cancelled => text!("verify-cancelled"),
+        Action::Extended { extended } => text!("verify-extended", extended = extended.to_string()),
+        Action::RequestDropped => text!("verify-request-dropped"),
+        Action::RequestRejected => text!("verify-request-rejected"),
+        Action::ReplyDelivered => text!("verify-reply-delivered"),
+        Action::ClockSet { offset_s } => {
+            text!("verify-clock-set", offset = format!("{offset_s:+}"))
+        }
+        Action::Partitioned { servers } => {
+            text!("verify-partitioned", servers = Text::list(servers.clone()))
+        }
+        Action::Recovered => text!("verify-recovered"),
+        Action::LeaseMeasured { lease_s } => {
+            text!("verify-lease-measured", lease = seconds(*lease_s))
+        }
     }
 }

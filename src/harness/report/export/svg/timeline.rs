@@ -3,11 +3,9 @@
 //! Time runs downwards, one labelled row per step. On a linear axis, writes that are milliseconds
 //! apart would overlap next to a pause of seconds.
 
-use std::collections::BTreeSet;
-
 use super::Canvas;
 use crate::harness::run::timeline::{Action, Process, Step, Timeline};
-use crate::harness::text::{Language, Text, text};
+use crate::harness::text::{Language, text};
 
 const WIDTH: f64 = 480.0;
 /// The width that leaves room for the label of a stale write in the right lane.
@@ -60,7 +58,7 @@ pub(super) fn draw(Timeline { steps }: &Timeline, language: Language) -> Canvas 
                 &(step.at_ms.round() as i64).into(),
             );
         }
-        canvas.text(class(step.action), x + 10.0, y, &label(step.action, steps));
+        canvas.text(class(step.action), x + 10.0, y, &step.action.label(steps));
     }
 
     canvas.text("muted", 4.0, bottom + 16.0, &text!("timeline-legend"));
@@ -105,35 +103,4 @@ fn class(action: Action) -> &'static str {
         Action::FaultStart | Action::FaultEnd => "strong fault",
         _ => "",
     }
-}
-
-fn label(action: Action, steps: &[Step]) -> Text {
-    match action {
-        Action::Acquire { token: None } => text!("timeline-acquire"),
-        Action::Acquire { token: Some(token) } => {
-            text!("timeline-acquire-token", token = token_rank(token, steps))
-        }
-        Action::LeaseExpiry => text!("timeline-expiry"),
-        Action::FaultStart => text!("timeline-fault-start"),
-        Action::FaultEnd => text!("timeline-fault-end"),
-        Action::Read { stock } => text!("timeline-read", stock = stock),
-        Action::Write { before, after } => text!("timeline-write", before = before, after = after),
-        Action::StaleWrite { before, after } => {
-            text!("timeline-accepted", before = before, after = after)
-        }
-        Action::RejectedWrite => text!("timeline-rejected"),
-    }
-}
-
-/// Numbers the tokens from 1 in ascending order. Real tokens have up to 16 digits, and only their
-/// order matters.
-fn token_rank(token: i64, steps: &[Step]) -> usize {
-    let tokens: BTreeSet<i64> = steps
-        .iter()
-        .filter_map(|step| match step.action {
-            Action::Acquire { token } => token,
-            _ => None,
-        })
-        .collect();
-    tokens.range(..=token).count()
 }

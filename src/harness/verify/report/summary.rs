@@ -1,0 +1,192 @@
+//! The first screen of the report of `flashlock verify`.
+
+use strum::IntoEnumIterator;
+
+use super::label;
+use crate::domain::activity::Guard;
+use crate::harness::document::{Cell, Summary, Table};
+use crate::harness::run::{Outcome, format_number};
+use crate::harness::text::{Text, text};
+use crate::harness::verify::record::{CheckResult, Defect, Finding, Group, Record};
+use crate::harness::verify::results::{FaultResult, SaleVerdict, Verification};
+
+/// The most undecided checks, and the most undecided faults, that the summary explains.
+const REASONS_MAX: usize = 3;
+
+pub(crate) fn summary(results: &Verification) -> Summary {
+    let record = &results.record;
+    let setup = text!(
+        "verify-setup",
+        name = record.library.name.as_str(),
+        version = record.library.version.as_str(),
+        backend = record.backend.to_string(),
+        lease = record.lease_ms,
+        capabilities = label::capabilities(record.library.capabilities)
+    );
+    let may_be_adapter = |result: &&CheckResult| {
+        matches!(
+            result.finding,
+            Finding::Defect(Defect::WrongLease | Defect::FailsOnHealthyServer)
+        )
+    };
+    let headline = match results.outcome {
+        Outcome::Held => text!("verify-no-defect"),
+        Outcome::Violated if distinct_defects(record).iter().all(may_be_adapter) => {
+            text!("verify-defect-or-adapter")
+        }
+        Outcome::Violated => text!("verify-defect"),
+        _ => text!("verify-inconclusive"),
+    };
+    Summary {
+        table: overview(record),
+        notes: notes(results),
+        ..Summary::new(setup, headline, reasons(results))
+    }
+}
+
+/// Returns the first check that found each kind of defect.
+pub(super) fn distinct_defects(record: &Record) -> Vec<&CheckResult> {
+    let mut defects: Vec<_> = record
+        .checks
+        .iter()
+        .filter(|result| result.finding.is_defect())
+        .collect();
+    defects.sort_by_key(|result| &result.finding);
+    defects.dedup_by_key(|result| &result.finding);
+    defects
+}
+
+fn reason(subject: Text, finding: Text) -> Text {
+    text!("verify-reason", check = subject, finding = finding)
+}
+
+fn explain(result: &CheckResult) -> Text {
+    reason(label::check(result.check), label::explanation(result))
+}
+
+fn reasons(results: &Verification) -> Vec<Text> {
+    let record = &results.record;
+    let mut explained = distinct_defects(record);
+    if explained.is_empty() {
+        let checks = record.checks.iter();
+        let undecided = checks.filter(|result| matches!(result.finding, Finding::Inconclusive(_)));
+        explained.extend(undecided.take(REASONS_MAX));
+    }
+    let mut reasons: Vec<_> = explained.into_iter().map(explain).collect();
+
+    // A run that stopped early leaves every later fault undecided, which is said once.
+    let has_run = |fault: &&FaultResult| record.is_finished || fault.timeline.is_some();
+    let undecided = results.faults.iter().filter(|fault| fault.is_undecided());
+    reasons.extend(undecided.filter(has_run).take(REASONS_MAX).map(|fault| {
+        let finding = match fault.verdict {
+            SaleVerdict::Unexplained => text!("verify-why-unexplained", units = fault.oversold),
+            _ => text!("verify-why-unconfirmed"),
+        };
+        reason(label::scenario(results, fault), finding)
+    }));
+
+    if !record.is_finished && record.has_defect() && results.faults.is_empty() {
+        reasons.push(text!("verify-stopped"));
+    } else if !record.is_finished {
+        reasons.push(text!("verify-unfinished"));
+    }
+    if !record.only.is_empty() {
+        reasons.push(text!(
+            "verify-partial",
+            only = Text::list(record.only.clone())
+        ));
+    }
+    reasons
+}
+
+/// Lists the worst finding of each group of checks.
+fn overview(record: &Record) -> Table {
+    let rows = Group::iter().filter_map(|group| {
+        let checks = record
+            .checks
+            .iter()
+            .filter(|result| result.check.group() == group);
+        let worst = checks.map(|result| &result.finding).max()?;
+        Some(vec![Cell::Text(label::group(group)), label::finding(worst)])
+    });
+    Table::new([text!("verify-result")], rows)
+}
+
+/// Counts the sales with `guard` by their verdicts.
+fn sales(results: &Verification, guard: Guard) -> Option<Text> {
+    let faults = || results.faults.iter().filter(|fault| fault.guard == guard);
+    let count = |verdict| faults().filter(|fault| fault.verdict == verdict).count();
+    let mut counts = vec![text!(
+        "verify-sales-safe",
+        count = count(SaleVerdict::Safe),
+        total = faults().count()
+    )];
+    for verdict in [
+        SaleVerdict::LeaseLimit,
+        SaleVerdict::ServerLimit,
+        SaleVerdict::Untested,
+    ] {
+        let count = count(verdict);
+        counts.extend((count > 0).then(|| match verdict {
+            SaleVerdict::LeaseLimit => text!("verify-sales-lease", count = count),
+            SaleVerdict::ServerLimit => text!("verify-sales-server", count = count),
+            _ => text!("verify-sales-untested", count = count),
+        }));
+    }
+    faults().next()?;
+    Some(text!(
+        "verify-sales-with",
+        guard = label::guard(results, guard),
+        counts = Text::Clauses(counts)
+    ))
+}
+
+fn notes(results: &Verification) -> Vec<Text> {
+    let checks = results.record.checks.iter();
+    let mut notes: Vec<_> = checks
+        .filter(|result| matches!(result.finding, Finding::Untested(_)))
+        .map(explain)
+        .collect();
+    if !results.untested.is_empty() {
+        let groups = results.untested.iter().map(<&str>::from);
+        notes.push(text!("verify-not-declared", checks = Text::list(groups)));
+    }
+    notes.extend(
+        [Guard::None, Guard::Fence]
+            .into_iter()
+            .filter_map(|guard| sales(results, guard)),
+    );
+    let is_limit = |fault: &FaultResult| {
+        matches!(
+            fault.verdict,
+            SaleVerdict::LeaseLimit | SaleVerdict::ServerLimit
+        )
+    };
+    if results.faults.iter().any(is_limit) {
+        notes.push(text!("verify-limits"));
+    }
+    notes.extend(
+        results
+            .stall_after_crash_ms
+            .map(|ms| text!("verify-stall-crash", ms = ms)),
+    );
+    notes.extend(
+        results
+            .stall_after_lost_reply_ms
+            .map(|ms| text!("verify-stall-reply", ms = ms)),
+    );
+
+    if let Some(performance) = &results.record.performance {
+        notes.push(text!(
+            "verify-throughput",
+            alone = format_number(performance.uncontended_per_s),
+            contended = format_number(performance.contended_per_s),
+            wait = format_number(performance.longest_wait_ms)
+        ));
+        notes.push(text!(
+            "verify-pipe",
+            us = format_number(performance.pipe_round_trip_us)
+        ));
+    }
+    notes
+}
