@@ -125,7 +125,7 @@ peers:
 	npm install --silent --no-package-lock --prefix examples/adapters
 	[ -e /usr/share/java/curator-recipes.jar ] || \
 		apt-get install --yes --quiet --no-install-recommends libcurator-recipes-java libjackson2-databind-java default-jdk-headless
-	javac @examples/adapters/curator.args -d target/peers/classes examples/adapters/CuratorAdapter.java benches/speed/Curator.java
+	javac @examples/adapters/curator.args -d target/peers/classes $(addprefix examples/adapters/java/,Kit.java CuratorAdapter.java) benches/speed/Curator.java
 
 lab: deps release
 	./target/release/flashlock lab $(ARGS)
@@ -196,8 +196,20 @@ lint-js:
 	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src tests/browser examples/k6; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
 	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --project .ci
 
+JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock curator
+
+# Status 3 means that Maven, or a library, is unavailable.
+.PHONY: lint-java lint-go
+lint-java:
+	@for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || \
+		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
+
+lint-go:
+	@if timeout 120 go -C examples/adapters/go mod download; then \
+		go -C examples/adapters/go vet ./... && ! gofmt -l examples/adapters/go | grep .; else echo 'SKIPPED: the Go adapters cannot be checked'; fi
+
 .PHONY: lint-adapters
-lint-adapters: lint-js
+lint-adapters: lint-js lint-java lint-go
 	@[ -d target/mypy/mypy ] || timeout 60 python3 -m pip install --quiet --target target/mypy 'mypy==2.5.*' || true
 	@if [ -d target/mypy/mypy ]; then PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports \
 		--no-site-packages --cache-dir target/mypy/cache examples/adapters/*.py tests/verify/*.py; else echo 'SKIPPED: mypy is unavailable'; fi

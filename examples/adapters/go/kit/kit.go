@@ -1,0 +1,207 @@
+// Package kit is the adapter's side of the protocol in docs/verify.md.
+package kit
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log"
+	"os"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Library describes the library under test.
+type Library struct {
+	Name string
+	// Module is the path of the module whose version the report shows.
+	Module       string
+	Settings     string
+	Capabilities []string
+}
+
+// Attempt is a request to acquire a lock.
+type Attempt struct {
+	Name string
+	// Owner is empty for a new owner.
+	Owner string
+	Wait  time.Duration
+}
+
+// Hold is an acquired lock. Only Release is required.
+type Hold struct {
+	Release func() error
+	IsHeld  func() (bool, error)
+	Extend  func() (bool, error)
+	Token   int64
+	// Lost is closed when the library learns that the lock is lost.
+	Lost <-chan struct{}
+}
+
+// Acquire returns nil if the lock stayed taken. Its context is cancelled when the caller gives up,
+// and when a Wait above zero has passed.
+type Acquire func(context.Context, Attempt) (*Hold, error)
+
+type request struct {
+	ID      int64    `json:"id"`
+	Op      string   `json:"op"`
+	Servers []string `json:"servers"`
+	LeaseMs int64    `json:"lease_ms"`
+	Name    string   `json:"name"`
+	Owner   string   `json:"owner"`
+	WaitMs  int64    `json:"wait_ms"`
+	Hold    int64    `json:"hold"`
+}
+
+type message map[string]any
+
+// call is one acquire request, from its arrival until it is refused or released.
+type call struct {
+	cancel   context.CancelFunc
+	hold     *Hold
+	released chan struct{}
+}
+
+type server struct {
+	acquire Acquire
+	mutex   sync.Mutex
+	calls   map[int64]*call
+	output  *json.Encoder
+}
+
+// Serve calls start with the servers and the lease, and then serves requests until stdin closes.
+func Serve(library Library, start func(servers []string, lease time.Duration) (Acquire, error)) {
+	input := json.NewDecoder(os.Stdin)
+	var hello request
+	if err := input.Decode(&hello); err != nil {
+		log.Fatal(err)
+	}
+	acquire, err := start(hello.Servers, time.Duration(hello.LeaseMs)*time.Millisecond)
+	if err != nil {
+		log.Fatal(err)
+	}
+	s := &server{acquire: acquire, calls: map[int64]*call{}, output: json.NewEncoder(os.Stdout)}
+	s.reply(hello.ID, library.describe(), nil)
+
+	for {
+		var next request
+		if err := input.Decode(&next); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			log.Fatal(err)
+		}
+		s.dispatch(next)
+	}
+}
+
+func (library Library) describe() message {
+	capabilities := map[string]bool{}
+	for _, name := range library.Capabilities {
+		capabilities[name] = true
+	}
+	version := "unknown"
+	if build, ok := debug.ReadBuildInfo(); ok {
+		for _, module := range build.Deps {
+			if module.Path == library.Module {
+				version = strings.TrimPrefix(module.Version, "v")
+			}
+		}
+	}
+	return message{
+		"protocol":     1,
+		"name":         library.Name,
+		"version":      version,
+		"settings":     library.Settings,
+		"capabilities": capabilities,
+	}
+}
+
+func (s *server) dispatch(r request) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+
+	target := s.calls[r.Hold]
+	var ctx context.Context
+	switch r.Op {
+	case "acquire":
+		target = &call{released: make(chan struct{})}
+		ctx, target.cancel = context.WithCancel(context.Background())
+		s.calls[r.ID] = target
+	case "release":
+		delete(s.calls, r.Hold)
+	}
+	go func() {
+		fields, err := s.execute(ctx, r, target)
+		s.reply(r.ID, fields, err)
+	}()
+}
+
+func (s *server) execute(ctx context.Context, r request, target *call) (message, error) {
+	switch r.Op {
+	case "acquire":
+		return s.wait(ctx, r, target)
+	case "is_held":
+		if target.hold.IsHeld == nil {
+			return message{"held": true}, nil
+		}
+		held, err := target.hold.IsHeld()
+		return message{"held": held}, err
+	case "extend":
+		extended, err := target.hold.Extend()
+		return message{"extended": extended}, err
+	case "release":
+		close(target.released)
+		return message{}, target.hold.Release()
+	case "cancel":
+		if target != nil {
+			target.cancel()
+		}
+	}
+	return message{}, nil
+}
+
+func (s *server) wait(ctx context.Context, r request, target *call) (message, error) {
+	defer target.cancel()
+	attempt := Attempt{Name: r.Name, Owner: r.Owner, Wait: time.Duration(r.WaitMs) * time.Millisecond}
+	if attempt.Wait > 0 {
+		defer time.AfterFunc(attempt.Wait, target.cancel).Stop()
+	}
+	hold, err := s.acquire(ctx, attempt)
+
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if hold == nil {
+		delete(s.calls, r.ID)
+		return message{"acquired": false}, err
+	}
+	target.hold = hold
+	go s.forwardLoss(r.ID, target)
+	return message{"acquired": true, "token": hold.Token}, nil
+}
+
+func (s *server) forwardLoss(id int64, target *call) {
+	select {
+	case <-target.hold.Lost:
+		s.send(message{"event": "lost", "hold": id})
+	case <-target.released:
+	}
+}
+
+func (s *server) reply(id int64, fields message, err error) {
+	if err != nil {
+		fields = message{"error": err.Error()}
+	}
+	fields["id"] = id
+	s.send(fields)
+}
+
+func (s *server) send(fields message) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if err := s.output.Encode(fields); err != nil {
+		log.Fatal(err)
+	}
+}

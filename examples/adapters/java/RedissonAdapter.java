@@ -1,0 +1,30 @@
+import org.redisson.Redisson;
+import org.redisson.api.RLock;
+import org.redisson.api.RedissonClient;
+import org.redisson.config.Config;
+
+/** Redisson's RLock, with its watchdog. Run it with {@code --backend redis}. */
+public final class RedissonAdapter {
+    static RedissonClient connect(Kit kit) {
+        Config config = new Config();
+        config.setLockWatchdogTimeout(kit.lease.toMillis());
+        config.useSingleServer().setAddress(kit.servers.get(0));
+        return Redisson.create(config);
+    }
+
+    public static void main(String[] args) throws Exception {
+        Kit kit = new Kit();
+        RedissonClient client = connect(kit);
+        kit.library("Redisson RLock", Redisson.class, "A single server, with lockWatchdogTimeout = lease")
+                .capabilities("renewal", "is_held", "owners", "reentrancy", "cancel", "try_once")
+                .serve(name -> {
+                    RLock lock = client.getLock(name);
+                    return new Kit.LockHandle(lock) {
+                        @Override
+                        public boolean isHeld() {
+                            return lock.isHeldByCurrentThread();
+                        }
+                    };
+                });
+    }
+}

@@ -1,0 +1,47 @@
+import java.time.Duration;
+import java.util.concurrent.TimeUnit;
+import org.redisson.api.RFencedLock;
+import org.redisson.api.RedissonClient;
+
+/** Redisson's RFencedLock, with its watchdog. Run it with {@code --backend redis}. */
+public final class RedissonFencedAdapter {
+    private static final class FencedLock implements Kit.Handle {
+        private final RFencedLock lock;
+        private Long token;
+
+        FencedLock(RFencedLock lock) {
+            this.lock = lock;
+        }
+
+        @Override
+        public boolean acquire(Duration wait) {
+            token = wait.isZero()
+                    ? lock.tryLockAndGetToken()
+                    : lock.tryLockAndGetToken(wait.toMillis(), TimeUnit.MILLISECONDS);
+            return token != null;
+        }
+
+        @Override
+        public void release() {
+            lock.unlock();
+        }
+
+        @Override
+        public boolean isHeld() {
+            return lock.isHeldByCurrentThread();
+        }
+
+        @Override
+        public Long token() {
+            return token;
+        }
+    }
+
+    public static void main(String[] args) throws Exception {
+        Kit kit = new Kit();
+        RedissonClient client = RedissonAdapter.connect(kit);
+        kit.library("Redisson RFencedLock", RFencedLock.class, "A single server, with lockWatchdogTimeout = lease")
+                .capabilities("renewal", "fencing_token", "is_held", "owners", "reentrancy", "cancel", "try_once")
+                .serve(name -> new FencedLock(client.getFencedLock(name)));
+    }
+}
