@@ -15,8 +15,8 @@ here=$(dirname "$0")
 adapters=examples/adapters
 python=target/peers/bin/python
 libraries=(
-  redis-py flashlock-redis pottery node-redlock flashlock-redlock
-  kazoo curator flashlock-zookeeper flashlock-etcd flashlock-postgres
+  redisson redisson-fenced redis-py flashlock-redis redsync pottery node-redlock flashlock-redlock
+  kazoo curator flashlock-zookeeper etcd-go flashlock-etcd flashlock-postgres
 )
 
 for library in "${@:-${libraries[@]}}"; do
@@ -25,14 +25,16 @@ for library in "${@:-${libraries[@]}}"; do
     pottery) arguments=(redlock -- "$python" "$adapters/pottery_adapter.py") ;;
     node-redlock) arguments=(redlock -- node "$adapters/redlock_adapter.mjs") ;;
     kazoo) arguments=(zookeeper -- "$python" "$adapters/kazoo_adapter.py") ;;
-    # The processes are short-lived, so the optimizing compiler would only cost time.
-    curator) arguments=(zookeeper -- java -XX:TieredStopAtLevel=1 "@$adapters/curator.args" CuratorAdapter) ;;
+    redisson | redisson-fenced) arguments=(redis -- "$("$adapters/build.sh" "$library")") ;;
+    redsync) arguments=(redlock -- "$("$adapters/build.sh" "$library")") ;;
+    curator) arguments=(zookeeper -- "$("$adapters/build.sh" "$library")") ;;
+    etcd-go) arguments=(etcd -- "$("$adapters/build.sh" "$library")") ;;
     flashlock-*) arguments=("${library#flashlock-}" -- "$flashlock" adapter) ;;
     *) echo "$library is not one of ${libraries[*]}" >&2 && exit 2 ;;
   esac
   rm -rf "${runs:?}/$library"
   # A defect is a result. A run that fails leaves no report, which is detected below.
-  "$flashlock" verify --out "$runs/$library" --backend "${arguments[@]}" || true
+  "$flashlock" verify --keep-going --out "$runs/$library" --backend "${arguments[@]}" || true
 done
 
 reports=()
@@ -42,8 +44,8 @@ for library in "${libraries[@]}"; do
     echo "$library has no report, so nothing was published. Run it again by name." >&2
     exit 1
   fi
-  if jq -e '.outcome == "violated"' "$report" >/dev/null && ! grep -qix "### $library" docs/verify.md; then
-    echo "Confirm the defect of $library against its source, under '### $library' in docs/verify.md." >&2
+  if jq -e '.outcome == "violated"' "$report" >/dev/null && ! grep -qix "## $library" "$here/defects.md"; then
+    echo "Reproduce the defect of $library without flashlock, and confirm it in its source, in defects.md." >&2
     exit 1
   fi
   reports+=("$report")

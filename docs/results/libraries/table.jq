@@ -14,8 +14,11 @@ def result:
   elif .outcome == "violated" then "defect: " + reasons("defect")
   else "inconclusive" end;
 
+def dash: if . == "" then "–" else . end;
+def untested: .untested + [.checks[] | select(.verdict == "untested").check] | join(", ") | dash;
+
 def cell($fault):
-  {safe: "✓", "lease-limit": "L", "server-limit": "S", unexplained: "✗", inconclusive: "?"} as $marks
+  {safe: "✓", "lease-limit": "L", "server-limit": "S", unexplained: "✗", inconclusive: "?", untested: "not tested"} as $marks
   | [.faults[] | select(.fault == $fault) | $marks[.verdict]]
   | if . == [] then "–" else join(" / ") end;
 
@@ -32,15 +35,17 @@ def server: .environment[.backend] | .redis_version // .zk_version // .etcdserve
 (.[0].environment.machine | "The machine had \(.cores) cores (\(.cpu)).\n"),
 
 "## Verdicts and settings\n",
-"Settings that are not listed have their defaults. Faults of servers and clocks use a lease of 6,000 ms.\n",
-table(["Library", "Version", "Result", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
-  .[] | [name, .library.version, result, server, .lease_ms,
+"Each defect is [reproduced without flashlock](defects.md). Settings that are not listed have their defaults. Faults of",
+"servers and clocks use a lease of 6,000 ms.\n",
+table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
+  .[] | [name, .library.version, result, (reasons("limit") | dash), untested, server, .lease_ms,
     (if .library.capabilities.renewal then "yes" else "no" end), .tokens_issued_by, .library.settings]),
 
 "## Faults\n",
 "Each cell shows the sale without / with a fence. ✓: nothing was oversold. L: oversold, as a limit of leases.",
 "S: oversold, because the server lost the lock. ✗: oversold unexpectedly. ?: inconclusive. –: does not apply.\n",
-(map(select(.backend | startswith("red"))) | matrix),
+(map(select(.backend == "redis")) | matrix),
+(map(select(.backend == "redlock")) | matrix),
 (map(select(.backend | startswith("red") | not)) | matrix),
 
 "## Stalls and throughput\n",
