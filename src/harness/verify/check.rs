@@ -12,7 +12,8 @@ mod waiter;
 use tokio::time::timeout;
 
 use self::command::Failure;
-use self::property::{frees, keeps, patience};
+use self::lease::patience;
+use self::property::{frees, keeps};
 use super::record::Process::{A, B};
 use super::record::{Action, Check, Defect, Finding, Limit, WaiterFault};
 use super::testbed::{AdapterTestbed, Hold, Reply, Setup, Stop, inconclusive};
@@ -70,7 +71,7 @@ async fn experiment(testbed: &AdapterTestbed<'_>, check: Check) -> Result<(), St
         Check::TryOnce => waiter::try_once(testbed).await,
         Check::LongWait => waiter::long_wait(testbed).await,
         Check::Waiter { fault } => waiter::fails(testbed, fault).await,
-        Check::Crash => lease::crash(testbed).await,
+        Check::Crash => holder::crash(testbed).await,
         Check::Renewal => holder::renewal(testbed).await,
         Check::StaleHolder => holder::stale_holder(testbed).await,
         Check::StaleRelease { owner } => holder::stale_release(testbed, owner).await,

@@ -6,9 +6,10 @@ use std::time::Duration;
 use futures::try_join;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::lease::{check_length, patience};
 use super::property::{
-    Responsiveness, confirm_taken, frees, frees_eventually, keeps, patience, relabel, sleep_until,
-    stays_with, take_over, too_slow,
+    Responsiveness, becomes_free, confirm_taken, frees, frees_eventually, keeps, relabel,
+    sleep_until, stays_with, take_over, too_slow,
 };
 use crate::harness::bench::journal::now;
 use crate::harness::verify::record::Process::{A, B, C};
@@ -19,6 +20,17 @@ use crate::harness::verify::testbed::{
 
 /// The time that a resumed process gets to reconnect and notice that it has lost the lock.
 const NOTICE_WAIT: Duration = Duration::from_secs(4);
+
+/// A is killed while it holds the lock, which must then expire after one lease.
+pub(super) async fn crash(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {
+    let hold = testbed.acquire_free(A).await?;
+    testbed.kill_victim();
+    let killed = now();
+    let keys = testbed.new_keys().await?;
+    let next = becomes_free(testbed, testbed.acquire(B), patience(testbed)).await?;
+    check_length(testbed, hold, killed, &keys, next)?;
+    testbed.release(next).await
+}
 
 /// A holds the lock for two leases, while B tries to acquire it.
 pub(super) async fn renewal(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {

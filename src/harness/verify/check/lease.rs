@@ -5,30 +5,46 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::property::{becomes_free, overdue, patience};
 use crate::harness::bench::journal::now;
 use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::expiry::{self, Key};
-use crate::harness::verify::record::Process::{A, B};
+use crate::harness::verify::record::Process::A;
 use crate::harness::verify::record::{Action, Defect};
-use crate::harness::verify::testbed::{AdapterTestbed, RETRY_DELAY, Stop, inconclusive};
+use crate::harness::verify::testbed::{AdapterTestbed, Hold, RETRY_DELAY, Stop, inconclusive};
 
 /// A Redis key may expire this many leases after its grant, for example because of rounding.
 const KEY_LEASES_MAX: f64 = 1.5;
+/// The wait for an expiry on servers whose keys are not inspected. It exceeds the longest session
+/// that the lab's ZooKeeper grants.
+const BLIND_PATIENCE: Duration = Duration::from_secs(15);
 
-/// A is killed while it holds the lock, which must then expire after one lease.
-pub(super) async fn crash(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {
-    let hold = testbed.acquire_free(A).await?;
-    testbed.kill_victim();
-    let killed = now();
-    let keys = testbed.new_keys().await?;
-    let next = becomes_free(testbed, testbed.acquire(B), patience(testbed)).await?;
+/// Returns the time after which an abandoned lock is overdue.
+pub(super) fn patience(testbed: &AdapterTestbed<'_>) -> Duration {
+    if testbed.redis.is_empty() {
+        BLIND_PATIENCE.max(overdue(testbed))
+    } else {
+        overdue(testbed)
+    }
+}
 
+pub(super) fn overdue(testbed: &AdapterTestbed<'_>) -> Duration {
+    testbed.lease.mul_f64(2.5)
+}
+
+/// Fails if the lock of `hold` outlasted its lease. Its process was `killed` with `keys` in Redis,
+/// and `next` is the following grant.
+pub(super) fn check_length(
+    testbed: &AdapterTestbed<'_>,
+    hold: Hold,
+    killed: u64,
+    keys: &[Key],
+    next: Hold,
+) -> Result<(), Stop> {
     let since_kill = |at: u64| Duration::from_nanos(at.saturating_sub(killed));
     let blocked = since_kill(testbed.last_refusal.get());
     let lease = |end: u64| Duration::from_nanos(end - hold.granted);
     let longest = testbed.lease.mul_f64(KEY_LEASES_MAX);
-    match first_expiry(&keys) {
+    match first_expiry(keys) {
         Some(expiry) if since_kill(expiry).min(blocked) > longest => {
             Err(wrong_lease(testbed, lease(expiry)))
         }
@@ -36,7 +52,7 @@ pub(super) async fn crash(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {
         None if testbed.redis.is_empty() && blocked > overdue(testbed) => {
             Err(wrong_lease(testbed, lease(next.granted)))
         }
-        _ => testbed.release(next).await,
+        _ => Ok(()),
     }
 }
 

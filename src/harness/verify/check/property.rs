@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::try_join;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::lease::{diagnose, lease_too_long};
+use super::lease::{diagnose, lease_too_long, overdue, patience};
 use crate::harness::bench::journal::now;
 use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::expiry::Key;
@@ -21,9 +21,6 @@ use crate::harness::verify::testbed::{
 
 /// How long an interference gets to take effect, if it does not finish sooner.
 const EFFECT_NS: u64 = 400_000_000;
-/// The wait for an expiry on servers whose keys are not inspected. It exceeds the longest session
-/// that the lab's ZooKeeper grants.
-const BLIND_PATIENCE: Duration = Duration::from_secs(15);
 /// The time for a grant that is already on its way.
 const LAST_CHANCE: Duration = Duration::from_secs(1);
 /// A renewed hold lasts two leases. A long lease shortens that to this time, but not below 1.25 leases.
@@ -75,19 +72,6 @@ impl<'a> Responsiveness<'a> {
             inconclusive("the machine was too busy to rely on renewals")
         }
     }
-}
-
-/// Returns the time after which an abandoned lock is overdue.
-pub(super) fn patience(testbed: &AdapterTestbed<'_>) -> Duration {
-    if testbed.redis.is_empty() {
-        BLIND_PATIENCE.max(overdue(testbed))
-    } else {
-        overdue(testbed)
-    }
-}
-
-pub(super) fn overdue(testbed: &AdapterTestbed<'_>) -> Duration {
-    testbed.lease.mul_f64(2.5)
 }
 
 /// Has `process` acquire the lock that A has stopped renewing. If that fails, A is killed, to tell

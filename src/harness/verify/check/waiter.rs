@@ -7,8 +7,9 @@ use futures::future::maybe_done;
 use futures::try_join;
 use tokio::time::{sleep, timeout};
 
+use super::lease::patience;
 use super::property::{
-    Responsiveness, becomes_free, frees, frees_eventually, keeps, patience, relabel, stays_with,
+    Responsiveness, becomes_free, frees, frees_eventually, keeps, relabel, stays_with,
 };
 use crate::harness::bench::journal::now;
 use crate::harness::verify::record::Process::{A, B, C};
