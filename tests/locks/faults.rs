@@ -226,7 +226,11 @@ pub(crate) async fn lease_expired_in_transit_is_not_returned(bed: Testbed) {
             sleep(Duration::from_millis(delay_ms)).await;
             bed.set_link(Link::Open);
         };
-        let (guard, ()) = tokio::join!(bed.acquired(&client), heal);
+        let guard = match tokio::join!(client.acquire(&bed.name), heal).0 {
+            // A lease with only milliseconds left can end on its way to the caller.
+            Err(error) if error.to_string().contains("expired before the caller") => continue,
+            result => result.expect("acquired"),
+        };
         let late = Instant::now().saturating_duration_since(guard.valid_until());
         assert!(
             guard.is_held() || late < Duration::from_millis(100),
