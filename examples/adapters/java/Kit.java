@@ -5,11 +5,13 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
@@ -17,6 +19,8 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import java.util.function.Function;
+import java.util.jar.JarEntry;
+import java.util.jar.JarFile;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -132,12 +136,27 @@ public final class Kit {
     }
 
     /** Names the library, whose version is taken from the jar that contains {@code member}. */
-    public Kit library(String name, Class<?> member, String settings) {
-        String jar = member.getProtectionDomain().getCodeSource().getLocation().getPath();
-        Matcher version = JAR_VERSION.matcher(jar);
-        description.put("name", name).put("settings", settings);
-        description.put("version", version.find() ? version.group(1) : "unknown");
+    public Kit library(String name, Class<?> member, String settings) throws IOException {
+        description.put("name", name).put("version", versionOf(member)).put("settings", settings);
         return this;
+    }
+
+    private static String versionOf(Class<?> member) throws IOException {
+        String path = member.getProtectionDomain().getCodeSource().getLocation().getPath();
+        Matcher version = JAR_VERSION.matcher(path);
+        if (version.find()) {
+            return version.group(1);
+        }
+        // Distributions remove the version from a jar's name, but keep Maven's description in it.
+        Properties artifact = new Properties();
+        if (path.endsWith(".jar")) {
+            try (JarFile jar = new JarFile(URLDecoder.decode(path, StandardCharsets.UTF_8))) {
+                for (JarEntry entry : jar.stream().filter(it -> it.getName().endsWith("/pom.properties")).toList()) {
+                    artifact.load(jar.getInputStream(entry));
+                }
+            }
+        }
+        return artifact.getProperty("version", "unknown");
     }
 
     public Kit capabilities(String... names) {
