@@ -130,6 +130,13 @@ fn an_inconclusive_run_prints_the_librarys_error() {
 }
 
 #[test]
+fn an_unexplained_oversell_prints_its_timeline() {
+    let run = run(UNUSUAL, "SetWithoutNx", "script_flush", 3);
+    run.assert_prints("which no limit explains");
+    run.assert_prints("Stale write accepted");
+}
+
+#[test]
 fn a_quorum_of_the_reachable_servers_is_caught() {
     let adapter = ["python3", "tests/verify/minority.py"];
     let run = verify("--backend redlock --only quorum", &adapter, 1);

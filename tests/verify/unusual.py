@@ -69,7 +69,7 @@ class RenewsUntilDeleted(Hashed):
 
 
 class ExitsOnError(Hashed):
-    """A correct lock, apart from its manners."""
+    """Keeps mutual exclusion, but exits if a renewal fails."""
 
     def renew(self) -> bool:
         with suppress(OSError):
