@@ -92,9 +92,9 @@ results-sale: servers mysql release
 results-faults: servers release
 	$(call publish,faults,$(FAULTS_RUN),faults --profile full)
 
-# ARGS names the libraries to run again. The table includes the stored runs of the others.
+# ARGS names the libraries, or defects such as known/curator, to run again. The table includes the stored runs of the others.
 .PHONY: results-libraries
-results-libraries: servers release peers
+results-libraries: servers mysql release peers
 	bash docs/results/libraries/publish.sh target/release/flashlock $(LIBRARIES_RUN) $(ARGS)
 
 # Status 5 means that a failure did not reproduce, which is published too.
@@ -155,7 +155,8 @@ TESTS = $(IN_MEMORY) $(CARGO) test --locked
 # These take a minute each, on unusual set-ups. `make test-topologies` runs them.
 SLOW_TESTS := a_conversion_that_is_killed_repeatedly every_invariant_holds_with_the_queue_on_redis_cluster \
 	locks::restart::zookeeper_ensemble ids_round_trip_under_any_mariadb_defaults \
-	mariadb_is_used_only_without_foreign_data open_loop_latency_reveals_a_stall verify::slow_ verify::defects::slow_
+	mariadb_is_used_only_without_foreign_data open_loop_latency_reveals_a_stall verify::slow_ verify::defects::slow_ \
+	verify::search::slow_
 
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
@@ -196,7 +197,7 @@ lint-js:
 	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src tests/browser examples/k6; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
 	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --project .ci
 
-JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock curator
+JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
 
 # Status 3 means that Maven, or a library, is unavailable.
 .PHONY: lint-java lint-go
@@ -212,7 +213,7 @@ lint-go:
 lint-adapters: lint-js lint-java lint-go
 	@[ -d target/mypy/mypy ] || timeout 60 python3 -m pip install --quiet --target target/mypy 'mypy==2.5.*' || true
 	@if [ -d target/mypy/mypy ]; then PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports \
-		--no-site-packages --cache-dir target/mypy/cache examples/adapters/*.py tests/verify/*.py; else echo 'SKIPPED: mypy is unavailable'; fi
+		--no-site-packages --cache-dir target/mypy/cache examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py; else echo 'SKIPPED: mypy is unavailable'; fi
 	@if [ -x $(ESLINT) ] && timeout 60 npm install --silent --no-package-lock --fetch-retries=0 --prefix examples/adapters; then \
 		$(ESLINT) --config .ci/eslint.config.cjs examples/adapters && $(dir $(ESLINT))tsc --project examples/adapters; \
 		else echo 'SKIPPED: the Node adapter cannot be checked'; fi

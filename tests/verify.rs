@@ -3,6 +3,7 @@
 
 mod defects;
 mod faulty;
+mod search;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -84,7 +85,10 @@ fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
     assert_eq!(run.column("faults", "oversold"), [1, 0]);
     run.assert_prints("limit of leases");
     assert!(!run.output.contains('✗'), "{}", run.output);
-    assert_eq!(run.report()["untested"], json!(["reentry", "extend"]));
+    assert_eq!(
+        run.report()["untested"],
+        json!(["reentry", "extend", "repeat-release"])
+    );
     run.assert_prints("database's tokens");
     assert!(read(run.file("charts/timeline-0.svg")).contains("Stale write accepted"));
 
@@ -130,7 +134,14 @@ fn a_librarys_tokens_fence_a_sale_and_the_stored_run_can_be_checked() {
 #[test]
 fn our_own_locks_pass_on_the_other_backends() {
     std::thread::scope(|threads| {
-        for backend in ["redlock", "zookeeper", "etcd", "postgres"] {
+        for backend in [
+            "redis-replica",
+            "redlock",
+            "zookeeper",
+            "etcd",
+            "postgres",
+            "mysql",
+        ] {
             threads.spawn(move || {
                 let options = format!("--backend {backend} --only contention");
                 let run = verify(&options, &[FLASHLOCK, "adapter"], 0);
@@ -149,7 +160,16 @@ fn slow_runs_of_every_check_pass_the_correct_locks() {
             .iter()
             .all(|it| it == "pass")
     );
-    for backend in ["redis", "redlock", "zookeeper", "etcd", "postgres"] {
+    for backend in [
+        "redis",
+        "redis-sentinel",
+        "redis-cluster",
+        "redlock",
+        "zookeeper",
+        "etcd",
+        "postgres",
+        "mysql",
+    ] {
         let options = format!("--backend {backend} --only checks");
         verify(&options, &[FLASHLOCK, "adapter"], 0);
     }

@@ -1,5 +1,7 @@
 """The adapter's side of the protocol in docs/verify.md, shared by the Python adapters."""
 
+from __future__ import annotations
+
 import json
 import os
 import sys
@@ -36,7 +38,7 @@ class Attempt:
         send({"event": "lost", "hold": self.id})
 
 
-Acquire = Callable[[Attempt], Hold | None]
+Acquire = Callable[[Attempt], "Hold | None"]
 _stdout = Lock()
 
 
@@ -68,7 +70,9 @@ def serve(start: Callable[[list[str], float], Acquire], **library: object) -> No
         if request["op"] == "extend":
             return {"extended": bool(holds[request["hold"]].extend())}
         if request["op"] == "release":
-            holds.pop(request["hold"]).release()
+            # A hold outlives a failed release, which may be repeated.
+            holds[request["hold"]].release()
+            del holds[request["hold"]]
         if request["op"] == "cancel" and (attempt := attempts.get(request["hold"])):
             attempt.cancelled.set()
         return {}

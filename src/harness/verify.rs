@@ -5,6 +5,7 @@
 //! | Load | [`load`] | Is the lock exclusive without faults, and how fast is it? |
 //! | Lock checks | [`schedule`], [`check`] | Does the library have a defect? |
 //! | Fault matrix | [`faults`] | Does a sale under this lock oversell? |
+//! | Search, on request | [`search`] | Does a combination of operations and faults reveal a defect? |
 
 pub(crate) mod adapter;
 pub(crate) mod builtin;
@@ -15,9 +16,13 @@ mod faults;
 mod load;
 mod plan;
 mod record;
+mod replicas;
 pub(crate) mod report;
 pub(crate) mod results;
 mod schedule;
+mod search;
+mod servers;
+mod slot;
 mod testbed;
 mod trace;
 
@@ -31,29 +36,46 @@ use self::adapter::Launch;
 use self::clock::Clock;
 pub(crate) use self::plan::VerifyPlan;
 use self::record::{Group, Record};
+use self::search::Task;
 use crate::harness::bench::compare::{begin, describe};
+use crate::harness::bench::plan::Product;
 use crate::harness::lab::Lab;
 use crate::service::logging::print_notice;
 
-/// Whatever is unfinished after this time is inconclusive.
+/// Whatever is unfinished after this time is inconclusive. A search has its own time.
 const TIME_LIMIT: Duration = Duration::from_secs(170);
 
 /// Runs `plan` and stores the observations in `out`, which must be empty or absent.
 ///
 /// Fails if a server cannot start, or if the adapter exits or violates the protocol.
 pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Error>> {
-    let deadline = Instant::now() + TIME_LIMIT;
     let launch = plan.launch()?;
+    let task = plan.task()?;
+    let time_limit = match task {
+        Some(Task::Search { duration, .. }) => TIME_LIMIT + duration + search::EXTRA_TIME,
+        _ => TIME_LIMIT,
+    };
+    let deadline = Instant::now() + time_limit;
     let lab = Lab::new()?;
-    let servers = [lab.start(testbed::server_kind(plan.backend), &[]).await?];
-    let direct = faults::direct(&launch, &servers[0]);
+    if servers::database(plan.backend) == Product::Mariadb {
+        print_notice(format_args!(
+            "MySQL is not installed, so this run uses MariaDB. `make mysql` installs it."
+        ));
+    }
+    let servers = [servers::start(&lab, plan.backend).await?];
+    let direct = servers::direct(&launch, &servers[0]);
 
     // A faulty adapter fails here, which leaves `out` usable for the next attempt.
     let adapter = load::smoke_test(&direct).await?;
     let capabilities = adapter.library.capabilities;
     let scenarios = plan.scenarios(capabilities);
     let groups = plan.groups(capabilities);
-    if scenarios.is_empty() && groups.is_empty() {
+    if let Some(Task::Replay(sequence)) = &task
+        && let Some(capability) = sequence.missing_capability(capabilities)
+    {
+        return Err(format!("--replay needs an adapter that declares {capability}").into());
+    }
+    if scenarios.is_empty() && groups.is_empty() && task.is_none() {
         return Err("--only selects nothing that applies to this library".into());
     }
     begin(out, plan)?;
@@ -63,11 +85,12 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         backend: plan.backend,
         lease_ms: launch.hello.lease_ms,
         library: adapter.library.clone(),
-        only: plan.only.clone(),
+        only: plan.selection(),
         is_finished: false,
         bypasses_clock: false,
         performance: None,
         checks: Vec::new(),
+        search: None,
         scenarios: scenarios.iter().map(Into::into).collect(),
     };
     record.write(out)?;
@@ -98,6 +121,9 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         if !scenarios.is_empty() {
             faults::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
         }
+        if let Some(task) = &task {
+            search::run(site, task, &mut record, out).await?;
+        }
         Ok::<bool, Box<dyn Error>>(true)
     };
     let result = timeout_at(deadline, stages).await;
@@ -106,7 +132,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
     match result {
         Ok(result) => result.map(drop),
         Err(_elapsed) => {
-            print_notice(format_args!("Stopped at the time limit of {TIME_LIMIT:?}."));
+            print_notice(format_args!("Stopped at the time limit of {time_limit:?}."));
             Ok(())
         }
     }

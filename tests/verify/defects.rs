@@ -228,6 +228,24 @@ fn slow_mistakes_under_faults_are_caught() {
             step: "The fault is over",
         },
         Mistake {
+            variant: "ForgetsLateGrant",
+            check: "waiters",
+            defect: "never-expires",
+            step: "Receives the reply",
+        },
+        Mistake {
+            variant: "RenewsOncePerRelease",
+            check: "abandon",
+            defect: "renewal-stopped",
+            step: "is_held returns false",
+        },
+        Mistake {
+            variant: "SharesOwner owners repeat_release",
+            check: "repeat-release",
+            defect: "foreign-release",
+            step: "Loses the reply",
+        },
+        Mistake {
             variant: "KeepsCancelledGrant",
             check: "cancel",
             defect: "never-expires",
@@ -237,6 +255,17 @@ fn slow_mistakes_under_faults_are_caught() {
     for mistake in mistakes {
         mistake.assert_found(UNUSUAL);
     }
+}
+
+#[test]
+fn slow_failover_is_a_defect_only_after_an_ignored_wait() {
+    let options = "--backend redis-replica --only failover";
+    let ignored = verify(options, &["python3", UNUSUAL, "IgnoresWait"], 1);
+    assert_eq!(ignored.column("checks", "verdict"), ["untested", "defect"]);
+    ignored.assert_prints("Sends WAIT 1 100");
+
+    let plain = verify(options, &["python3", UNUSUAL, "Hashed"], 0);
+    assert_eq!(plain.column("checks", "reason")[1], "lost-in-failover");
 }
 
 #[test]

@@ -9,8 +9,9 @@ from contextlib import suppress
 from protocol import Attempt, Hold
 from textbook import Textbook, serve_lock
 
-# The names of the locks that this process has lost, and the holds of each persistent owner.
+# The names of the locks that this process has lost or not released, and each owner's holds.
 lost: set[str] = set()
+unreleased: set[str] = set()
 held: dict[tuple[str | None, str], Hold] = {}
 
 
@@ -186,6 +187,50 @@ class KeepsCancelledGrant(Hashed):
     def acquire(self, attempt: Attempt) -> Hold | None:
         hold = super().acquire(attempt)
         return None if attempt.cancelled.is_set() else hold
+
+
+class FallsBackToGetThenDel(Hashed):
+    """Is broken only after two faults in one release."""
+
+    def delete(self) -> None:
+        try:
+            super().delete()
+        except OSError:
+            if self.is_held():
+                self.call("DEL", self.key)
+
+
+class ForgetsLateGrant(Hashed):
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        deadline = time.monotonic() + attempt.wait_s
+        hold = super().acquire(attempt)
+        return None if time.monotonic() > deadline else hold
+
+
+class RenewsOncePerRelease(Hashed):
+    """Takes an unreleased lock for one that is already being renewed."""
+
+    def keep_alive(self, attempt: Attempt) -> None:
+        if self.key not in unreleased:
+            unreleased.add(self.key)
+            super().keep_alive(attempt)
+
+    def release(self) -> None:
+        unreleased.discard(self.key)
+        super().release()
+
+
+class SharesOwner(Hashed):
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        self.owner = f"{os.getpid()}-{attempt.owner or self.owner}"
+        return super().acquire(attempt)
+
+
+class IgnoresWait(Hashed):
+    def take(self) -> bool:
+        is_taken = super().take()
+        self.call("WAIT", 1, 100)
+        return is_taken
 
 
 class Counting(Hashed):

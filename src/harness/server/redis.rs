@@ -39,6 +39,17 @@ pub const REDLOCK: ServerKind = ServerKind {
     ..REDIS
 };
 
+/// A master and a replica, without automatic failover. The URL names the first master.
+pub(crate) const PAIR: ServerKind = ServerKind {
+    name: "redis-replica",
+    nodes: 2,
+    run: "exec redis-server conf --bind $IP --bind-source-addr $IP --protected-mode no $OPTIONS",
+    join: "redis-cli -e -h ${ALL#* } replicaof $IP 6379 &&
+           until redis-cli -h $IP info replication | grep -q state=online; do sleep 0.05; done",
+    url: "redis://$FIRST:6379",
+    ..REDIS
+};
+
 /// A Redis Cluster of three masters.
 ///
 /// Each node must announce its own address, or its peers would see 127.0.0.1 and fail to form a

@@ -15,7 +15,7 @@ use crate::harness::verify::adapter::protocol::{
 };
 use crate::lock::database::Database;
 use crate::lock::etcd::{ConnectOptions, Etcd};
-use crate::lock::redis::Redis;
+use crate::lock::redis::{Master, Redis, RedisCluster};
 use crate::lock::redlock::RedLock;
 use crate::lock::zookeeper::ZooKeeper;
 use crate::lock::{AcquireError, LockClient, LockGuard, LockOptions};
@@ -59,11 +59,18 @@ async fn connect(hello: &Hello) -> Result<LockClient, Box<dyn Error>> {
     let servers = &hello.servers;
     let first = servers.first().ok_or("hello names no server")?.as_str();
     Ok(match hello.backend {
-        Backend::Redis => LockClient::new(Redis::new(first, PREFIX, TIMEOUT)?),
+        Backend::Redis | Backend::RedisReplica => {
+            LockClient::new(Redis::new(first, PREFIX, TIMEOUT)?)
+        }
+        Backend::RedisSentinel => {
+            let master = Master::new("redis://flashlock")?.known_to(servers)?;
+            LockClient::new(Redis::of(master, PREFIX, TIMEOUT))
+        }
+        Backend::RedisCluster => LockClient::new(RedisCluster::new(servers, PREFIX, TIMEOUT)?),
         Backend::Redlock => LockClient::new(RedLock::new(servers, PREFIX)?),
         Backend::Zookeeper => LockClient::new(ZooKeeper::new(&servers.join(","), "/verify")),
         Backend::Etcd => LockClient::new(Etcd::new(servers, PREFIX, ConnectOptions::new())),
-        Backend::Postgres => {
+        Backend::Postgres | Backend::Mysql => {
             sqlx::any::install_default_drivers();
             let pool = AnyPoolOptions::new()
                 .max_connections(4)

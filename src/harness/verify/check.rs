@@ -3,6 +3,7 @@
 //! A check that passes leaves the lock free, and no process paused.
 
 mod command;
+mod failover;
 mod holder;
 mod lease;
 mod property;
@@ -12,7 +13,8 @@ mod waiter;
 use tokio::time::timeout;
 
 use self::command::Failure;
-use self::lease::patience;
+pub(super) use self::lease::patience;
+pub(super) use self::property::{Responsiveness, explain_taken};
 use self::property::{frees, keeps};
 use super::record::Process::{A, B};
 use super::record::{Action, Check, Defect, Finding, Limit, WaiterFault};
@@ -21,16 +23,17 @@ use crate::harness::lab::proxy::{Proxy, Side};
 use crate::harness::verify::adapter::Problem;
 use crate::harness::verify::adapter::protocol::Hello;
 
-/// A lease that outlasts the default timeouts of common clients.
-const LATE_REPLY_LEASE_MS: u64 = 8000;
+/// A lease that outlasts the default timeouts of common clients, and their search for a new master.
+const LONG_LEASE_MS: u64 = 8000;
 
 /// Returns the testbed that `check` needs.
 pub(super) fn setup(check: Check, hello: &Hello) -> Setup {
     // A client with a session derives its timeout from the lease, so a longer one gains nothing.
-    let needs_long_lease = matches!(check, Check::LateReply(_)) && !hello.backend.has_sessions();
+    let needs_long_lease = matches!(check, Check::LateReply(_) | Check::Failover { .. })
+        && !hello.backend.has_sessions();
     Setup {
         lease_ms: if needs_long_lease {
-            LATE_REPLY_LEASE_MS
+            LONG_LEASE_MS
         } else {
             hello.lease_ms
         },
@@ -66,7 +69,7 @@ pub(super) async fn run(testbed: &AdapterTestbed<'_>, check: Check) -> Result<()
 
 async fn experiment(testbed: &AdapterTestbed<'_>, check: Check) -> Result<(), Stop> {
     match check {
-        Check::Load => unreachable!("the load does not use a testbed"),
+        Check::Load | Check::Search => unreachable!("these stages have their own experiments"),
         Check::Contention { owner } => waiter::contention(testbed, owner).await,
         Check::TryOnce => waiter::try_once(testbed).await,
         Check::LongWait => waiter::long_wait(testbed).await,
@@ -84,7 +87,11 @@ async fn experiment(testbed: &AdapterTestbed<'_>, check: Check) -> Result<(), St
         Check::PauseAfter(at) => command::interleave(testbed, at, Side::Reply).await,
         Check::DroppedRequest(at) => command::failed_request(testbed, at, Failure::Drop).await,
         Check::ErrorReply(at) => command::failed_request(testbed, at, Failure::Error).await,
+        Check::Deadline(at) => command::deadline(testbed, at).await,
         Check::Cancel(at) => command::cancel(testbed, at).await,
+        Check::Abandon(at) => command::abandon(testbed, at).await,
+        Check::RepeatRelease(at) => command::repeat_release(testbed, at).await,
+        Check::Failover { replicas } => failover::promote(testbed, replicas).await,
         Check::Clock => skew::clock(testbed).await,
         Check::Quorum => skew::quorum(testbed).await,
     }
@@ -103,6 +110,7 @@ fn can_have_after_effects(check: Check) -> bool {
         | Check::PauseAfter(_)
         | Check::DroppedRequest(_)
         | Check::ErrorReply(_)
+        | Check::Failover { .. }
         | Check::Cancel(_) => true,
         _ => false,
     }
@@ -112,7 +120,12 @@ fn can_have_after_effects(check: Check) -> bool {
 fn fails_requests(check: Check) -> bool {
     matches!(
         check,
-        Check::DroppedRequest(_) | Check::ErrorReply(_) | Check::LateReply(_) | Check::Quorum
+        Check::DroppedRequest(_)
+            | Check::ErrorReply(_)
+            | Check::LateReply(_)
+            | Check::Abandon(_)
+            | Check::Failover { .. }
+            | Check::Quorum
     )
 }
 

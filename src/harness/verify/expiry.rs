@@ -12,7 +12,8 @@ use crate::harness::lab::Node;
 const LIST_KEYS: &str = "
     local keys = {}
     for database = 0, 15 do
-        redis.call('SELECT', database)
+        -- A cluster has only one database.
+        if redis.pcall('SELECT', database).err then break end
         for _, key in ipairs(redis.call('KEYS', '*')) do
             local digest = redis.sha1hex(redis.call('DUMP', key) or '')
             table.insert(keys, {key, digest, redis.call('PTTL', key)})
@@ -41,7 +42,7 @@ impl Key {
     }
 }
 
-/// Lists the keys of all `servers`.
+/// Lists the keys of those `servers` that are masters.
 pub(super) async fn keys(servers: &[Node]) -> io::Result<Vec<Key>> {
     let lists = try_join_all(servers.iter().enumerate().map(|(n, node)| keys_of(n, node))).await;
     Ok(lists
@@ -52,8 +53,16 @@ pub(super) async fn keys(servers: &[Node]) -> io::Result<Vec<Key>> {
 }
 
 async fn keys_of(server: usize, node: &Node) -> redis::RedisResult<Vec<Key>> {
-    let client = redis::Client::open(node.url())?;
+    let client = redis::Client::open(format!("redis://{}:{}", node.ip, node.kind.port))?;
     let mut connection = client.get_multiplexed_async_connection().await?;
+    let replication: String = redis::cmd("INFO")
+        .arg("replication")
+        .query_async(&mut connection)
+        .await?;
+    if !replication.contains("role:master") {
+        return Ok(Vec::new());
+    }
+
     let rows: Vec<(Vec<u8>, String, i64)> = redis::cmd("EVAL")
         .arg(LIST_KEYS)
         .arg(0)

@@ -6,7 +6,6 @@
 mod catalogue;
 mod scenario;
 
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
@@ -18,12 +17,13 @@ pub(crate) use self::catalogue::{Risk, Scenario, scenarios};
 use self::scenario::Runner;
 use crate::domain::activity::Guard;
 use crate::harness::bench::fault::{FaultTestbed, Setup, topology};
-use crate::harness::bench::plan::{Product, Trial};
+use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
-use crate::harness::lab::proxy::Proxy;
-use crate::harness::lab::{Lab, LabError, Node};
+use crate::harness::bench::topology::Layout;
+use crate::harness::lab::{Lab, LabError};
 use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::adapter::{FAILURE_FILE, Launch};
+use crate::harness::verify::{replicas, servers};
 use crate::service::logging::print_notice;
 
 /// The lease under faults of servers and clocks. It outlasts them, so expiry cannot be the cause of
@@ -38,43 +38,6 @@ struct GroupKey {
     lease_ms: u64,
     /// Most faults use the plain testbed, so each guard gets its own to save time.
     guard: Option<Guard>,
-}
-
-/// Returns the form in which an adapter receives the address of a server.
-pub(crate) fn server_address(backend: Backend, ip: Ipv4Addr) -> String {
-    match backend {
-        Backend::Redis | Backend::Redlock => format!("redis://{ip}:6379"),
-        Backend::Zookeeper => format!("{ip}:2181"),
-        Backend::Etcd => format!("http://{ip}:2379"),
-        Backend::Postgres => format!("postgres://flashlock@{ip}:5432/flashlock?sslmode=disable"),
-    }
-}
-
-/// Returns a copy of `launch` that connects to `servers` directly.
-pub(crate) fn direct(launch: &Launch, servers: &[Node]) -> Launch {
-    let mut launch = launch.clone();
-    let address = |node: &Node| server_address(launch.hello.backend, node.ip);
-    launch.hello.servers = servers.iter().map(address).collect();
-    launch
-}
-
-/// Starts a proxy for each of `servers`, and returns a copy of `launch` that connects through them.
-pub(crate) async fn proxied(
-    lab: &Lab,
-    launch: &Launch,
-    servers: &[Node],
-) -> io::Result<(Launch, Vec<Proxy>)> {
-    let mut launch = direct(launch, &[]);
-    let mut proxies = Vec::new();
-    for node in servers {
-        let ip = lab.address()?;
-        proxies.push(Proxy::by_command(ip, node.ip, node.kind.port).await?);
-        launch
-            .hello
-            .servers
-            .push(server_address(launch.hello.backend, ip));
-    }
-    Ok((launch, proxies))
 }
 
 /// Writes one journal per scenario to `out`. Fails if an adapter exits or violates the protocol.
@@ -122,7 +85,7 @@ async fn run_group(
     let warn = |error| print_notice(format_args!("A testbed failed: {error}"));
     let mut launch = launch.clone();
     launch.hello.lease_ms = group[0].lease_ms(launch.hello.lease_ms);
-    let testbed = start(lab, group[0]).await;
+    let testbed = start(lab, launch.hello.backend, group[0]).await;
     let Ok(mut testbed) = testbed.map_err(warn) else {
         return Ok(());
     };
@@ -157,21 +120,27 @@ async fn run_group(
     failure.map_or(Ok(()), |reason| Err(io::Error::other(reason)))
 }
 
-async fn start(lab: &Lab, scenario: &Scenario) -> Result<FaultTestbed, LabError> {
+async fn start(lab: &Lab, backend: Backend, scenario: &Scenario) -> Result<FaultTestbed, LabError> {
     let subject = Trial {
         strategy: scenario.strategy.to_string(),
         ..Trial::default()
     };
-    let mut topology = topology(lab, Product::Postgres, &subject, scenario.fault.setup)?;
+    let database = servers::database(backend);
+    let mut topology = topology(lab, database, &subject, scenario.fault.setup)?;
+    if backend.has_replicas() {
+        topology.servers[1].layout = Layout::Nodes(servers::kind(backend));
+    }
     // Adapters can be slow to start.
     topology.keeps_running = true;
-    FaultTestbed::start(lab, Product::Postgres, topology).await
+    let testbed = FaultTestbed::start(lab, database, topology).await?;
+    replicas::prevent_spontaneous_failover(backend, &testbed.lock_servers).await?;
+    Ok(testbed)
 }
 
 /// Restarts both services with the adapter. The victim's gets proxies that carry no other traffic.
 async fn install(lab: &Lab, testbed: &mut FaultTestbed, launch: &Launch) -> Result<(), LabError> {
-    let rival = direct(launch, testbed.clocked());
-    let (mut victim, proxies) = proxied(lab, launch, testbed.clocked()).await?;
+    let rival = servers::direct(launch, testbed.clocked());
+    let (mut victim, proxies) = servers::proxied(lab, launch, testbed.clocked()).await?;
     victim.environment.extend(testbed.victim.clock_env());
     testbed.lock_taps = proxies;
     testbed.current.lease = Duration::from_millis(launch.hello.lease_ms);

@@ -1,5 +1,6 @@
 //! The options of `flashlock verify`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, io};
 
@@ -7,6 +8,7 @@ use serde::Serialize;
 use strum::IntoEnumIterator;
 
 use super::record::Group;
+use super::search::{Sequence, Task};
 use crate::harness::verify::adapter::Launch;
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities, Hello, VERSION};
 use crate::harness::verify::faults::{self, Scenario};
@@ -21,13 +23,25 @@ const ALL_FAULTS: &str = "faults";
 
 #[derive(Debug, clap::Args, Serialize)]
 pub(crate) struct VerifyPlan {
-    /// The servers that the library needs; redlock is five independent Redis servers
+    /// The servers that the library needs; redlock is five independent Redis servers, and mysql
+    /// is MariaDB unless MySQL is installed
     #[arg(long, value_enum)]
     pub backend: Backend,
     /// Run only these parts, separated by commas: checks, faults, a check such as stale-release, or
     /// a fault such as holder_pause
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
+    /// Afterwards, try generated sequences of operations and faults for this long. With `--only
+    /// search`, do nothing else
+    #[arg(long, value_name = "SECONDS")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    search: Option<u64>,
+    /// The seed of --search, which is otherwise random
+    #[arg(long, requires = "search")]
+    seed: Option<u64>,
+    /// Only repeat the sequence in this replay.json of an earlier search
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["search", "only"])]
+    replay: Option<PathBuf>,
     /// Run the remaining checks and faults even after a defect has been proven
     #[arg(long)]
     pub keep_going: bool,
@@ -68,6 +82,7 @@ impl VerifyPlan {
     pub(super) fn groups(&self, capabilities: Capabilities) -> Vec<Group> {
         Group::iter()
             .filter(|group| group.applies_to(self.backend) && group.is_supported_by(capabilities))
+            .filter(|group| *group != Group::Search)
             .filter(|group| self.selects(ALL_CHECKS, group.into()))
             .collect()
     }
@@ -79,8 +94,37 @@ impl VerifyPlan {
         scenarios
     }
 
+    /// Returns the search or the replay, if one is requested.
+    pub(super) fn task(&self) -> io::Result<Option<Task>> {
+        if let Some(path) = &self.replay {
+            return Ok(Some(Task::Replay(Sequence::read(path, self.backend)?)));
+        }
+        if self.search.is_none()
+            && self
+                .only
+                .iter()
+                .any(|name| name == <&str>::from(Group::Search))
+        {
+            return Err(io::Error::other("--only search needs --search SECONDS"));
+        }
+        Ok(self.search.map(|seconds| Task::Search {
+            // A short seed is easy to copy, and survives tools that read JSON numbers as floats.
+            seed: self.seed.unwrap_or_else(|| rand::random::<u32>().into()),
+            duration: Duration::from_secs(seconds),
+        }))
+    }
+
+    /// Returns the parts to which the run is limited, or nothing if it is complete.
+    pub(super) fn selection(&self) -> Vec<String> {
+        match self.replay {
+            Some(_) => vec![<&str>::from(Group::Search).to_string()],
+            None => self.only.clone(),
+        }
+    }
+
     fn selects(&self, stage: &str, name: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|only| only == stage || only == name)
+        let selection = self.selection();
+        selection.is_empty() || selection.iter().any(|only| only == stage || only == name)
     }
 
     fn check_names(&self) -> io::Result<()> {

@@ -24,6 +24,8 @@ pub(crate) struct Record {
     pub bypasses_clock: bool,
     pub performance: Option<Performance>,
     pub checks: Vec<CheckResult>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub search: Option<Search>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<PlannedScenario>,
 }
@@ -35,6 +37,24 @@ pub(crate) struct Performance {
     pub longest_wait_ms: f64,
     /// The median round trip of a request that does not involve the library.
     pub pipe_round_trip_us: f64,
+}
+
+/// The extent of `--search` or `--replay`. Its verdict is one of the checks.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Search {
+    /// Absent in a replay.
+    pub seed: Option<u64>,
+    pub sequences: usize,
+    pub undecided: usize,
+    pub reproduction: Option<Reproduction>,
+}
+
+/// How often one sequence failed when it was repeated.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Reproduction {
+    pub steps: usize,
+    pub runs: usize,
+    pub failures: usize,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,10 +85,14 @@ pub(crate) enum Group {
     Waiters,
     Clock,
     Quorum,
+    Failover,
+    Abandon,
     Reentry,
     Extend,
     Cancel,
     TryOnce,
+    RepeatRelease,
+    Search,
 }
 
 /// One experiment on one lock. `docs/verify.md` describes each.
@@ -90,12 +114,25 @@ pub(crate) enum Check {
     Retake,
     LongWait,
     Waiter { fault: WaiterFault },
+    Deadline(Position),
     Clock,
     Quorum,
+    Failover { replicas: Replicas },
+    Abandon(Position),
     Reentry,
     Extend { lock: LockState },
     Cancel(Position),
     TryOnce,
+    RepeatRelease(Position),
+    Search,
+}
+
+/// Whether the replicas have received the lock when they are promoted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Replicas {
+    Current,
+    Stale,
 }
 
 /// What happens to a process that is waiting for the lock.
@@ -143,8 +180,16 @@ pub(crate) enum LockOperation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Process {
     A,
+    /// A second owner in the process of A.
+    A2,
     B,
     C,
+}
+
+impl Process {
+    pub(crate) fn is_victim(self) -> bool {
+        matches!(self, Self::A | Self::A2)
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -183,6 +228,8 @@ pub(crate) enum Limit {
     ExitsOnFailure,
     /// A wrong clock breaks the lock, as the library documents.
     NeedsSynchronizedClocks,
+    /// The promoted replica lacks the lock, or the holder does not find it in time to renew.
+    LostInFailover,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -199,6 +246,7 @@ pub(crate) enum Defect {
     SmallQuorum,
     InnerRelease,
     FalseExtension,
+    IgnoredWait,
     WrongLease,
     FailsOnHealthyServer,
 }
@@ -239,9 +287,12 @@ pub(crate) enum Action {
     RequestDropped,
     RequestRejected,
     ReplyDelivered,
+    Delivered,
     ClockSet { offset_s: i64 },
     Partitioned { servers: Vec<usize> },
     Recovered,
+    ReplicationStalled,
+    FailedOver,
     LeaseMeasured { lease_s: f64 },
 }
 
@@ -281,8 +332,9 @@ impl Group {
     /// Returns whether these checks make sense on `backend`.
     pub(super) fn applies_to(self, backend: Backend) -> bool {
         match self {
-            Self::Interleaving => !backend.has_sessions(),
+            Self::Interleaving | Self::Abandon => !backend.has_sessions(),
             Self::Quorum => backend == Backend::Redlock,
+            Self::Failover => backend.has_replicas(),
             _ => true,
         }
     }
@@ -292,6 +344,8 @@ impl Group {
         match self {
             Self::Renewal => capabilities.renewal,
             Self::Retake => capabilities.is_held || capabilities.loss_notification,
+            Self::Abandon => capabilities.renewal && Self::Retake.is_supported_by(capabilities),
+            Self::RepeatRelease => capabilities.repeat_release,
             Self::Reentry => capabilities.reentrancy,
             Self::Extend => capabilities.extend,
             Self::Cancel => capabilities.cancel,
@@ -322,13 +376,17 @@ impl Check {
             Self::LateReply(_) => Group::LateReply,
             Self::Retake => Group::Retake,
             Self::LongWait => Group::LongWait,
-            Self::Waiter { .. } => Group::Waiters,
+            Self::Waiter { .. } | Self::Deadline(_) => Group::Waiters,
             Self::Clock => Group::Clock,
             Self::Quorum => Group::Quorum,
+            Self::Failover { .. } => Group::Failover,
+            Self::Abandon(_) => Group::Abandon,
+            Self::RepeatRelease(_) => Group::RepeatRelease,
             Self::Reentry => Group::Reentry,
             Self::Extend { .. } => Group::Extend,
             Self::Cancel(_) => Group::Cancel,
             Self::TryOnce => Group::TryOnce,
+            Self::Search => Group::Search,
         }
     }
 }

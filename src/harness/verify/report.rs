@@ -109,7 +109,8 @@ fn check_section(result: &CheckResult) -> Section {
     let rows = result.timeline.iter().map(|event| {
         let mut row = vec![Cell::text(format!("{:.0}", event.at_ms))];
         row.extend(processes.map(|process| {
-            Cell::Text(if process == event.process {
+            let is_second_owner = process == Process::A && event.process == Process::A2;
+            Cell::Text(if process == event.process || is_second_owner {
                 label::event(event)
             } else {
                 Text::EMPTY

@@ -6,27 +6,18 @@ use futures::future::try_join_all;
 
 use super::record::Process::{A, B};
 use super::record::{
-    Check, CheckResult, Finding, Group, Limit, LockOperation, LockState, Position, Record,
-    WaiterFault,
+    Check, Finding, Group, LockOperation, LockState, Position, Record, Replicas, WaiterFault,
 };
-use super::testbed::{AdapterTestbed, Setup, Site, Stop};
+use super::slot::{self, TESTBEDS_MAX};
+use super::testbed::{Setup, Site};
 use super::{check, trace};
 use crate::harness::bench::progress::Progress;
+use crate::harness::verify::adapter::AdapterError;
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
-use crate::harness::verify::adapter::{AdapterError, Problem};
 
-/// The number of checks that run concurrently. They spend most of their time waiting for leases.
-const TESTBEDS_MAX: usize = 5;
 /// An inconclusive check is repeated with twice the lease, up to this one. A longer lease leaves a
 /// busy machine more time.
 const LEASE_MAX_MS: u64 = 8000;
-const FIRST_COMMAND: Position = Position {
-    operation: LockOperation::Acquire,
-    command: 1,
-};
-
-/// A testbed that is fit for the next check, if there is one.
-type Slot<'a> = Option<AdapterTestbed<'a>>;
 
 /// Runs the checks of `groups` and appends each result to `record` as it arrives. Unless it is to
 /// `keep_going`, it starts no check after a defect.
@@ -46,26 +37,28 @@ pub(super) async fn run(
 
     let mut first_testbed = None;
     let mut checks = selected(&[]);
-    if let Some(&first) = selected(&[FIRST_COMMAND])
+    let first_commands = [
+        LockOperation::Acquire,
+        LockOperation::Renew,
+        LockOperation::Release,
+    ]
+    .map(|operation| Position {
+        operation,
+        command: 1,
+    });
+    if let Some(&first) = selected(&first_commands)
         .iter()
         .find(|it| !checks.contains(it))
     {
         let setup = check::setup(Check::Crash, &site.launch.hello);
-        let tracing =
-            async { trace::positions(prepare(site, &mut first_testbed, setup).await?).await };
-        match tracing.await {
-            Ok(positions) => checks = selected(&positions),
-            Err(Stop::Adapter(error)) => return Err(error.into()),
-            Err(Stop::Found(finding)) => record.checks.push(CheckResult {
-                check: first,
-                finding,
-                lease_ms: setup.lease_ms,
-                timeline: first_testbed
-                    .take()
-                    .map(|testbed| testbed.take_timeline())
-                    .unwrap_or_default(),
-            }),
-        }
+        let tracing = slot::attempt(site, &mut first_testbed, first, setup, async |testbed| {
+            checks = selected(&trace::positions(testbed).await?);
+            Ok(())
+        });
+        let result = tracing.await?;
+        record
+            .checks
+            .extend((result.finding != Finding::Pass).then_some(result));
     }
     if checks.is_empty() {
         return Ok(());
@@ -80,10 +73,12 @@ pub(super) async fn run(
     let work = async |mut slot| {
         while let Some(current) = next() {
             let setup = check::setup(current, &site.launch.hello);
-            let mut result = attempt(site, &mut slot, current, setup).await?;
+            let experiment = async |testbed: &_| check::run(testbed, current).await;
+            let mut result = slot::attempt(site, &mut slot, current, setup, experiment).await?;
             if matches!(result.finding, Finding::Inconclusive(_)) && !must_stop.get() {
                 let lease_ms = (setup.lease_ms * 2).min(LEASE_MAX_MS);
-                result = attempt(site, &mut slot, current, Setup { lease_ms, ..setup }).await?;
+                let setup = Setup { lease_ms, ..setup };
+                result = slot::attempt(site, &mut slot, current, setup, experiment).await?;
             }
             must_stop.set(must_stop.get() || (result.finding.is_defect() && !keep_going));
             results.borrow_mut().push(result);
@@ -139,61 +134,15 @@ fn all_checks(backend: Backend, capabilities: Capabilities, positions: &[Positio
     if !backend.has_sessions() {
         checks.extend(at_each(Check::ErrorReply));
     }
+    checks.extend(at_each_of(Check::Deadline, LockOperation::Acquire));
     checks.extend(at_each_of(Check::Cancel, LockOperation::Acquire));
+    checks.extend(at_each_of(Check::RepeatRelease, LockOperation::Release));
+    checks.extend(at_each_of(Check::Abandon, LockOperation::Renew).take(1));
 
     checks.extend(at_each_of(Check::LateReply, LockOperation::Acquire));
     checks.extend(at_each_of(Check::LateReply, LockOperation::Release));
+    checks
+        .extend([Replicas::Current, Replicas::Stale].map(|replicas| Check::Failover { replicas }));
     checks.extend([waiter(WaiterFault::Kill), Check::Clock, Check::Quorum]);
     checks
-}
-
-/// Returns a testbed with `setup` and a new lock. Starts one unless `slot` has it.
-async fn prepare<'a, 'b>(
-    site: Site<'a>,
-    slot: &'b mut Slot<'a>,
-    setup: Setup,
-) -> Result<&'b AdapterTestbed<'a>, Stop> {
-    slot.take_if(|testbed| testbed.setup != setup);
-    let testbed = match slot {
-        Some(testbed) => testbed,
-        None => slot.insert(AdapterTestbed::start(site, setup).await?),
-    };
-    testbed.reset().await?;
-    Ok(testbed)
-}
-
-/// Runs `check` once. Its testbed stays in `slot` only if it is fit for the next check.
-async fn attempt<'a>(
-    site: Site<'a>,
-    slot: &mut Slot<'a>,
-    check: Check,
-    setup: Setup,
-) -> Result<CheckResult, AdapterError> {
-    let result = async { check::run(prepare(site, slot, setup).await?, check).await }.await;
-    let finding = match result {
-        Ok(()) => Finding::Pass,
-        Err(Stop::Found(finding)) => finding,
-        Err(Stop::Adapter(error)) => match error.problem {
-            Problem::Broken(_) | Problem::Exited(_) => return Err(error),
-            // Under a fault, it may be the library that hangs.
-            Problem::Silent { .. } | Problem::Library { .. } => {
-                Finding::Inconclusive(error.to_string())
-            }
-        },
-    };
-
-    let mut timeline = Vec::new();
-    if let Some(testbed) = slot {
-        if finding != Finding::Limit(Limit::ExitsOnFailure) {
-            testbed.check_adapters()?;
-        }
-        timeline = testbed.take_timeline();
-    }
-    slot.take_if(|testbed| finding != Finding::Pass || testbed.has_killed.get());
-    Ok(CheckResult {
-        check,
-        finding,
-        lease_ms: setup.lease_ms,
-        timeline,
-    })
 }

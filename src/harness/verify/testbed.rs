@@ -15,21 +15,21 @@ use uuid::Uuid;
 pub(super) use self::operations::{Attempt, Hold, Reply};
 use super::clock::Clock;
 use super::expiry::{self, Key};
-use super::record::Process::{A, B, C};
+use super::record::Process::{A, A2, B, C};
 use super::record::{Action, Defect, Event, Finding, Limit, Process};
 use crate::harness::bench::journal::now;
-use crate::harness::lab::proxy::Proxy;
+use crate::harness::lab::proxy::{Proxy, Side};
 use crate::harness::lab::{Lab, LabError, Node};
-use crate::harness::server::{ServerKind, etcd, postgres, redis, zookeeper};
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
 use crate::harness::verify::adapter::{Adapter, AdapterError, Launch};
-use crate::harness::verify::faults::{direct, proxied};
+use crate::harness::verify::servers::{self, direct, proxied};
 
 /// The wait of one attempt. It is short, so that the start of a granted lease is known closely.
 pub(super) const ATTEMPT_WAIT_MS: u64 = 100;
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(30);
 /// The time for commands that a library sends after it has replied.
 pub(super) const SETTLE: Duration = Duration::from_millis(100);
+const COMMAND_CHARS_MAX: usize = 80;
 
 /// Why a check ended early.
 pub(crate) enum Stop {
@@ -76,29 +76,20 @@ pub(super) struct AdapterTestbed<'a> {
     pub started: u64,
     timeline: RefCell<Vec<Event>>,
     pub has_killed: Cell<bool>,
-    /// Whether A acquires as one persistent owner, as opposed to a new one each time.
+    /// Whether A and A2 are persistent owners, as opposed to new ones each time.
     pub reuses_owner: Cell<bool>,
     /// When the last attempt that was refused had been sent.
     pub last_refusal: Cell<u64>,
 }
 
-pub(super) fn server_kind(backend: Backend) -> &'static ServerKind {
-    match backend {
-        Backend::Redis => &redis::REDIS,
-        Backend::Redlock => &redis::REDLOCK,
-        Backend::Zookeeper => &zookeeper::ZOOKEEPER,
-        Backend::Etcd => &etcd::ETCD,
-        Backend::Postgres => &postgres::POSTGRES,
-    }
-}
-
 /// Returns the nanoseconds after an `acquire` was sent for which its lease is certainly valid.
 pub(super) fn validity_ns(backend: Backend, lease: Duration) -> u64 {
-    let share = match backend {
+    let share = if backend.has_sessions() {
         // Locks can share a session, whose last heartbeat came before the request.
-        Backend::Zookeeper | Backend::Etcd => 0.5,
+        0.5
+    } else {
         // The rest allows for a library's own margin for clock drift.
-        Backend::Redis | Backend::Redlock | Backend::Postgres => 0.9,
+        0.9
     };
     lease.mul_f64(share).as_nanos() as u64
 }
@@ -115,11 +106,10 @@ impl<'a> AdapterTestbed<'a> {
     pub(super) async fn start(site: Site<'a>, setup: Setup) -> Result<Self, Stop> {
         let mut launch = site.launch.clone();
         launch.hello.lease_ms = setup.lease_ms;
-        let redis = match launch.hello.backend {
-            backend @ (Backend::Redis | Backend::Redlock) => {
-                site.lab.start(server_kind(backend), &[]).await?
-            }
-            _ => Vec::new(),
+        let redis = if launch.hello.backend.is_redis() {
+            servers::start(site.lab, launch.hello.backend).await?
+        } else {
+            Vec::new()
         };
         let servers = if redis.is_empty() {
             site.shared
@@ -187,7 +177,12 @@ impl<'a> AdapterTestbed<'a> {
     }
 
     pub(super) fn adapter(&self, process: Process) -> &Adapter {
-        &self.adapters[process as usize]
+        let [victim, rival, observer] = &self.adapters;
+        match process {
+            A | A2 => victim,
+            B => rival,
+            C => observer,
+        }
     }
 
     /// Fails if an adapter has violated the protocol, or has exited without being killed.
@@ -229,12 +224,37 @@ impl<'a> AdapterTestbed<'a> {
         self.note(A, Action::Disconnected);
     }
 
+    /// Drops the request of A that a proxy holds, and closes its connection.
+    pub(super) fn drop_request(&self) {
+        self.proxies.iter().for_each(Proxy::cut);
+        self.note(A, Action::RequestDropped);
+    }
+
+    /// Has the server answer the request of A that a proxy holds with an error.
+    pub(super) fn reject_request(&self) {
+        self.proxies.iter().for_each(Proxy::reject);
+        self.note(A, Action::RequestRejected);
+    }
+
+    /// Notes the `commands` of A, the last of which a proxy holds.
+    pub(super) fn note_held(&self, commands: &[String], side: Side) {
+        for (command, number) in commands.iter().zip(1..) {
+            let command = command.chars().take(COMMAND_CHARS_MAX).collect();
+            let action = match side {
+                _ if number < commands.len() => Action::Sent { command },
+                Side::Request => Action::RequestHeld { command },
+                Side::Reply => Action::ReplyHeld { command },
+            };
+            self.note(A, action);
+        }
+    }
+
     pub(super) fn note(&self, process: Process, action: Action) {
         self.note_on(self.lock, process, action);
     }
 
     /// Appends an event. Of a series of equal events, only the first and the last are kept.
-    fn note_on(&self, lock: Uuid, process: Process, action: Action) {
+    pub(super) fn note_on(&self, lock: Uuid, process: Process, action: Action) {
         let is_other_lock = lock != self.lock;
         let mut timeline = self.timeline.borrow_mut();
         let is_same = |event: &Event| {

@@ -1,7 +1,8 @@
 //! Follows the protocol of MariaDB and MySQL, to find the SQL and the result of each statement.
 //!
-//! Results are worded like PostgreSQL's command tags, such as `UPDATE 1`. Like sqlx, the client must
-//! set `CLIENT_DEPRECATE_EOF`, and wait for each response before it sends its next statement.
+//! Results are worded like PostgreSQL's command tags, such as `UPDATE 1`. The client must wait for
+//! each response before it sends its next statement. Rows are counted only if it sets
+//! `CLIENT_DEPRECATE_EOF`, as sqlx does.
 
 use std::collections::HashMap;
 use std::io;
@@ -12,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 const HEADER_BYTES: usize = 4;
 
 // The first byte of a command.
+const USE_DATABASE: u8 = 0x02;
 const QUERY: u8 = 0x03;
 const PREPARE: u8 = 0x16;
 const EXECUTE: u8 = 0x17;
@@ -21,6 +23,11 @@ const CLOSE: u8 = 0x19;
 const OK: u8 = 0x00;
 const END: u8 = 0xfe;
 const ERROR: u8 = 0xff;
+
+/// The start of a query from a client that supports query attributes, and sends none.
+const NO_ATTRIBUTES: &[u8] = &[0, 1];
+/// The statements with which drivers and pools set up or inspect a session.
+const HOUSEKEEPING: [&str; 3] = ["SET ", "SHOW ", "SELECT @@"];
 
 /// The distance in a greeting from the end of the version to the byte with the flag `CLIENT_SSL`.
 const TLS_FLAG_OFFSET: usize = 15;
@@ -69,7 +76,10 @@ impl Session {
             return None;
         };
         match *command {
-            QUERY => self.sql = String::from_utf8_lossy(body).into_owned(),
+            QUERY => {
+                let sql = body.strip_prefix(NO_ATTRIBUTES).unwrap_or(body);
+                self.sql = String::from_utf8_lossy(sql).into_owned();
+            }
             EXECUTE => self.sql = self.statements.get(&statement_id(body)?)?.clone(),
             PREPARE => {
                 self.sql = String::from_utf8_lossy(body).into_owned();
@@ -114,15 +124,41 @@ impl Session {
 
     /// Words the result of the latest statement, which has returned or matched `rows`.
     fn tag(&self, rows: u64) -> String {
-        let mut sql = self.sql.trim_start();
-        while let Some((_, rest)) = sql.split_once("*/").filter(|_| sql.starts_with("/*")) {
-            sql = rest.trim_start();
-        }
-        match sql.split_whitespace().next().unwrap_or_default() {
+        match without_comments(&self.sql)
+            .split_whitespace()
+            .next()
+            .unwrap_or_default()
+        {
             verb @ ("SELECT" | "INSERT" | "UPDATE" | "DELETE") => format!("{verb} {rows}"),
             verb => verb.to_string(),
         }
     }
+}
+
+/// Returns `sql` for display, or `None` if it is housekeeping.
+pub(super) fn describe(sql: &str) -> Option<String> {
+    let words: Vec<&str> = without_comments(sql).split_whitespace().collect();
+    let sql = words.join(" ");
+    let upper = sql.to_uppercase();
+    // `SET @result = GET_LOCK(…)` sets no option.
+    let is_housekeeping =
+        HOUSEKEEPING.iter().any(|start| upper.starts_with(start)) && !upper.contains("_LOCK(");
+    (!sql.is_empty() && !is_housekeeping).then_some(sql)
+}
+
+/// Returns a command that fails, and leaves the session and its transaction as they were.
+pub(super) fn invalid_command() -> Vec<u8> {
+    let name = b"error_injected_by_flashlock";
+    [&[name.len() as u8 + 1, 0, 0, 0, USE_DATABASE][..], name].concat()
+}
+
+/// Skips the comments at the start of `sql`.
+fn without_comments(sql: &str) -> &str {
+    let mut sql = sql.trim_start();
+    while let Some((_, rest)) = sql.split_once("*/").filter(|_| sql.starts_with("/*")) {
+        sql = rest.trim_start();
+    }
+    sql
 }
 
 /// Clears the capability flag with which the server offers TLS.
@@ -193,6 +229,16 @@ mod tests {
         session.request(&packet(0, b"\x03SELECT a, b FROM t"));
         let responses: [&[u8]; 5] = [&[2], b"\x03def", b"\x03def", &[OK, 1], &[END, 0, 0]];
         assert_eq!(result_of(&mut session, &responses), ["SELECT 1"]);
+    }
+
+    #[test]
+    fn the_statements_of_a_driver_are_not_commands() {
+        let mut session = Session::default();
+        let mut command = |payload: &[u8]| describe(&session.request(&packet(0, payload))?);
+        assert_eq!(command(b"\x03\0\x01SET autocommit=0"), None);
+        assert_eq!(command(b"\x03/* driver */SELECT  @@session.x"), None);
+        assert_eq!(command(b"\x03\0\x01commit").unwrap(), "commit");
+        assert!(command(b"\x03SET @a = GET_LOCK('a', 1)").is_some());
     }
 
     #[test]

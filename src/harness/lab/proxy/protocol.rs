@@ -66,7 +66,7 @@ impl Protocol {
     pub(super) fn by_command(port: u16) -> Self {
         match port {
             REDIS_PORT => Self::Redis,
-            _ => Self::for_port(port),
+            _ => Self::by_statement(port),
         }
     }
 
@@ -112,7 +112,8 @@ impl Protocol {
     /// Describes a request with the given text, unless it only maintains the connection.
     pub(super) fn command(self, message: &[u8], text: &str) -> Option<String> {
         match self {
-            Self::Postgres | Self::Mysql => (!text.is_empty()).then(|| text.to_string()),
+            Self::Postgres => (!text.is_empty()).then(|| text.to_string()),
+            Self::Mysql => mysql::describe(text),
             Self::Redis => resp::describe(text),
             Self::Opaque => {
                 (message.len() > HEARTBEAT_BYTES_MAX).then(|| format!("{} bytes", message.len()))
@@ -123,9 +124,11 @@ impl Protocol {
     /// Returns a request to send in place of `message`, which the server answers with an error.
     pub(super) fn invalid_request(self, message: &[u8], text: &str) -> Option<Vec<u8>> {
         match self {
-            Self::Postgres => invalid_statement(message[0], text),
+            Self::Postgres | Self::Mysql if controls_transaction(text) => None,
+            Self::Postgres => Some(invalid_statement(message[0])),
+            Self::Mysql => Some(mysql::invalid_command()),
             Self::Redis => resp::invalid_command(text),
-            Self::Mysql | Self::Opaque => None,
+            Self::Opaque => None,
         }
     }
 }
@@ -208,19 +211,20 @@ fn executed_sql(frame: &[u8], statements: &mut Statements) -> Option<String> {
     }
 }
 
+fn controls_transaction(sql: &str) -> bool {
+    let sql = sql.trim_start().to_uppercase();
+    TRANSACTION_CONTROL.iter().any(|word| sql.starts_with(word))
+}
+
 /// Replaces a simple query with another. Replaces a `Bind` with a `Parse`, after whose failure the
 /// server skips the rest of the extended query.
-fn invalid_statement(frame_type: u8, sql: &str) -> Option<Vec<u8>> {
-    let sql = sql.trim_start().to_uppercase();
-    if TRANSACTION_CONTROL.iter().any(|word| sql.starts_with(word)) {
-        return None;
-    }
+fn invalid_statement(frame_type: u8) -> Vec<u8> {
     let (frame_type, body) = match frame_type {
         QUERY => (QUERY, format!("{INVALID_SQL}\0")),
         _ => (PARSE, format!("invalid\0{INVALID_SQL}\0\0\0")),
     };
     let length = (LENGTH_BYTES + body.len()) as u32;
-    Some([&[frame_type][..], &length.to_be_bytes(), body.as_bytes()].concat())
+    [&[frame_type][..], &length.to_be_bytes(), body.as_bytes()].concat()
 }
 
 /// Returns `ERROR` and the SQLSTATE, unless the error ends the connection. The first letter of a

@@ -1,13 +1,30 @@
-//! Splits the requests of a Redis client into commands, even if they are pipelined.
+//! Splits the requests of a Redis client into commands, even if they are pipelined, and replaces
+//! the addresses in replies.
 
 use std::io;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
 
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
+const LINE_END_BYTES: usize = 2;
 const COMMAND_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// The commands that set up or monitor a connection, and touch no key.
-const HOUSEKEEPING: [&str; 9] = [
-    "AUTH", "CLIENT", "COMMAND", "CONFIG", "HELLO", "INFO", "PING", "SCRIPT", "SELECT",
+const HOUSEKEEPING: [&str; 14] = [
+    "ASKING",
+    "AUTH",
+    "CLIENT",
+    "CLUSTER",
+    "COMMAND",
+    "CONFIG",
+    "HELLO",
+    "INFO",
+    "PING",
+    "READONLY",
+    "READWRITE",
+    "ROLE",
+    "SCRIPT",
+    "SELECT",
 ];
 
 /// The commands whose failure alone would leave a connection in a state that no real error does.
@@ -22,26 +39,78 @@ const NEVER_REJECTED: [&str; 6] = [
 /// Like a command that is refused for lack of memory, an unknown one aborts its transaction.
 const UNKNOWN_COMMAND: &[u8] = b"*1\r\n$27\r\nERROR-INJECTED-BY-FLASHLOCK\r\n";
 
+/// The addresses of servers, and those of the proxies that clients must be told instead.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Aliases(Arc<[(String, String)]>);
+
+impl Aliases {
+    pub(crate) fn new(pairs: &[(Ipv4Addr, Ipv4Addr)]) -> Self {
+        let texts = pairs
+            .iter()
+            .map(|(server, proxy)| (server.to_string(), proxy.to_string()));
+        Self(texts.collect())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Reads the replies that have arrived, with each address replaced.
+    pub(super) async fn read_replies(
+        &self,
+        from: &mut BufReader<impl AsyncRead + Unpin>,
+    ) -> io::Result<Vec<u8>> {
+        let mut replies = Vec::new();
+        loop {
+            let mut line = Vec::new();
+            let bulk_length = read_header(from, &['$', '='], &mut line).await?;
+            if let Some(length) = bulk_length {
+                let mut body = vec![0; length as usize + LINE_END_BYTES];
+                from.read_exact(&mut body).await?;
+                let body = self.replace(&body);
+                replies.push(line[0]);
+                replies.extend(format!("{}\r\n", body.len() - LINE_END_BYTES).bytes());
+                replies.extend(body);
+            } else {
+                replies.extend(self.replace(&line));
+            }
+            if from.buffer().is_empty() {
+                return Ok(replies);
+            }
+        }
+    }
+
+    fn replace(&self, text: &[u8]) -> Vec<u8> {
+        let is_in_address = |byte: &u8| byte.is_ascii_digit() || *byte == b'.';
+        let words = text.chunk_by(|a, b| is_in_address(a) == is_in_address(b));
+        let replaced = words.flat_map(|word| {
+            let alias = self.0.iter().find(|(server, _)| server.as_bytes() == word);
+            alias.map_or(word, |(_, proxy)| proxy.as_bytes())
+        });
+        replaced.copied().collect()
+    }
+}
+
 /// Reads one array of bulk strings, or one inline command.
 pub(super) async fn read_command(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
     let mut from = from.take(COMMAND_BYTES_MAX);
     let mut command = Vec::new();
-    let arguments = read_header(&mut from, '*', &mut command).await?;
+    let arguments = read_header(&mut from, &['*'], &mut command).await?;
     for _ in 0..arguments.unwrap_or(0) {
-        let length = read_header(&mut from, '$', &mut command).await?;
+        let length = read_header(&mut from, &['$'], &mut command).await?;
         let length = u64::from(length.ok_or(io::ErrorKind::InvalidData)?);
         (&mut from)
-            .take(length + 2)
+            .take(length + LINE_END_BYTES as u64)
             .read_to_end(&mut command)
             .await?;
     }
     Ok(command)
 }
 
-/// Appends a line to `command`, and returns the number in it if it starts with `prefix`.
+/// Appends a line to `command`, and returns the number in it if it starts with one of `prefixes`.
 async fn read_header(
     from: &mut (impl AsyncBufRead + Unpin),
-    prefix: char,
+    prefixes: &[char],
     command: &mut Vec<u8>,
 ) -> io::Result<Option<u32>> {
     let start = command.len();
@@ -50,7 +119,7 @@ async fn read_header(
     }
     let line = String::from_utf8_lossy(&command[start..]);
     Ok(line
-        .strip_prefix(prefix)
+        .strip_prefix(prefixes)
         .and_then(|number| number.trim().parse().ok()))
 }
 
@@ -74,6 +143,18 @@ pub(super) fn invalid_command(command: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn whole_addresses_are_replaced_and_their_lengths_corrected() {
+        let aliases = Aliases::new(&[([127, 0, 0, 9].into(), [127, 0, 0, 10].into())]);
+        let replies =
+            "*3\r\n$9\r\n127.0.0.9\r\n$10\r\n127.0.0.91\r\n$-1\r\n-MOVED 1 127.0.0.9:1\r\n";
+        let mut stream = BufReader::new(replies.as_bytes());
+        assert_eq!(
+            aliases.read_replies(&mut stream).await.unwrap(),
+            b"*3\r\n$10\r\n127.0.0.10\r\n$10\r\n127.0.0.91\r\n$-1\r\n-MOVED 1 127.0.0.10:1\r\n"
+        );
+    }
 
     #[tokio::test]
     async fn a_pipeline_is_split_into_commands() {

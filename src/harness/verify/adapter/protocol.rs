@@ -9,20 +9,39 @@ pub(crate) const VERSION: u64 = 1;
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize, strum::Display,
 )]
-#[serde(rename_all = "lowercase")]
-#[strum(serialize_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Backend {
     Redis,
+    RedisReplica,
+    RedisSentinel,
+    RedisCluster,
     Redlock,
     Zookeeper,
     Etcd,
     Postgres,
+    Mysql,
 }
 
 impl Backend {
     /// Returns whether locks belong to a session, which heartbeats keep alive.
     pub(crate) fn has_sessions(self) -> bool {
         matches!(self, Self::Zookeeper | Self::Etcd)
+    }
+
+    pub(crate) fn has_replicas(self) -> bool {
+        matches!(
+            self,
+            Self::RedisReplica | Self::RedisSentinel | Self::RedisCluster
+        )
+    }
+
+    pub(crate) fn is_redis(self) -> bool {
+        matches!(self, Self::Redis | Self::Redlock) || self.has_replicas()
+    }
+
+    pub(crate) fn is_sql(self) -> bool {
+        matches!(self, Self::Postgres | Self::Mysql)
     }
 }
 
@@ -105,12 +124,13 @@ pub(crate) struct Capabilities {
     pub extend: bool,
     pub cancel: bool,
     pub try_once: bool,
+    pub repeat_release: bool,
     pub needs_synchronized_clocks: bool,
 }
 
 impl Capabilities {
     /// Returns the name of each capability that enables checks, and whether it is declared.
-    pub(crate) fn by_name(self) -> [(&'static str, bool); 9] {
+    pub(crate) fn by_name(self) -> [(&'static str, bool); 10] {
         [
             ("renewal", self.renewal),
             ("fencing_token", self.fencing_token),
@@ -121,6 +141,7 @@ impl Capabilities {
             ("extend", self.extend),
             ("cancel", self.cancel),
             ("try_once", self.try_once),
+            ("repeat_release", self.repeat_release),
         ]
     }
 }

@@ -7,27 +7,28 @@ use futures::future::maybe_done;
 use futures::try_join;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::property::{Responsiveness, frees, frees_eventually, stays_with, take_over};
+use super::property::{Responsiveness, frees, frees_eventually, keeps, stays_with, take_over};
 use crate::harness::lab::proxy::{self, Proxy, Side};
 use crate::harness::verify::adapter::Pending;
 use crate::harness::verify::adapter::protocol::Done;
 use crate::harness::verify::record::Process::{A, B};
 use crate::harness::verify::record::{Action, Defect, Limit, LockOperation, Position};
 use crate::harness::verify::testbed::{
-    AdapterTestbed, Attempt, Hold, RETRY_DELAY, Reply, SETTLE, Stop, inconclusive,
+    AdapterTestbed, Attempt, Hold, RETRY_DELAY, Reply, SETTLE, Stop, inconclusive, untested,
 };
 
 /// The wait of an interrupted `acquire`. It leaves the library time to retry.
 const INTERRUPTED_WAIT_MS: u64 = 1000;
 /// The wait of an `acquire` that must not end by its own deadline.
 const PATIENT_WAIT_MS: u64 = 5000;
+/// The wait of an `acquire` that must reach each of its commands, and then end soon.
+const BRIEF_WAIT_MS: u64 = 400;
 /// The time that a process gets to react to the end of a renewal, or to a cancellation.
 const REACTION: Duration = Duration::from_millis(300);
 /// An attempt that takes longer than this is waiting for a transaction that A has open.
 const BLOCKED_AFTER: Duration = Duration::from_millis(500);
 /// The delay of a late reply, as a share of the lease.
 const LATENESS: f64 = 0.7;
-const COMMAND_CHARS_MAX: usize = 80;
 
 /// How a request fails without being executed.
 #[derive(Clone, Copy)]
@@ -40,7 +41,7 @@ pub(super) enum Failure {
 enum Unfinished {
     Acquire(Attempt),
     Renew(Hold),
-    Release(Pending),
+    Release(Hold, Pending),
 }
 
 /// The server executes a command of A, but the connection closes before the reply. A keeps running.
@@ -54,6 +55,13 @@ pub(super) async fn lost_reply(testbed: &AdapterTestbed<'_>, at: Position) -> Re
 pub(super) async fn late_reply(testbed: &AdapterTestbed<'_>, at: Position) -> Result<(), Stop> {
     let operation = interrupt(testbed, at, Side::Reply, PATIENT_WAIT_MS).await?;
     deliver_reply_after(testbed, testbed.lease.mul_f64(LATENESS), operation).await
+}
+
+/// The wait of an `acquire` ends while the reply to one of its commands is on its way.
+pub(super) async fn deadline(testbed: &AdapterTestbed<'_>, at: Position) -> Result<(), Stop> {
+    let operation = interrupt(testbed, at, Side::Reply, BRIEF_WAIT_MS).await?;
+    let delay = Duration::from_millis(BRIEF_WAIT_MS) + SETTLE;
+    deliver_reply_after(testbed, delay, operation).await
 }
 
 /// A's caller cancels an `acquire` while the reply to one of its commands is on its way.
@@ -182,6 +190,46 @@ async fn survives_failed_renewal(testbed: &AdapterTestbed<'_>, hold: Hold) -> Re
     Err(responsiveness.blame(Defect::RenewalStopped))
 }
 
+/// A loses its lock after a failed renewal, and skips the release, as callers that first ask whether
+/// they hold the lock do. The next owner in its process must still be renewed.
+pub(super) async fn abandon(testbed: &AdapterTestbed<'_>, at: Position) -> Result<(), Stop> {
+    let Unfinished::Renew(lost) = interrupt(testbed, at, Side::Request, 0).await? else {
+        unreachable!("the position belongs to a renewal");
+    };
+    Failure::Error.inject(testbed);
+    sleep(REACTION).await;
+    testbed.pause(A);
+    testbed.release(take_over(testbed, B).await?).await?;
+    testbed.proxies.iter().for_each(Proxy::open);
+    testbed.resume(A);
+    sleep(REACTION).await;
+    if testbed.claims(lost).await? {
+        return Err(untested("the library still claimed the lost lock"));
+    }
+
+    testbed.reuses_owner.set(false);
+    let attempt = testbed.send_acquire(A, INTERRUPTED_WAIT_MS);
+    let Reply::Granted(next) = testbed.finish(attempt).await? else {
+        return Err(untested("the library needs the release of a lost lock"));
+    };
+    keeps(testbed, &[next]).await?;
+    frees(testbed, next).await?;
+    testbed.release(lost).await
+}
+
+/// A release takes effect, but reports an error. Its caller repeats it after acquiring the lock anew.
+pub(super) async fn repeat_release(testbed: &AdapterTestbed<'_>, at: Position) -> Result<(), Stop> {
+    let Unfinished::Release(old, pending) = interrupt(testbed, at, Side::Reply, 0).await? else {
+        unreachable!("the position belongs to a release");
+    };
+    testbed.disconnect_victim();
+    if testbed.reply::<Done>(A, pending).await?.is_some() {
+        return frees_eventually(testbed).await;
+    }
+    let new = testbed.acquire_free(A).await?;
+    stays_with(testbed, new, testbed.release(old)).await
+}
+
 /// If A was granted the lock, that must exclude others, and one release must free it.
 async fn leaves_lock_free(testbed: &AdapterTestbed<'_>, grant: Option<Hold>) -> Result<(), Stop> {
     let Some(hold) = grant else {
@@ -211,7 +259,7 @@ async fn interrupt(
     let operation = match (hold, at.operation) {
         (None, _) => Unfinished::Acquire(testbed.send_acquire(A, wait_ms)),
         (Some(hold), LockOperation::Renew) => Unfinished::Renew(hold),
-        (Some(hold), _) => Unfinished::Release(testbed.send_release(hold)),
+        (Some(hold), _) => Unfinished::Release(hold, testbed.send_release(hold)),
     };
     let Ok(commands) = timeout(testbed.lease * 2, held).await else {
         return Err(inconclusive(
@@ -219,26 +267,16 @@ async fn interrupt(
         ));
     };
 
-    for (command, number) in commands.iter().zip(1..) {
-        let command = command.chars().take(COMMAND_CHARS_MAX).collect();
-        let action = match side {
-            _ if number < commands.len() => Action::Sent { command },
-            Side::Request => Action::RequestHeld { command },
-            Side::Reply => Action::ReplyHeld { command },
-        };
-        testbed.note(A, action);
-    }
+    testbed.note_held(&commands, side);
     Ok(operation)
 }
 
 impl Failure {
     fn inject(self, testbed: &AdapterTestbed<'_>) {
-        let (fail, action): (fn(&Proxy), _) = match self {
-            Self::Drop => (Proxy::cut, Action::RequestDropped),
-            Self::Error => (Proxy::reject, Action::RequestRejected),
-        };
-        testbed.proxies.iter().for_each(fail);
-        testbed.note(A, action);
+        match self {
+            Self::Drop => testbed.drop_request(),
+            Self::Error => testbed.reject_request(),
+        }
     }
 }
 
@@ -255,8 +293,8 @@ impl Unfinished {
                 sleep(REACTION).await;
                 testbed.release(hold).await?;
             }
-            Self::Release(pending) => {
-                testbed.reply::<Done>(A, pending).await?;
+            Self::Release(hold, pending) => {
+                testbed.finish_release(hold, pending).await?;
             }
         }
         Ok(None)

@@ -19,7 +19,7 @@ const KEY_LEASES_MAX: f64 = 1.5;
 const BLIND_PATIENCE: Duration = Duration::from_secs(15);
 
 /// Returns the time after which an abandoned lock is overdue.
-pub(super) fn patience(testbed: &AdapterTestbed<'_>) -> Duration {
+pub(crate) fn patience(testbed: &AdapterTestbed<'_>) -> Duration {
     if testbed.redis.is_empty() {
         BLIND_PATIENCE.max(overdue(testbed))
     } else {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::try_join;
 use tokio::time::{Instant, sleep, timeout};
+use uuid::Uuid;
 
 use super::lease::{diagnose, lease_too_long, overdue, patience};
 use crate::harness::bench::journal::now;
@@ -27,7 +28,7 @@ const LAST_CHANCE: Duration = Duration::from_secs(1);
 const RENEWED_HOLD_MAX: Duration = Duration::from_secs(8);
 
 /// Watches whether a process could have renewed its lease in time.
-pub(super) struct Responsiveness<'a> {
+pub(crate) struct Responsiveness<'a> {
     testbed: &'a AdapterTestbed<'a>,
     process: Process,
     last_sample: Instant,
@@ -35,7 +36,7 @@ pub(super) struct Responsiveness<'a> {
 }
 
 impl<'a> Responsiveness<'a> {
-    pub(super) fn of(testbed: &'a AdapterTestbed<'a>, process: Process) -> Self {
+    pub(crate) fn of(testbed: &'a AdapterTestbed<'a>, process: Process) -> Self {
         Self {
             testbed,
             process,
@@ -45,7 +46,7 @@ impl<'a> Responsiveness<'a> {
     }
 
     /// Pings the process. Between samples, the caller makes a request that needs the server.
-    pub(super) async fn sample(&mut self) -> Result<(), Stop> {
+    pub(crate) async fn sample(&mut self) -> Result<(), Stop> {
         self.testbed.ping(self.process).await?;
         self.longest_gap = self.longest_gap.max(self.last_sample.elapsed());
         self.last_sample = Instant::now();
@@ -53,7 +54,7 @@ impl<'a> Responsiveness<'a> {
     }
 
     /// Samples the process and the server for `duration`.
-    pub(super) async fn watch(&mut self, duration: Duration) -> Result<(), Stop> {
+    pub(crate) async fn watch(&mut self, duration: Duration) -> Result<(), Stop> {
         let end = Instant::now() + duration;
         while Instant::now() < end {
             sleep(SETTLE).await;
@@ -63,10 +64,15 @@ impl<'a> Responsiveness<'a> {
         Ok(())
     }
 
-    /// Returns `defect`, unless the process, the proxy or the server may have missed a renewal.
-    pub(super) fn blame(&self, defect: Defect) -> Stop {
+    /// Returns whether the process, the proxy and the server cannot have missed a renewal.
+    pub(crate) fn is_sufficient(&self) -> bool {
         // An attempt on a held lock waits, so the gaps of an idle machine are not zero.
-        if self.longest_gap < self.testbed.lease / 8 + SETTLE {
+        self.longest_gap < self.testbed.lease / 8 + SETTLE
+    }
+
+    /// Returns `defect`, unless a renewal may have been missed.
+    pub(super) fn blame(&self, defect: Defect) -> Stop {
+        if self.is_sufficient() {
             defect.into()
         } else {
             inconclusive("the machine was too busy to rely on renewals")
@@ -92,7 +98,7 @@ pub(super) async fn take_over(
     let killed = now();
     let next = becomes_free(testbed, grant, patience(testbed) - overdue(testbed)).await?;
     let stall = Duration::from_nanos(next.granted - killed);
-    if testbed.backend() == Backend::Postgres && stall < testbed.lease / 2 {
+    if testbed.backend().is_sql() && stall < testbed.lease / 2 {
         return Err(Limit::BoundToHolder.into());
     }
     Err(lease_too_long())
@@ -112,6 +118,17 @@ pub(super) async fn becomes_free(
     let keys = testbed.new_keys().await?;
     confirm_taken(testbed, grant).await?;
     Err(diagnose(testbed, keys).await?)
+}
+
+/// Explains why `lock` is refused long after its lease, although nobody claims to hold it.
+pub(crate) async fn explain_taken(testbed: &AdapterTestbed<'_>, lock: Uuid) -> Result<Stop, Stop> {
+    let keys = testbed.new_keys().await?;
+    if testbed.is_working(C).await? && testbed.probe(lock).await?.is_none() {
+        return diagnose(testbed, keys).await;
+    }
+    Ok(inconclusive(
+        "the next owner did not acquire the lock in time",
+    ))
 }
 
 /// Has B acquire and release a lock that nobody claims to hold.
@@ -286,7 +303,11 @@ async fn check_not_extended(testbed: &AdapterTestbed<'_>, mut keys: Vec<Key>) ->
     let current = testbed.new_keys().await?;
     keys.retain(|key| key.is_in(&current));
     let servers: HashSet<usize> = keys.iter().map(|key| key.server).collect();
-    if servers.len() <= testbed.redis.len() / 2 {
+    let quorum = match testbed.backend() {
+        Backend::Redlock => testbed.redis.len() / 2 + 1,
+        _ => 1,
+    };
+    if servers.len() < quorum {
         return Ok(());
     }
 

@@ -35,12 +35,25 @@ pub(super) async fn contention(testbed: &AdapterTestbed<'_>, owner: Process) -> 
     } else {
         refuses_without_error(testbed).await?;
     }
-    is_refused(testbed, owner, ATTEMPT_WAIT_MS).await
+    let owner = testbed.acquire_free(owner).await?;
+    let attempt = async { give_up(testbed, testbed.send_acquire(A, ATTEMPT_WAIT_MS), owner).await };
+    stays_with(testbed, owner, attempt).await
 }
 
 /// Without any wait, A is refused a held lock, and is granted a free one that it then keeps.
 pub(super) async fn try_once(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {
-    is_refused(testbed, B, 0).await?;
+    let owner = testbed.acquire_free(B).await?;
+    stays_with(testbed, owner, async {
+        let attempt = give_up(testbed, testbed.send_acquire(A, 0), owner);
+        timeout(testbed.lease / 2, attempt)
+            .await
+            .unwrap_or_else(|_elapsed| {
+                Err(inconclusive(
+                    "the adapter declares try_once, but waited for a held lock",
+                ))
+            })
+    })
+    .await?;
     frees_eventually(testbed).await?;
     sleep(SETTLE).await;
     let Reply::Granted(hold) = testbed.finish(testbed.send_acquire(A, 0)).await? else {
@@ -50,16 +63,6 @@ pub(super) async fn try_once(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {
     };
     keeps(testbed, &[hold]).await?;
     frees(testbed, hold).await
-}
-
-async fn is_refused(
-    testbed: &AdapterTestbed<'_>,
-    owner: Process,
-    wait_ms: u64,
-) -> Result<(), Stop> {
-    let owner = testbed.acquire_free(owner).await?;
-    let attempt = async { give_up(testbed, testbed.send_acquire(A, wait_ms), owner).await };
-    stays_with(testbed, owner, attempt).await
 }
 
 async fn refuses_without_error(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {

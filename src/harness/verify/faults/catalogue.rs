@@ -84,11 +84,13 @@ pub(crate) fn scenarios(backend: Backend, capabilities: Capabilities) -> Vec<Sce
     use Risk::{LeaseExpiry, StateLoss};
 
     let strategy = match backend {
-        Backend::Redis => StrategyKind::RedisSetNx,
+        Backend::Redis | Backend::RedisReplica | Backend::RedisSentinel | Backend::RedisCluster => {
+            StrategyKind::RedisSetNx
+        }
         Backend::Redlock => StrategyKind::Redlock,
         Backend::Zookeeper => StrategyKind::Zookeeper,
         Backend::Etcd => StrategyKind::Etcd,
-        Backend::Postgres => StrategyKind::DbUniqueInsert,
+        Backend::Postgres | Backend::Mysql => StrategyKind::DbUniqueInsert,
     };
     let mut all = Vec::new();
     let mut add = |fault, course, risk| {
@@ -126,6 +128,8 @@ pub(crate) fn scenarios(backend: Backend, capabilities: Capabilities) -> Vec<Sce
             add(&FAILOVER, Survives, Risk::None);
             add(&STALE_FAILOVER, IsErased, StateLoss);
         }
+        // The check `failover` promotes the replicas.
+        Backend::RedisReplica | Backend::RedisSentinel | Backend::RedisCluster => {}
         Backend::Redlock => {
             add(&clock::CLOCK_STEP, IsErased, StateLoss);
             add(&clock::CLOCK_STEP_MINORITY, Survives, StateLoss);
@@ -144,7 +148,7 @@ pub(crate) fn scenarios(backend: Backend, capabilities: Capabilities) -> Vec<Sce
         }
         // The clock of etcd cannot be stepped, because Go does not read it through the C library.
         Backend::Etcd => {}
-        Backend::Postgres => {
+        Backend::Postgres | Backend::Mysql => {
             add(&clock::CLOCK_STEP, IsErased, StateLoss);
             add(&database::DB_RESTART, Survives, StateLoss);
         }

@@ -7,7 +7,7 @@ use crate::harness::text::{Text, by_id, text};
 use crate::harness::verify::adapter::protocol::Capabilities;
 use crate::harness::verify::record::{
     Action, Check, CheckResult, Defect, Event, Finding, Group, Limit, LockState, Position, Process,
-    WaiterFault,
+    Replicas, WaiterFault,
 };
 use crate::harness::verify::results::{FaultResult, Issuer, SaleVerdict, Verification};
 
@@ -53,6 +53,10 @@ pub(super) fn group(group: Group) -> Text {
         Group::Waiters => text!("verify-waiters"),
         Group::Clock => text!("verify-clock"),
         Group::Quorum => text!("verify-quorum"),
+        Group::Failover => text!("verify-failover"),
+        Group::Abandon => text!("verify-abandon"),
+        Group::RepeatRelease => text!("verify-repeat-release"),
+        Group::Search => text!("verify-search"),
         Group::Reentry => text!("verify-reentry"),
         Group::Extend => text!("verify-extend"),
         Group::Cancel => text!("verify-cancel"),
@@ -72,12 +76,17 @@ pub(super) fn check(check: Check) -> Text {
         Check::DroppedRequest(at) => text!("verify-dropped-at", position = position(at)),
         Check::ErrorReply(at) => text!("verify-error-at", position = position(at)),
         Check::LateReply(at) => text!("verify-late-reply-at", position = position(at)),
+        Check::Deadline(at) => text!("verify-deadline-at", position = position(at)),
         Check::Cancel(at) => text!("verify-cancel-at", position = position(at)),
         Check::Waiter { fault } => match fault {
             WaiterFault::Timeout => text!("verify-waiter-timeout"),
             WaiterFault::Cancel => text!("verify-waiter-cancel"),
             WaiterFault::Pause => text!("verify-waiter-pause"),
             WaiterFault::Kill => text!("verify-waiter-kill"),
+        },
+        Check::Failover { replicas } => match replicas {
+            Replicas::Current => text!("verify-failover-current"),
+            Replicas::Stale => text!("verify-failover-stale"),
         },
         Check::Extend { lock } => match lock {
             LockState::Held => text!("verify-extend-held"),
@@ -113,6 +122,7 @@ fn limit(limit: Limit) -> Text {
         Limit::LostAfterOneFailure => text!("verify-fragile"),
         Limit::ExitsOnFailure => text!("verify-exits"),
         Limit::NeedsSynchronizedClocks => text!("verify-needs-clocks"),
+        Limit::LostInFailover => text!("verify-lost-in-failover"),
     }
 }
 
@@ -126,6 +136,7 @@ pub(super) fn explanation(result: &CheckResult) -> Text {
         Finding::Limit(Limit::LostAfterOneFailure) => text!("verify-why-fragile"),
         Finding::Limit(Limit::ExitsOnFailure) => text!("verify-why-exits"),
         Finding::Limit(Limit::NeedsSynchronizedClocks) => text!("verify-why-clocks"),
+        Finding::Limit(Limit::LostInFailover) => text!("verify-why-failover"),
         Finding::Inconclusive(reason) => text!("verify-why-unknown", reason = reason.as_str()),
         Finding::Defect(found) => defect(*found, result),
     };
@@ -156,6 +167,7 @@ fn defect(defect: Defect, result: &CheckResult) -> Text {
         Defect::SmallQuorum => text!("verify-why-quorum"),
         Defect::InnerRelease => text!("verify-why-inner-release"),
         Defect::FalseExtension => text!("verify-why-false-extension"),
+        Defect::IgnoredWait => text!("verify-why-ignored-wait"),
         Defect::FailsOnHealthyServer => text!("verify-why-fails"),
         Defect::WrongLease => text!(
             "verify-why-wrong-lease",
@@ -186,11 +198,14 @@ pub(super) fn sale(fault: &FaultResult) -> (Status, Text) {
 }
 
 pub(super) fn event(event: &Event) -> Text {
+    let mut label = action(&event.action);
     if event.is_other_lock {
-        text!("verify-other-lock", action = action(&event.action))
-    } else {
-        action(&event.action)
+        label = text!("verify-other-lock", action = label);
     }
+    if event.process == Process::A2 {
+        label = text!("verify-other-owner", action = label);
+    }
+    label
 }
 
 fn action(action: &Action) -> Text {
@@ -222,6 +237,9 @@ fn action(action: &Action) -> Text {
         Action::Partitioned { servers } => {
             text!("verify-partitioned", servers = Text::list(servers.clone()))
         }
+        Action::ReplicationStalled => text!("verify-replication-stalled"),
+        Action::FailedOver => text!("verify-failed-over"),
+        Action::Delivered => text!("verify-delivered"),
         Action::Recovered => text!("verify-recovered"),
         Action::LeaseMeasured { lease_s } => {
             text!("verify-lease-measured", lease = seconds(*lease_s))

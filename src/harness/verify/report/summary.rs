@@ -7,8 +7,11 @@ use crate::domain::activity::Guard;
 use crate::harness::document::{Cell, Summary, Table};
 use crate::harness::run::{Outcome, format_number};
 use crate::harness::text::{Text, text};
-use crate::harness::verify::record::{CheckResult, Defect, Finding, Group, Record};
+use crate::harness::verify::record::{
+    CheckResult, Defect, Finding, Group, Record, Reproduction, Search,
+};
 use crate::harness::verify::results::{FaultResult, SaleVerdict, Verification};
+use crate::harness::verify::search::REPLAY_FILE;
 
 /// The most undecided checks, and the most undecided faults, that the summary explains.
 const REASONS_MAX: usize = 3;
@@ -85,6 +88,7 @@ fn reasons(results: &Verification) -> Vec<Text> {
         reason(label::scenario(results, fault), finding)
     }));
 
+    reasons.extend(record.search.iter().flat_map(search));
     if !record.is_finished && record.has_defect() && results.faults.is_empty() {
         reasons.push(text!("verify-stopped"));
     } else if !record.is_finished {
@@ -97,6 +101,37 @@ fn reasons(results: &Verification) -> Vec<Text> {
         ));
     }
     reasons
+}
+
+fn search(search: &Search) -> Vec<Text> {
+    let mut sentences = Vec::new();
+    if let Some(seed) = search.seed {
+        sentences.push(text!(
+            "verify-searched",
+            count = search.sequences,
+            seed = seed.to_string(),
+            undecided = search.undecided
+        ));
+    }
+    if let Some(Reproduction {
+        steps,
+        runs,
+        failures,
+    }) = search.reproduction
+    {
+        sentences.push(text!(
+            "verify-reproduced",
+            steps = steps,
+            failures = failures,
+            runs = runs
+        ));
+        sentences.extend(
+            search
+                .seed
+                .map(|_| text!("verify-replay", file = REPLAY_FILE)),
+        );
+    }
+    sentences
 }
 
 /// Lists the worst finding of each group of checks.

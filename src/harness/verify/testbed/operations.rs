@@ -13,8 +13,6 @@ use crate::harness::verify::adapter::{AdapterError, Pending, Problem};
 use crate::harness::verify::record::{Action, Defect, Process};
 
 const FREE_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
-/// The name of the persistent owner in process A.
-const OWNER: &str = "A";
 const PROBE_ATTEMPTS: usize = 3;
 
 /// An `acquire` whose reply has not been read.
@@ -48,11 +46,11 @@ impl AdapterTestbed<'_> {
     }
 
     pub(crate) fn send_acquire_on(&self, lock: Uuid, process: Process, wait_ms: u64) -> Attempt {
-        let is_persistent = process == Process::A && self.reuses_owner.get();
+        let is_persistent = process.is_victim() && self.reuses_owner.get();
         let operation = Operation::Acquire {
             name: lock.to_string(),
             wait_ms,
-            owner: is_persistent.then(|| OWNER.to_string()),
+            owner: is_persistent.then(|| format!("{process:?}")),
         };
         Attempt {
             process,
@@ -167,9 +165,17 @@ impl AdapterTestbed<'_> {
     }
 
     pub(crate) async fn cancel(&self, attempt: &Attempt) -> Result<(), Stop> {
-        let Attempt { process, lock, .. } = *attempt;
+        self.cancel_request(attempt.lock, attempt.process, attempt.id())
+            .await
+    }
+
+    pub(crate) async fn cancel_request(
+        &self,
+        lock: Uuid,
+        process: Process,
+        hold: u64,
+    ) -> Result<(), Stop> {
         self.note_on(lock, process, Action::Cancelled);
-        let hold = attempt.pending.id;
         let pending = self.adapter(process).send(Operation::Cancel { hold });
         self.reply::<Done>(process, pending).await.map(drop)
     }
@@ -186,8 +192,18 @@ impl AdapterTestbed<'_> {
 
     /// Returns whether the library reported success.
     pub(crate) async fn try_release(&self, hold: Hold) -> Result<bool, Stop> {
-        let reply = self.reply::<Done>(hold.process, self.send_release(hold));
-        Ok(reply.await?.is_some())
+        self.finish_release(hold, self.send_release(hold)).await
+    }
+
+    /// Awaits a release, and repeats a failed one if the library expects that of its callers.
+    /// Returns whether the first succeeded.
+    pub(crate) async fn finish_release(&self, hold: Hold, pending: Pending) -> Result<bool, Stop> {
+        let is_released = self.reply::<Done>(hold.process, pending).await?.is_some();
+        if !is_released && self.capabilities().repeat_release {
+            self.reply::<Done>(hold.process, self.send_release(hold))
+                .await?;
+        }
+        Ok(is_released)
     }
 
     /// Returns whether the library reported success.
@@ -243,6 +259,12 @@ impl AdapterTestbed<'_> {
             }
             Err(error) => Err(error.into()),
         }
+    }
+}
+
+impl Attempt {
+    pub(crate) fn id(&self) -> u64 {
+        self.pending.id
     }
 }
 

@@ -1,0 +1,97 @@
+//! The servers of each backend, and the addresses at which adapters reach them.
+
+use std::io;
+use std::net::Ipv4Addr;
+
+use super::adapter::Launch;
+use super::adapter::protocol::Backend;
+use super::replicas;
+use crate::harness::bench::plan::Product;
+use crate::harness::lab::proxy::{Aliases, Proxy};
+use crate::harness::lab::{Lab, LabError, Node};
+use crate::harness::server::{ServerKind, etcd, mariadb, mysql, postgres, redis, zookeeper};
+
+const SENTINEL_PORT: u16 = 26379;
+
+/// Returns the database that holds the sale, and with a SQL backend the locks too.
+pub(super) fn database(backend: Backend) -> Product {
+    match backend {
+        Backend::Mysql if mysql::program().is_some() => Product::Mysql,
+        Backend::Mysql => Product::Mariadb,
+        _ => Product::Postgres,
+    }
+}
+
+pub(super) fn kind(backend: Backend) -> &'static ServerKind {
+    match backend {
+        Backend::Redis => &redis::REDIS,
+        Backend::RedisReplica => &redis::PAIR,
+        Backend::RedisSentinel => &redis::SENTINEL,
+        Backend::RedisCluster => &redis::REPLICATED,
+        Backend::Redlock => &redis::REDLOCK,
+        Backend::Zookeeper => &zookeeper::ZOOKEEPER,
+        Backend::Etcd => &etcd::ETCD,
+        Backend::Postgres => &postgres::POSTGRES,
+        Backend::Mysql if database(backend) == Product::Mysql => &mysql::MYSQL,
+        Backend::Mysql => &mariadb::MARIADB,
+    }
+}
+
+pub(super) async fn start(lab: &Lab, backend: Backend) -> Result<Vec<Node>, LabError> {
+    let nodes = lab.start(kind(backend), &[]).await?;
+    replicas::prevent_spontaneous_failover(backend, &nodes).await?;
+    Ok(nodes)
+}
+
+/// Returns the form in which an adapter receives the address of a server.
+fn address(backend: Backend, ip: Ipv4Addr) -> String {
+    match backend {
+        Backend::Redis | Backend::RedisReplica | Backend::RedisCluster | Backend::Redlock => {
+            format!("redis://{ip}:6379")
+        }
+        Backend::RedisSentinel => format!("redis://{ip}:{SENTINEL_PORT}"),
+        Backend::Zookeeper => format!("{ip}:2181"),
+        Backend::Etcd => format!("http://{ip}:2379"),
+        Backend::Postgres => format!("postgres://flashlock@{ip}:5432/flashlock?sslmode=disable"),
+        Backend::Mysql => format!("mysql://root@{ip}:3306/flashlock"),
+    }
+}
+
+/// Returns a copy of `launch` that connects to `servers` directly.
+pub(super) fn direct(launch: &Launch, servers: &[Node]) -> Launch {
+    let mut launch = launch.clone();
+    let backend = launch.hello.backend;
+    launch.hello.servers = servers
+        .iter()
+        .map(|node| address(backend, node.ip))
+        .collect();
+    launch
+}
+
+/// Starts a proxy for each of `servers`, and returns a copy of `launch` that connects through them.
+pub(super) async fn proxied(
+    lab: &Lab,
+    launch: &Launch,
+    servers: &[Node],
+) -> io::Result<(Launch, Vec<Proxy>)> {
+    let backend = launch.hello.backend;
+    let routes = servers.iter().map(|node| Ok((node.ip, lab.address()?)));
+    let routes: Vec<_> = routes.collect::<io::Result<_>>()?;
+    // These servers tell clients about each other, which would lead them past the proxies.
+    let aliases = if backend.has_replicas() {
+        Aliases::new(&routes)
+    } else {
+        Aliases::default()
+    };
+
+    let mut launch = direct(launch, &[]);
+    let mut proxies = Vec::new();
+    for &(server, entry) in &routes {
+        proxies.push(Proxy::by_command(entry, server, kind(backend).port, &aliases).await?);
+        if backend == Backend::RedisSentinel {
+            Proxy::by_command(entry, server, SENTINEL_PORT, &aliases).await?;
+        }
+        launch.hello.servers.push(address(backend, entry));
+    }
+    Ok((launch, proxies))
+}

@@ -1,0 +1,120 @@
+//! `--search` finds and shrinks a defect, and `--replay` repeats it.
+
+use serde_json::{Value, json};
+
+use super::{FLASHLOCK, Run, TEXTBOOK, verify};
+use crate::docs::read;
+
+const UNUSUAL: &str = "tests/verify/unusual.py";
+
+#[track_caller]
+fn replay(file: &Value, adapter: &[&str], status: i32) -> Run {
+    let path = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&path, file.to_string()).unwrap();
+    verify(
+        &format!("--backend redis --replay {}", path.path().display()),
+        adapter,
+        status,
+    )
+}
+
+fn file(steps: Value) -> Value {
+    json!({"format": 1, "backend": "redis", "steps": steps})
+}
+
+#[test]
+fn slow_search_shrinks_a_failure_to_a_file_that_replays_it() {
+    let adapter = [
+        "python3",
+        UNUSUAL,
+        "ForgetsOuterHold",
+        "owners",
+        "reentrancy",
+    ];
+    let run = verify(
+        "--backend redis --only search --search 120 --seed 1",
+        &adapter,
+        1,
+    );
+    let shrunken: Value = serde_json::from_str(&read(run.file("replay.json"))).unwrap();
+    assert!(
+        shrunken["steps"].as_array().unwrap().len() <= 3,
+        "{shrunken}"
+    );
+    run.assert_prints("of 5 repetitions");
+
+    assert_eq!(
+        replay(&shrunken, &adapter, 1).column("checks", "reason"),
+        ["overlap"]
+    );
+    replay(&shrunken, &TEXTBOOK, 0);
+}
+
+#[test]
+fn slow_search_passes_correct_locks() {
+    for (backend, adapter) in [("redis", TEXTBOOK), ("etcd", [FLASHLOCK, "adapter"])] {
+        let run = verify(
+            &format!("--backend {backend} --only search --search 30 --seed 1"),
+            &adapter,
+            0,
+        );
+        assert!(run.report()["search"]["sequences"].as_u64() >= Some(5));
+    }
+}
+
+#[test]
+fn a_replay_injects_two_faults_into_one_release() {
+    let faults =
+        json!([{"kind": "error-reply", "command": 1}, {"kind": "late-request", "command": 2}]);
+    let steps = json!([
+        {"op": "acquire", "owner": "A", "lock": "first", "wait_ms": 100},
+        {"op": "release", "owner": "A", "lock": "first", "faults": faults},
+        {"op": "sleep", "ms": 2500},
+        {"op": "acquire", "owner": "B", "lock": "first", "wait_ms": 100},
+    ]);
+    let run = replay(
+        &file(steps),
+        &["python3", UNUSUAL, "FallsBackToGetThenDel"],
+        1,
+    );
+    run.assert_prints("Request is held: DEL");
+}
+
+#[test]
+fn an_invalid_replay_file_is_refused_with_its_reason() {
+    let sleep = json!({"op": "sleep", "ms": 15_000});
+    let fault = json!([{"kind": "lost-reply", "command": 0}]);
+    for (file, reason) in [
+        (json!([]), "invalid length"),
+        (
+            json!({"format": 2, "backend": "redis", "steps": []}),
+            "format is not 1",
+        ),
+        (
+            json!({"format": 1, "backend": "etcd", "steps": []}),
+            "needs --backend etcd",
+        ),
+        (file(json!([])), "1 to 50 steps"),
+        (file(json!([sleep, sleep])), "step 2: the sleeps"),
+        (
+            file(json!([{"op": "renew", "faults": fault}])),
+            "counted from 1",
+        ),
+        (
+            file(json!([{"op": "pause", "faults": fault}])),
+            "only to the commands",
+        ),
+        (
+            file(json!([{"op": "cancel", "owner": "C"}])),
+            "must be A, A2 or B",
+        ),
+        (
+            file(json!([{"op": "extend", "owner": "A", "lock": "first"}])),
+            "declares extend",
+        ),
+        (json!("x".repeat(70_000)), "exceeds 65536 bytes"),
+    ] {
+        replay(&file, &TEXTBOOK, 2).assert_prints(reason);
+    }
+    verify("--backend redis --only search", &TEXTBOOK, 2).assert_prints("needs --search");
+}
