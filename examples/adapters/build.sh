@@ -1,53 +1,115 @@
 #!/usr/bin/env bash
-# Builds and lints the adapter of a Java or Go library, and prints the path of the program that runs it.
+# Installs a library, builds its adapter, and prints the path of the program that runs the adapter.
+# The same path with `.reproduce` runs the library's reproductions.
 # Usage, from the root of the repository: build.sh LIBRARY [VERSION]
 # Exits with 3 if the library cannot be downloaded.
 set -euo pipefail
 
-here=$(dirname "$0")
+here=$(realpath "$(dirname "$0")")
 library=${1:-}
 version=${2:-}
 program=target/peers/$library${version:+-$version}
+dir=$PWD/$program.d
 
-# Usage: build_java PROFILE MAIN_CLASS [OTHER_CLASS…]
+# Usage: write_launcher FILE COMMAND…
+write_launcher() {
+  printf '#!/usr/bin/env bash\nexec%s "$@"\n' "$(printf ' %q' "${@:2}")" >"$1"
+  chmod +x "$1"
+}
+
+# Usage: build_java PROFILE MAIN_CLASS REPRODUCTION_CLASS [OTHER_CLASS…]
 build_java() {
-  local dir=$PWD/$program.d sources=("$here/java/Kit.java")
-  for class in "${@:2}"; do
+  local sources=("$here/reproductions/"{Reproduction,"$3"}.java) options=()
+  for class in Kit "$2" "${@:4}"; do
     sources+=("$here/java/$class.java")
   done
+  [ -z "$version" ] || options+=("-Dlibrary.version=$version")
+  case $1-$version in
+    spring-redis-5.*) options+=(-Dlettuce.version=5.1.8.RELEASE) ;;
+    spring-redis-6.*) options+=(-Dlettuce.version=6.2.6.RELEASE) ;;
+  esac
   rm -rf "$dir"
-  mvn --quiet --batch-mode --file "$here/java" --activate-profiles "$1" ${version:+"-Dlibrary.version=$version"} \
+  mvn --quiet --batch-mode --file "$here/java" --activate-profiles "$1" "${options[@]}" \
     "-DoutputDirectory=$dir" dependency:copy-dependencies || exit 3
   # The two warnings that are off concern the libraries' jars.
   javac -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/*" -d "$dir" "${sources[@]}"
 
   # The processes are short-lived, so the optimizing compiler and a concurrent collector only cost time.
-  printf '#!/usr/bin/env bash\nexec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp %q %s "$@"\n' \
-    "$dir:$dir/*" "$2" >"$program"
-  chmod +x "$program"
+  local java=(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$dir:$dir/*")
+  write_launcher "$program" "${java[@]}" "$2"
+  write_launcher "$program.reproduce" "${java[@]}" "$3"
 }
 
 # Usage: build_go PACKAGE MODULE
 build_go() {
-  local dir=$PWD/$program.d output=$PWD/$program
   rm -rf "$dir"
   cp -r "$here/go" "$dir"
   [ -z "$version" ] || go -C "$dir" get "$2@v$version" "./$1" || exit 3
-  go -C "$dir" build -buildvcs=false -o "$output" "./$1"
+  go -C "$dir" build -buildvcs=false -o "${dir%.d}" "./$1"
+  go -C "$dir" build -buildvcs=false -o "${dir%.d}.reproduce" "./reproductions/$1"
+}
+
+# Usage: build_python PACKAGE [OTHER_REQUIREMENT…]
+build_python() {
+  # aiozk needs Python 3.9 or older.
+  local python=$PWD/target/peers/python3.9
+  [ -d "$python" ] || micromamba create --yes --quiet --prefix "$python" --override-channels -c conda-forge \
+    python=3.9 pip || exit 3
+  rm -rf "$dir"
+  "$python/bin/pip" install --quiet --target "$dir" "$1==${version:?}" "${@:2}" || exit 3
+  local run=(env "PYTHONPATH=$dir" "$python/bin/python")
+  write_launcher "$program" "${run[@]}" "$here/older.py" "$1"
+  write_launcher "$program.reproduce" "${run[@]}" "$here/reproductions/defects.py"
+}
+
+# Usage: build_node CLIENT_PACKAGE
+build_node() {
+  npm install --silent --no-save --legacy-peer-deps --prefix "$dir" "$library@${version:?}" "$1" || exit 3
+  local run=(env "LIBRARY_DIR=$dir" node)
+  write_launcher "$program" "${run[@]}" "$here/older.mjs" "$library"
+  write_launcher "$program.reproduce" "${run[@]}" "$here/reproductions/defects.mjs"
+}
+
+build_node_redlock() {
+  npm install --silent --no-package-lock --prefix "$here" || exit 3
+  write_launcher "$program" node "$here/redlock_adapter.mjs"
+  write_launcher "$program.reproduce" env "LIBRARY_DIR=$here" node "$here/reproductions/defects.mjs"
+}
+
+# The lock is part of the server. A version builds that server, for use with PATH=PROGRAM.d:$PATH.
+build_etcd_rpc() {
+  if [ -n "$version" ]; then
+    rm -rf "$dir"
+    mkdir "$dir"
+    go -C "$dir" mod init server
+    go -C "$dir" get "go.etcd.io/etcd/server/v3@v$version" || exit 3
+    go -C "$dir" build -buildvcs=false -o etcd go.etcd.io/etcd/server/v3
+  fi
+  write_launcher "$program" python3 "$here/etcd_rpc_adapter.py"
+  write_launcher "$program.reproduce" python3 "$here/reproductions/defects.py"
 }
 
 mkdir -p target/peers
 case $library in
-  redisson) build_java redisson RedissonAdapter ../reproductions/RedissonInterrupt ;;
-  redisson-fenced) build_java redisson RedissonFencedAdapter RedissonAdapter ;;
-  curator) build_java curator CuratorAdapter ;;
-  spring-redis) build_java spring-redis SpringRedisAdapter SpringRedis ;;
-  spring-jdbc) build_java spring-jdbc SpringJdbcAdapter ;;
-  shedlock) build_java shedlock ShedLockAdapter SpringRedis ;;
+  redisson) build_java redisson RedissonAdapter RedissonDefects ;;
+  redisson-fenced) build_java redisson RedissonFencedAdapter RedissonDefects RedissonAdapter ;;
+  curator) build_java curator CuratorAdapter CuratorDefects ;;
+  spring-redis) build_java spring-redis SpringRedisAdapter SpringRedisDefects SpringRedis ;;
+  spring-jdbc) build_java spring-jdbc SpringJdbcAdapter SpringJdbcDefects ;;
+  shedlock) build_java shedlock ShedLockAdapter ShedLockDefects SpringRedis ;;
+  lock4j) build_java lock4j Lock4jAdapter Lock4jDefects ;;
   redsync) build_go redsync github.com/go-redsync/redsync/v4 ;;
   etcd-go) build_go etcd go.etcd.io/etcd/client/v3 ;;
+  etcd-rpc) build_etcd_rpc ;;
+  redis-py-without-lua) build_python redis ;;
+  redlock-py) build_python redlock-py ;;
+  aiozk) build_python aiozk ;;
+  etcd3) build_python etcd3 protobuf==3.20.3 ;;
+  redis-semaphore) build_node ioredis@5 ;;
+  redis-lock) build_node redis@4 ;;
+  node-redlock) build_node_redlock ;;
   *)
-    echo "usage: $0 redisson|redisson-fenced|curator|spring-redis|spring-jdbc|shedlock|redsync|etcd-go [VERSION]"
+    echo "usage: $0 LIBRARY [VERSION], with one of:" $(sed -n 's/^  \([a-z0-9-]*\)) build_.*/\1/p' "$0")
     exit 2
     ;;
 esac >&2

@@ -47,11 +47,12 @@ def send(message: Message) -> None:
         print(json.dumps(message), flush=True)
 
 
-def serve(start: Callable[[list[str], float], Acquire], **library: object) -> None:
+def serve(start: Callable[[list[str], float], Acquire], **library: Any) -> None:
     """Calls `start` with the servers and the lease in seconds, then serves until stdin closes."""
     hello = json.loads(sys.stdin.readline())
     acquire = start(hello["servers"], hello["lease_ms"] / 1000)
     send({"id": hello["id"], "protocol": 1, **library})
+    may_repeat_release = library.get("capabilities", {}).get("repeat_release", False)
     attempts: dict[int, Attempt] = {}
     holds: dict[int, Hold] = {}
 
@@ -70,9 +71,9 @@ def serve(start: Callable[[list[str], float], Acquire], **library: object) -> No
         if request["op"] == "extend":
             return {"extended": bool(holds[request["hold"]].extend())}
         if request["op"] == "release":
-            # A hold outlives a failed release, which may be repeated.
-            holds[request["hold"]].release()
-            del holds[request["hold"]]
+            # Some libraries free a lock when its handle is collected, so none is kept needlessly.
+            (holds[request["hold"]] if may_repeat_release else holds.pop(request["hold"])).release()
+            holds.pop(request["hold"], None)
         if request["op"] == "cancel" and (attempt := attempts.get(request["hold"])):
             attempt.cancelled.set()
         return {}

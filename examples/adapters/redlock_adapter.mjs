@@ -2,10 +2,9 @@
 // `--backend redlock`.
 
 import { readFileSync } from "node:fs";
-import process from "node:process";
-import { createInterface } from "node:readline";
 import { URL } from "node:url";
 import { ExecutionError } from "redlock";
+import { send, serve } from "./protocol.mjs";
 import { connect } from "./redlock_client.mjs";
 
 /** @type {ReturnType<typeof connect>} */
@@ -13,17 +12,13 @@ let redlock;
 let leaseMs = 0;
 const holds = new Map();
 
-/** @param {object} message */
-const send = (message) => process.stdout.write(JSON.stringify(message) + "\n");
-
 /** @param {string} name */
 function versionOf(name) {
   const manifest = new URL(`node_modules/${name}/package.json`, import.meta.url);
   return JSON.parse(readFileSync(manifest, "utf8")).version;
 }
 
-/** @type {Record<string, (request: any) => object | Promise<object>>} */
-const operations = {
+serve({
   hello({ servers, lease_ms }) {
     redlock = connect(servers);
     leaseMs = lease_ms;
@@ -55,14 +50,4 @@ const operations = {
     finish({});
     return released;
   },
-  ping: () => ({}),
-};
-
-for await (const line of createInterface({ input: process.stdin })) {
-  const request = JSON.parse(line);
-  Promise.resolve(request)
-    .then(operations[request.op])
-    .catch((error) => ({ error: String(error) }))
-    .then((reply) => send({ id: request.id, ...reply }));
-}
-process.exit(0);
+});

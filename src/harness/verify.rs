@@ -51,10 +51,15 @@ const TIME_LIMIT: Duration = Duration::from_secs(170);
 pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Error>> {
     let launch = plan.launch()?;
     let task = plan.task()?;
-    let time_limit = match task {
-        Some(Task::Search { duration, .. }) => TIME_LIMIT + duration + search::EXTRA_TIME,
-        _ => TIME_LIMIT,
+    // Each defect costs a new testbed.
+    let mut time_limit = if plan.keep_going {
+        TIME_LIMIT * 2
+    } else {
+        TIME_LIMIT
     };
+    if let Some(Task::Search { duration, .. }) = task {
+        time_limit += duration + search::EXTRA_TIME;
+    }
     let deadline = Instant::now() + time_limit;
     let lab = Lab::new()?;
     if servers::database(plan.backend) == Product::Mariadb {

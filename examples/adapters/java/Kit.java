@@ -115,6 +115,8 @@ public final class Kit {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final Pattern JAR_VERSION = Pattern.compile("-(\\d[^/]*)\\.jar$");
 
+    /** The value of {@code --backend}. */
+    public final String backend;
     /** The addresses of the servers, as docs/verify.md lists them. */
     public final List<String> servers;
     public final Duration lease;
@@ -130,6 +132,7 @@ public final class Kit {
     public Kit() throws IOException {
         System.setOut(System.err);
         JsonNode hello = JSON.readTree(input.readLine());
+        backend = hello.get("backend").asText();
         servers = List.of(JSON.treeToValue(hello.get("servers"), String[].class));
         lease = Duration.ofMillis(hello.get("lease_ms").asLong());
         description = object().put("id", hello.get("id").asLong()).put("protocol", 1);

@@ -3,19 +3,25 @@ import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
-/** Redisson's RLock, with its watchdog. Run it with {@code --backend redis}. */
+/** Redisson's RLock, with its watchdog. It runs on every Redis backend but {@code redlock}. */
 public final class RedissonAdapter {
     static RedissonClient connect(Kit kit) {
         Config config = new Config();
         config.setLockWatchdogTimeout(kit.lease.toMillis());
-        config.useSingleServer().setAddress(kit.servers.get(0));
+        String[] servers = kit.servers.toArray(String[]::new);
+        switch (kit.backend) {
+            case "redis-replica" -> config.useReplicatedServers().addNodeAddress(servers);
+            case "redis-sentinel" -> config.useSentinelServers().setMasterName("flashlock").addSentinelAddress(servers);
+            case "redis-cluster" -> config.useClusterServers().addNodeAddress(servers);
+            default -> config.useSingleServer().setAddress(servers[0]);
+        }
         return Redisson.create(config);
     }
 
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
         RedissonClient client = connect(kit);
-        kit.library("Redisson RLock", Redisson.class, "A single server, with lockWatchdogTimeout = lease")
+        kit.library("Redisson RLock", Redisson.class, "lockWatchdogTimeout = lease")
                 .capabilities("renewal", "is_held", "owners", "reentrancy", "cancel", "try_once")
                 .serve(name -> {
                     RLock lock = client.getLock(name);

@@ -15,9 +15,8 @@ public final class RedissonFencedAdapter {
 
         @Override
         public boolean acquire(Duration wait) {
-            token = wait.isZero()
-                    ? lock.tryLockAndGetToken()
-                    : lock.tryLockAndGetToken(wait.toMillis(), TimeUnit.MILLISECONDS);
+            // The form without arguments waits for a held lock.
+            token = lock.tryLockAndGetToken(wait.toMillis(), TimeUnit.MILLISECONDS);
             return token != null;
         }
 
@@ -40,7 +39,7 @@ public final class RedissonFencedAdapter {
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
         RedissonClient client = RedissonAdapter.connect(kit);
-        kit.library("Redisson RFencedLock", RFencedLock.class, "A single server, with lockWatchdogTimeout = lease")
+        kit.library("Redisson RFencedLock", RFencedLock.class, "lockWatchdogTimeout = lease")
                 .capabilities("renewal", "fencing_token", "is_held", "owners", "reentrancy", "cancel", "try_once")
                 .serve(name -> new FencedLock(client.getFencedLock(name)));
     }

@@ -48,7 +48,8 @@ public final class ShedLockAdapter {
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
         boolean safeUpdate = List.of(args).contains("safe-update");
-        LockProvider provider = new RedisLockProvider.Builder(SpringRedis.connect(kit)).safeUpdate(safeUpdate).build();
+        LockProvider provider =
+                new RedisLockProvider.Builder(SpringRedis.connect(kit.servers.get(0))).safeUpdate(safeUpdate).build();
         kit.library("ShedLock", RedisLockProvider.class, "lockAtMostFor = lease, safeUpdate = " + safeUpdate)
                 .capabilities("extend", "try_once")
                 .serve(name -> new ShedLock(provider, name, kit.lease));

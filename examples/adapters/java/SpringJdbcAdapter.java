@@ -6,21 +6,19 @@ import org.springframework.integration.jdbc.lock.JdbcLockRegistry;
 import org.springframework.jdbc.datasource.init.ResourceDatabasePopulator;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 
-/** Spring Integration's JdbcLockRegistry. Run it with {@code --backend postgres}. */
+/** Spring Integration's JdbcLockRegistry. Run it with {@code --backend postgres} or {@code mysql}. */
 public final class SpringJdbcAdapter {
-    private static final String SCHEMA = "org/springframework/integration/jdbc/schema-postgresql.sql";
+    private static final String SCHEMA = "org/springframework/integration/jdbc/schema-%s.sql";
 
-    public static void main(String[] args) throws Exception {
-        Kit kit = new Kit();
-        URI server = URI.create(kit.servers.get(0));
+    static DefaultLockRepository connect(URI server) {
         HikariDataSource database = new HikariDataSource();
-        database.setJdbcUrl("jdbc:postgresql://%s:%d%s?%s"
-                .formatted(server.getHost(), server.getPort(), server.getPath(), server.getQuery()));
+        String product = server.getScheme().equals("postgres") ? "postgresql" : "mysql";
+        database.setJdbcUrl("jdbc:%s://%s%s".formatted(product, server.getHost(), server.getPath()));
         database.setUsername(server.getUserInfo());
         // Fifteen adapters with the default pool of ten would exceed PostgreSQL's connection limit.
         database.setMaximumPoolSize(4);
 
-        ResourceDatabasePopulator schema = new ResourceDatabasePopulator(new ClassPathResource(SCHEMA));
+        ResourceDatabasePopulator schema = new ResourceDatabasePopulator(new ClassPathResource(SCHEMA.formatted(product)));
         // Another adapter may have created the tables.
         schema.setContinueOnError(true);
         schema.execute(database);
@@ -29,7 +27,12 @@ public final class SpringJdbcAdapter {
         repository.setTransactionManager(new JdbcTransactionManager(database));
         repository.afterPropertiesSet();
         repository.afterSingletonsInstantiated();
-        JdbcLockRegistry registry = new JdbcLockRegistry(repository, kit.lease);
+        return repository;
+    }
+
+    public static void main(String[] args) throws Exception {
+        Kit kit = new Kit();
+        JdbcLockRegistry registry = new JdbcLockRegistry(connect(URI.create(kit.servers.get(0))), kit.lease);
         kit.library("Spring Integration JDBC", JdbcLockRegistry.class, "On HikariCP, with time to live = lease")
                 .capabilities("owners", "reentrancy", "cancel", "try_once")
                 .serve(name -> new Kit.LockHandle(registry.obtain(name)));

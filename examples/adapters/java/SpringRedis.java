@@ -3,8 +3,8 @@ import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactor
 
 /** Connects to Redis as Spring Boot does by default. */
 final class SpringRedis {
-    static LettuceConnectionFactory connect(Kit kit) {
-        URI server = URI.create(kit.servers.get(0));
+    static LettuceConnectionFactory connect(String url) {
+        URI server = URI.create(url);
         LettuceConnectionFactory factory = new LettuceConnectionFactory(server.getHost(), server.getPort());
         factory.afterPropertiesSet();
         return factory;

@@ -7,6 +7,10 @@
   <version>1</version>
   <packaging>pom</packaging>
 
+  <properties>
+    <lettuce.version>7.9.0.RELEASE</lettuce.version>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
@@ -65,7 +69,7 @@
         <dependency>
           <groupId>io.lettuce</groupId>
           <artifactId>lettuce-core</artifactId>
-          <version>7.9.0.RELEASE</version>
+          <version>${lettuce.version}</version>
         </dependency>
       </dependencies>
     </profile>
@@ -90,6 +94,11 @@
           <artifactId>postgresql</artifactId>
           <version>42.7.15</version>
         </dependency>
+        <dependency>
+          <groupId>com.mysql</groupId>
+          <artifactId>mysql-connector-j</artifactId>
+          <version>9.7.0</version>
+        </dependency>
       </dependencies>
     </profile>
     <profile>
@@ -106,7 +115,25 @@
         <dependency>
           <groupId>io.lettuce</groupId>
           <artifactId>lettuce-core</artifactId>
-          <version>7.9.0.RELEASE</version>
+          <version>${lettuce.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>lock4j</id>
+      <properties>
+        <library.version>2.2.6</library.version>
+      </properties>
+      <dependencies>
+        <dependency>
+          <groupId>com.baomidou</groupId>
+          <artifactId>lock4j-redisson-spring-boot-starter</artifactId>
+          <version>${library.version}</version>
+        </dependency>
+        <dependency>
+          <groupId>org.redisson</groupId>
+          <artifactId>redisson</artifactId>
+          <version>3.44.0</version>
         </dependency>
       </dependencies>
     </profile>

@@ -20,39 +20,46 @@ pub(super) async fn positions(testbed: &AdapterTestbed<'_>) -> Result<Vec<Positi
         commands.max_by_key(Vec::len).unwrap_or_default()
     };
 
-    let mut acquires = [0; TRACED_CYCLES];
-    let mut releases = [0; TRACED_CYCLES];
+    let mut acquires: [Vec<String>; TRACED_CYCLES] = Default::default();
+    let mut releases: [Vec<String>; TRACED_CYCLES] = Default::default();
     sent_within(Duration::ZERO).await;
     for (acquire, release) in acquires.iter_mut().zip(&mut releases) {
         let hold = testbed.acquire_free(A).await?;
-        *acquire = sent_within(SETTLE).await.len();
+        *acquire = sent_within(SETTLE).await;
         testbed.release(hold).await?;
-        *release = sent_within(SETTLE).await.len();
+        *release = sent_within(SETTLE).await;
     }
 
-    let mut renewal = 0;
+    let mut renewal = Vec::new();
     if testbed.capabilities().renewal && !testbed.backend().has_sessions() {
         let hold = testbed.acquire_free(A).await?;
         sent_within(SETTLE).await;
-        renewal = renewal_length(&sent_within(testbed.lease).await);
+        renewal = sent_within(testbed.lease).await;
+        renewal.truncate(renewal_length(&renewal));
         testbed.release(hold).await?;
     }
 
     // An adapter that bypasses the proxy gets one check, which is then inconclusive.
-    let counts = [
+    let mut acquire = median(acquires);
+    acquire.resize(acquire.len().max(1), String::new());
+    let operations = [
         (LockOperation::Renew, renewal),
         (LockOperation::Release, median(releases)),
-        (LockOperation::Acquire, median(acquires).max(1)),
+        (LockOperation::Acquire, acquire),
     ];
-    let positions = counts.into_iter().flat_map(|(operation, count)| {
-        (1..=count).map(move |command| Position { operation, command })
+    let positions = operations.into_iter().flat_map(|(operation, commands)| {
+        // `WAIT` changes nothing, so its failure is like a lost reply to the command before it.
+        let numbered = (1..)
+            .zip(commands)
+            .filter(|(_, text)| !text.to_uppercase().starts_with("WAIT"));
+        numbered.map(move |(command, _)| Position { operation, command })
     });
     Ok(positions.collect())
 }
 
-fn median(mut counts: [usize; TRACED_CYCLES]) -> usize {
-    counts.sort_unstable();
-    counts[TRACED_CYCLES / 2]
+fn median(mut cycles: [Vec<String>; TRACED_CYCLES]) -> Vec<String> {
+    cycles.sort_by_key(Vec::len);
+    std::mem::take(&mut cycles[TRACED_CYCLES / 2])
 }
 
 /// Returns the number of commands in one renewal, given those of several: the distinct ones, apart

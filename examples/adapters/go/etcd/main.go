@@ -1,9 +1,14 @@
 // The adapter for the Mutex of etcd's Go client. Run it with `--backend etcd`.
+//
+// Each hold has its own session. With the argument `keep-session`, an owner keeps its session instead.
 package main
 
 import (
 	"context"
 	"errors"
+	"os"
+	"slices"
+	"sync"
 	"time"
 
 	"flashlock/adapters/kit"
@@ -12,6 +17,29 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
+var keepsSessions = slices.Contains(os.Args, "keep-session")
+
+// sessions maps each persistent owner to its latest session.
+var sessions sync.Map
+
+// open returns the session of an owner, and the function that ends its use for one hold. A mutex
+// belongs to its session, so owners cannot share one.
+func open(client *clientv3.Client, owner string, lease time.Duration) (*concurrency.Session, func() error, error) {
+	keep := func() error { return nil }
+	if kept, ok := sessions.Load(owner); ok && kept.(*concurrency.Session).Ctx().Err() == nil {
+		return kept.(*concurrency.Session), keep, nil
+	}
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(int(lease.Seconds())))
+	if err != nil {
+		return nil, nil, err
+	}
+	if owner == "" {
+		return session, session.Close, nil
+	}
+	sessions.Store(owner, session)
+	return session, keep, nil
+}
+
 func start(servers []string, lease time.Duration) (kit.Acquire, error) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: servers})
 	if err != nil {
@@ -19,8 +47,7 @@ func start(servers []string, lease time.Duration) (kit.Acquire, error) {
 	}
 
 	return func(ctx context.Context, attempt kit.Attempt) (*kit.Hold, error) {
-		// A mutex belongs to its session, so each owner needs its own.
-		session, err := concurrency.NewSession(client, concurrency.WithTTL(int(lease.Seconds())))
+		session, end, err := open(client, attempt.Owner, lease)
 		if err != nil {
 			return nil, err
 		}
@@ -33,11 +60,11 @@ func start(servers []string, lease time.Duration) (kit.Acquire, error) {
 			if errors.Is(err, concurrency.ErrLocked) || ctx.Err() != nil {
 				err = nil
 			}
-			return nil, errors.Join(err, session.Close())
+			return nil, errors.Join(err, end())
 		}
 
 		release := func() error {
-			return errors.Join(mutex.Unlock(context.Background()), session.Close())
+			return errors.Join(mutex.Unlock(context.Background()), end())
 		}
 		isHeld := func() (bool, error) {
 			result, err := client.Txn(context.Background()).If(mutex.IsOwner()).Commit()
@@ -48,10 +75,15 @@ func start(servers []string, lease time.Duration) (kit.Acquire, error) {
 }
 
 func main() {
-	kit.Serve(kit.Library{
+	library := kit.Library{
 		Name:         "etcd Go client",
 		Module:       "go.etcd.io/etcd/client/v3",
-		Settings:     "concurrency.Mutex, on a session per owner with TTL = lease",
+		Settings:     "concurrency.Mutex, on a session per hold with TTL = lease",
 		Capabilities: []string{"renewal", "fencing_token", "loss_notification", "is_held", "cancel", "try_once"},
-	}, start)
+	}
+	if keepsSessions {
+		library.Settings = "concurrency.Mutex, on a session per owner with TTL = lease"
+		library.Capabilities = append(library.Capabilities, "owners", "repeat_release")
+	}
+	kit.Serve(library, start)
 }

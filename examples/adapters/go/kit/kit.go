@@ -60,9 +60,11 @@ type message map[string]any
 
 // call is one acquire request, from its arrival until it is refused or released.
 type call struct {
-	cancel   context.CancelFunc
-	hold     *Hold
-	released chan struct{}
+	cancel context.CancelFunc
+	hold   *Hold
+	// held ends when the release begins.
+	held    context.Context
+	endHold context.CancelFunc
 }
 
 type server struct {
@@ -125,13 +127,11 @@ func (s *server) dispatch(r request) {
 
 	target := s.calls[r.Hold]
 	var ctx context.Context
-	switch r.Op {
-	case "acquire":
-		target = &call{released: make(chan struct{})}
+	if r.Op == "acquire" {
+		target = &call{}
+		target.held, target.endHold = context.WithCancel(context.Background())
 		ctx, target.cancel = context.WithCancel(context.Background())
 		s.calls[r.ID] = target
-	case "release":
-		delete(s.calls, r.Hold)
 	}
 	go func() {
 		fields, err := s.execute(ctx, r, target)
@@ -153,8 +153,7 @@ func (s *server) execute(ctx context.Context, r request, target *call) (message,
 		extended, err := target.hold.Extend()
 		return message{"extended": extended}, err
 	case "release":
-		close(target.released)
-		return message{}, target.hold.Release()
+		return message{}, s.release(r.Hold, target)
 	case "cancel":
 		if target != nil {
 			target.cancel()
@@ -182,11 +181,23 @@ func (s *server) wait(ctx context.Context, r request, target *call) (message, er
 	return message{"acquired": true, "token": hold.Token}, nil
 }
 
+// release keeps the hold after a failure, because the caller may repeat the release.
+func (s *server) release(id int64, target *call) error {
+	target.endHold()
+	if err := target.hold.Release(); err != nil {
+		return err
+	}
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	delete(s.calls, id)
+	return nil
+}
+
 func (s *server) forwardLoss(id int64, target *call) {
 	select {
 	case <-target.hold.Lost:
 		s.send(message{"event": "lost", "hold": id})
-	case <-target.released:
+	case <-target.held.Done():
 	}
 }
 

@@ -1,5 +1,6 @@
 //! Checks in which the replicas of Redis are promoted while A holds a lock.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
@@ -13,6 +14,8 @@ use crate::harness::verify::testbed::{AdapterTestbed, Reply, SETTLE, Stop, untes
 
 /// The time in which a client that follows failovers finds the new master.
 const DISCOVERY: Duration = Duration::from_secs(12);
+/// A library that has not granted the lock by this time is waiting for a replica.
+const STALL: Duration = Duration::from_secs(5);
 const NOT_FOLLOWED: &str = "the client did not follow the failover";
 
 pub(super) async fn promote(testbed: &AdapterTestbed<'_>, state: Replicas) -> Result<(), Stop> {
@@ -64,10 +67,18 @@ async fn without_lock(testbed: &AdapterTestbed<'_>) -> Result<(), Stop> {
     let commands = || testbed.proxies.iter().flat_map(Proxy::take_commands);
     commands().for_each(drop);
 
-    let Reply::Granted(_) = testbed.attempt(A).await? else {
+    let mut attempt = pin!(testbed.attempt(A));
+    let early = timeout(STALL, &mut attempt).await.ok().transpose()?;
+    if !matches!(early, Some(Reply::Granted(_))) {
         replicas::resume(&testbed.redis).await?;
+        if early.is_none()
+            && let Reply::Granted(hold) = attempt.await?
+        {
+            testbed.release(hold).await?;
+        }
         return frees_eventually(testbed).await;
-    };
+    }
+
     let wait = commands().find(|command| waits_for_replica(command));
     let finding = match wait {
         Some(command) => {

@@ -150,7 +150,12 @@ async fn relay(testbed: &AdapterTestbed<'_>, first: Hold) -> Result<Hold, Stop> 
     sleep(SETTLE).await;
     testbed.release(first).await?;
     sleep(testbed.lease - ENQUEUE).await;
-    let second = testbed.acquire_free(C).await?;
+    let Ok(second) = timeout(testbed.lease, testbed.acquire(C)).await else {
+        return Err(untested(
+            "the server keeps the lock for a waiter that is paused",
+        ));
+    };
+    let second = second?;
     testbed.resume(A);
     sleep(ENQUEUE).await;
     Ok(second)

@@ -204,10 +204,8 @@ impl Generator {
     }
 
     fn commands(&self, operation: LockOperation) -> usize {
-        self.positions
-            .iter()
-            .filter(|at| at.operation == operation)
-            .count()
+        let positions = self.positions.iter().filter(|at| at.operation == operation);
+        positions.map(|at| at.command).max().unwrap_or(0)
     }
 }
 

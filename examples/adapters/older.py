@@ -1,0 +1,85 @@
+"""Adapters for the old Python libraries of the track record: `older.py LIBRARY`.
+
+`build.sh LIBRARY VERSION` installs one. Each function imports its library, because only that one is there.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import sys
+from importlib.metadata import version
+from threading import Thread
+from typing import Any
+from urllib.parse import urlsplit
+
+from protocol import Acquire, Attempt, Hold, serve
+
+
+def redis_without_lua(servers: list[str], lease_s: float) -> Acquire:
+    import redis
+
+    client = redis.StrictRedis.from_url(servers[0])
+
+    def acquire(attempt: Attempt) -> Hold | None:
+        lock = redis.lock.Lock(client, attempt.name, timeout=lease_s, thread_local=False)
+        is_granted = lock.acquire(blocking_timeout=attempt.wait_s)
+        return Hold(lambda: True, lock.release) if is_granted else None
+
+    return acquire
+
+
+def redlock_py(servers: list[str], lease_s: float) -> Acquire:
+    # This name is all that the library needs from Python 2.
+    vars(builtins)["basestring"] = str
+    import redlock
+
+    def acquire(attempt: Attempt) -> Hold | None:
+        manager = redlock.Redlock(servers, retry_count=1 + int(attempt.wait_s / 0.2))
+        lock = manager.lock(attempt.name, int(lease_s * 1000))
+        return Hold(lambda: True, lambda: manager.unlock(lock)) if lock else None
+
+    return acquire
+
+
+def etcd3_lock(servers: list[str], lease_s: float) -> Acquire:
+    import etcd3
+
+    client = etcd3.client(urlsplit(servers[0]).hostname)
+
+    def acquire(attempt: Attempt) -> Hold | None:
+        lock = client.lock(attempt.name, int(lease_s))
+        return Hold(lock.is_acquired, lock.release) if lock.acquire(attempt.wait_s) else None
+
+    return acquire
+
+
+def aiozk_lock(servers: list[str], lease_s: float) -> Acquire:
+    import aiozk
+
+    loop = asyncio.get_event_loop()
+    client = aiozk.ZKClient(",".join(servers), session_timeout=int(lease_s))
+    loop.run_until_complete(client.start())
+    Thread(target=loop.run_forever).start()
+
+    def run(coroutine: Any) -> Any:
+        return asyncio.run_coroutine_threadsafe(coroutine, loop).result()
+
+    def acquire(attempt: Attempt) -> Hold | None:
+        try:
+            lock = run(client.recipes.Lock(f"/{attempt.name}").acquire(attempt.wait_s))
+        except aiozk.exc.TimeoutError:
+            return None
+        return Hold(lambda: True, lambda: run(lock.__aexit__(None, None, None)))
+
+    return acquire
+
+
+ADAPTERS = {
+    "redis": redis_without_lua,
+    "redlock-py": redlock_py,
+    "etcd3": etcd3_lock,
+    "aiozk": aiozk_lock,
+}
+name = sys.argv[1]
+serve(ADAPTERS[name], name=name, version=version(name), capabilities={"renewal": name == "aiozk"})

@@ -1,0 +1,117 @@
+"""Reproduces the defects of Python libraries and of etcd's Lock service: `defects.py CASE SERVERS`."""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import json
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from typing import Any
+from urllib.parse import urlsplit
+from urllib.request import urlopen
+
+NAME = f"reproduction-{time.time_ns()}"
+
+
+def setnx_then_pexpire(servers: list[str]) -> bool:
+    """a failure after SETNX leaves a lock without an expiry"""
+    import redis
+
+    client = redis.StrictRedis.from_url(servers[0])
+    client.execute_command("ACL", "SETUSER", "default", "-pexpire")
+    with suppress(redis.ResponseError):
+        redis.lock.Lock(client, NAME, timeout=10).acquire()
+    client.execute_command("ACL", "SETUSER", "default", "+@all")
+    return bool(client.ttl(NAME) == -1)
+
+
+def watch_without_multi(servers: list[str]) -> bool:
+    """a late release frees the next owner's lock"""
+    import redis
+
+    client = redis.StrictRedis.from_url(servers[0])
+    first, second, third = (redis.lock.Lock(client, NAME, 10, thread_local=False) for _ in range(3))
+    first.acquire()
+    time.sleep(8)
+    # Reads proceed, and writes queue until the lease has ended.
+    client.execute_command("CLIENT", "PAUSE", 3000, "WRITE")
+    following = ThreadPoolExecutor().submit(second.acquire, blocking=False)
+    time.sleep(0.5)
+    first.release()
+    return bool(following.result() and third.acquire(blocking=False))
+
+
+def milliseconds_as_seconds(servers: list[str]) -> bool:
+    """a lease of 1,000 ms lasts 1,000 s"""
+    vars(builtins)["basestring"] = str
+    import redlock
+
+    manager = redlock.Redlock(servers)
+    manager.lock(NAME, 1000)
+    return bool(manager.servers[0].ttl(NAME) > 900)
+
+
+def contended_acquire(servers: list[str]) -> bool:
+    """waiting for a held lock raises TypeError"""
+    import etcd3
+
+    client = etcd3.client(urlsplit(servers[0]).hostname)
+    client.lock(NAME).acquire()
+    try:
+        client.lock(NAME).acquire()
+    except TypeError:
+        return True
+    return False
+
+
+async def leaves_znode(servers: list[str], timeout_s: float, loses_reply: bool) -> bool:
+    import aiozk
+
+    client = aiozk.ZKClient(servers[0])
+    await client.start()
+    await client.ensure_path(f"/{NAME}")
+    if loses_reply:
+        transport = client.session.conn.writer.transport
+        transport.pause_reading()
+        asyncio.get_event_loop().call_later(0.5, transport.abort)
+    with suppress(aiozk.exc.TimeoutError):
+        async with await client.recipes.Lock(f"/{NAME}").acquire(timeout_s):
+            pass
+    await asyncio.sleep(15)
+    return bool(await client.get_children(f"/{NAME}"))
+
+
+def timeout_leaves_znode(servers: list[str]) -> bool:
+    """a wait that ends during a request leaves its znode"""
+    return asyncio.run(leaves_znode(servers, 1e-6, loses_reply=False))
+
+
+def lost_reply_leaves_znode(servers: list[str]) -> bool:
+    """a lost reply to create leaves a second znode"""
+    return asyncio.run(leaves_znode(servers, 5, loses_reply=True))
+
+
+def expired_waiter(servers: list[str]) -> bool:
+    """the lock is granted to a waiter whose lease has expired"""
+
+    def call(method: str, **body: object) -> Any:
+        with urlopen(f"{servers[0]}/v3/{method}", json.dumps(body).encode()) as response:
+            return json.load(response)
+
+    def lock(ttl_s: int) -> Any:
+        return call("lock/lock", name="bG9jaw==", lease=call("lease/grant", TTL=ttl_s)["ID"])
+
+    owner = lock(60)
+    waiter = ThreadPoolExecutor().submit(lock, 5)
+    time.sleep(7)
+    call("lock/unlock", key=owner["key"])
+    return waiter.exception() is None
+
+
+case = globals()[sys.argv[1].replace("-", "_")]
+is_reproduced = case(sys.argv[2].split(","))
+print("Reproduced:" if is_reproduced else "Not reproduced:", case.__doc__)
+sys.exit(is_reproduced)
