@@ -27,6 +27,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "An accepted order has waited {{ $value | humanizeDuration }} to be booked"
+      - alert: FlashlockJobStalled
+        expr: flashlock_job_stalled == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The job {{ $labels.name }} has work but makes no progress: see /readyz on {{ $labels.instance }}"
       - alert: FlashlockStockCorrected
         # The first sample of a new process may already be 1, which increase() would miss.
         expr: |

@@ -10,6 +10,7 @@ tests:
       - {series: 'flashlock_stock_corrections_total{instance="a"}', values: "0x12 1x12"}
       - {series: 'flashlock_fence_generations_total{instance="a"}', values: "0x12 1x12"}
       - {series: 'flashlock_unreadable_rows{instance="a"}', values: "0x12 2x12"}
+      - {series: 'flashlock_job_stalled{name="booking", instance="a"}', values: "0x12 1x12"}
       # Both processes see the same outbox.
       - {series: 'flashlock_outbox_events{state="dead", instance="a"}', values: "0x12 3x12"}
       - {series: 'flashlock_outbox_events{state="dead", instance="b"}', values: "0x12 3x12"}
@@ -21,6 +22,12 @@ tests:
       - {<<: *quiet, alertname: FlashlockLockServerForgot}
       - {<<: *quiet, alertname: FlashlockDeadLetters}
       - {<<: *quiet, alertname: FlashlockUnreadableRows}
+      - {<<: *quiet, alertname: FlashlockJobStalled}
+      - eval_time: 100s
+        alertname: FlashlockJobStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, name: booking, instance: a}
+            exp_annotations: {summary: "The job booking has work but makes no progress: see /readyz on a"}
       - eval_time: 70s
         alertname: FlashlockUnreadableRows
         exp_alerts:

@@ -12,6 +12,8 @@ local GROUP = 'booking'
 -- In STATE, these prefix a SKU. They count the units of the waiting entries, and of all entries
 -- that were ever delivered.
 local WAITING, DELIVERED = 'waiting:', 'delivered:'
+-- In STATE, this prefixes a purchase id, and counts the deliveries in which it failed alone.
+local FAILURES = 'failures:'
 -- An entry is {id, {'purchase', purchase id, 'hold', reservation}}.
 local ID, FIELDS, PURCHASE, HOLD = 1, 2, 2, 4
 local call = redis.call
@@ -81,6 +83,27 @@ function operations.acknowledge(...)
     call('XACK', STREAM, GROUP, unpack(ids))
     call('XDEL', STREAM, unpack(ids))
   end
+end
+
+-- Counts a failure of a purchase that is still queued, and returns its count.
+function operations.count_failure(purchase)
+  if call('HEXISTS', INDEX, purchase) == 0 then return 0 end
+  return call('HINCRBY', STATE, FAILURES .. purchase, 1)
+end
+
+-- Returns the purchases that have failed at least `failures` times, and forgets those that have
+-- left the queue.
+function operations.stuck(failures)
+  local state, purchases = call('HGETALL', STATE), {}
+  for at = 1, #state, 2 do
+    local purchase = string.match(state[at], '^' .. FAILURES .. '(.*)')
+    if purchase and call('HEXISTS', INDEX, purchase) == 0 then
+      call('HDEL', STATE, state[at])
+    elseif purchase and tonumber(state[at + 1]) >= tonumber(failures) then
+      purchases[#purchases + 1] = purchase
+    end
+  end
+  return purchases
 end
 
 -- Returns the counts, the state, the stream's length, the pending entries and the time. It first

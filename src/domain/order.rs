@@ -222,6 +222,16 @@ impl From<&Order> for NewOrder {
 }
 
 impl Order {
+    /// Returns this ended order with only the units that it has certainly given back. A refund may
+    /// have written them off, and a rejection may mean that they never existed.
+    pub(crate) fn to_release(&self) -> NewOrder {
+        let mut release = NewOrder::from(self);
+        if self.status == OrderState::Rejected || self.reason.as_deref() == Some(REFUND_REASON) {
+            release.lines.clear();
+        }
+        release
+    }
+
     pub(crate) fn close(&mut self, reason: &str, at: Timestamp) {
         self.status = OrderState::Closed;
         self.reason = Some(reason.to_string());

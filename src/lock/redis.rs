@@ -45,7 +45,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 pub use self::cluster::RedisCluster;
 pub use self::master::Master;
 #[cfg(feature = "service")]
-pub(crate) use self::master::with_credentials;
+pub(crate) use self::master::{with_address, with_credentials};
 use self::script::{LOCK, RENEW, Script};
 pub(super) use self::session::NodeIdentity;
 use self::session::{CONNECT_TIMEOUT, RedisSession, Target};

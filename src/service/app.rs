@@ -21,14 +21,16 @@ mod rate_limit;
 mod reads;
 mod reconcile;
 mod refund;
+mod sale_cache;
+mod stalls;
 mod traffic;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
@@ -37,6 +39,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
 use crate::service::gate;
 pub use crate::service::sink::Receiver;
+use crate::service::sink::SinkOptions;
 use crate::service::store::{Payment, PaymentOutcome, Store};
 use crate::service::strategy::{Servers, check_control};
 pub(crate) use backlog::QueueOptions;
@@ -48,8 +51,6 @@ pub(crate) use reads::ActivitySnapshot;
 pub use reconcile::Reconciliation;
 pub(crate) use traffic::Traffic;
 
-/// An activity stays cached for this long after it closes, for late buyers.
-const CACHE_AFTER_END: SignedDuration = SignedDuration::from_hours(1);
 /// The service is not ready when the database has not responded for this long.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -70,6 +71,9 @@ pub struct App {
     open_sales: RwLock<HashMap<Uuid, Arc<OpenSale>>>,
     /// When the database last passed its health check.
     database_seen_at: Mutex<Instant>,
+    /// Whether the process is about to shut down, and still serves requests.
+    is_draining: AtomicBool,
+    stalls: stalls::Stalls,
     /// The reason why each failing gate could not be reconciled.
     gate_alarms: Mutex<BTreeMap<Uuid, String>>,
     /// The activities that the expiry job skips after a failure, and until when.
@@ -107,6 +111,8 @@ impl App {
             tasks: TaskTracker::new(),
             open_sales: RwLock::default(),
             database_seen_at: Mutex::new(Instant::now()),
+            is_draining: AtomicBool::new(false),
+            stalls: stalls::Stalls::default(),
             gate_alarms: Mutex::default(),
             expiry_backoff: Mutex::default(),
             audits: Mutex::default(),
@@ -116,7 +122,7 @@ impl App {
             queued_sales: Mutex::default(),
             relay: None,
         }
-        .with_relay(&[])
+        .with_relay(&SinkOptions::default())
     }
 
     /// Configures async booking. Without jobs, other processes have to consume the queues.
@@ -142,6 +148,7 @@ impl App {
             ));
         }
         self.store.create_activity(&activity).await?;
+        self.evict_sale(activity.id);
 
         // An async activity sells only through its gate.
         if activity.booking == Booking::Async
@@ -245,7 +252,17 @@ impl App {
         lock(&self.database_seen_at).elapsed() < READINESS_TIMEOUT
     }
 
-    /// Returns the problems that need an operator's attention, by activity.
+    /// Asks load balancers, through `/readyz`, to send no more requests.
+    pub(crate) fn start_draining(&self) {
+        self.is_draining.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining.load(Ordering::Relaxed)
+    }
+
+    /// Returns the problems that need an operator's attention, by activity. Those of no single
+    /// activity have the nil id.
     pub fn alarms(&self) -> BTreeMap<Uuid, String> {
         let mut alarms: BTreeMap<_, _> = self
             .store
@@ -254,40 +271,21 @@ impl App {
             .map(|row| (row.activity, row.message))
             .collect();
         alarms.extend(lock(&self.gate_alarms).clone());
-        alarms
-    }
 
-    /// Returns the cached state of an activity, loading it on first use.
-    async fn sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
-        let known = self
-            .open_sales
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&id)
-            .cloned();
-        match known {
-            Some(sale) => Ok(sale),
-            // Boxing this rare path keeps the future of every purchase small.
-            None => Box::pin(self.load_sale(id)).await,
-        }
-    }
-
-    async fn load_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
-        let (activity, _) = self.store.activity(id).await?;
-        let sale = OpenSale::new(activity, &self.store, &self.servers, self.queue_options)?;
-        if sale.backlog().is_some() {
-            self.store.require_queue_readers(id).await?;
-        }
-
-        let mut open_sales = self
-            .open_sales
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
-        let cutoff = Timestamp::now() - CACHE_AFTER_END;
-        open_sales.retain(|_, sale| {
-            sale.activity.closes_at > cutoff || sale.backlog().is_some_and(|queue| queue.was_seen())
+        let stalls = self.stalls.current().into_iter().map(|stall| {
+            let alarm = format!(
+                "the job \"{}\" makes no progress: {}",
+                stall.job, stall.cause
+            );
+            (stall.activity, alarm)
         });
-        Ok(Arc::clone(open_sales.entry(id).or_insert(Arc::new(sale))))
+        for (activity, alarm) in self.stuck_order_alarms().into_iter().chain(stalls) {
+            alarms
+                .entry(activity)
+                .and_modify(|earlier| *earlier = format!("{earlier}; {alarm}"))
+                .or_insert(alarm);
+        }
+        alarms
     }
 }
 

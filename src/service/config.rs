@@ -1,6 +1,7 @@
 //! The options of `flashlock serve`.
 
 mod connect;
+mod proxy;
 mod secret;
 mod validate;
 
@@ -13,10 +14,11 @@ use clap::{Args, ValueEnum};
 use crate::service::app::QueueOptions;
 use crate::service::auth::{Scope, Tokens};
 pub use crate::service::redis_health::AllRedis;
-use crate::service::sink::{Receiver, signing_keys};
+use crate::service::sink::{DEFAULT_STREAM_MAX, Receiver, signing_keys};
 use crate::service::strategy::Flaw;
 pub use crate::service::strategy::Servers;
 use crate::service::strategy::locked::seeded_bug::SeededBug;
+pub(crate) use proxy::{BasePath, DEFAULT_KEEP_ALIVE_S, ProxyOptions};
 pub use secret::parse;
 pub(crate) use secret::parse_from;
 
@@ -40,6 +42,11 @@ pub(crate) struct Options {
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
     #[arg(value_name = "NAME", default_value = DEFAULT_AMQP_EXCHANGE)]
     pub amqp_exchange: String,
+    /// About how many entries the event stream keeps, read or not. Each needs about 520 bytes.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_EVENT_STREAM_MAX")]
+    #[arg(value_name = "N", default_value_t = DEFAULT_STREAM_MAX)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
+    pub event_stream_max: u64,
     /// Replace every lock with the adapter process that this JSON describes, for `flashlock verify`.
     #[arg(long, env = "FLASHLOCK_LOCK_ADAPTER", hide = true)]
     pub lock_adapter: Option<String>,
@@ -49,6 +56,8 @@ pub(crate) struct Options {
     pub flaw: Option<Flaw>,
     #[command(flatten)]
     pub queue: QueueOptions,
+    #[command(flatten)]
+    pub proxy: ProxyOptions,
 }
 
 impl From<Config> for Options {
@@ -60,7 +69,9 @@ impl From<Config> for Options {
             lock_adapter: None,
             flaw: None,
             amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
+            event_stream_max: DEFAULT_STREAM_MAX,
             queue: QueueOptions::default(),
+            proxy: ProxyOptions::default(),
         }
     }
 }

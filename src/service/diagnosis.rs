@@ -10,6 +10,7 @@ mod etcd;
 mod monitor;
 mod redis;
 mod report;
+mod semi_sync;
 mod zookeeper;
 
 pub(crate) use self::database::{DatabaseProbe, check_schema, is_multi_writer};

@@ -144,6 +144,14 @@ impl Gate {
         Ok(contents.snapshot)
     }
 
+    /// Returns the unreserved units of a SKU, or 0 if it has no count.
+    pub(crate) async fn count(&self, sku: &Sku) -> Result<i64, Refusal> {
+        let count: Option<i64> = self
+            .query(&Cmd::hget(&self.left, &*field::count(sku)))
+            .await?;
+        Ok(count.unwrap_or(0))
+    }
+
     /// Deletes, in the background, the reservations of orders that are now in the database.
     pub fn booked<'a>(&self, orders: impl Iterator<Item = &'a Order>) {
         let ids: Vec<String> = orders.map(|order| order.id.purchase.to_string()).collect();

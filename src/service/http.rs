@@ -6,6 +6,7 @@
 
 mod access;
 mod activity;
+mod base_path;
 mod dead_letter;
 mod deprecated;
 mod extract;
@@ -29,6 +30,7 @@ use utoipa_axum::routes;
 
 pub use self::access::Access;
 pub(crate) use self::extract::{Body, Path};
+pub(crate) use self::serve::serve_with;
 pub use self::serve::{ConnectionLimit, serve};
 pub use super::auth::{Scope, Tokens};
 use crate::domain::error::Refusal;

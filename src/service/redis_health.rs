@@ -23,13 +23,26 @@ impl std::panic::RefUnwindSafe for AllRedis {}
 impl AllRedis {
     /// Adds a standalone server, with the option that configured it.
     pub fn add(&mut self, option: &str, server: Master) {
-        self.add_as(option, server, RedisUse::Standalone);
+        self.add_as(option, server, RedisUse::Standalone, None);
     }
 
-    pub(crate) fn add_as(&mut self, option: &str, server: Master, usage: RedisUse) {
+    pub(crate) fn add_as(
+        &mut self,
+        option: &str,
+        server: Master,
+        usage: RedisUse,
+        stream_max: Option<u64>,
+    ) {
         let address = server.info.addr().to_string();
-        self.monitor
-            .add(option, &address, Arc::new(RedisProbe { server, usage }));
+        self.monitor.add(
+            option,
+            &address,
+            Arc::new(RedisProbe {
+                server,
+                usage,
+                stream_max,
+            }),
+        );
     }
 
     /// Returns the current warnings by server. A setting that cannot be read also causes a warning.

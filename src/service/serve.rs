@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::Router;
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::service::app::{self, App};
@@ -14,6 +14,7 @@ use crate::service::config::{Config, Options, Servers};
 use crate::service::diagnosis;
 use crate::service::http::{self, Access, ConnectionLimit};
 use crate::service::legacy::OrderIds;
+use crate::service::sink::SinkOptions;
 use crate::service::store::Store;
 use crate::service::strategy::Instruments;
 
@@ -70,7 +71,8 @@ pub(crate) async fn run_with(
     let receiver = config.receiver(&servers)?;
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);
 
-    let stop = stop_at_signal()?;
+    let signals = Signals::listen()?;
+    let stop = CancellationToken::new();
     let listener = listen(config.listen).map_err(|error| format!("{}: {error}", config.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
     tokio::spawn(servers.all_redis.clone().watch());
@@ -79,8 +81,18 @@ pub(crate) async fn run_with(
         .with_queues(options.queue, config.without_jobs);
     let app = Arc::new(match app.servers.amqp.clone() {
         Some(broker) => app.with_sink(Some(broker)),
-        None => app.with_relay(&config.extra_webhook_keys()?),
+        None => app.with_relay(&SinkOptions {
+            extra_keys: config.extra_webhook_keys()?,
+            stream_max: options.event_stream_max,
+        }),
     });
+    let delay = Duration::from_secs(options.proxy.shutdown_delay_s);
+    tokio::spawn(drain_and_stop(
+        signals,
+        Arc::clone(&app),
+        delay,
+        stop.clone(),
+    ));
     app::start_jobs(&app, &stop, config.without_jobs);
 
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
@@ -89,7 +101,12 @@ pub(crate) async fn run_with(
             Role::Api(extra) => order_ids.attach(http::router(Arc::clone(&app), access, extra)),
             Role::Worker => http::monitoring_router(Arc::clone(&app)),
         };
-        http::serve(listener, router, connections, stop.clone()).await;
+        let router = match options.proxy.base_path.clone() {
+            Some(base_path) => base_path.apply(router),
+            None => router,
+        };
+        let keep_alive = Duration::from_secs(options.proxy.keep_alive_s);
+        http::serve_with(listener, router, connections, keep_alive, stop.clone()).await;
         app.tasks.close();
         app.tasks.wait().await;
     };
@@ -112,17 +129,54 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     socket.listen(LISTEN_BACKLOG)
 }
 
+/// The signals that end the process.
+struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+}
+
+impl Signals {
+    fn listen() -> std::io::Result<Self> {
+        Ok(Self {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+        })
+    }
+
+    async fn next(&mut self) -> SignalKind {
+        tokio::select! {
+            _ = self.terminate.recv() => SignalKind::terminate(),
+            _ = self.interrupt.recv() => SignalKind::interrupt(),
+        }
+    }
+}
+
+/// After SIGTERM, gives load balancers `delay` to notice. Ctrl-C or a second signal skips the delay.
+async fn drain_and_stop(
+    mut signals: Signals,
+    app: Arc<App>,
+    delay: Duration,
+    stop: CancellationToken,
+) {
+    if signals.next().await == SignalKind::terminate() && !delay.is_zero() {
+        tracing::info!(
+            ?delay,
+            "reporting that the process is not ready before it shuts down"
+        );
+        app.start_draining();
+        let _no_second_signal = tokio::time::timeout(delay, signals.next()).await;
+    }
+    tracing::info!("shutting down after the requests in progress");
+    stop.cancel();
+}
+
 /// Returns a token that SIGTERM or Ctrl-C cancels.
 pub(crate) fn stop_at_signal() -> std::io::Result<CancellationToken> {
-    let mut term = signal(SignalKind::terminate())?;
-    let mut int = signal(SignalKind::interrupt())?;
+    let mut signals = Signals::listen()?;
     let stop = CancellationToken::new();
     let stopping = stop.clone();
     tokio::spawn(async move {
-        tokio::select! {
-            _ = term.recv() => {}
-            _ = int.recv() => {}
-        }
+        signals.next().await;
         tracing::info!("shutting down after the requests in progress");
         stopping.cancel();
     });

@@ -13,7 +13,26 @@ use async_trait::async_trait;
 use crate::service::gate::Redis;
 use crate::service::store::Event;
 pub(crate) use amqp::{Amqp, AmqpError};
+pub(crate) use stream::{STREAM, STREAM_ENTRY_BYTES};
 pub(crate) use webhook::signing_keys;
+
+pub(crate) const DEFAULT_STREAM_MAX: u64 = 1_000_000;
+
+/// The settings of a sink that [`Receiver`] does not hold.
+pub(crate) struct SinkOptions {
+    /// A webhook also signs with these keys, for secret rotation.
+    pub extra_keys: Vec<Vec<u8>>,
+    pub stream_max: u64,
+}
+
+impl Default for SinkOptions {
+    fn default() -> Self {
+        Self {
+            extra_keys: Vec::new(),
+            stream_max: DEFAULT_STREAM_MAX,
+        }
+    }
+}
 
 /// A destination for events.
 #[async_trait]
@@ -73,7 +92,13 @@ impl Receiver {
     /// Configures a webhook. `secret` is `whsec_` followed by a base64 key, or plain text whose
     /// bytes are the key. Of a list of `whsec_` keys, this uses the first.
     pub fn webhook(url: String, secret: &str) -> Result<Self, String> {
-        let key = signing_keys(secret)?.swap_remove(0);
+        let mut keys = signing_keys(secret)?;
+        if keys.iter().any(|key| key.len() < webhook::KEY_BYTES_MIN) {
+            tracing::warn!(
+                "a webhook key has fewer than {} bytes, which is easy to guess",
+                webhook::KEY_BYTES_MIN
+            );
+        }
         if !secret.starts_with(webhook::KEY_PREFIX) {
             tracing::warn!(
                 "the webhook secret is used as plain text; Standard Webhooks libraries expect it \
@@ -81,21 +106,23 @@ impl Receiver {
             );
         }
         Ok(Self::Webhook {
-            client: webhook::client()?,
+            client: webhook::client(&url)?,
             url,
-            key,
+            key: keys.swap_remove(0),
         })
     }
 
-    /// Builds the sink. A webhook also signs with `extra_keys`, for secret rotation.
-    pub(crate) fn into_sink(self, extra_keys: &[Vec<u8>]) -> Arc<dyn Sink> {
+    pub(crate) fn into_sink(self, options: &SinkOptions) -> Arc<dyn Sink> {
         match self {
             Self::Webhook { client, url, key } => Arc::new(webhook::Webhook {
                 client,
                 url,
-                keys: [&[key], extra_keys].concat(),
+                keys: [&[key], &options.extra_keys[..]].concat(),
             }),
-            Self::Stream(redis) => Arc::new(stream::RedisStream(*redis)),
+            Self::Stream(redis) => Arc::new(stream::RedisStream {
+                redis: *redis,
+                entries_max: options.stream_max,
+            }),
         }
     }
 }

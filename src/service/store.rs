@@ -25,6 +25,7 @@ mod outbox;
 mod payment;
 mod pool;
 mod rate;
+mod retention;
 mod settings;
 mod stock;
 pub(crate) mod tag;
@@ -34,6 +35,7 @@ mod unreadable;
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use sqlx::any::AnyRow;
 use tokio::sync::Semaphore;
 
@@ -48,7 +50,7 @@ pub(crate) use column::text;
 use column::{json, parse, time, time_or_null};
 pub(crate) use connector::Connector;
 pub(crate) use dialect::{Dialect, Statement, bind_all, placeholders};
-use dialect::{Template, to_json};
+use dialect::{Repeatable, Template, to_json};
 pub(crate) use fence::{FencedRows, StockRead};
 pub use gate::GateView;
 pub(crate) use isolation::Workload;
@@ -56,7 +58,7 @@ pub(crate) use ledger::{LedgerEntry, LedgerPosition};
 pub(crate) use migration::Migrator;
 pub use migration::OpenError;
 pub use order::OrdersOf;
-pub(crate) use outbox::{ClaimedEvent, REJECTIONS_MAX};
+pub(crate) use outbox::{ClaimedEvent, EVENT_TYPES, REJECTIONS_MAX};
 pub use outbox::{DeadLetter, Event};
 pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
 pub use payment::{PaymentOutcome, Refund};
@@ -139,11 +141,16 @@ impl Store {
     /// Checks that the database responds. One connection is reserved for this, so calls must not
     /// overlap.
     pub async fn check(&self) -> Result<(), Refusal> {
-        self.pool.ping().await
+        self.pool.ping(self.dialect).await
     }
 
+    /// Runs a read.
     async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
-        self.pool.get().await?.rows(statement).await
+        let read = Repeatable::new(statement)?;
+        let first = self
+            .pool
+            .get_after(|connection| connection.rows(read.statement()).boxed());
+        Ok(first.await?.1)
     }
 
     /// Runs a single write and returns the number of affected rows.
@@ -161,7 +168,7 @@ impl Store {
     /// Runs a single write with a `RETURNING` clause on PostgreSQL.
     async fn execute_returning(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
         let _permit = self.workload_permit().await?;
-        self.rows(statement).await
+        self.pool.get().await?.rows(statement).await
     }
 
     /// Deletes the rows whose ids `select` returns, and reports whether there were any. It takes

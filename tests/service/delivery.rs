@@ -13,6 +13,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::edge::{Service, refusal};
 use super::shop::{DATABASES, Shop, eventually, text};
 
 #[derive(Clone)]
@@ -287,6 +288,8 @@ async fn each_secret_adds_a_signature_and_a_plain_one_logs_a_warning() {
             setup.shop.services[1].log().contains("whsec_"),
             secret.starts_with("plain")
         );
+        assert!(setup.shop.services[1].log().contains("fewer than 24 bytes"));
+        assert!(header("user-agent").starts_with("flashlock/"));
     }
 }
 
@@ -311,4 +314,12 @@ async fn a_refund_is_announced_after_its_payment() {
         setup.kinds("u0"),
         ["order.created", "order.paid", "order.paid", "order.closed"]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_https_receiver_needs_a_ca_bundle() {
+    let no_bundle = "export SSL_CERT_FILE=/dev/null FLASHLOCK_WEBHOOK_SECRET=secret";
+    Service::start(no_bundle, &["--webhook-url", "http://127.0.0.1:1"]).await;
+    let stderr = refusal(no_bundle, &["--webhook-url", "https://127.0.0.1:1"]).await;
+    assert!(stderr.contains("CA certificates"), "{stderr}");
 }

@@ -98,7 +98,12 @@ impl Service {
         std::fs::read_to_string(self.dir.path().join("log")).expect("a log")
     }
 
-    async fn connect(&self) -> TcpStream {
+    pub fn signal(&self, signal: Signal) {
+        let id = self.process.id().and_then(|id| Pid::from_raw(id as i32));
+        kill_process(id.expect("a process"), signal).expect("a signal");
+    }
+
+    pub async fn connect(&self) -> TcpStream {
         TcpStream::connect(self.address)
             .await
             .expect("a connection")
@@ -136,7 +141,7 @@ impl Service {
     }
 
     /// Creates an open activity with `stock` units and returns its id.
-    async fn open_sale(&self, stock: i64) -> String {
+    pub async fn open_sale(&self, stock: i64) -> String {
         let skus = [json!({"sku": "tea", "stock": stock})];
         let settings = json!({"strategy": "db-conditional-update", "skus": skus, "limits": false});
         let (status, activity) = self
@@ -560,12 +565,7 @@ async fn shutdown_completes_requests_in_flight() {
                 .0,
             200
         );
-        let id = service
-            .process
-            .id()
-            .and_then(|id| Pid::from_raw(id as i32))
-            .expect("a process");
-        kill_process(id, signal).expect("a signal");
+        service.signal(signal);
         eventually("no new connection", async || {
             TcpStream::connect(service.address).await.is_err()
         })

@@ -239,9 +239,10 @@ async fn a_wrong_count_is_reconciled_while_another_sale_is_blocked() {
 
     // Another process has the turn: these two leave it alone.
     let number = async |command: &str| run(command).await.trim().parse::<i64>().expect("a number");
-    let is_past = async || (1..600).contains(&number("PTTL flashlock:{2}:healer").await);
+    let lease = &format!("flashlock:{{2}}:{stuck}:healer");
+    let is_past = async || (1..600).contains(&number(&format!("PTTL {lease}")).await);
     eventually("the last healing is over", is_past).await;
-    run("SET flashlock:{2}:healer other").await;
+    run(&format!("SET {lease} other")).await;
     run(&format!("HSET flashlock:{{2}}:{wrong}:left tea 0")).await;
     let claims = async || {
         number("info commandstats | sed -n 's/^cmdstat_set:calls=\\([0-9]*\\).*/\\1/p'").await
@@ -249,7 +250,7 @@ async fn a_wrong_count_is_reconciled_while_another_sale_is_blocked() {
     let before = claims().await;
     eventually("both have asked", async || claims().await >= before + 4).await;
     assert_eq!(figure().await, 0);
-    run("DEL flashlock:{2}:healer").await;
+    run(&format!("DEL {lease}")).await;
     eventually("it is healed", async || figure().await == 5).await;
 
     let alarms = async |service| shop.get(service, "/readyz").await.body["alarms"].clone();

@@ -66,9 +66,7 @@ impl Fixture {
     }
 
     async fn metric(&self, name: &str) -> f64 {
-        let read = format!("curl -fs http://$IP:8080/metrics | sed -n 's/^{name} //p'");
-        let value = self.shop.services[0].sh(&read).await.unwrap();
-        value.trim().parse().unwrap_or(f64::NAN)
+        self.shop.metric(0, name).await
     }
 
     async fn activity_matches(&self, activity: &str, condition: &str) -> bool {
@@ -219,7 +217,11 @@ async fn a_backlog_outlasts_the_closing_time_and_a_pause_but_not_a_close() {
         assert_eq!(shop.set(0, paused, "resume").await.status, 200);
         fixture.wait_until(paused, "settled_at > 0").await;
         assert_eq!(shop.check_books(paused).await, [5]);
-        assert_eq!(fixture.redis("KEYS 'flashlock:*:*:*'").await, "");
+        // The lease on reconciling expires by itself.
+        eventually("no key is left", async || {
+            fixture.redis("KEYS 'flashlock:*:*:*'").await.is_empty()
+        })
+        .await;
     }))
     .await;
 }

@@ -151,7 +151,7 @@ impl Shop {
             services: Vec::new(),
             pool: AnyPool::connect_lazy(&url).expect("a URL"),
             env,
-            // The service closes idle connections after 10 s, which would race with their reuse.
+            // The service closes idle connections, which would race with their reuse.
             http: flashlock::tls::http_client()
                 .pool_idle_timeout(Duration::from_secs(5))
                 .build()
@@ -366,6 +366,29 @@ impl Shop {
     pub async fn live_orders(&self, activity: &str) -> i64 {
         let live = "SELECT COUNT(*) FROM orders WHERE live_key IS NOT NULL AND activity_id";
         self.number(&format!("{live} = '{activity}'")).await
+    }
+
+    /// Returns all alarms of a service's `/readyz`, as JSON.
+    pub async fn alarms(&self, service: usize) -> String {
+        self.get(service, "/readyz").await.body["alarms"].to_string()
+    }
+
+    /// Returns the value of a series, such as `name{label="value"}`, or NaN if it is missing.
+    pub async fn metric(&self, service: usize, series: &str) -> f64 {
+        let url = format!("{}/metrics", self.services[service].url());
+        let metrics = self
+            .http
+            .get(url)
+            .send()
+            .await
+            .unwrap()
+            .text()
+            .await
+            .unwrap();
+        let mut values = metrics.lines().filter_map(|line| line.strip_prefix(series));
+        values
+            .find_map(|value| value.trim().parse().ok())
+            .unwrap_or(f64::NAN)
     }
 
     pub async fn books(&self, activity: &str) -> Value {

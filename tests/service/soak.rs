@@ -210,6 +210,7 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
             "{order} was {state}, and is {is}"
         );
     }
+    assert_jobs_run(shop).await;
     let twice = "SELECT COUNT(*) FROM (SELECT 1 FROM orders WHERE live_key IS NOT NULL GROUP BY activity_id, user_id \
                  HAVING COUNT(*) > 1) AS twice";
     assert_eq!(shop.number(twice).await, 0, "users with two orders");
@@ -220,6 +221,27 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
         0,
         "orders whose last change was not announced"
     );
+}
+
+/// With the faults over, each frequent job of each process must succeed again, and no alarm may stay.
+async fn assert_jobs_run(shop: &Shop) {
+    let since = jiff::Timestamp::now().as_second() as f64;
+    for service in 0..shop.services.len() {
+        for job in [
+            "booking",
+            "order expiry",
+            "stock audit",
+            "gate reconciliation",
+            "event delivery",
+        ] {
+            let series = format!("flashlock_job_last_success_timestamp_seconds{{name=\"{job}\"}}");
+            eventually(&series, async || {
+                shop.metric(service, &series).await >= since
+            })
+            .await;
+        }
+        eventually("no alarm", async || shop.alarms(service).await == "{}").await;
+    }
 }
 
 /// Refunds half of the paid orders. Half of those are written off, and the stock is then changed.

@@ -12,6 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::edge::{Service, refusal};
+use super::shop::eventually;
 
 /// Writes server and client certificates, their CA and an unrelated CA to the server's directory.
 fn write_certificates(node: &Node) {
@@ -171,6 +172,16 @@ async fn postgres_works_over_mutual_tls() {
     )
     .await;
     check_sale(&service, &["db-conditional-update", "db-unique-insert"]).await;
+    eventually("the warning", async || {
+        warnings(&service).await.contains("set SSL_CERT_FILE")
+    })
+    .await;
+
+    // With the remedy, the URL's CA is the only one.
+    let only = |ca: &str| format!("export SSL_CERT_FILE={dir}/{ca}.pem");
+    let service = Service::start(&only("ca"), &["--database-url", &url("ca", &client)]).await;
+    check_sale(&service, &["db-conditional-update"]).await;
+    assert_eq!(warnings(&service).await, "{}");
     for (url, why) in [
         (url("other", &client), "UnknownIssuer"),
         (url("ca", ""), "certificate"),
@@ -178,6 +189,23 @@ async fn postgres_works_over_mutual_tls() {
         let stderr = refusal(&stub_system_cas(&node), &["--database-url", &url]).await;
         assert!(stderr.contains(why), "{stderr}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_of_version_1_is_explained() {
+    let node = start(&POSTGRES).await;
+    // Newer releases of OpenSSL need an option to write this version.
+    let issue = "openssl req -new -key server.key -subj /CN=db -out request &&
+        { openssl req -x509 -x509v1 -in request -key server.key -out server.pem ||
+          openssl x509 -req -in request -signkey server.key -out server.pem; }";
+    node.sh(issue).await.expect("a certificate");
+    let conf = "ssl = on\nssl_cert_file = '../server.pem'\nssl_key_file = '../server.key'\n";
+    write(&node.dir, "conf", &format!("{}\n{conf}", POSTGRES.conf));
+    node.restart().await.expect("PostgreSQL takes TLS");
+
+    let url = format!("postgres://flashlock@{}/flashlock", node.ip);
+    let stderr = refusal(&stub_system_cas(&node), &["--database-url", &url]).await;
+    assert!(stderr.contains("X.509 version 1"), "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

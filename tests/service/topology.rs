@@ -1,6 +1,7 @@
 //! The production set-ups of docs/deployment.md. `make test-topologies` also runs the ignored
 //! tests, which are slow or need servers that `make deps` does not install.
 
+mod connections;
 mod credentials;
 mod deployment;
 mod doctor;

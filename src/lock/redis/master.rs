@@ -135,7 +135,7 @@ impl Master {
 }
 
 /// Returns `info` with a different address but the same credentials and TLS settings.
-pub(super) fn with_address(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
+pub(crate) fn with_address(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
     let address = match info.addr().clone() {
         ConnectionAddr::TcpTls {
             insecure,

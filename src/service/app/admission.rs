@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use super::backlog::Backlog;
 use super::batch::Batcher;
 use super::deadline::Deadline;
+use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
 use crate::service::gate::{self, Admission, Enqueue, Gate};
@@ -89,6 +90,19 @@ impl GateClient {
         self.call(self.gate.are_held(orders))
             .await
             .unwrap_or_default()
+    }
+
+    /// Returns the unreserved units of a SKU that were too few for `order`, or 0 if they are unknown.
+    pub async fn units_left(&self, order: &NewOrder, sku: &Sku) -> i64 {
+        let line = order.lines.iter().find(|line| line.sku == *sku);
+        match line.map_or(0, |line| line.quantity - 1) {
+            ..=0 => 0,
+            // Units may have been returned since the refusal.
+            most => self
+                .call(self.gate.count(sku))
+                .await
+                .map_or(0, |count| count.clamp(0, most)),
+        }
     }
 
     /// Returns whether accepted orders wait to be booked. While the gate is unavailable, this is

@@ -1,13 +1,14 @@
 //! A process's handle to the queue of an activity with async booking.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 
 use redis::RedisResult;
 
 use super::batch::Batcher;
+use super::lock;
 use crate::domain::error::Refusal;
-use crate::domain::order::NewOrder;
+use crate::domain::order::{NewOrder, OrderId};
 use crate::service::gate::Queue;
 use crate::service::store::Store;
 
@@ -46,6 +47,12 @@ pub(super) struct Backlog {
     pub wakeups: AtomicU64,
     /// Whether the database is believed to record a backlog.
     pub is_recorded: AtomicBool,
+    /// The most orders that the consumer books together, or 0 if it has found no need for a limit.
+    pub batch_limit: AtomicUsize,
+    /// The orders that kept failing alone at the last survey.
+    pub stuck: Mutex<Vec<OrderId>>,
+    /// The oldest order at the last survey.
+    oldest: Mutex<Option<OrderId>>,
     /// Counts the times that the queue was seen to have entries.
     sightings: AtomicU64,
     /// The sightings that preceded the latest read of an empty queue. Unlike with a flag, a slow
@@ -69,6 +76,9 @@ impl Backlog {
             max: options.backlog_max,
             wakeups: AtomicU64::new(0),
             is_recorded: AtomicBool::new(false),
+            batch_limit: AtomicUsize::new(0),
+            stuck: Mutex::default(),
+            oldest: Mutex::default(),
             sightings: AtomicU64::new(0),
             outdated_sightings: AtomicU64::new(0),
             record_reads,
@@ -78,6 +88,11 @@ impl Backlog {
     /// Remembers that the queue has entries.
     pub fn note_entries(&self) {
         self.sightings.fetch_add(1, SeqCst);
+    }
+
+    /// Returns whether the queue is empty, or its `oldest` order differs from that of the last call.
+    pub fn has_advanced(&self, oldest: Option<OrderId>) -> bool {
+        std::mem::replace(&mut *lock(&self.oldest), oldest) != oldest || oldest.is_none()
     }
 
     /// Reads the number of entries, and remembers whether there were any.

@@ -7,12 +7,15 @@ use futures::StreamExt;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use super::consumer::STUCK;
 use super::open_sale::OpenSale;
+use super::stalls::Work;
 use super::{App, lock};
 use crate::domain::activity::{Activity, LockScope, Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
 
+pub(super) const JOB: &str = "order expiry";
 /// The most orders that one critical section closes, which bounds the delay for buyers.
 const BATCH_SIZE: i64 = 500;
 /// How many activities have their orders closed concurrently.
@@ -24,13 +27,17 @@ const BATCH_WAIT: Duration = Duration::from_secs(3);
 const CANCEL_ATTEMPTS: u32 = 3;
 
 impl App {
-    /// Cancels an unpaid order and returns its units. Cancelling a closed order has no effect.
+    /// Cancels an unpaid order and returns its units. Cancelling a closed order has no effect. An
+    /// accepted order that the database keeps refusing is rejected instead.
     pub async fn cancel(&self, id: OrderId, user: Option<&UserId>) -> Result<Order, Refusal> {
         for _ in 0..CANCEL_ATTEMPTS {
             let order = self.order(id, user).await?;
             match order.status {
-                OrderState::Accepted => return Err(Refusal::Busy),
+                OrderState::Accepted => self.sale(id.activity).await?.reject_stuck(&order).await?,
                 OrderState::Closed => return Ok(order),
+                OrderState::Rejected if order.reason.as_deref() == Some(STUCK.name()) => {
+                    return Ok(order);
+                }
                 status @ (OrderState::Paid | OrderState::Rejected) => {
                     return Err(Refusal::NotAllowedInState { status });
                 }
@@ -64,7 +71,9 @@ impl App {
         // An activity whose lock server is unavailable must not delay the others.
         let due = futures::stream::iter(due);
         due.for_each_concurrent(CONCURRENCY, async |(activity, orders)| {
-            if let Err(error) = self.expire(activity, orders).await {
+            let result = self.expire(activity, orders).await;
+            self.stalls.record(Work::For(JOB, activity), &result);
+            if let Err(error) = result {
                 tracing::warn!(%activity, %error, "cannot close overdue orders yet");
             }
         })

@@ -8,7 +8,7 @@ mod tests;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
@@ -19,7 +19,7 @@ use super::booking::{ATTEMPTS_MAX, release_refused};
 use super::open_sale::OpenSale;
 use super::precheck::decide;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder};
+use crate::domain::order::{Change, NewOrder, Order};
 use crate::service::gate::{Delivery, Gate};
 
 /// The most orders in one transaction.
@@ -27,6 +27,22 @@ pub(super) const BATCH_SIZE: usize = 500;
 /// A consumer that has not acknowledged its entries after this time is presumed dead.
 const RECLAIM_AFTER: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Batches are sized to take about this long, which is far from the statement timeout and from
+/// [`RECLAIM_AFTER`].
+const BATCH_TIME: Duration = Duration::from_secs(1);
+/// After orders have failed, new entries get this many times as long before they are tried again.
+const FAILURE_PAUSE_FACTOR: u32 = 4;
+/// The reason of an order that is cancelled because it keeps failing. No other rejection has it.
+pub(super) const STUCK: Refusal = Refusal::Conflict;
+
+/// What to do about a batch that was not booked.
+#[derive(Debug, PartialEq, Eq)]
+enum Remedy {
+    /// The cause is an outage, a pause or a timeout, so no order is to blame.
+    Wait,
+    /// One of the orders may be the cause.
+    Isolate,
+}
 
 /// A process runs at most one consumer per activity, and only while the queue has entries.
 #[derive(Clone)]
@@ -76,14 +92,27 @@ impl Consumer {
 
     async fn drain(self) -> Result<(), Refusal> {
         let queue = &self.backlog.queue;
+        let mut reclaims_from = Instant::now();
         while !self.tasks.is_closed() {
-            let batch = queue.deliver(&self.name, BATCH_SIZE, RECLAIM_AFTER).await?;
+            // Pending entries come first, so failing ones could otherwise take all the time.
+            let reclaim_after = if Instant::now() < reclaims_from {
+                Duration::from_hours(24)
+            } else {
+                RECLAIM_AFTER
+            };
+            let batch = queue
+                .deliver(&self.name, self.batch_size(), reclaim_after)
+                .await?;
             if batch.is_empty() {
                 break;
             }
             metrics::histogram!("flashlock_batch_orders", "queue" => "consumer")
                 .record(batch.len() as f64);
-            self.consume(&batch).await?;
+
+            let started = Instant::now();
+            if !self.consume(&batch).await? {
+                reclaims_from = Instant::now() + started.elapsed() * FAILURE_PAUSE_FACTOR;
+            }
             if self.backlog.depth().await? == 0 {
                 break;
             }
@@ -91,61 +120,112 @@ impl Consumer {
         Ok(())
     }
 
-    /// After an error that a single order can cause, bisects the batch so that only that order
-    /// stays pending. It is delivered again after [`RECLAIM_AFTER`].
-    async fn consume(&self, batch: &[Delivery]) -> Result<(), Refusal> {
+    /// Books `batch`, and returns whether every order was booked or rejected.
+    ///
+    /// It waits, at most until shutdown, while the activity is paused or the database is
+    /// unavailable. After an error that a single order can cause, it bisects the batch so that only
+    /// that order stays pending. That is delivered again after [`RECLAIM_AFTER`].
+    async fn consume(&self, batch: &[Delivery]) -> Result<bool, Refusal> {
         let activity = self.sale.activity.id;
         for Delivery { entry, .. } in batch.iter().filter(|delivery| delivery.order.is_none()) {
             tracing::error!(%activity, entry, "discarding a queue entry that is not an order");
         }
 
-        let mut result = Ok(());
+        let queue = &self.backlog.queue;
+        let mut is_complete = true;
         let mut parts = vec![batch];
         while let Some(part) = parts.pop() {
-            match self.book_when_possible(part).await {
-                Ok(()) => self.backlog.queue.acknowledge(part).await?,
-                Err(error) if self.tasks.is_closed() => return Err(error),
-                Err(_) if part.len() > 1 => {
+            let (part, rest) = part.split_at(part.len().min(self.batch_size()));
+            parts.extend((!rest.is_empty()).then_some(rest));
+            let Err(error) = self.book(part).await else {
+                queue.acknowledge(part).await?;
+                continue;
+            };
+
+            match (remedy(&error), part) {
+                _ if self.tasks.is_closed() => return Err(error),
+                (Remedy::Wait, _) => {
+                    parts.push(part);
+                    sleep(RETRY_DELAY).await;
+                }
+                (Remedy::Isolate, [alone]) => {
+                    is_complete = false;
+                    if let Some(order) = queue.count_failure(alone).await? {
+                        tracing::error!(%order, %error, "the database keeps refusing an accepted order");
+                    }
+                }
+                (Remedy::Isolate, _) => {
                     let (first, second) = part.split_at(part.len() / 2);
                     parts.extend([second, first]);
                 }
-                Err(error) => result = Err(error),
             }
         }
-        result
+        Ok(is_complete)
     }
 
-    /// Waits, at most until shutdown, while the activity is paused or the database is unavailable.
-    async fn book_when_possible(&self, batch: &[Delivery]) -> Result<(), Refusal> {
+    /// Makes one attempt, and adapts the size of later batches to its duration.
+    async fn book(&self, batch: &[Delivery]) -> Result<(), Refusal> {
         let orders: Vec<_> = batch
             .iter()
             .filter_map(|entry| entry.order.clone())
             .collect();
-        loop {
-            match self
-                .sale
-                .book_accepted(&self.backlog.queue.gate, &orders)
-                .await
-            {
-                Err(error) if is_transient(&error) && !self.tasks.is_closed() => {
-                    sleep(RETRY_DELAY).await;
-                }
-                result => return result,
-            }
+        let started = Instant::now();
+        let result = self
+            .sale
+            .book_accepted(&self.backlog.queue.gate, &orders)
+            .await;
+        let size = next_batch_size(
+            self.batch_size(),
+            batch.len(),
+            started.elapsed(),
+            result.is_ok(),
+        );
+        self.backlog.batch_limit.store(size, SeqCst);
+        result
+    }
+
+    fn batch_size(&self) -> usize {
+        match self.backlog.batch_limit.load(SeqCst) {
+            0 => BATCH_SIZE,
+            limit => limit,
         }
     }
 }
 
-fn is_transient(error: &Refusal) -> bool {
+/// Shrinks batches that are too slow, even if they fail, and doubles those that succeed quickly.
+fn next_batch_size(current: usize, orders: usize, took: Duration, has_succeeded: bool) -> usize {
+    if took > BATCH_TIME * 3 / 2 {
+        (orders as f64 * BATCH_TIME.div_duration_f64(took)).ceil() as usize
+    } else if has_succeeded && took < BATCH_TIME * 3 / 4 {
+        current.max(orders * 2).min(BATCH_SIZE)
+    } else {
+        current
+    }
+}
+
+fn remedy(error: &Refusal) -> Remedy {
     match error {
-        Refusal::Internal => false,
+        // A conflict has outlasted several attempts, so it may be a row that is in the way.
+        Refusal::Internal | Refusal::Conflict => Remedy::Isolate,
         // The database's clock has stepped back since the order was accepted.
-        Refusal::ActivityNotOpen { .. } => true,
-        error => !error.is_final(),
+        Refusal::ActivityNotOpen { .. } => Remedy::Wait,
+        error if error.is_final() => Remedy::Isolate,
+        _ => Remedy::Wait,
     }
 }
 
 impl OpenSale {
+    /// Rejects an accepted order that keeps failing alone, and returns `Busy` for any other. The
+    /// consumer then finds the rejection, and deletes the order's entry.
+    pub(super) async fn reject_stuck(&self, order: &Order) -> Result<(), Refusal> {
+        let queue = &self.backlog().ok_or(Refusal::Busy)?.queue;
+        if !queue.stuck().await?.contains(&order.id) {
+            return Err(Refusal::Busy);
+        }
+        let refused = [(&order.into(), &STUCK)];
+        self.store.reject_all(self.activity.id, &refused).await
+    }
+
     /// Books or rejects each of the accepted orders, also after the closing time. It is idempotent.
     pub(super) async fn book_accepted(
         &self,
@@ -194,9 +274,9 @@ impl OpenSale {
         for (order, verdict) in orders.iter().zip(&verdicts) {
             match verdict {
                 Ok(Some(original)) if original.is_live() => {}
-                Ok(Some(original)) => ended.push(original.into()),
+                Ok(Some(original)) => ended.push(original.to_release()),
                 Ok(None) => undecided.push(Arc::clone(order)),
-                Err(refusal) if is_transient(refusal) => return Err(refusal.clone()),
+                Err(refusal) if remedy(refusal) == Remedy::Wait => return Err(refusal.clone()),
                 Err(refusal) => refused.push((order.as_ref(), refusal)),
             }
         }

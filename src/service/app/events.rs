@@ -13,11 +13,13 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::App;
+use super::stalls::Work;
 use crate::domain::error::Refusal;
-use crate::service::sink::{Failure, SendError, Sink};
+use crate::service::sink::{Failure, SendError, Sink, SinkOptions};
 use crate::service::store::{ClaimOrder, ClaimedEvent, Store};
 use pacer::{Allowance, Pacer, Ticket};
 
+pub(super) const JOB: &str = "event delivery";
 /// How often the outbox is polled for new events.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Failures are logged at most this often, because an outage fails every event.
@@ -32,6 +34,8 @@ pub(super) struct Relay {
     in_flight: JoinSet<Attempt>,
     /// Delivered events that are still in the outbox.
     delivered: Vec<Uuid>,
+    /// The result of the attempts that have finished in this step. One delivery is progress.
+    progress: Option<Result<(), String>>,
     next_log_at: Instant,
 }
 
@@ -44,11 +48,10 @@ struct Attempt {
 }
 
 impl App {
-    /// Sets up delivery to the receiver. A webhook also signs with `extra_keys`, for secret
-    /// rotation.
-    pub(crate) fn with_relay(self, extra_keys: &[Vec<u8>]) -> Self {
+    /// Sets up delivery to the receiver.
+    pub(crate) fn with_relay(self, options: &SinkOptions) -> Self {
         let receiver = self.receiver.clone();
-        self.with_sink(receiver.map(|receiver| receiver.into_sink(extra_keys)))
+        self.with_sink(receiver.map(|receiver| receiver.into_sink(options)))
     }
 
     /// Sets up delivery to `sink`.
@@ -79,6 +82,9 @@ impl App {
         relay.delete_delivered(&self.store).await?;
         let found_events = relay.dispatch(&self.store).await?;
         let was_sending = relay.collect(&self.store).await?;
+        if let Some(progress) = relay.progress.take() {
+            self.stalls.record(Work::For(JOB, Uuid::nil()), &progress);
+        }
         Ok(found_events || was_sending)
     }
 
@@ -98,6 +104,7 @@ impl Relay {
             pacer,
             in_flight: JoinSet::new(),
             delivered: Vec::new(),
+            progress: None,
             next_log_at: now,
         }
     }
@@ -181,8 +188,11 @@ impl Relay {
 
         let Err(error) = result else {
             self.delivered.push(claimed.event.id);
+            self.progress = Some(Ok(()));
             return Ok(());
         };
+        self.progress
+            .get_or_insert_with(|| Err(error.message.clone()));
         if finished_at >= self.next_log_at {
             self.next_log_at = finished_at + LOG_INTERVAL;
             tracing::warn!(event = %claimed.event.id, error = error.message, "an event was not delivered");

@@ -9,8 +9,13 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::events::POLL_INTERVAL;
-use super::{App, lock};
+use super::stalls::Work;
+use super::{App, close, events, lock, queues, reconcile};
 use crate::domain::error::Refusal;
+
+/// A failed step is repeated after this time, even if its job has a longer interval.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+const RETENTION: &str = "retention";
 
 struct Job {
     name: &'static str,
@@ -21,14 +26,19 @@ struct Job {
 }
 
 /// The jobs that a process needs in order to serve requests.
-const MONITORING: [Job; 3] = [
+const MONITORING: [Job; 4] = [
+    Job {
+        name: "settings check",
+        interval: Duration::from_secs(1),
+        step: |app| app.evict_outdated_sales().boxed(),
+    },
     Job {
         name: "database health check",
         interval: Duration::from_secs(1),
         step: |app| app.ping_database().boxed(),
     },
     Job {
-        name: "queue survey",
+        name: queues::JOB,
         interval: Duration::from_secs(1),
         step: |app| app.survey_queues().boxed(),
     },
@@ -40,24 +50,24 @@ const MONITORING: [Job; 3] = [
 ];
 
 const DELIVERY: Job = Job {
-    name: "event delivery",
+    name: events::JOB,
     interval: POLL_INTERVAL,
     step: |app| app.send_events().boxed(),
 };
 
 const MAINTENANCE: [Job; 5] = [
     Job {
-        name: "order expiry",
+        name: close::JOB,
         interval: Duration::from_secs(1),
         step: |app| app.close_due().boxed(),
     },
     Job {
-        name: "stock audit",
+        name: reconcile::AUDIT_JOB,
         interval: Duration::from_secs(1),
         step: |app| app.check_stocks().boxed(),
     },
     Job {
-        name: "gate reconciliation",
+        name: reconcile::GATE_JOB,
         interval: Duration::from_secs(1),
         step: |app| app.heal_gates().boxed(),
     },
@@ -67,7 +77,7 @@ const MAINTENANCE: [Job; 5] = [
         step: |app| app.count_events().boxed(),
     },
     Job {
-        name: "retention",
+        name: RETENTION,
         interval: Duration::from_hours(1),
         step: |app| app.purge().boxed(),
     },
@@ -97,19 +107,31 @@ pub fn start(app: &Arc<App>, stop: &CancellationToken, monitoring_only: bool) {
 impl Job {
     async fn run(self, app: Arc<App>, stop: CancellationToken) {
         while !stop.is_cancelled() {
-            match (self.step)(&app).await {
+            app.stalls.begin(Work::Step(self.name));
+            let result = (self.step)(&app).await;
+            app.stalls.record(Work::Step(self.name), &result);
+            let delay = match result {
                 Ok(true) => continue,
-                Ok(false) => {}
+                Ok(false) => self.interval,
                 Err(error) => {
-                    tracing::warn!(job = self.name, %error, "a job failed and will be retried")
+                    tracing::warn!(job = self.name, %error, "a job failed and will be retried");
+                    self.interval.min(RETRY_DELAY_MAX)
                 }
-            }
-            let _stopped = timeout(self.interval, stop.cancelled()).await;
+            };
+            let _stopped = timeout(delay, stop.cancelled()).await;
         }
     }
 }
 
 impl App {
+    /// Returns the name of each job, and whether it has work but makes no progress in this process.
+    pub(crate) fn job_states(&self) -> Vec<(&'static str, bool)> {
+        let stalls = self.stalls.current();
+        let jobs = MONITORING.iter().chain([&DELIVERY]).chain(&MAINTENANCE);
+        let is_stalled = |job: &Job| stalls.iter().any(|stall| stall.job == job.name);
+        jobs.map(|job| (job.name, is_stalled(job))).collect()
+    }
+
     async fn ping_database(&self) -> Result<bool, Refusal> {
         self.store.check().await?;
         *lock(&self.database_seen_at) = Instant::now();
@@ -119,6 +141,21 @@ impl App {
     async fn purge(&self) -> Result<bool, Refusal> {
         // With a receiver, events are kept until they are delivered.
         let has_more = self.relay.is_none() && self.store.purge_events(self.retention).await?;
-        Ok(has_more || self.store.purge(self.retention).await?)
+        if has_more {
+            return Ok(true);
+        }
+
+        // Each activity gets one batch in turn, so that none can block the others.
+        let due = self.store.purgeable(self.retention).await?;
+        self.stalls.retain(RETENTION, |id| due.contains(&id));
+        let mut outcome = Ok(false);
+        for id in due {
+            let result = self.store.purge_batch(id).await;
+            self.stalls.record(Work::For(RETENTION, id), &result);
+            if result.is_ok() || matches!(outcome, Ok(false)) {
+                outcome = result.map(|()| true);
+            }
+        }
+        outcome
     }
 }

@@ -84,7 +84,7 @@ impl OpenSale {
         let deductions =
             (activity.deduct == Deduct::OnPayment).then(|| Arc::clone(&writer).start_deducting());
         let precheck = Precheck::new(
-            activity.id,
+            &activity,
             store.clone(),
             gate_client.clone(),
             Arc::clone(&limits),

@@ -6,8 +6,10 @@
 mod buyer_index;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
@@ -16,7 +18,7 @@ use super::backlog::Backlog;
 use super::batch::Batcher;
 use super::deadline::Deadline;
 use super::limit::Limits;
-use crate::domain::activity::Sku;
+use crate::domain::activity::{Activity, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::service::store::{Stock, Store};
@@ -35,6 +37,7 @@ pub(super) struct Precheck {
     reads: Batcher<Arc<NewOrder>, Finding>,
     skip: Deadline,
     backlog: Option<Arc<Backlog>>,
+    reader: Arc<Reader>,
 }
 
 #[derive(Debug)]
@@ -45,8 +48,11 @@ struct Finding {
     was_reserved: Option<bool>,
 }
 
+#[derive(Debug)]
 struct Reader {
     activity: Uuid,
+    opens_at: Timestamp,
+    is_outdated: AtomicBool,
     store: Store,
     gate: Option<Arc<GateClient>>,
     limits: Arc<Limits>,
@@ -56,7 +62,7 @@ struct Reader {
 
 impl Precheck {
     pub fn new(
-        activity: Uuid,
+        activity: &Activity,
         store: Store,
         gate: Option<Arc<GateClient>>,
         limits: Arc<Limits>,
@@ -64,22 +70,32 @@ impl Precheck {
         let skip = Deadline::expired();
         let backlog = gate.as_ref().and_then(|gate| gate.backlog.clone());
         let reader = Arc::new(Reader {
-            activity,
+            activity: activity.id,
+            opens_at: activity.opens_at,
+            is_outdated: AtomicBool::new(false),
             store,
             gate,
             limits,
             skip: skip.clone(),
-            buyers: Mutex::new(BuyerIndex::new(activity)),
+            buyers: Mutex::new(BuyerIndex::new(activity.id)),
         });
         // "look" is the released value of the metric's label.
+        let shared = Arc::clone(&reader);
         let reads = Batcher::new("look", BATCH_SIZE, 1, move |orders| {
-            Arc::clone(&reader).read(orders)
+            Arc::clone(&shared).read(orders)
         });
         Self {
             reads,
             skip,
             backlog,
+            reader,
         }
+    }
+
+    /// Returns whether the stored activity has another opening time than the one that was loaded.
+    /// It may then be a new activity with the same id, so every check fails with `Busy`.
+    pub fn is_outdated(&self) -> bool {
+        self.reader.is_outdated.load(Ordering::Relaxed)
     }
 
     /// Returns whether purchases are likely to succeed, so that a pre-check would be wasted.
@@ -117,9 +133,20 @@ impl Precheck {
     }
 
     async fn find(&self, order: &Arc<NewOrder>) -> Result<Finding, Refusal> {
-        let finding = self.reads.submit(Arc::clone(order)).await?;
+        let mut finding = self.reads.submit(Arc::clone(order)).await?;
         if finding.verdict.is_err() {
             self.skip.set(Duration::ZERO);
+        }
+
+        // The refusal is final, but a reservation could be booked once the user's other order ends.
+        if let (Err(Refusal::AlreadyPurchased { .. }), Some(true), Some(client)) =
+            (&finding.verdict, finding.was_reserved, &self.reader.gate)
+        {
+            if self.backlog.is_some() {
+                finding.verdict = Err(Refusal::OutcomeUnknown);
+            } else {
+                client.gate.ended(&[NewOrder::clone(order)]).await;
+            }
         }
         Ok(finding)
     }
@@ -132,6 +159,10 @@ impl Reader {
             None => Vec::new(),
         };
         let stock = self.store.stock(self.activity).await?;
+        if stock.opens_at != self.opens_at {
+            self.is_outdated.store(true, Ordering::Relaxed);
+            return Err(Refusal::Busy);
+        }
         let orders = self.existing_orders(&purchases, &stock).await?;
 
         self.limits.resize(&stock);

@@ -74,14 +74,17 @@ impl App {
     ///
     /// Cancelling the future does not cancel a purchase that has passed its pre-check.
     pub async fn purchase(&self, order: NewOrder) -> Result<Outcome, Refusal> {
-        let sale = self.sale(order.id.activity).await?;
-        let strategy = sale.activity.strategy;
-        let result = timeout(
-            RESPONSE_TIMEOUT,
-            self.handler.buy(self, sale, Arc::new(order)),
-        )
-        .await
-        .unwrap_or(Err(Refusal::OutcomeUnknown));
+        let order = Arc::new(order);
+        let mut sale = self.sale(order.id.activity).await?;
+        let mut result = self.buy_in_time(&sale, &order).await;
+        if matches!(result, Err(Refusal::Busy)) && sale.precheck.is_outdated() {
+            // A concurrent purchase may have loaded it again already.
+            if self.sale(order.id.activity).await?.precheck.is_outdated() {
+                self.evict_sale(order.id.activity);
+            }
+            sale = self.sale(order.id.activity).await?;
+            result = Box::pin(self.buy_in_time(&sale, &order)).await;
+        }
 
         let outcome = match &result {
             Ok(Outcome::Booked(_)) => "booked",
@@ -89,9 +92,23 @@ impl App {
             Ok(Outcome::Replayed(_)) => "replayed",
             Err(refusal) => refusal.name(),
         };
-        let labels = [("strategy", strategy.into()), ("outcome", outcome)];
+        let labels = [
+            ("strategy", sale.activity.strategy.into()),
+            ("outcome", outcome),
+        ];
         metrics::counter!("flashlock_purchases_total", &labels).increment(1);
         result
+    }
+
+    async fn buy_in_time(
+        &self,
+        sale: &Arc<OpenSale>,
+        order: &Arc<NewOrder>,
+    ) -> Result<Outcome, Refusal> {
+        let purchase = self.handler.buy(self, Arc::clone(sale), Arc::clone(order));
+        timeout(RESPONSE_TIMEOUT, purchase)
+            .await
+            .unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 
     /// Units may be reserved from here on, so the purchase must finish even if the buyer
@@ -159,8 +176,11 @@ impl OpenSale {
             // Redis may have lost the original of a replay, so the database is consulted first.
             Admission::SoldOut(sku) => match self.precheck.check(&order).await? {
                 Some(original) => Ok(Outcome::Replayed(original)),
-                // The database's remaining units are reserved for others.
-                None => Err(Refusal::SoldOut { sku, left: 0 }),
+                // The database's other units are reserved for others.
+                None => {
+                    let left = gate.units_left(&order, &sku).await;
+                    Err(Refusal::SoldOut { sku, left })
+                }
             },
         }
     }

@@ -6,15 +6,21 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
+use uuid::Uuid;
 
 use super::backlog::Backlog;
 use super::open_sale::OpenSale;
+use super::stalls::Work;
 use super::{App, lock};
 use crate::domain::error::Refusal;
 use crate::service::store::QueuedActivity;
 
+/// The survey runs in every process, so it also reports a queue that no process consumes.
+pub(super) const JOB: &str = "booking";
 /// With more queues than this, they take turns in the frequent poll.
 const QUEUES_PER_POLL: usize = 100;
+/// The most orders that one alarm names.
+const LISTED_MAX: usize = 5;
 
 #[derive(Default)]
 struct Status {
@@ -29,9 +35,13 @@ impl App {
             return Ok(false);
         }
 
+        let activities = self.store.queued_activities().await?;
+        self.stalls.retain(JOB, |id| {
+            activities.iter().any(|activity| activity.id == id)
+        });
         let mut sales = Vec::new();
         let mut surveys = Vec::new();
-        for activity in self.store.queued_activities().await? {
+        for activity in activities {
             // The stock audit reports an activity that cannot be loaded.
             if let Ok(sale) = self.sale(activity.id).await {
                 sales.push(Arc::clone(&sale));
@@ -76,6 +86,22 @@ impl App {
             let depth = backlog.depth().await?;
             let oldest = backlog.queue.oldest(1).await?;
             let age_ms = oldest.first().map_or(0, |hold| hold.age_ms);
+
+            let has_advanced = backlog.has_advanced(oldest.first().map(|hold| hold.order.id));
+            let progress = if has_advanced || activity.is_paused {
+                Ok(())
+            } else {
+                Err(format!(
+                    "the oldest of {depth} accepted orders is not being booked"
+                ))
+            };
+            self.stalls.record(Work::For(JOB, activity.id), &progress);
+            let stuck = if depth > 0 {
+                backlog.queue.stuck().await?
+            } else {
+                Vec::new()
+            };
+            *lock(&backlog.stuck) = stuck;
             Ok(Status { depth, age_ms })
         };
         let status = status.await;
@@ -88,6 +114,27 @@ impl App {
             self.record_backlog(backlog).await;
         }
         status
+    }
+
+    /// Returns an alarm for each activity with accepted orders that the database keeps refusing.
+    pub(super) fn stuck_order_alarms(&self) -> Vec<(Uuid, String)> {
+        let sales = lock(&self.queued_sales);
+        let alarms = sales.iter().filter_map(|sale| {
+            let stuck = lock(&sale.backlog()?.stuck);
+            let listed: Vec<String> = stuck
+                .iter()
+                .take(LISTED_MAX)
+                .map(ToString::to_string)
+                .collect();
+            let alarm = format!(
+                "accepted orders that the database keeps refusing: {}, including {}. Repair the \
+                 buyer's other orders, or cancel these",
+                stuck.len(),
+                listed.join(", ")
+            );
+            (!stuck.is_empty()).then_some((sale.activity.id, alarm))
+        });
+        alarms.collect()
     }
 
     /// Notices entries that other processes have queued, and queues that have drained.

@@ -16,6 +16,8 @@ use crate::service::gate::{self, Hold};
 use crate::service::store::Book;
 pub(super) use stock::LastAudit;
 
+pub(super) const AUDIT_JOB: &str = "stock audit";
+pub(super) const GATE_JOB: &str = "gate reconciliation";
 /// How many activities or shards a job reconciles concurrently.
 const CONCURRENCY: usize = 8;
 

@@ -67,9 +67,10 @@ impl Servers {
             all_redis: AllRedis::default(),
         };
 
-        servers.add_redis(&config.redis_url).await?;
+        let stream_max = config.event_stream.then_some(options.event_stream_max);
+        servers.add_redis(&config.redis_url, stream_max).await?;
         servers.add_redlock(&config.redlock_urls)?;
-        servers.add_database(&config.database_url)?;
+        servers.add_database(&config.database_url, config.database_connections_max)?;
         if let Some(hosts) = &config.zookeeper_url {
             servers.add_zookeeper(hosts, options.zookeeper_auth.as_deref());
         }
@@ -88,10 +89,10 @@ impl Servers {
         self.locks.insert(strategy, LockClient::new(backend));
     }
 
-    fn add_database(&mut self, url: &str) -> Result<(), sqlx::Error> {
+    fn add_database(&mut self, url: &str, pool_size: u32) -> Result<(), sqlx::Error> {
         let connector = Connector::new(url)?;
         self.add_lock(StrategyKind::DbUniqueInsert, connector.lock_backend()?);
-        let probe = Arc::new(DatabaseProbe::new(url)?);
+        let probe = Arc::new(DatabaseProbe::new(url, pool_size)?);
         self.monitor
             .add("--database-url", &connector.address(), probe);
         Ok(())
@@ -131,7 +132,11 @@ impl Servers {
         self.amqp = Some(sink);
     }
 
-    async fn add_redis(&mut self, urls: &[String]) -> Result<(), Box<dyn Error>> {
+    async fn add_redis(
+        &mut self,
+        urls: &[String],
+        stream_max: Option<u64>,
+    ) -> Result<(), Box<dyn Error>> {
         let nodes = tls::redis_servers(urls).map_err(|error| format!("--redis-url: {error}"))?;
         let usage = match nodes.as_slice() {
             [] => return Ok(()),
@@ -139,7 +144,8 @@ impl Servers {
             _ => RedisUse::ClusterNode,
         };
         for node in &nodes {
-            self.all_redis.add_as("--redis-url", node.clone(), usage);
+            self.all_redis
+                .add_as("--redis-url", node.clone(), usage, stream_max);
         }
 
         let server = match nodes.as_slice() {
@@ -162,7 +168,7 @@ impl Servers {
         let nodes = tls::redis_servers(urls).map_err(|error| format!("--redlock-urls: {error}"))?;
         for node in &nodes {
             self.all_redis
-                .add_as("--redlock-urls", node.clone(), RedisUse::RedlockNode);
+                .add_as("--redlock-urls", node.clone(), RedisUse::RedlockNode, None);
         }
 
         let nodes = addresses(&nodes);

@@ -22,7 +22,7 @@ impl Probe for Amqp {
             Err(error @ AmqpError::Refused(_)) => report.fail(
                 Check::Permissions,
                 error,
-                "grant write on the exchange, and either create it or grant configure on it",
+                "grant write on the exchange and its topics, and either create it or grant configure on it",
             ),
             Err(error @ AmqpError::Unavailable(_)) => return Err(error.into()),
         }

@@ -1,5 +1,6 @@
 //! Checks the database.
 
+use std::env;
 use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
@@ -10,6 +11,7 @@ use sqlx::{AnyConnection, AssertSqlSafe, Connection, Executor};
 use super::durability::{self, Durability, Replication, Settings};
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
+use super::semi_sync::{self, SemiSync};
 use crate::lock::database::is_one_of;
 use crate::service::store::{Connector, Dialect, Migrator};
 
@@ -28,11 +30,16 @@ const TABLES: [(&str, &str); 10] = [
 ];
 /// PostgreSQL's and MySQL's codes for a missing privilege.
 const DENIED: &[&str] = &["42501", "1142", "1143"];
+/// MySQL's codes for a view whose definer is missing or lacks a privilege.
+const BROKEN_VIEW: &[&str] = &["1045", "1356", "1446", "1449", "1698"];
+/// The connections of a process beyond its pool: those of the database lock and the health checks.
+const EXTRA_CONNECTIONS: u64 = 11;
 
 pub(crate) struct DatabaseProbe {
     connector: Connector,
     dialect: Dialect,
     sqlite_file: Option<PathBuf>,
+    pool_size: u32,
 }
 
 /// Returns whether the database is a node of a cluster in which every node accepts writes.
@@ -111,6 +118,9 @@ impl Probe for DatabaseProbe {
 
         self.check_durability(&settings, report);
         self.check_replication(&settings, report);
+        check_binary_log(&settings, report);
+        self.check_connection_limit(&settings, report);
+        self.check_trust(report);
         if self.connector.is_multi_host() {
             self.check_primaries(report).await;
         }
@@ -119,11 +129,12 @@ impl Probe for DatabaseProbe {
 }
 
 impl DatabaseProbe {
-    pub(crate) fn new(url: &str) -> Result<Self, sqlx::Error> {
+    pub(crate) fn new(url: &str, pool_size: u32) -> Result<Self, sqlx::Error> {
         Ok(Self {
             connector: Connector::new(url)?,
             dialect: Dialect::of_url(url),
             sqlite_file: sqlite_file(url),
+            pool_size,
         })
     }
 
@@ -134,7 +145,7 @@ impl DatabaseProbe {
             Dialect::Sqlite => ("SQLite", "3.42"),
             Dialect::Postgres => ("PostgreSQL", "13"),
             Dialect::Mariadb | Dialect::Mysql if is_mariadb => ("MariaDB", "10.6"),
-            Dialect::Mariadb | Dialect::Mysql => ("MySQL", "8.0.16"),
+            Dialect::Mariadb | Dialect::Mysql => ("MySQL", "8.0.22"),
         };
         report.version(product, version, minimum);
     }
@@ -159,6 +170,11 @@ impl DatabaseProbe {
     }
 
     fn check_replication(&self, settings: &Settings, report: &mut Report) {
+        if let Some(semi_sync) = SemiSync::of(settings)
+            .filter(|_| !settings.is_on("wsrep_on") && settings.is_on("log_bin"))
+        {
+            return semi_sync.check(report);
+        }
         let check = Check::Replication;
         match settings.replication {
             // A URL with several hosts implies a standby, even while that is disconnected.
@@ -171,7 +187,7 @@ impl DatabaseProbe {
                 if self.dialect == Dialect::Postgres {
                     "set synchronous_standby_names, and synchronous_commit to on"
                 } else {
-                    "enable semi-synchronous replication"
+                    semi_sync::REMEDY
                 },
             ),
             Replication::Synchronous if settings.get("wal_senders") == Some("0") => report.fail(
@@ -190,6 +206,52 @@ impl DatabaseProbe {
         }
     }
 
+    fn check_connection_limit(&self, settings: &Settings, report: &mut Report) {
+        let names = [
+            "connection_limit",
+            "max_connections",
+            "max_user_connections",
+        ];
+        let limits = names.iter().filter_map(|name| settings.number(name));
+        // A pooler shares the server's connections among its clients.
+        let Some(limit) = limits
+            .filter(|limit| *limit > 0 && !self.connector.is_behind_pooler())
+            .min()
+        else {
+            return;
+        };
+        let needed = u64::from(self.pool_size) + EXTRA_CONNECTIONS;
+        match limit / needed {
+            0 => report.warn(
+                Check::Capacity,
+                format!("it allows {limit} connections, and one process may need {needed}"),
+                "raise the limit, or lower --database-connections-max",
+            ),
+            processes => report.pass(
+                Check::Capacity,
+                format!("it allows {limit} connections; processes that fit, with {needed} each: {processes}"),
+            ),
+        }
+    }
+
+    /// sqlx adds the URL's CA to those of the system, which these two variables replace.
+    fn check_trust(&self, report: &mut Report) {
+        let Some(ca) = self.connector.custom_ca() else {
+            return;
+        };
+        let is_only_ca = env::var_os("SSL_CERT_FILE").is_some_and(|file| file == ca)
+            && env::var_os("SSL_CERT_DIR").is_none();
+        if is_only_ca {
+            report.pass(Check::Trust, "only the CA in the URL is trusted");
+        } else {
+            report.warn(
+                Check::Trust,
+                "the system's CAs are trusted in addition to the one in the URL",
+                "set SSL_CERT_FILE to the same file, and unset SSL_CERT_DIR",
+            );
+        }
+    }
+
     async fn check_primaries(&self, report: &mut Report) {
         match self.connector.primaries().await.as_slice() {
             [] => report.unknown(Check::Topology, "the primary has just become unavailable"),
@@ -200,6 +262,18 @@ impl DatabaseProbe {
                 "stop the old primary, or each will sell the same stock",
             ),
         }
+    }
+}
+
+/// InnoDB refuses writes under READ COMMITTED that would be logged as statements.
+fn check_binary_log(settings: &Settings, report: &mut Report) {
+    let is_logged = settings.is_on("log_bin") && settings.get("sql_log_bin") != Some("OFF");
+    if is_logged && settings.get("binlog_format") == Some("STATEMENT") {
+        report.fail(
+            Check::Replication,
+            "binlog_format is STATEMENT, with which the server refuses every purchase",
+            "set binlog_format to ROW or MIXED",
+        );
     }
 }
 
@@ -252,6 +326,7 @@ async fn check_privileges(
         )
     });
     let mut batch = statements.join("; ");
+    batch += "; SELECT 1 FROM stock_ledger WHERE FALSE; SELECT 1 FROM live_line WHERE FALSE";
     if dialect == Dialect::Postgres {
         // Behind a pooler, the session has no timeout. The batch is one implicit transaction.
         batch.insert_str(0, "SET LOCAL lock_timeout = '3s'; ");
@@ -263,6 +338,11 @@ async fn check_privileges(
             Check::Permissions,
             error,
             "grant SELECT, INSERT, UPDATE and DELETE on all tables",
+        ),
+        Err(error) if is_one_of(&error, BROKEN_VIEW) => report.fail(
+            Check::Permissions,
+            format!("a view is unusable ({error})"),
+            "run `flashlock migrate`, which makes the views independent of their creator",
         ),
         Err(error) => report.unknown(Check::Permissions, error),
     }

@@ -19,6 +19,10 @@ const POSTGRES: &str = r#"
     SELECT name AS "Variable_name", setting AS "Value" FROM pg_settings
     WHERE name IN ('server_version', 'fsync', 'synchronous_commit', 'synchronous_standby_names',
         'transaction_read_only')
+    UNION ALL SELECT 'connection_limit', LEAST(
+        current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
+        (SELECT NULLIF(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user AND NOT rolsuper),
+        (SELECT NULLIF(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))::text
     UNION ALL SELECT 'in_recovery', pg_is_in_recovery()::text
     UNION ALL SELECT 'wal_senders', count(*)::text FROM pg_stat_replication
     UNION ALL SELECT 'standbys', count(*)::text FROM pg_stat_replication
@@ -26,9 +30,12 @@ const POSTGRES: &str = r#"
         (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"#;
 const MYSQL: &str = "
     SHOW VARIABLES WHERE Variable_name IN ('version', 'innodb_flush_log_at_trx_commit',
-        'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'wsrep_on');
+        'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'wsrep_on', 'binlog_format',
+        'sql_log_bin', 'max_connections', 'max_user_connections')
+        OR Variable_name LIKE 'rpl_semi_sync%';
     SHOW GLOBAL STATUS WHERE Variable_name IN ('Slaves_connected', 'wsrep_ready',
-        'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status')";
+        'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status',
+        'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_source_clients')";
 const SQLITE: &str = "
     SELECT 'version' AS Variable_name, sqlite_version() AS Value
     UNION ALL SELECT 'synchronous', CAST(synchronous AS TEXT) FROM pragma_synchronous";
@@ -144,7 +151,9 @@ pub(super) async fn connect_redis(server: &Master) -> RedisResult<MultiplexedCon
 
 /// Uses `INFO` alone, because hosted servers usually deny `CONFIG`.
 pub(super) async fn read_redis(connection: &mut MultiplexedConnection) -> RedisResult<Settings> {
-    const FIELDS: [&str; 7] = [
+    const FIELDS: [&str; 9] = [
+        "maxmemory",
+        "used_memory",
         "redis_version",
         "run_id",
         "role",
@@ -165,6 +174,10 @@ pub(super) async fn read_redis(connection: &mut MultiplexedConnection) -> RedisR
 impl Settings {
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
+    }
+
+    pub(super) fn number(&self, name: &str) -> Option<u64> {
+        self.get(name)?.parse().ok()
     }
 
     pub(super) fn is_on(&self, name: &str) -> bool {

@@ -37,7 +37,16 @@ pub(crate) struct Monitor {
 impl Monitor {
     /// Adds a probe. `address` is published, so it must not contain credentials.
     pub(crate) fn add(&mut self, option: &str, address: &str, probe: Arc<dyn Probe>) {
-        self.probes.insert(format!("{option} {address}"), probe);
+        // One address can occur twice, for example with two database numbers.
+        let mut name = format!("{option} {address}");
+        let earlier = self
+            .probes
+            .keys()
+            .filter(|other| other.split(" #").next() == Some(&name));
+        if let count @ 1.. = earlier.count() {
+            name = format!("{name} #{}", count + 1);
+        }
+        self.probes.insert(name, probe);
     }
 
     /// Returns the problems that the last [`Self::refresh`] found, by server.

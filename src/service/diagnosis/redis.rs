@@ -1,13 +1,16 @@
 //! Checks a Redis server.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use redis::aio::MultiplexedConnection;
-use redis::{RedisResult, cmd};
+use redis::{RedisResult, Value, cmd, from_redis_value_ref};
 
 use super::durability::{Replication, Settings, connect_redis, read_redis};
 use super::monitor::{PROBE_TAG, Probe, ProbeResult};
-use super::report::{Check, Report};
-use crate::lock::redis::Master;
+use super::report::{Check, Report, Status};
+use crate::lock::redis::{Master, with_address};
+use crate::service::sink::{STREAM, STREAM_ENTRY_BYTES};
 
 /// The gate's scripts use flags that older versions do not support.
 const VERSION_MIN: &str = "7";
@@ -44,6 +47,8 @@ pub(crate) enum RedisUse {
 pub(crate) struct RedisProbe {
     pub server: Master,
     pub usage: RedisUse,
+    /// The most entries of the event stream, if events go there.
+    pub stream_max: Option<u64>,
 }
 
 /// Returns whether the server is reachable and belongs to a Redis Cluster.
@@ -58,11 +63,25 @@ pub(crate) async fn is_cluster_node(server: &Master) -> bool {
 impl Probe for RedisProbe {
     async fn run(&self, report: &mut Report) -> ProbeResult {
         let mut connection = connect_redis(&self.server).await?;
-        let settings = match read_redis(&mut connection).await {
+        self.check_node(&mut connection, report).await?;
+        if self.usage == RedisUse::ClusterNode {
+            self.check_other_masters(&mut connection, report).await;
+        }
+        Ok(())
+    }
+}
+
+impl RedisProbe {
+    async fn check_node(
+        &self,
+        connection: &mut MultiplexedConnection,
+        report: &mut Report,
+    ) -> ProbeResult {
+        let settings = match read_redis(connection).await {
             Err(error) if error.code() == Some("NOPERM") => {
                 let problem = "its version and settings are unknown, because INFO is denied";
                 report.warn(Check::Version, problem, GRANT);
-                return Ok(self.check_permissions(&mut connection, report).await?);
+                return Ok(self.check_permissions(connection, report).await?);
             }
             settings => settings?,
         };
@@ -73,16 +92,82 @@ impl Probe for RedisProbe {
         self.check_replication(&settings, report);
         self.check_topology(&settings, report);
         if settings.get("role") != Some("slave") {
-            self.check_permissions(&mut connection, report).await?;
+            self.check_permissions(connection, report).await?;
         }
         if settings.is_on("cluster_enabled") {
-            check_cluster_state(&mut connection, report).await;
+            check_cluster_state(connection, report).await;
         }
+        self.check_stream_memory(connection, &settings, report)
+            .await;
         Ok(())
     }
-}
 
-impl RedisProbe {
+    /// Adds the problems of the cluster's other masters, which serve traffic whether or not the
+    /// options list them.
+    async fn check_other_masters(
+        &self,
+        connection: &mut MultiplexedConnection,
+        report: &mut Report,
+    ) {
+        let slots = cmd("CLUSTER").arg("SLOTS").query_async(connection).await;
+        let slots: Vec<Vec<Value>> = slots.unwrap_or_default();
+        let masters: BTreeSet<_> = slots.iter().filter_map(|range| master_of(range)).collect();
+        for (host, port) in masters {
+            let mut server = self.server.clone();
+            server.info = with_address(&server.info, host.clone(), port);
+            if server.info.addr() == self.server.info.addr() {
+                continue;
+            }
+
+            let mut own = Report::default();
+            let check = async {
+                self.check_node(&mut connect_redis(&server).await?, &mut own)
+                    .await
+            };
+            if let Err(error) = check.await {
+                own.unreachable(error);
+            }
+            for mut finding in own
+                .findings
+                .into_iter()
+                .filter(|it| it.status >= Status::Warning)
+            {
+                finding.message = format!("the master {host}:{port}: {}", finding.message);
+                report.findings.push(finding);
+            }
+        }
+    }
+
+    /// A full Redis refuses reservations and locks too, and reading a stream frees nothing.
+    async fn check_stream_memory(
+        &self,
+        connection: &mut MultiplexedConnection,
+        settings: &Settings,
+        report: &mut Report,
+    ) {
+        let (Some(entries_max), Some(limit @ 1..)) =
+            (self.stream_max, settings.number("maxmemory"))
+        else {
+            return;
+        };
+        // In a cluster, the other nodes reply with a redirection.
+        let Ok(entries) = cmd("XLEN").arg(STREAM).query_async::<u64>(connection).await else {
+            return;
+        };
+        let growth = entries_max.saturating_sub(entries) * STREAM_ENTRY_BYTES;
+        if growth > 0 && settings.number("used_memory").unwrap_or(0) + growth > limit {
+            report.warn(
+                Check::Capacity,
+                format!(
+                    "the event stream can grow to {} MB, which does not fit into its maxmemory of {} MB",
+                    entries_max * STREAM_ENTRY_BYTES / 1_000_000,
+                    limit / 1_000_000
+                ),
+                "lower --event-stream-max, or raise maxmemory",
+            );
+        }
+    }
+
     async fn check_permissions(
         &self,
         connection: &mut MultiplexedConnection,
@@ -164,6 +249,14 @@ impl RedisProbe {
             }
         }
     }
+}
+
+/// Returns the host and port in an entry of `CLUSTER SLOTS`, unless the node hides its host.
+fn master_of(range: &[Value]) -> Option<(String, u16)> {
+    let node = range.get(2)?.as_sequence()?;
+    let host: String = from_redis_value_ref(node.first()?).ok()?;
+    let port = from_redis_value_ref(node.get(1)?).ok()?;
+    (!host.is_empty() && host != "?").then_some((host, port))
 }
 
 fn check_durability(settings: &Settings, report: &mut Report) {

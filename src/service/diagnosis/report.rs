@@ -14,6 +14,10 @@ pub(crate) enum Check {
     /// Whether nodes are independent of each other, or form one cluster, as their use requires.
     Topology,
     Routing,
+    /// Whether the server has enough connections or memory.
+    Capacity,
+    #[strum(serialize = "tls")]
+    Trust,
 }
 
 /// The result of a check, in ascending order of severity.

@@ -10,10 +10,12 @@ use redis::{Cmd, FromRedisValue, ParsingError, RedisResult, Script, ToRedisArgs,
 
 use super::{Gate, HOLDS_MAX, Hold, QUEUE_INDEX, QUEUE_STATE, key, shard, time_ms};
 use crate::domain::activity::Sku;
-use crate::domain::order::NewOrder;
+use crate::domain::order::{NewOrder, OrderId};
 
 /// This is shorter than the timeout of a Redis command.
 const REPLICATION_WAIT_MS: u64 = 500;
+/// An order is stuck once this many of its deliveries have failed alone.
+const FAILURES_MAX: u64 = 3;
 
 static SCRIPT: LazyLock<Script> =
     LazyLock::new(|| Script::new(include_str!("../../../lua/queue.lua")));
@@ -138,6 +140,25 @@ impl Queue {
             .map(|delivery| (&delivery.entry, &delivery.purchase))
             .collect();
         self.run(("acknowledge", ids)).await
+    }
+
+    /// Records that a pending order has failed alone. Returns its id if that has made it stuck.
+    pub async fn count_failure(&self, delivery: &Delivery) -> RedisResult<Option<OrderId>> {
+        let failures: u64 = self.run(("count_failure", &delivery.purchase)).await?;
+        let order = delivery.order.as_ref().filter(|_| failures == FAILURES_MAX);
+        Ok(order.map(|order| order.id))
+    }
+
+    /// Returns the pending orders that keep failing alone.
+    pub async fn stuck(&self) -> RedisResult<Vec<OrderId>> {
+        let purchases: Vec<String> = self.run(("stuck", FAILURES_MAX)).await?;
+        let activity = self.gate.activity;
+        let purchases = purchases
+            .iter()
+            .filter_map(|purchase| purchase.parse().ok());
+        Ok(purchases
+            .map(|purchase| OrderId { activity, purchase })
+            .collect())
     }
 
     pub async fn inspect(&self) -> RedisResult<Inspection> {

@@ -14,10 +14,10 @@ use uuid::Uuid;
 
 use super::restock::{self, CountUpdate, NewCount, UpdateResult};
 use super::snapshot::{self, Contents, Hold, Snapshot};
-use super::{Gate, Queue, Totals, is_out_of_memory, shard};
+use super::{Gate, Queue, Totals, is_out_of_memory, key};
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
-use crate::domain::order::{Correction, CorrectionKind, NewOrder};
+use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
 use crate::service::store::{GateView, READER_VERSION, Store};
 
 /// An older reservation is abandoned: its process has died, or never received the reply from Redis.
@@ -169,8 +169,11 @@ async fn reconcile_all(
 impl Gate {
     /// Tries to take the lease on reconciling this gate's shard, which saves other processes the
     /// work for about a second.
+    ///
+    /// The lease is named after this gate, so that deployments with separate databases can share a
+    /// Redis. The processes of one deployment must therefore pick the same gate of the shard.
     pub async fn claim_healing(&self) -> Result<bool, Refusal> {
-        let key = format!("flashlock:{{{}}}:healer", shard(self.activity));
+        let key = key(self.activity, "healer");
         let mut claim = cmd("SET");
         claim.arg((key, READER_VERSION, "NX", "GET", "PX", LEASE_MS));
         match self.query::<Option<String>>(&claim).await {
@@ -208,7 +211,7 @@ impl Gate {
             .orders
             .iter()
             .filter(|order| !order.is_live())
-            .map(NewOrder::from)
+            .map(Order::to_release)
             .collect();
 
         let counts_match = counts

@@ -13,7 +13,8 @@ use super::extract::AppState;
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct Readiness {
     ready: bool,
-    /// Conditions that need an operator's attention, by activity.
+    /// Conditions that need an operator's attention, by activity. Those of no single activity have the
+    /// nil UUID.
     #[schema(value_type = BTreeMap<String, String>)]
     alarms: BTreeMap<Uuid, String>,
     /// Warnings about servers, by command-line option and address.
@@ -44,14 +45,14 @@ pub(super) async fn liveness() -> &'static str {
         (status = 200, description = "The database is reachable.", body = inline(Readiness)),
         (
             status = 503,
-            description = "The database has not responded for 5 seconds.",
+            description = "The database has not responded for 5 seconds, or the process is shutting down.",
             body = inline(Readiness),
         ),
     ),
 )]
 pub(super) async fn readiness(State(app): AppState) -> (StatusCode, Json<Readiness>) {
     let readiness = Readiness {
-        ready: app.is_ready(),
+        ready: app.is_ready() && !app.is_draining(),
         alarms: app.alarms(),
         servers: app.servers.warnings(),
     };

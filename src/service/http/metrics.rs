@@ -120,6 +120,14 @@ fn describe() {
         "Database rows that failed to decode within the last minute."
     );
     describe_gauge!(
+        "flashlock_job_last_success_timestamp_seconds",
+        "Unix time at which a background job last finished a step with no failing work."
+    );
+    describe_gauge!(
+        "flashlock_job_stalled",
+        "1 if a background job has work and has made no progress for 15 seconds, otherwise 0."
+    );
+    describe_gauge!(
         "flashlock_database_up",
         "1 if this process can reach the database, otherwise 0."
     );
@@ -164,6 +172,9 @@ pub(super) fn start() {
 )]
 pub(super) async fn read(State(app): AppState) -> impl IntoResponse {
     gauge!("flashlock_database_up").set(u8::from(app.is_ready()));
+    for (name, is_stalled) in app.job_states() {
+        gauge!("flashlock_job_stalled", "name" => name).set(u8::from(is_stalled));
+    }
     gauge!("flashlock_unreadable_rows").set(app.store.unreadable_rows().len() as f64);
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4")],

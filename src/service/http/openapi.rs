@@ -7,15 +7,17 @@
 
 mod problem;
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use axum::Json;
+use axum::{Extension, Json};
 use serde_json::{Value, json};
 use utoipa::OpenApi;
 
 use super::Routes;
 use crate::domain::error::ProblemType;
 use crate::service::auth::Scope;
+use crate::service::config::BasePath;
 use crate::service::store::{DeadLetter, LedgerEntry, Refund};
 
 /// The errors of every route.
@@ -100,9 +102,13 @@ const GROUPS: [Group; 4] = [
     operation_id = "read-description",
     responses((status = 200, description = "An OpenAPI 3.1 document.", body = Object)),
 )]
-pub(super) async fn read() -> Json<&'static Value> {
+pub(super) async fn read(base_path: Option<Extension<BasePath>>) -> Json<Cow<'static, Value>> {
     static DOCUMENT: LazyLock<Value> = LazyLock::new(document);
-    Json(&DOCUMENT)
+    let mut document = Cow::Borrowed(&*DOCUMENT);
+    if let Some(Extension(BasePath(path))) = base_path {
+        document.to_mut()["servers"][0]["url"] = json!(&*path);
+    }
+    Json(document)
 }
 
 fn document() -> Value {

@@ -131,7 +131,8 @@ pub(super) async fn read(
 
 /// Cancel an order
 ///
-/// Closes an unpaid order and returns any units that it holds. The request is idempotent.
+/// Closes an unpaid order and returns any units that it holds. The request is idempotent. An accepted
+/// order that the database keeps refusing becomes `REJECTED` instead.
 #[utoipa::path(
     post,
     path = "/v1/orders/{id}/cancel",

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::limit::ConnectionLimit;
+use crate::service::config::DEFAULT_KEEP_ALIVE_S;
 
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -28,6 +29,18 @@ pub async fn serve(
     listener: TcpListener,
     router: Router,
     limit: ConnectionLimit,
+    stop: CancellationToken,
+) {
+    let keep_alive = Duration::from_secs(DEFAULT_KEEP_ALIVE_S);
+    serve_with(listener, router, limit, keep_alive, stop).await;
+}
+
+/// Does the same as [`serve`], and closes connections that have been idle for `keep_alive`.
+pub(crate) async fn serve_with(
+    listener: TcpListener,
+    router: Router,
+    limit: ConnectionLimit,
+    keep_alive: Duration,
     stop: CancellationToken,
 ) {
     let connections = TaskTracker::new();
@@ -42,7 +55,8 @@ pub async fn serve(
             Ok((stream, _)) => {
                 // A clone would share one mutex, which every poll of every connection locks.
                 let stop = stop.child_token();
-                let serving = connection::serve(stream, router.clone(), limit.clone(), stop);
+                let serving =
+                    connection::serve(stream, router.clone(), limit.clone(), keep_alive, stop);
                 connections.spawn(serving.map(|()| drop(permit)));
             }
             Err(error) => {

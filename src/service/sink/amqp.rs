@@ -11,12 +11,13 @@ use lapin::options::{BasicPublishOptions, ExchangeDeclareOptions};
 use lapin::types::ShortString;
 use lapin::{BasicProperties, Channel, Confirmation, ErrorKind, ExchangeKind};
 use serde::Deserialize;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::{Failure, SendError, Sink};
 use crate::lock::CallError;
 use crate::lock::connection::{Connection, Session};
-use crate::service::store::Event;
+use crate::service::store::{EVENT_TYPES, Event};
 use crate::service::tls::AmqpBroker;
 use transport::Transport;
 
@@ -26,6 +27,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const UNROUTABLE_MEMORY: Duration = Duration::from_mins(15);
 /// The delivery mode of messages that durable queues write to disk.
 const PERSISTENT: u8 = 2;
+const CONCURRENCY_MAX: usize = 64;
+/// The channels that are left for the health check, and for one that is still closing.
+const SPARE_CHANNELS: usize = 2;
 
 /// A publisher that connects on first use, and reconnects after a failure.
 #[derive(Debug)]
@@ -43,6 +47,8 @@ pub(crate) struct Amqp {
 struct Channels {
     transport: Transport,
     idle: Mutex<Vec<Channel>>,
+    /// Keeps the channels within the broker's `channel_max`.
+    permits: Semaphore,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -78,17 +84,20 @@ impl Amqp {
         let rehearsal = async {
             let channel = self.open_channel(&session).await?;
             channel.tx_select().await?;
-            let exchange = self.exchange.clone();
-            let options = BasicPublishOptions::default();
-            channel
-                .basic_publish(
-                    exchange,
-                    "".into(),
-                    options,
-                    b"",
-                    BasicProperties::default(),
-                )
-                .await?;
+            // A topic permission may allow only the real routing keys.
+            for key in EVENT_TYPES {
+                let exchange = self.exchange.clone();
+                let options = BasicPublishOptions::default();
+                channel
+                    .basic_publish(
+                        exchange,
+                        key.into(),
+                        options,
+                        b"",
+                        BasicProperties::default(),
+                    )
+                    .await?;
+            }
             channel.tx_rollback().await
         };
         with_timeout(&session, rehearsal).await
@@ -195,6 +204,7 @@ impl Sink for Amqp {
             .ok_or_else(|| failure(Failure::Rejected, "the event has no valid type"))?;
 
         let session = self.session().await?;
+        let _channel = session.permits.acquire().await;
         let publishing = self.publish(&session, kind.as_str().into(), event);
         match with_timeout(&session, publishing).await? {
             Confirmation::Ack(None) => {
@@ -214,7 +224,7 @@ impl Sink for Amqp {
     }
 
     fn concurrency_max(&self) -> usize {
-        64
+        CONCURRENCY_MAX
     }
 }
 
@@ -223,7 +233,12 @@ async fn connect(broker: Arc<AmqpBroker>) -> Result<Arc<Channels>, CallError> {
         .await
         .map_err(CallError::unavailable)?
         .map_err(CallError::unavailable)?;
+    let channels = match transport.connection.configuration().channel_max() {
+        0 => CONCURRENCY_MAX,
+        limit => usize::from(limit).saturating_sub(SPARE_CHANNELS).max(1),
+    };
     Ok(Arc::new(Channels {
+        permits: Semaphore::new(channels),
         transport,
         idle: Mutex::default(),
     }))

@@ -10,13 +10,16 @@ use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use hmac::{Hmac, KeyInit, Mac};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
-use reqwest::{Client, Response, StatusCode, header, redirect};
+use reqwest::{Client, Response, StatusCode, Url, header, redirect};
 use sha2::Sha256;
 
 use super::{Failure, SendError, Sink};
 use crate::service::store::Event;
 
 pub(super) const KEY_PREFIX: &str = "whsec_";
+/// The shortest key that Standard Webhooks recommends.
+pub(super) const KEY_BYTES_MIN: usize = 24;
+const USER_AGENT: &str = concat!("flashlock/", env!("CARGO_PKG_VERSION"));
 const TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(24);
 
@@ -28,12 +31,22 @@ pub(super) struct Webhook {
 }
 
 /// Builds a client that does not follow redirects, because reaching a login page is not a delivery.
-pub(super) fn client() -> Result<Client, String> {
-    crate::service::tls::http_client()
-        .redirect(redirect::Policy::none())
-        .timeout(TIMEOUT)
-        .build()
-        .map_err(|error| error.to_string())
+pub(super) fn client(url: &str) -> Result<Client, String> {
+    let builder = || {
+        crate::service::tls::http_client()
+            .redirect(redirect::Policy::none())
+            .user_agent(USER_AGENT)
+            .timeout(TIMEOUT)
+    };
+    let is_plain = Url::parse(url).is_ok_and(|url| url.scheme() == "http");
+    let client = match builder().build() {
+        // A minimal image has no CA bundle, which only a proxy could need for this receiver.
+        Err(_) if is_plain => builder().tls_certs_only([]).build(),
+        client => client,
+    };
+    client.map_err(|error| {
+        format!("--webhook-url: cannot load the system's CA certificates ({error})")
+    })
 }
 
 /// Parses a plain secret, or one or more `whsec_` keys separated by commas or whitespace. The

@@ -1,6 +1,6 @@
-//! Stores activities, and deletes them after the retention period.
+//! Stores activities.
 
-use std::time::Duration;
+use std::collections::HashMap;
 
 use jiff::Timestamp;
 use serde_json::json;
@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::bucket::{AVAILABLE, VERSION};
 use super::settings::{READER_VERSION, Settings, check_reader_version};
-use super::{Decoder, Statement, Store, Tx, Workload, json, parse, text, time};
+use super::{Decoder, Statement, Store, Tx, Workload, json, parse, time};
 use crate::domain::activity::{Activity, ActivityState};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
@@ -112,6 +112,20 @@ impl Store {
         self.decode(&ACTIVITY, &row)
     }
 
+    /// Returns those of `ids` that exist, with their settings if they can be read.
+    pub(crate) async fn activities_by_id(
+        &self,
+        ids: &[Uuid],
+    ) -> Result<HashMap<Uuid, Option<Activity>>, Refusal> {
+        let select = format!("SELECT {COLUMNS} FROM activity WHERE id {{in_ids}}");
+        let mut activities = HashMap::new();
+        for row in self.rows(self.dialect.sql_with_ids(&select, ids)).await? {
+            let settings = decode_activity(&row).ok().map(|(activity, _)| activity);
+            activities.insert(parse(&row, "id")?, settings);
+        }
+        Ok(activities)
+    }
+
     /// Lists activities in descending order of id, which for generated ids is newest first.
     pub async fn activities(
         &self,
@@ -175,66 +189,22 @@ impl Store {
 
     /// Marks an ended activity as settled, which stops its jobs and starts its retention period.
     pub async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
-        let update = self
-            .dialect
-            .sql("UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL");
+        // A change that moves the closing time may have committed since the caller's read.
+        let update = self.dialect.sql(
+            "UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL \
+             AND (state = 'CLOSED' OR closes_at <= {now})",
+        );
         self.isolated(Workload::Stock(id))
             .execute(update.bind(id.to_string()))
             .await
             .map(drop)
-    }
-
-    /// Deletes one batch of rows of an activity that was settled more than `age` ago, unless it has
-    /// an unpaid order, a due refund or a dead letter. Returns whether more may remain.
-    pub async fn purge(&self, age: Duration) -> Result<bool, Refusal> {
-        let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-        let ended = self.dialect.sql(
-            "SELECT id FROM activity WHERE settled_at < {now} - ? AND min_reader_version <= ? \
-             AND NOT EXISTS (SELECT 1 FROM orders WHERE activity_id = activity.id AND due_at IS \
-             NOT NULL) AND NOT EXISTS (SELECT 1 FROM payment WHERE activity_id = activity.id AND \
-             outcome = 'REFUND_DUE') AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL \
-             AND order_id LIKE activity.id || '.%') LIMIT 1",
-        );
-        let Some(row) = self
-            .rows(ended.bind(age_ms).bind(READER_VERSION))
-            .await?
-            .pop()
-        else {
-            return Ok(false);
-        };
-        let id = text(&row, "id")?;
-        let orders = self
-            .dialect
-            .sql("SELECT id FROM orders WHERE activity_id = ? LIMIT ?");
-        if !self
-            .delete("orders", orders.bind(id.to_string()).bind(DELETE_MAX))
-            .await?
-        {
-            let mut tx = self.begin().await?;
-            for (table, column) in [
-                ("payment", "activity_id"),
-                ("activity_change", "activity_id"),
-                ("correction", "activity_id"),
-                ("deduction", "activity_id"),
-                ("stock_bucket", "activity_id"),
-                ("activity_sku", "activity_id"),
-                ("activity", "id"),
-            ] {
-                let delete = self
-                    .dialect
-                    .sql(&format!("DELETE FROM {table} WHERE {column} = ?"));
-                tx.execute(delete.bind(id.to_string())).await?;
-            }
-            tx.commit().await?;
-        }
-        Ok(true)
     }
 }
 
 impl Tx {
     async fn set_closes_at(&mut self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
         let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND \
-            closes_at > {now}";
+            closes_at > {now} AND settled_at IS NULL";
         self.update_activity(
             id,
             self.dialect

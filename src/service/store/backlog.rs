@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use super::settings::{QUEUE_READER_VERSION, READER_VERSION};
 use super::{Decoder, Store, parse, time};
+use crate::domain::activity::ActivityState;
 use crate::domain::error::Refusal;
 
 const QUEUED: Decoder<QueuedActivity> = Decoder {
@@ -14,6 +15,7 @@ const QUEUED: Decoder<QueuedActivity> = Decoder {
         Ok(QueuedActivity {
             id: parse(row, "id")?,
             closes_at: time(row, "closes_at")?,
+            is_paused: parse::<ActivityState>(row, "state")? == ActivityState::Paused,
             has_backlog: row.try_get::<i64, _>("has_backlog")? == 1,
         })
     },
@@ -24,6 +26,7 @@ const QUEUED: Decoder<QueuedActivity> = Decoder {
 pub(crate) struct QueuedActivity {
     pub id: Uuid,
     pub closes_at: Timestamp,
+    pub is_paused: bool,
     pub has_backlog: bool,
 }
 
@@ -53,7 +56,7 @@ impl Store {
     /// settled.
     pub(crate) async fn queued_activities(&self) -> Result<Vec<QueuedActivity>, Refusal> {
         let select = self.dialect.sql(
-            "SELECT id, closes_at, has_backlog FROM activity WHERE settled_at IS NULL \
+            "SELECT id, state, closes_at, has_backlog FROM activity WHERE settled_at IS NULL \
              AND opens_at < (SELECT {now}) + 60000 AND min_reader_version BETWEEN ? AND ?",
         );
         let select = select.bind(QUEUE_READER_VERSION).bind(READER_VERSION);

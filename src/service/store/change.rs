@@ -120,7 +120,8 @@ impl Tx {
              closes_at = COALESCE(?, closes_at) \
              WHERE COALESCE(?, opens_at) < COALESCE(?, closes_at) \
              AND COALESCE(?, closes_at) > {{now}} \
-             AND id = ? AND state <> 'CLOSED' AND closes_at > {{now}} AND {is_scheduled}"
+             AND id = ? AND state <> 'CLOSED' AND closes_at > {{now}} AND settled_at IS NULL \
+             AND {is_scheduled}"
         ));
         let update = [opens_at, closes_at, opens_at, closes_at, closes_at]
             .into_iter()

@@ -1,6 +1,7 @@
 //! Opens database connections: finds the primary among a URL's hosts, and prepares the session.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -64,19 +65,37 @@ impl Connector {
         self.url.hosts.len() > 1
     }
 
+    /// Returns the CA file that the URL names.
+    pub(crate) fn custom_ca(&self) -> Option<&Path> {
+        self.url.custom_ca.as_deref()
+    }
+
     /// Returns whether each transaction may run in a different server session.
-    pub(super) fn is_behind_pooler(&self) -> bool {
+    pub(crate) fn is_behind_pooler(&self) -> bool {
         self.url.is_behind_pooler
     }
 
     /// Connects, retrying for [`CONNECTION_WAIT`] while the server starts or fails over.
     pub(super) async fn connect(&self) -> Result<AnyConnection, Error> {
+        self.connect_retrying(is_starting).await
+    }
+
+    /// Like [`Self::connect`], but fails immediately if the server has no connection left.
+    pub(super) async fn connect_if_room(&self) -> Result<AnyConnection, Error> {
+        self.connect_retrying(|error| is_starting(error) && !is_at_limit(error))
+            .await
+    }
+
+    async fn connect_retrying(
+        &self,
+        is_temporary: fn(&Error) -> bool,
+    ) -> Result<AnyConnection, Error> {
         let started = Instant::now();
         let mut backoff = BACKOFF_MIN;
         loop {
             match self.connect_once().await {
                 Err(error)
-                    if is_starting(&error) && started.elapsed() + backoff < CONNECTION_WAIT => {}
+                    if is_temporary(&error) && started.elapsed() + backoff < CONNECTION_WAIT => {}
                 connected => return connected,
             }
             sleep(backoff).await;
@@ -98,6 +117,8 @@ impl Connector {
             self.preferred.store(index, Ordering::Relaxed);
             match self.open(&hosts[index]).await {
                 Ok(connection) => return Ok(connection),
+                // The host is alive, so it is probably still the primary.
+                Err(error) if index == first && is_at_limit(&error) => return Err(error),
                 Err(error) => failures.push(format!("{}: {error}", hosts[index].address)),
             }
         }
@@ -160,7 +181,9 @@ impl Connector {
             limit = limit.min(FAILOVER_TIMEOUT);
         }
         within(limit, async {
-            let mut connection = AnyConnection::connect(&host.url).await?;
+            let mut connection = AnyConnection::connect(&host.url)
+                .await
+                .map_err(explain_tls)?;
             self.prepare(&mut connection).await?;
             Ok(connection)
         })
@@ -211,6 +234,21 @@ async fn wait_for_demotion(mut connection: AnyConnection) {
     {
         sleep(BACKOFF_MAX).await;
     }
+}
+
+/// Returns whether the server, the database or the user has no connection left.
+pub(super) fn is_at_limit(error: &Error) -> bool {
+    is_one_of(error, &["53300", "1040", "1203", "1226"])
+}
+
+/// PostgreSQL's manual creates certificates of version 1, which rustls cannot parse.
+fn explain_tls(error: Error) -> Error {
+    if !error.to_string().contains("UnsupportedCertVersion") {
+        return error;
+    }
+    let remedy = "the server's certificate has X.509 version 1, and version 3 is required. Issue it \
+        again with an extension such as subjectAltName, or turn TLS off in the URL";
+    Error::Tls(remedy.into())
 }
 
 fn refused(reason: String) -> Error {

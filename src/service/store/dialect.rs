@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use serde::Serialize;
 use sqlx::any::AnyArguments;
 use sqlx::query::Query;
-use sqlx::{Any, AnyConnection, AssertSqlSafe, SqlSafeStr};
+use sqlx::{Any, AnyConnection, AssertSqlSafe, Execute, SqlSafeStr, SqlStr};
 use strum::EnumCount;
 
 pub(crate) type Statement = Query<'static, Any, AnyArguments>;
@@ -23,6 +23,28 @@ pub(crate) enum Dialect {
 pub(super) struct Template {
     build: fn(Dialect) -> String,
     rendered: [OnceLock<String>; Dialect::COUNT],
+}
+
+/// A statement that can be sent more than once.
+pub(super) struct Repeatable {
+    sql: SqlStr,
+    arguments: AnyArguments,
+}
+
+impl Repeatable {
+    pub(super) fn new(mut statement: Statement) -> Result<Self, sqlx::Error> {
+        let arguments = statement.take_arguments().map_err(sqlx::Error::Encode)?;
+        Ok(Self {
+            arguments: arguments.unwrap_or_default(),
+            sql: statement.sql(),
+        })
+    }
+
+    pub(super) fn statement(&self) -> Statement {
+        let mut arguments = AnyArguments::default();
+        arguments.values.0.clone_from(&self.arguments.values.0);
+        sqlx::query_with(self.sql.clone(), arguments)
+    }
 }
 
 impl Template {
@@ -148,6 +170,21 @@ impl Dialect {
                  sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = \
                  18446744073709551615, innodb_lock_wait_timeout = 3, lock_wait_timeout = 3 /*M! \
                  , max_statement_time = 5, idle_transaction_timeout = 12 */"
+            }
+        }
+    }
+
+    /// Returns a query for this user's commits that have been waiting for a replica for seconds.
+    pub(super) fn blocked_commits(self) -> &'static str {
+        match self {
+            Self::Sqlite => "SELECT 1 WHERE FALSE",
+            Self::Postgres => {
+                "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' \
+                 AND usename = current_user AND query_start < now() - interval '3 s' LIMIT 1"
+            }
+            Self::Mariadb | Self::Mysql => {
+                "SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() \
+                 AND state LIKE 'Waiting for semi-sync ACK%' AND time >= 3 LIMIT 1"
             }
         }
     }

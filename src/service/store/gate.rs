@@ -12,13 +12,13 @@ use uuid::Uuid;
 use super::{Decoder, Store, json, parse, text, time};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
-use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
+use crate::domain::order::{NewOrder, Order, OrderId};
 
 const STOCK: Decoder<StockRow> = Decoder {
     table: "activity_sku",
     decode: decode_stock,
 };
-const ORDER: Decoder<(NewOrder, OrderState)> = Decoder {
+const ORDER: Decoder<Order> = Decoder {
     table: "orders",
     decode: decode_order,
 };
@@ -48,11 +48,11 @@ impl Store {
         let ids = self.dialect.json_table("item text");
         let select = self.dialect.sql(&format!(
             "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, NULL AS id, \
-             NULL AS user_id, NULL AS state, NULL AS cart FROM activity_sku WHERE activity_id IN \
+             NULL AS user_id, NULL AS state, NULL AS reason, NULL AS cart FROM activity_sku WHERE activity_id IN \
              (SELECT item FROM {ids}) UNION ALL SELECT activity_id, 0, NULL, 0, 0, id, user_id, \
-             state, cart FROM orders WHERE id IN (SELECT item FROM {ids}) UNION ALL SELECT \
-             activity_id, 0, NULL, 0, 0, id, user_id, state, cart FROM (SELECT activity_id, id, \
-             user_id, state, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) AND \
+             state, reason, cart FROM orders WHERE id IN (SELECT item FROM {ids}) UNION ALL SELECT \
+             activity_id, 0, NULL, 0, 0, id, user_id, state, reason, cart FROM (SELECT activity_id, id, \
+             user_id, state, reason, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) AND \
              closed_at > (SELECT {{now}}) - {RECENT_MS} ORDER BY closed_at DESC LIMIT \
              {RECENT_MAX}) AS recent"
         ));
@@ -89,9 +89,12 @@ impl Store {
                 .available
                 .insert(sku, available);
         }
-        for (order, state) in self.decode_readable(&ORDER, &orders) {
+        for order in self.decode_readable(&ORDER, &orders) {
             if let Some(view) = views.get_mut(&order.id.activity) {
-                view.orders.push(order.into_order(state, view.now));
+                view.orders.push(Order {
+                    created_at: view.now,
+                    ..order
+                });
             }
         }
         Ok(views)
@@ -117,17 +120,18 @@ fn decode_stock(row: &AnyRow) -> Result<StockRow, sqlx::Error> {
     })
 }
 
-fn decode_order(row: &AnyRow) -> Result<(NewOrder, OrderState), sqlx::Error> {
+fn decode_order(row: &AnyRow) -> Result<Order, sqlx::Error> {
     let id = OrderId {
         activity: parse(row, "activity_id")?,
         purchase: parse(row, "id")?,
     };
-    Ok((
-        NewOrder {
-            id,
-            user: parse(row, "user_id")?,
-            lines: json(row, "cart")?,
-        },
-        parse(row, "state")?,
-    ))
+    let purchase = NewOrder {
+        id,
+        user: parse(row, "user_id")?,
+        lines: json(row, "cart")?,
+    };
+    Ok(Order {
+        reason: text(row, "reason").ok(),
+        ..purchase.into_order(parse(row, "state")?, Timestamp::UNIX_EPOCH)
+    })
 }

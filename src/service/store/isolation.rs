@@ -35,8 +35,9 @@ impl Store {
         }
     }
 
-    /// Waits until this handle's workload, if it has one, may take another connection.
+    /// Waits until this handle's workload, if it has one, may take another connection for a write.
     pub(super) async fn workload_permit(&self) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
+        self.pool.check_writable()?;
         let Some(workload) = self.workload else {
             return Ok(None);
         };

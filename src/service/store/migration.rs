@@ -218,6 +218,9 @@ impl Migrator {
     /// reader version.
     async fn check_compatibility(&mut self, history: &[Recorded]) -> Result<(), OpenError> {
         let scripts = scripts(self.dialect);
+        if history.is_empty() && self.dialect == Dialect::Postgres {
+            self.check_search_path().await?;
+        }
         if history
             .first()
             .is_some_and(|first| first.checksum != scripts[0].checksum())
@@ -252,6 +255,26 @@ impl Migrator {
             }
         }
         Ok(())
+    }
+
+    /// Refuses to create tables that would hide those in a later schema of the search path. That
+    /// happens as soon as someone creates a schema with the role's name.
+    async fn check_search_path(&mut self) -> Result<(), OpenError> {
+        let select = self.dialect.sql(
+            "SELECT CAST(nspname AS text), CAST(current_schema() AS text) FROM pg_class \
+             JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'activity_sku' \
+             AND nspname = ANY (current_schemas(false)) AND nspname <> current_schema()",
+        );
+        let Some(row) = self.rows(select).await?.pop() else {
+            return Ok(());
+        };
+        let existing: String = row.try_get(0)?;
+        let first: String = row.try_get(1)?;
+        Err(blocked(format!(
+            "flashlock's tables are in the schema {existing:?}, but the search path starts with \
+             {first:?}. Set the role's search_path to {existing:?} to use them, or to {first:?} \
+             alone for a separate deployment"
+        )))
     }
 
     /// Runs one script. Where DDL is transactional, a failure is rolled back when the connection is

@@ -39,6 +39,7 @@ const LATER_EVENTS: [&str; 2] = [PAID, CLOSED];
 const PAID: &str = "order.paid";
 const CLOSED: &str = "order.closed";
 const REJECTED: &str = "order.rejected";
+pub(crate) const EVENT_TYPES: [&str; 4] = [CREATED, PAID, CLOSED, REJECTED];
 /// An event waits this long past its predecessor's next attempt before it is checked again.
 const PREDECESSOR_WAIT_MS: i64 = 500;
 /// An event behind a dead letter is checked this often. Replaying the dead letter also makes it

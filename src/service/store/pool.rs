@@ -3,30 +3,41 @@
 use std::fs::OpenOptions;
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use sqlx::AnyConnection;
+use futures::future::BoxFuture;
 use sqlx::any::AnyRow;
 use sqlx::sqlite::SqliteConnectOptions;
+use sqlx::{AnyConnection, Connection as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::error::Elapsed;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::connector::{BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, within};
-use super::dialect::Statement;
+use super::connector::{BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, is_at_limit, within};
+use super::dialect::{Dialect, Statement};
 use crate::domain::error::Refusal;
 
 /// The client-side deadline of a statement. The server's own statement timeout is slightly shorter.
 pub const STATEMENT_MAX: Duration = Duration::from_secs(6);
 /// Idle connections are closed after this time, before a firewall or the server drops them.
 const IDLE_MAX: Duration = Duration::from_secs(180);
+/// A connection that has been idle for longer is tested before use, because a server or a proxy may
+/// have closed it. A busy pool therefore sends no extra request.
+const TRUSTED_IDLE_MAX: Duration = Duration::from_millis(500);
+/// A closed connection fails within this time. One that takes longer may have met a slow server.
+const CLOSED_DETECTION: Duration = Duration::from_secs(1);
+/// The time for which the pool stays smaller after the server has refused a further connection.
+const SHRINK_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
 pub(super) struct Pool {
     connector: Connector,
     idle: IdleList,
     permits: Arc<Semaphore>,
+    /// Whether the last health check found commits that wait for a replica.
+    are_commits_blocked: Arc<AtomicBool>,
 }
 
 /// The idle connections. sqlx's pool is not used, because it pings each connection that it takes
@@ -101,38 +112,117 @@ impl Pool {
             connector,
             idle,
             permits: Arc::new(Semaphore::new(size as usize)),
+            are_commits_blocked: Arc::default(),
         })
     }
 
+    /// Returns a connection. If the server refuses a new one because of its limit, this waits for one
+    /// that is in use.
     pub(super) async fn get(&self) -> Result<Connection, Refusal> {
-        self.check_out(Some(acquire(&self.permits).await?)).await
+        let started = Instant::now();
+        loop {
+            let permit = acquire(&self.permits).await?;
+            match self.take_or_open().await {
+                Err(error) if is_at_limit(&error) && started.elapsed() < CONNECTION_WAIT => {
+                    // With fewer permits than connections, each permit finds an idle one.
+                    tokio::spawn(async move {
+                        sleep(SHRINK_TIME).await;
+                        drop(permit);
+                    });
+                }
+                connection => return Ok(self.lend(connection?, Some(permit))),
+            }
+        }
+    }
+
+    /// Runs `first`, which must be safe to repeat, such as a read or `BEGIN`. If the connection turns
+    /// out to be closed, it runs again on a new one.
+    pub(super) async fn get_after<T>(
+        &self,
+        first: impl for<'a> Fn(&'a mut Connection) -> BoxFuture<'a, Result<T, Refusal>>,
+    ) -> Result<(Connection, T), Refusal> {
+        let mut connection = self.get().await?;
+        let started = Instant::now();
+        match first(&mut connection).await {
+            Err(Refusal::Unavailable { .. }) if started.elapsed() < CLOSED_DETECTION => {
+                drop(connection);
+                let mut connection = Box::pin(self.get()).await?;
+                let output = first(&mut connection).await?;
+                Ok((connection, output))
+            }
+            output => Ok((connection, output?)),
+        }
     }
 
     /// Closes expired connections and queries the server, without queueing behind requests.
-    pub(super) async fn ping(&self) -> Result<(), Refusal> {
+    pub(super) async fn ping(&self, dialect: Dialect) -> Result<(), Refusal> {
         self.idle.close(|idle| idle.since.elapsed() > IDLE_MAX);
-        self.check_out(None).await?.raw("SELECT 1").await
+        let mut connection = match self.take_or_open().await {
+            Err(error) if is_at_limit(&error) => self.get().await?,
+            connection => self.lend(connection?, None),
+        };
+        let blocked = connection
+            .rows(dialect.sql(dialect.blocked_commits()))
+            .await;
+        let are_blocked = blocked.as_ref().is_ok_and(|rows| !rows.is_empty());
+        match (
+            self.are_commits_blocked
+                .swap(are_blocked, Ordering::Relaxed),
+            are_blocked,
+        ) {
+            (false, true) => tracing::error!("writes are refused while commits wait for a replica"),
+            (true, false) => tracing::info!("commits no longer wait for a replica"),
+            _ => {}
+        }
+        blocked.map(drop)
     }
 
-    async fn check_out(&self, permit: Option<OwnedSemaphorePermit>) -> Result<Connection, Refusal> {
+    /// Fails while commits wait for a replica. The server keeps the session of such a commit even
+    /// after its client has left, so each further write would leak one.
+    pub(super) fn check_writable(&self) -> Result<(), Refusal> {
+        if self.are_commits_blocked.load(Ordering::Relaxed) {
+            return Err(Refusal::Unavailable {
+                server: "the database's synchronous replica",
+            });
+        }
+        Ok(())
+    }
+
+    async fn take_or_open(&self) -> Result<AnyConnection, sqlx::Error> {
         let idle = self.idle.lock().pop();
-        let inner = match idle {
-            Some(idle) => idle.connection,
+        match idle {
+            Some(idle) if idle.since.elapsed() < TRUSTED_IDLE_MAX => Ok(idle.connection),
             // Boxing this rare path keeps the future of every statement small.
-            None => Box::pin(within(CONNECTION_WAIT, self.connector.connect())).await?,
-        };
+            idle => Box::pin(self.test_or_open(idle)).await,
+        }
+    }
+
+    async fn test_or_open(&self, idle: Option<Idle>) -> Result<AnyConnection, sqlx::Error> {
+        within(CONNECTION_WAIT, async {
+            if let Some(Idle { mut connection, .. }) = idle {
+                if within(CLOSED_DETECTION, connection.ping()).await.is_ok() {
+                    return Ok(connection);
+                }
+                self.idle.close(|_| true);
+            }
+            self.connector.connect_if_room().await
+        })
+        .await
+    }
+
+    fn lend(&self, inner: AnyConnection, permit: Option<OwnedSemaphorePermit>) -> Connection {
         let route = if self.connector.is_behind_pooler() {
             Route::Pooler
         } else {
             Route::Direct
         };
-        Ok(Connection {
+        Connection {
             inner: Some(inner),
             is_reusable: true,
             route,
             idle: self.idle.clone(),
             _permit: permit,
-        })
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use sqlx::any::AnyRow;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -42,8 +43,10 @@ impl Store {
             }
         };
 
-        let mut connection = self.pool.get().await?;
-        connection.begin(begin).await?;
+        let (connection, ()) = self
+            .pool
+            .get_after(|connection| connection.begin(begin).boxed())
+            .await?;
         Ok(Tx {
             dialect: self.dialect,
             begun,

@@ -1,8 +1,12 @@
 //! Parses AMQP URLs.
 
-use lapin::tcp::{OwnedIdentity, OwnedTLSConfig};
-use lapin::uri::AMQPUri;
+use std::io;
+
+use lapin::tcp::{RustlsConnector, RustlsConnectorConfig};
+use lapin::uri::{AMQPScheme, AMQPUri};
 use reqwest::Url;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::certificates::{self, Certificates};
 use super::install_crypto_provider;
@@ -44,14 +48,28 @@ impl AmqpBroker {
         format!("{}:{}", self.uri.authority.host, self.uri.authority.port)
     }
 
-    pub(crate) fn tls_config(&self) -> OwnedTLSConfig {
-        let Certificates { root, client } = self.certificates.clone();
-        OwnedTLSConfig {
-            cert_chain: root.map(|pem| String::from_utf8_lossy(&pem).into_owned()),
-            identity: client.map(|client| OwnedIdentity::PKCS8 {
-                pem: client.chain,
-                key: client.key,
-            }),
+    /// Returns the TLS client, or `None` for `amqp://`. lapin's own client would trust the system's
+    /// CAs even if the URL names one.
+    pub(crate) fn tls_connector(&self) -> io::Result<Option<RustlsConnector>> {
+        if self.uri.scheme == AMQPScheme::AMQP {
+            return Ok(None);
         }
+        let config = match &self.certificates.root {
+            Some(pem) => RustlsConnectorConfig::default().with_parsable_certificates(chain(pem)?),
+            None => RustlsConnectorConfig::new_with_native_certs()?,
+        };
+        let connector = match &self.certificates.client {
+            Some(client) => {
+                let key = PrivateKeyDer::from_pem_slice(&client.key).map_err(io::Error::other)?;
+                config.connector_with_single_cert(chain(&client.chain)?, key)
+            }
+            None => config.connector_with_no_client_auth(),
+        };
+        connector.map(Some)
     }
+}
+
+fn chain(pem: &[u8]) -> io::Result<Vec<CertificateDer<'static>>> {
+    let certificates: Result<_, _> = CertificateDer::pem_slice_iter(pem).collect();
+    certificates.map_err(io::Error::other)
 }

@@ -1,5 +1,6 @@
 //! Parses and validates database URLs.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use reqwest::Url;
@@ -16,6 +17,7 @@ pub(crate) struct DatabaseUrl {
     pub requires_primary: bool,
     /// Whether the host is a pooler in transaction mode, such as PgBouncer.
     pub is_behind_pooler: bool,
+    pub custom_ca: Option<PathBuf>,
 }
 
 pub(crate) struct DatabaseHost {
@@ -119,6 +121,8 @@ impl DatabaseUrl {
                 parsed.take_postgres_options(&mut url)?;
                 parsed.requires_primary |= !parsed.hosts.is_empty();
             }
+            let ca = option(&url, POSTGRES.ca_option).or_else(|| option(&url, MYSQL.ca_option));
+            parsed.custom_ca = ca.map(PathBuf::from);
             parsed.hosts.push(DatabaseHost {
                 address: address(&url),
                 url: url.into(),

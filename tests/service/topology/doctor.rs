@@ -200,3 +200,129 @@ async fn one_url_of_a_redis_cluster_reaches_all_nodes() {
         .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_binary_log_of_statements_is_a_failure() {
+    let options = [(
+        "OPTIONS",
+        "--log-bin=binlog --sync-binlog=1 --binlog-format=STATEMENT".to_string(),
+    )];
+    let node = &Lab::of_process().start(&MARIADB, &options).await.unwrap()[0];
+    assert_unhealthy(&format!("--database-url {}", node.url()), "binlog_format").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_views_outlive_their_creator() {
+    let nodes = start_all(&MARIADB).await;
+    let node = &nodes[0];
+    sql(
+        node,
+        "CREATE USER installer; GRANT ALL ON flashlock.* TO installer",
+    )
+    .await;
+    assert_run(
+        &format!(
+            "migrate --database-url mysql://installer@{}/flashlock",
+            node.ip
+        ),
+        0,
+        &[],
+    )
+    .await;
+    sql(node, "DROP USER installer").await;
+    let options = format!("--database-url {}", node.url());
+    assert_healthy(&options).await;
+    let shop = Shop::open_on("", 1, "", &[lab::option(&nodes)]).await;
+    sell_out(&shop, "db-conditional-update", 3, json!({})).await;
+    drop(shop);
+
+    sql(
+        node,
+        "CREATE OR REPLACE DEFINER = installer VIEW live_line AS SELECT id FROM orders",
+    )
+    .await;
+    assert_unhealthy(&options, "a view is unusable").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schema_that_would_hide_the_tables_is_refused() {
+    let node = start(&POSTGRES).await;
+    let options = format!("--database-url {}", node.url());
+    assert_run(&format!("migrate {options}"), 0, &[]).await;
+    sql(&node, "CREATE SCHEMA flashlock").await;
+    assert_unhealthy(&options, "search_path").await;
+    assert_run(
+        &format!("serve {options}"),
+        2,
+        &["are in the schema \"public\""],
+    )
+    .await;
+
+    sql(&node, "ALTER ROLE flashlock SET search_path = public").await;
+    assert_healthy(&options).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn database_numbers_of_one_redis_are_not_independent() {
+    let node = start(&REDIS).await;
+    let urls = [0, 1, 2].map(|number| format!("{}/{number}", node.url()));
+    assert_unhealthy(
+        &format!("--redlock-urls {}", urls.join(",")),
+        "the same server as",
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_masters_that_a_cluster_url_does_not_list_are_checked() {
+    let nodes = start_all(&CLUSTER).await;
+    nodes[2]
+        .sh("redis-cli -h $IP config set maxmemory-policy allkeys-lru")
+        .await
+        .unwrap();
+    let problem = format!("the master {}:6379: its maxmemory-policy", nodes[2].ip);
+    assert_run(
+        &format!("doctor --redis-url {}", nodes[0].url()),
+        0,
+        &[&problem],
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_event_stream_must_fit_into_memory_and_keeps_its_limit() {
+    let nodes = start_all(&REDIS).await;
+    let node = &nodes[0];
+    node.sh("redis-cli -h $IP config set maxmemory 100mb")
+        .await
+        .unwrap();
+    let options = format!("--redis-url {} --event-stream", node.url());
+    assert_run(
+        &format!("doctor {options}"),
+        0,
+        &["can grow to 520 MB", "--event-stream-max"],
+    )
+    .await;
+    assert_healthy(&format!("{options} --event-stream-max 100000")).await;
+
+    let shop = Shop::open_on(
+        "sqlite",
+        1,
+        "--event-stream --event-stream-max 10",
+        &[lab::option(&nodes)],
+    )
+    .await;
+    let activity = shop
+        .create("db-conditional-update", &[("tea", 200)], json!({}))
+        .await;
+    buy_all(&shop, &activity, "u", 200).await;
+    wait_for_outbox(&shop, "TRUE", 0).await;
+    let length = node
+        .sh("redis-cli -h $IP xlen flashlock:events")
+        .await
+        .unwrap();
+    assert!(
+        (10..50).contains(&length.trim().parse::<u32>().unwrap()),
+        "{length}"
+    );
+}

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use serde_json::json;
 
 use super::fixture::*;
+use crate::service::retention::{close_and_purge, wait_for_deletion};
 use crate::service::shop::{Shop, eventually, strategies};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,4 +124,79 @@ async fn two_galera_writers_refuse_advisory_locks_and_otherwise_sell_exactly() {
 
     nodes[1].process.kill();
     wait_for_warning(&shop, "no quorum").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn semi_synchronous_replication_passes_only_if_it_cannot_fall_back() {
+    let options = [(
+        "OPTIONS",
+        "--log-bin=binlog --sync-binlog=1 --server-id=7".to_string(),
+    )];
+    let primary = &Lab::of_process().start(&MARIADB, &options).await.unwrap()[0];
+    let replica = start(&MARIADB).await;
+    let options = format!("--database-url {}", primary.url());
+    assert_run(&format!("migrate {options}"), 0, &[]).await;
+    sql(primary, "SET GLOBAL rpl_semi_sync_master_enabled = ON").await;
+    let doctor = format!("doctor {options}");
+    assert_run(&doctor, 0, &["has no replica that keeps up"]).await;
+
+    let follow =
+        "SET GLOBAL rpl_semi_sync_slave_enabled = ON; CHANGE MASTER TO MASTER_USER = 'root'";
+    sql(
+        &replica,
+        &format!(
+            "{follow}, MASTER_HOST = '{}'; START REPLICA IO_THREAD",
+            primary.ip
+        ),
+    )
+    .await;
+    let wait_for_clients = async |count: &str| {
+        let clients = "SHOW STATUS LIKE 'Rpl_semi_sync_master_clients'";
+        eventually(clients, async || {
+            sql(primary, clients).await.ends_with(count)
+        })
+        .await;
+    };
+    wait_for_clients("1").await;
+    assert_run(
+        &doctor,
+        0,
+        &["becomes asynchronous", "visible before a replica"],
+    )
+    .await;
+
+    sql(primary, &documented("Semi-synchronous replication")).await;
+    assert_healthy(&options).await;
+    sql(&replica, "STOP REPLICA").await;
+    wait_for_clients("0").await;
+    assert_unhealthy(&options, "none is connected").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow; make test-topologies runs it"]
+async fn half_a_million_payments_are_deleted_without_blocking_a_smaller_sale() {
+    let mut shop = Shop::open("mariadb", 1, "").await;
+    let large = &shop
+        .create("db-conditional-update", &[("tea", 1)], json!({}))
+        .await;
+    let small = &shop
+        .create("db-conditional-update", &[("tea", 1)], json!({}))
+        .await;
+    shop.execute(&format!(
+        "INSERT INTO payment (id, order_id, activity_id, provider, provider_txn, outcome, created_at) \
+         SELECT UUID(), UUID(), '{large}', 'bank', seq, 'APPLIED', 0 FROM seq_1_to_500000"
+    ))
+    .await;
+
+    close_and_purge(&mut shop, &[large, small]).await;
+    wait_for_deletion(&shop, small).await;
+    let payments = "SELECT COUNT(*) FROM payment";
+    assert!(shop.number(payments).await > 0);
+    for left in (0..5).rev() {
+        eventually("progress", async || {
+            shop.number(payments).await <= left * 100_000
+        })
+        .await;
+    }
+    wait_for_deletion(&shop, large).await;
 }

@@ -199,3 +199,27 @@ async fn a_handshake_with_a_silent_broker_leaks_no_connection() {
         .unwrap();
     assert!(received.starts_with(b"AMQP"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs RabbitMQ; make test-topologies runs it"]
+async fn topic_permissions_and_few_channels_cause_no_warning() {
+    let broker = Broker::start().await;
+    broker.bind("#").await;
+    broker
+        .administer(
+            r"rabbitmqctl set_topic_permissions shop flashlock.events '^order\.' '^$'
+            rabbitmqctl eval 'application:set_env(rabbit, channel_max, 16).'",
+        )
+        .await;
+    assert_healthy(&broker.options()).await;
+
+    let shop = Shop::open("postgres", 1, &broker.options()).await;
+    let activity = &shop
+        .create("db-conditional-update", &[("tea", 500)], json!({}))
+        .await;
+    buy_all(&shop, activity, "u", 500).await;
+    wait_for_outbox(&shop, "TRUE", 0).await;
+    assert_eq!(broker.messages().await.len(), 500);
+    assert_eq!(warnings(&shop).await, "{}");
+    assert!(!shop.services[0].log().contains("not delivered"));
+}

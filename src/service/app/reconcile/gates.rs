@@ -9,12 +9,13 @@ use futures::future::join_all;
 use futures::{StreamExt, stream};
 use uuid::Uuid;
 
-use super::CONCURRENCY;
+use super::{CONCURRENCY, GATE_JOB};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
 use crate::service::app::booking::Reservation;
 use crate::service::app::consumer::BATCH_SIZE;
 use crate::service::app::open_sale::OpenSale;
+use crate::service::app::stalls::Work;
 use crate::service::app::{App, lock};
 use crate::service::gate::{self, Gate, Queue, Reconciled};
 use crate::service::store::Watched;
@@ -44,6 +45,7 @@ impl App {
             }
         }
         lock(&self.gate_alarms).retain(|id, _| ids.contains(id));
+        self.stalls.retain(GATE_JOB, |id| ids.contains(&id));
 
         let turns = ids.len().div_ceil(GATES_PER_RUN).max(1);
         let turn = self.gate_runs.fetch_add(1, Ordering::Relaxed) % turns;
@@ -62,7 +64,8 @@ impl App {
         let has_alarm = gates
             .iter()
             .any(|gate| lock(&self.gate_alarms).contains_key(&gate.activity));
-        let results = match gates[0].claim_healing().await {
+        let first = gates.iter().min_by_key(|gate| gate.activity);
+        let results = match first.unwrap_or(&gates[0]).claim_healing().await {
             Ok(false) if !has_alarm => return,
             Ok(_) => gate::reconcile_shard(&self.store, &gates).await,
             Err(refusal) => Err(refusal),
@@ -114,6 +117,7 @@ impl App {
     }
 
     fn update_alarm(&self, activity: Uuid, result: Result<(), Refusal>) {
+        self.stalls.record(Work::For(GATE_JOB, activity), &result);
         let mut alarms = lock(&self.gate_alarms);
         let Err(error) = result else {
             alarms.remove(&activity);

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt, stream};
 use uuid::Uuid;
 
-use super::CONCURRENCY;
+use super::{AUDIT_JOB, CONCURRENCY};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind};
+use crate::service::app::stalls::Work;
 use crate::service::app::{App, lock};
 use crate::service::store::Watched;
 
@@ -33,6 +34,7 @@ impl App {
         let activities = self.store.watched().await?;
         let ids: HashSet<Uuid> = activities.iter().map(|activity| activity.id).collect();
         lock(&self.audits).retain(|id, _| ids.contains(id));
+        self.stalls.retain(AUDIT_JOB, |id| ids.contains(&id));
         let gated = self.store.watched_with_gate().await?;
         let gated: HashSet<Uuid> = gated.iter().map(|activity| activity.id).collect();
 
@@ -67,6 +69,8 @@ impl App {
             Ok(_) => self.correct_stock(activity.id).await,
             Err(refusal) => Err(refusal),
         };
+        self.stalls
+            .record(Work::For(AUDIT_JOB, activity.id), &result);
         if let Err(error) = &result {
             tracing::warn!(activity = %activity.id, %error, "cannot audit the stock");
         }

@@ -157,7 +157,8 @@ function showHealth({ alarms, servers }) {
   patch(
     notices,
     Object.entries(alarms).map(([id, alarm]) =>
-      notice("bad", [t("alarm"), " ", idLink("activity", id)], alarm),
+      // The nil id stands for no single activity.
+      notice("bad", [t("alarm"), " ", /[^0-]/.test(id) && idLink("activity", id)], alarm),
     ),
     Object.entries(servers).map(([server, warning]) => notice("warning", server, warning)),
   );

@@ -6,13 +6,13 @@ use std::time::Duration;
 use axum::Router;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, interval_at};
 use tokio_util::sync::CancellationToken;
 
 use super::limit::ConnectionLimit;
-use super::progress::Progress;
+use super::progress::{Phase, Progress};
 use super::request::{self, READ_TIMEOUT};
 use super::socket::Socket;
 
@@ -20,9 +20,9 @@ use super::socket::Socket;
 /// than hyper's.
 const BUFFER_BYTES_MAX: usize = 128 << 10;
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of consecutive idle checks after which a connection is considered stalled. They take
-/// longer than the read timeouts of a request's headers and body combined.
-const IDLE_CHECKS_MAX: u32 = 30;
+/// A connection that neither reads its request nor writes its response is closed after this time. It
+/// exceeds the read timeouts of a request's headers and body combined.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves requests until the connection closes or stalls. An idle connection is closed early during
 /// shutdown or when `limit` is nearly reached.
@@ -30,6 +30,7 @@ pub(super) async fn serve(
     stream: TcpStream,
     router: Router,
     limit: ConnectionLimit,
+    keep_alive: Duration,
     stop: CancellationToken,
 ) {
     let _best_effort = stream.set_nodelay(true);
@@ -38,15 +39,16 @@ pub(super) async fn serve(
     let service = service_fn(|request| request::handle(request, router.clone(), progress.clone()));
 
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new())
-        .header_read_timeout(READ_TIMEOUT)
+    // hyper's timeout for headers would also apply between requests.
+    http.header_read_timeout(None)
         .max_buf_size(BUFFER_BYTES_MAX);
     // Without this, hyper makes an extra read for each pending request to detect a disconnect.
     http.half_close(true);
     let mut connection = pin!(http.serve_connection(socket, service));
 
     let mut idle_timer = interval_at(Instant::now() + IDLE_CHECK_INTERVAL, IDLE_CHECK_INTERVAL);
-    let mut idle_checks = 0;
+    let mut idle = Duration::ZERO;
+    let mut phase = progress.phase();
     let mut is_stopping = false;
     loop {
         tokio::select! {
@@ -57,11 +59,21 @@ pub(super) async fn serve(
             }
             _ = idle_timer.tick() => {
                 if !progress.check_idle() {
-                    idle_checks = 0;
+                    idle = Duration::ZERO;
                     continue;
                 }
-                idle_checks += 1;
-                if is_stopping || limit.is_nearly_reached() || idle_checks > IDLE_CHECKS_MAX {
+                // The time for a request does not include the wait for its first byte.
+                let current = progress.phase();
+                if std::mem::replace(&mut phase, current) == Phase::Waiting && current != Phase::Waiting {
+                    idle = Duration::ZERO;
+                }
+                idle += IDLE_CHECK_INTERVAL;
+                let timeout = match current {
+                    Phase::Headers => READ_TIMEOUT,
+                    Phase::Body | Phase::Blocked => STALL_TIMEOUT,
+                    Phase::Waiting => keep_alive,
+                };
+                if is_stopping || limit.is_nearly_reached() || idle >= timeout {
                     return;
                 }
             }

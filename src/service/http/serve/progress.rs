@@ -1,7 +1,7 @@
 //! Detects idle connections without reading the clock for each request.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// Records whether a connection is doing useful work. Clones share the same state.
 ///
@@ -10,13 +10,40 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Clone, Default)]
 pub(super) struct Progress(Arc<Flags>);
 
+/// What a connection waits for while no handler runs. A new one waits for headers.
+#[derive(Clone, Copy, PartialEq, Eq, strum::FromRepr)]
+#[repr(u8)]
+pub(super) enum Phase {
+    Headers,
+    Body,
+    /// The client does not read its response.
+    Blocked,
+    /// No byte of the next request has arrived.
+    Waiting,
+}
+
 #[derive(Default)]
 struct Flags {
+    phase: AtomicU8,
     is_handling: AtomicBool,
     has_advanced: AtomicBool,
 }
 
 impl Progress {
+    pub(super) fn phase(&self) -> Phase {
+        Phase::from_repr(self.0.phase.load(Ordering::Relaxed)).unwrap_or(Phase::Headers)
+    }
+
+    pub(super) fn enter(&self, phase: Phase) {
+        self.0.phase.store(phase as u8, Ordering::Relaxed);
+    }
+
+    pub(super) fn bytes_read(&self) {
+        if self.phase() == Phase::Waiting {
+            self.enter(Phase::Headers);
+        }
+    }
+
     pub(super) fn handler_started(&self) {
         self.0.is_handling.store(true, Ordering::Relaxed);
     }
@@ -27,6 +54,9 @@ impl Progress {
     }
 
     pub(super) fn bytes_written(&self) {
+        if self.phase() == Phase::Blocked {
+            self.enter(Phase::Waiting);
+        }
         self.0.has_advanced.store(true, Ordering::Relaxed);
     }
 

@@ -18,7 +18,7 @@ use tower::ServiceExt;
 use tracing::Instrument;
 use uuid::Uuid;
 
-use super::progress::Progress;
+use super::progress::{Phase, Progress};
 use crate::domain::error::{ProblemType, Refusal};
 
 /// The time allowed for reading a request's headers, and again for reading its body.
@@ -38,6 +38,7 @@ pub(super) async fn handle(
     router: Router,
     progress: Progress,
 ) -> Result<Response, Infallible> {
+    progress.enter(Phase::Body);
     let id = request_id(request.headers());
     let span = tracing::info_span!(
         "request",
@@ -47,6 +48,7 @@ pub(super) async fn handle(
     );
 
     let mut response = dispatch(request, router, &progress).instrument(span).await;
+    progress.enter(Phase::Waiting);
     response.headers_mut().extend(id.map(|id| (REQUEST_ID, id)));
     Ok(response)
 }

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use tokio::io::{self, AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use super::progress::Progress;
+use super::progress::{Phase, Progress};
 use crate::domain::error::{PROBLEM_JSON, Refusal};
 
 pub(super) struct Socket {
@@ -58,6 +58,8 @@ impl AsyncWrite for Socket {
         };
         if written.is_ready() {
             self.progress.bytes_written();
+        } else {
+            self.progress.enter(Phase::Blocked);
         }
         written
     }
@@ -77,6 +79,10 @@ impl AsyncRead for Socket {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buf)
+        let read = Pin::new(&mut self.stream).poll_read(cx, buf);
+        if read.is_ready() {
+            self.progress.bytes_read();
+        }
+        read
     }
 }

@@ -25,12 +25,12 @@ struct ShutdownOnDrop(TcpStream);
 impl Transport {
     pub(super) async fn open(broker: &AmqpBroker) -> lapin::Result<Self> {
         let (sender, socket) = mpsc::channel(1);
-        let tls = broker.tls_config();
+        let tls = broker.tls_connector()?;
         let connection = Connection::connector(
             broker.uri.clone(),
             lapin::runtime::default_runtime()?,
             async move |mut uri: AMQPUri, runtime| {
-                let scheme = std::mem::replace(&mut uri.scheme, AMQPScheme::AMQP);
+                uri.scheme = AMQPScheme::AMQP;
                 let stream = uri
                     .connect_with_config_async(TLSConfig::default(), &runtime)
                     .await?;
@@ -38,9 +38,9 @@ impl Transport {
                     let handle = tcp.get_ref().as_fd().try_clone_to_owned()?;
                     drop(sender.try_send(ShutdownOnDrop(handle.into())));
                 }
-                Ok(match scheme {
-                    AMQPScheme::AMQP => stream,
-                    AMQPScheme::AMQPS => stream.into_tls(&uri.authority.host, tls.as_ref()).await?,
+                Ok(match &tls {
+                    Some(tls) => stream.into_rustls(tls, &uri.authority.host).await?,
+                    None => stream,
                 })
             },
             ConnectionProperties::default().with_connection_name("flashlock".into()),

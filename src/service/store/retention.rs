@@ -1,0 +1,96 @@
+//! Deletes ended activities, in batches that keep statements and locks short.
+
+use std::time::Duration;
+
+use uuid::Uuid;
+
+use super::activity::DELETE_MAX;
+use super::settings::READER_VERSION;
+use super::{Store, parse, text};
+use crate::domain::error::Refusal;
+
+/// The most activities that are deleted in turns.
+const ACTIVITIES_MAX: i64 = 8;
+/// The tables that grow with a sale, each with a column that identifies an activity's rows.
+const LARGE_TABLES: [(&str, &str); 5] = [
+    ("orders", "id"),
+    ("payment", "id"),
+    ("deduction", "order_id"),
+    ("correction", "id"),
+    ("activity_change", "id"),
+];
+
+impl Store {
+    /// Deletes one batch of rows of an activity that was settled more than `age` ago, unless it has
+    /// an unpaid order, a due refund or a dead letter. Returns whether more may remain.
+    pub async fn purge(&self, age: Duration) -> Result<bool, Refusal> {
+        match self.purgeable(age).await?.first() {
+            Some(id) => self.purge_batch(*id).await.map(|()| true),
+            None => Ok(false),
+        }
+    }
+
+    /// Returns some of the activities that [`Self::purge`] may delete.
+    pub(crate) async fn purgeable(&self, age: Duration) -> Result<Vec<Uuid>, Refusal> {
+        let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+        let ended = self.dialect.sql(
+            "SELECT id FROM activity WHERE settled_at < {now} - ? AND min_reader_version <= ? \
+             AND (state = 'CLOSED' OR closes_at <= {now}) \
+             AND NOT EXISTS (SELECT 1 FROM orders WHERE activity_id = activity.id AND due_at IS \
+             NOT NULL) AND NOT EXISTS (SELECT 1 FROM payment WHERE activity_id = activity.id AND \
+             outcome = 'REFUND_DUE') AND NOT EXISTS (SELECT 1 FROM outbox WHERE next_at IS NULL \
+             AND order_id LIKE activity.id || '.%') LIMIT ?",
+        );
+        let ended = ended.bind(age_ms).bind(READER_VERSION).bind(ACTIVITIES_MAX);
+        let rows = self.rows(ended).await?;
+        Ok(rows
+            .iter()
+            .filter_map(|row| parse(row, "id").ok())
+            .collect())
+    }
+
+    /// Deletes a batch from the first large table that has rows of the activity, or else the
+    /// activity itself.
+    pub(crate) async fn purge_batch(&self, id: Uuid) -> Result<(), Refusal> {
+        for (table, key) in LARGE_TABLES {
+            let select = format!("SELECT {key} AS id FROM {table} WHERE activity_id = ? LIMIT ?");
+            let select = self
+                .dialect
+                .sql(&select)
+                .bind(id.to_string())
+                .bind(DELETE_MAX);
+            let rows = self.rows(select).await?;
+            let keys: Vec<String> = rows
+                .iter()
+                .map(|row| text(row, "id"))
+                .collect::<Result<_, _>>()?;
+            if keys.is_empty() {
+                continue;
+            }
+
+            // Only this table's primary key starts with the activity. Elsewhere, that condition
+            // could make the server scan all the activity's rows.
+            let activity = match table {
+                "activity_change" => format!("AND activity_id = '{id}'"),
+                _ => String::new(),
+            };
+            let delete = format!("DELETE FROM {table} WHERE {key} {{in_ids}} {activity}");
+            return self
+                .execute(self.dialect.sql_with_ids(&delete, &keys))
+                .await
+                .map(drop);
+        }
+
+        let mut tx = self.begin().await?;
+        for (table, column) in [
+            ("stock_bucket", "activity_id"),
+            ("activity_sku", "activity_id"),
+            ("activity", "id"),
+        ] {
+            let delete = format!("DELETE FROM {table} WHERE {column} = ?");
+            tx.execute(self.dialect.sql(&delete).bind(id.to_string()))
+                .await?;
+        }
+        tx.commit().await
+    }
+}

@@ -1,0 +1,101 @@
+//! The options for running behind a proxy or an orchestrator.
+
+use reqwest::Method;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use super::edge::{Service, refusal};
+use super::shop::{Shop, eventually};
+
+/// Returns whether the service responds on this connection.
+async fn responds(stream: &mut TcpStream) -> bool {
+    let _may_be_closed = stream.write_all(b"GET /healthz HTTP/1.1\r\n\r\n").await;
+    matches!(stream.read(&mut [0; 1024]).await, Ok(1..))
+}
+
+async fn wait_for_close(mut stream: TcpStream) {
+    let _reset = stream.read_to_end(&mut Vec::new()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_connection_outlasts_the_timeout_for_headers_unless_keep_alive_is_short() {
+    let default = Service::start("", &[]).await;
+    let short = Service::start("", &["--keep-alive-s", "1"]).await;
+    let mut kept = default.connect().await;
+    let mut unfinished = default.connect().await;
+    let mut dropped = short.connect().await;
+    for stream in [&mut kept, &mut unfinished, &mut dropped] {
+        assert!(responds(stream).await);
+    }
+
+    wait_for_close(dropped).await;
+    unfinished
+        .write_all(b"GET /healthz HTTP/1.1\r\n")
+        .await
+        .unwrap();
+    wait_for_close(unfinished).await;
+    assert!(responds(&mut kept).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_keeps_selling_while_it_reports_its_shutdown() {
+    let service = Service::start("", &["--shutdown-delay-s", "600"]).await;
+    let activity = service.open_sale(1).await;
+    service.signal(Signal::TERM);
+    eventually("it is not ready", async || {
+        service
+            .send(Method::GET, "/readyz", "", Value::Null)
+            .await
+            .0
+            == 503
+    })
+    .await;
+    let order = json!({"user_id": "ann", "lines": [{"sku": "tea", "quantity": 1}]});
+    let path = format!("/v1/activities/{activity}/orders");
+    assert_eq!(service.send(Method::POST, &path, "", order).await.0, 201);
+
+    service.signal(Signal::TERM);
+    eventually("it ends", async || {
+        service.log().contains("shutdown complete")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_base_path_appears_in_links_whether_or_not_the_proxy_strips_it() {
+    let shop = Shop::open("sqlite", 1, "--base-path /shop/sale/").await;
+    let activity =
+        json!({"strategy": "db-conditional-update", "skus": [{"sku": "tea", "stock": 1}]});
+    for prefix in ["", "/shop/sale"] {
+        let created = shop
+            .post(0, &format!("{prefix}/v1/activities"), "", &activity)
+            .await;
+        let location = created.header("location");
+        assert_eq!(
+            location,
+            format!("/shop/sale/v1/activities/{}", created.id())
+        );
+        assert_eq!(shop.get(0, location).await.id(), created.id());
+        let description = shop.get(0, &format!("{prefix}/openapi.json")).await;
+        assert_eq!(description.body["servers"], json!([{"url": "/shop/sale"}]));
+    }
+    for path in [
+        "/shop/sale",
+        "/shop/sale/docs",
+        "/shop/sale/console/main.js",
+        "/shop/sale/v1/activities?limit=1",
+    ] {
+        assert_eq!(shop.get(0, path).await.status, 200, "{path}");
+    }
+    assert_eq!(shop.get(0, "/shop/salesman").await, "404 not-found");
+
+    for path in ["sale", "//evil.example", "/a/../b", "/a b", "/v1"] {
+        assert!(
+            refusal("", &["--base-path", path])
+                .await
+                .contains("--base-path")
+        );
+    }
+}

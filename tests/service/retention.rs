@@ -1,0 +1,104 @@
+//! The end of an activity: settling, deletion, and the reuse of its id.
+
+use jiff::{SignedDuration, Timestamp};
+use reqwest::Method;
+use serde_json::json;
+
+use super::shop::{Shop, eventually};
+
+async fn count(shop: &Shop, activity: &str, condition: &str) -> i64 {
+    shop.number(&format!(
+        "SELECT COUNT(*) FROM activity WHERE id = '{activity}' AND {condition}"
+    ))
+    .await
+}
+
+/// Closes the activities, and starts a process that deletes them.
+pub async fn close_and_purge(shop: &mut Shop, activities: &[&str]) {
+    for activity in activities {
+        shop.set(0, activity, "close").await;
+        eventually("it is settled", async || {
+            count(shop, activity, "settled_at IS NULL").await == 0
+        })
+        .await;
+    }
+    shop.start_service(&[("OPTIONS", "--retention-days 0".to_string())])
+        .await;
+}
+
+pub async fn wait_for_deletion(shop: &Shop, activity: &str) {
+    eventually("it is deleted", async || {
+        count(shop, activity, "TRUE").await == 0
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reused_id_sells_with_its_new_settings() {
+    for database in ["postgres", "mariadb"] {
+        let mut shop = Shop::open(database, 2, "").await;
+        let settings = json!({"units_per_user_max": 10});
+        let activity = &shop
+            .create("db-conditional-update", &[("tea", 10)], settings)
+            .await;
+        let order = shop.buy(1, activity, "ann", "1", "tea").await.id();
+        assert_eq!(shop.pay(1, &order, "ann", "1").await, "200 APPLIED");
+        close_and_purge(&mut shop, &[activity]).await;
+        wait_for_deletion(&shop, activity).await;
+        assert_eq!(shop.number("SELECT COUNT(*) FROM payment").await, 0);
+
+        shop.create("db-buckets", &[("tea", 2)], json!({"id": activity}))
+            .await;
+        for (user, response) in [
+            ("ann", "201 PENDING_PAYMENT"),
+            ("bob", "201 PENDING_PAYMENT"),
+            ("cat", "409 sold-out"),
+        ] {
+            assert_eq!(
+                shop.buy_at(1, activity, user, "1", "tea").await,
+                response,
+                "{database}"
+            );
+        }
+        assert_eq!(shop.check_books(activity).await, [0]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_extension_that_commits_after_the_end_keeps_the_sale_running() {
+    let check = async |database| {
+        let shop = &Shop::open(database, 2, "").await;
+        let closes_at = Timestamp::now() + SignedDuration::from_secs(5);
+        let reach = async |offset_ms| {
+            let time = closes_at + SignedDuration::from_millis(offset_ms);
+            eventually("the time", async || Timestamp::now() > time).await;
+        };
+        let settings = json!({"booking": "async", "closes_at": closes_at});
+        let activity = &shop.create("redis-lua", &[("tea", 5)], settings).await;
+
+        reach(-400).await;
+        let locked = shop.lock_stock(activity).await;
+        let path = format!("/v1/activities/{activity}");
+        let later = json!({"closes_at": closes_at + SignedDuration::from_hours(1)});
+        let unlock = async {
+            reach(2000).await;
+            drop(locked);
+        };
+        let (changed, ()) = tokio::join!(shop.send(Method::PATCH, 0, &path, "1", &later), unlock);
+        if changed.status != 200 {
+            return assert_eq!(shop.buy(0, activity, "ann", "1", "tea").await.status, 410);
+        }
+
+        let order = shop.buy(0, activity, "ann", "1", "tea").await.id();
+        eventually("it is booked", async || {
+            shop.state(&order).await == "200 PENDING_PAYMENT"
+        })
+        .await;
+        assert_eq!(
+            count(shop, activity, "settled_at IS NULL").await,
+            1,
+            "{database}"
+        );
+    };
+    tokio::join!(check("postgres"), check("mariadb"));
+}
