@@ -152,11 +152,12 @@ TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk 
 IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
 TESTS = $(IN_MEMORY) $(CARGO) test --locked
 
-# These take a minute each, on unusual set-ups. `make test-topologies` runs them.
+# These take long, or need unusual set-ups. `make test-topologies` runs them.
 SLOW_TESTS := a_conversion_that_is_killed_repeatedly every_invariant_holds_with_the_queue_on_redis_cluster \
 	locks::restart::zookeeper_ensemble ids_round_trip_under_any_mariadb_defaults \
 	mariadb_is_used_only_without_foreign_data open_loop_latency_reveals_a_stall verify::slow_ verify::defects::slow_ \
-	verify::search::slow_
+	verify::search::slow_ stall::jobs_that_lose stall::a_backlog_without stall::batches_shrink proxy::an_idle_connection \
+	connections::writes_are_refused connections::buyers_wait semi_synchronous_replication
 
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
