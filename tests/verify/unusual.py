@@ -113,7 +113,7 @@ class ExpiresByOwnClock(Hashed):
 class StealsByOwnClock(Hashed):
     def take(self) -> bool:
         if 0 < int(self.call("PEXPIRETIME", self.key) or 0) < time.time() * 1000:
-            self.call("DEL", self.key)
+            return self.call("SET", self.key, self.owner, "PX", self.lease_ms) == "OK"
         return super().take()
 
 
