@@ -26,6 +26,7 @@ mod payment;
 mod pool;
 mod rate;
 mod retention;
+mod script;
 mod settings;
 mod stock;
 pub(crate) mod tag;
@@ -144,7 +145,12 @@ impl Store {
         self.pool.ping(self.dialect).await
     }
 
-    /// Runs a read.
+    /// Fails while the database cannot commit, so that no lock is taken in vain.
+    pub(crate) fn check_writable(&self) -> Result<(), Refusal> {
+        self.pool.check_writable()
+    }
+
+    /// Runs a read, or a write that is safe to repeat.
     async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
         let read = Repeatable::new(statement)?;
         let first = self

@@ -171,7 +171,14 @@ async fn every_user_may_send_twice() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sku_that_runs_short_during_a_booking_aborts_all_of_it() {
-    let shop = &Shop::open("postgres", 1, "--without-jobs").await;
+    let mysql_waits = "SELECT COUNT(*) FROM information_schema.processlist \
+        WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info LIKE '%UPDATE activity_sku SET version%'";
+    run_short_during_a_booking("postgres", LOCK_WAITS).await;
+    run_short_during_a_booking("mariadb", mysql_waits).await;
+}
+
+async fn run_short_during_a_booking(database: &str, lock_waits: &str) {
+    let shop = &Shop::open(database, 1, "--without-jobs").await;
     for purchases in [
         vec!["ann 1 tea tea"],
         vec!["ann 1 tea", "bob 1 tea"],
@@ -185,7 +192,7 @@ async fn a_sku_that_runs_short_during_a_booking_aborts_all_of_it() {
         let mut rival = shop.lock_stock(activity).await;
         let take_stock = async {
             eventually("the booking waits", async || {
-                shop.number(LOCK_WAITS).await == 1
+                shop.number(lock_waits).await == 1
             })
             .await;
             let update = "UPDATE activity_sku SET total = 1, available = 1 WHERE sku = 'tea'";
@@ -220,20 +227,83 @@ async fn concurrent_bookings_of_several_skus_do_not_deadlock() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_booking_holds_no_row_lock_across_a_round_trip() {
-    let mut shop = Shop::open("postgres", 1, "").await;
-    let (victim, tap) = start_victim(&mut shop).await;
-    let activity = &shop.create(CONDITIONAL, &[("tea", 9)], json!({})).await;
+    for database in ["postgres", "mariadb"] {
+        let mut shop = Shop::open(database, 1, "").await;
+        let (victim, tap) = start_victim(&mut shop).await;
+        let activity = &shop.create(CONDITIONAL, &[("tea", 9)], json!({})).await;
 
-    let rival = async {
-        tap.keep(Point::Answer(&["/* write_stock */"])).await;
-        assert_eq!(shop.click(0, activity, "bob", "1", "tea").await.status, 201);
-        tap.cut();
-    };
-    let ((), lost) = join!(rival, shop.click(victim, activity, "ann", "1", "tea"));
+        let rival = async {
+            tap.keep(Point::Answer(&["/* write_stock */"])).await;
+            assert_eq!(shop.click(0, activity, "bob", "1", "tea").await.status, 201);
+            tap.cut();
+        };
+        let ((), lost) = join!(rival, shop.click(victim, activity, "ann", "1", "tea"));
 
-    assert_eq!(lost, "503 outcome-unknown");
-    assert_eq!(shop.click(0, activity, "ann", "1", "tea").await.status, 200);
-    assert_eq!(shop.check_books(activity).await, [7]);
+        assert_eq!(lost, "503 outcome-unknown", "{database}");
+        assert_eq!(shop.click(0, activity, "ann", "1", "tea").await.status, 200);
+        assert_eq!(shop.check_books(activity).await, [7]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_whose_response_is_lost_is_repeated() {
+    for database in ["postgres", "mariadb"] {
+        let mut shop = Shop::open(database, 1, "").await;
+        let (victim, tap) = start_victim(&mut shop).await;
+        let activity = &shop.create("etcd", &[("tea", 9)], json!({})).await;
+
+        let lose_response = async {
+            tap.keep(Point::Answer(&["/* claim_fence */"])).await;
+            eventually("the claim is committed", async || {
+                shop.number("SELECT fence FROM activity_sku").await > 0
+            })
+            .await;
+            tap.cut();
+        };
+        let ((), order) = join!(
+            lose_response,
+            shop.click(victim, activity, "ann", "1", "tea")
+        );
+
+        assert_eq!(order.status, 201, "{database}: {order:?}");
+        let generation = "SELECT fence_generation FROM activity_sku";
+        assert_eq!(shop.number(generation).await, 0, "{database}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sql_in_a_name_is_stored_as_text() {
+    let shop = &Shop::open("mariadb", 1, "--without-jobs").await;
+    let sku = r"x\';COMMIT;--";
+    let activity = &shop.create(CONDITIONAL, &[(sku, 9)], json!({})).await;
+    let batches = Batches::open(shop, activity).await;
+
+    let users = [r"\", "'),('", "/*", "😀;", "0x41", "NULL"];
+    for user in users {
+        let purchase = format!("{user} 1 {sku}");
+        let booked = batches.book(&Locked(NoLock::default()), &[&purchase]).await;
+        assert_eq!(booked.unwrap(), [true], "{user}");
+
+        let id = batches.parse(&purchase).id;
+        let order = shop.get(0, &format!("/v1/orders/{id}")).await.body;
+        assert_eq!(order["user_id"], user);
+        assert_eq!(order["lines"][0]["sku"], sku);
+    }
+    assert_eq!(shop.check_books(activity).await, [3]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_that_is_too_large_for_one_request_is_booked() {
+    let shop = &Shop::open("mariadb", 1, "--without-jobs").await;
+    let skus = [("a", 600), ("b", 600), ("c", 600)];
+    let activity = &shop.create(CONDITIONAL, &skus, json!({})).await;
+    let batches = Batches::open(shop, activity).await;
+
+    let purchases: Vec<_> = (0..400).map(|n| format!("u{n} 1 a b c")).collect();
+    let purchases: Vec<_> = purchases.iter().map(String::as_str).collect();
+    let booked = batches.book(&ConditionalUpdate, &purchases).await;
+    assert_eq!(booked.unwrap(), [true; 400]);
+    assert_eq!(shop.check_books(activity).await, [200; 3]);
 }
 
 /// The crash loses the claim, so the database issues the same token to the next holder.

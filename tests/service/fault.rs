@@ -23,7 +23,7 @@ use flashlock::server::zookeeper::ZOOKEEPER;
 pub const INSERT: &[&str] = &["/* insert_orders */"];
 const COMMIT: &[&str] = &["/* insert_orders */", "COMMIT"];
 
-/// One more service of a shop on PostgreSQL, whose only way to it leads through a tap. It leaves
+/// One more service of a shop, whose only way to the database leads through a tap. It leaves
 /// the jobs to others.
 pub async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
     start_tapped(shop, "--allow-control --without-jobs --lock-journal locks").await
@@ -31,14 +31,16 @@ pub async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
 
 async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Tap) {
     let lab = Lab::of_process();
-    let postgres = lab.shared(&POSTGRES).await.expect("PostgreSQL");
+    let url = shop.database_url();
+    let (kind, query) = if url.starts_with("postgres") {
+        (&POSTGRES, "")
+    } else {
+        (&MARIADB, "?ssl-mode=DISABLED")
+    };
+    let server = lab.shared(kind).await.expect("a database")[0].ip;
     let at = lab.address().expect("an address");
-    let tap = Tap::start(at, postgres[0].ip, POSTGRES.port)
-        .await
-        .expect("a tap");
-    let url = shop
-        .database_url()
-        .replace(&postgres[0].ip.to_string(), &at.to_string());
+    let tap = Tap::start(at, server, kind.port).await.expect("a tap");
+    let url = url.replace(&server.to_string(), &at.to_string()) + query;
     let options = ("OPTIONS", options.to_string());
     shop.start_service(&[(POSTGRES.option, url), options]).await;
     (shop.services.len() - 1, tap)

@@ -40,7 +40,7 @@ impl StrategyKind {
         match self {
             Self::DbConditionalUpdate => Spec {
                 features: &[Feature::Sqlite, Feature::DeductOnPayment],
-                method: "UPDATE … SET available = available - n WHERE available >= n",
+                method: "One UPDATE that subtracts n only if available >= n",
                 on_failure: "sales stop while the database is unavailable",
                 use_case: "most sales, because it is simple and needs no extra server",
                 ..DATABASE

@@ -95,7 +95,7 @@ pub struct Cells {
 }
 
 impl Cells {
-    /// Sets the response on MariaDB and MySQL, where a booking takes several statements.
+    /// Sets the response on MariaDB and MySQL, if it differs.
     const fn on_mysql(mut self, answer: &'static str) -> Self {
         self.mysql_answer = Some(answer);
         self
@@ -106,7 +106,7 @@ impl Cells {
         match (database, self.mysql_answer) {
             (Database::Postgres | Database::Sqlite, _) => self.answer,
             (Database::Mariadb, Some(answer)) => answer,
-            // Only PostgreSQL's one-statement booking reports a failed condition as an error.
+            // There, a failed condition shows in the result of the `UPDATE`.
             (Database::Mariadb, None) if self.answer == ABORTED => "UPDATE 0",
             (Database::Mariadb, None) => self.answer,
         }

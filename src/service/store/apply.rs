@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::booking::{BookingBatch, Commit};
+use super::booking::{BookingBatch, SCRIPT_LINES_MAX};
 use super::stock::StockWrite;
+use super::transaction::Commit;
 use super::{Dialect, Stock, Store, TRANSACTION_MAX, Tx};
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::error::Refusal;
@@ -12,8 +13,8 @@ use crate::domain::order::{Change, NewOrder, Order};
 impl Store {
     /// Does what [`Tx::apply`] does, and commits.
     ///
-    /// On PostgreSQL a booking is one autocommit statement, so it holds no row lock across a round
-    /// trip, and a process that pauses during it blocks nobody in the database.
+    /// A booking is one request that commits by itself, so it holds no row lock across a round trip,
+    /// and a process that pauses during it blocks nobody in the database.
     pub(crate) async fn apply(
         &self,
         activity: &Activity,
@@ -21,12 +22,14 @@ impl Store {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        let Some(purchases) = as_one_statement(self.dialect, change, write) else {
-            let mut tx = self.begin().await?;
-            let orders = tx.apply(activity, change, stock, write).await?;
-            tx.commit().await?;
-            return Ok(orders);
+        let Some(purchases) = as_one_request(self.dialect, change, write) else {
+            let tx = self.begin().await?;
+            return tx.apply_and_commit(activity, change, stock, write).await;
         };
+        if self.dialect.is_mysql_family() {
+            let tx = self.begin_with_script().await?;
+            return tx.apply_and_commit(activity, change, stock, write).await;
+        }
 
         let batch = BookingBatch::allocate(activity, purchases, stock)?;
         if batch.is_empty() {
@@ -61,9 +64,13 @@ impl Tx {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        if let Some(purchases) = as_one_statement(self.dialect, change, write) {
-            self.begun = self.begun.min(stock.asked_at);
-            let batch = BookingBatch::allocate(activity, purchases, stock)?;
+        if let Some(purchases) = as_one_request(self.dialect, change, write) {
+            let batch = self.allocate(activity, purchases, stock)?;
+            if self.dialect.is_mysql_family() {
+                return self
+                    .book_with_script(activity, batch, write, Commit::Explicit)
+                    .await;
+            }
             let statement = batch.statement(write, Commit::Explicit, self.ignores_closing_time);
             return batch.into_booked(&self.rows(statement).await?);
         }
@@ -73,6 +80,41 @@ impl Tx {
             self.write_count(activity, sku, delta, stock, write).await?;
         }
         Ok(written.orders)
+    }
+
+    /// Does what [`Self::apply`] does, and commits. On MariaDB and MySQL, a booking and its commit
+    /// are one request.
+    pub(crate) async fn apply_and_commit(
+        mut self,
+        activity: &Activity,
+        change: &Change<'_>,
+        stock: &Stock,
+        write: StockWrite,
+    ) -> Result<Vec<Option<Order>>, Refusal> {
+        if self.dialect.is_mysql_family()
+            && let Some(purchases) = as_one_request(self.dialect, change, write)
+        {
+            let batch = self.allocate(activity, purchases, stock)?;
+            return self
+                .book_with_script(activity, batch, write, Commit::Auto)
+                .await;
+        }
+
+        let orders = self.apply(activity, change, stock, write).await?;
+        self.commit().await?;
+        Ok(orders)
+    }
+
+    /// Allocates stock to purchases, and makes this transaction their booking.
+    fn allocate<'a>(
+        &mut self,
+        activity: &Activity,
+        purchases: &[Arc<NewOrder>],
+        stock: &'a Stock,
+    ) -> Result<BookingBatch<'a>, Refusal> {
+        self.begun = self.begun.min(stock.asked_at);
+        self.is_sale = true;
+        BookingBatch::allocate(activity, purchases, stock)
     }
 
     /// Changes one SKU's count by `delta`, or returns `Conflict` if the condition of `write` fails.
@@ -108,19 +150,25 @@ impl Tx {
     }
 }
 
-/// Returns the purchases of a change that a single statement can write.
-fn as_one_statement<'a>(
+/// Returns the purchases of a change that a single request can write.
+fn as_one_request<'a>(
     dialect: Dialect,
     change: &Change<'a>,
     write: StockWrite,
 ) -> Option<&'a [Arc<NewOrder>]> {
-    let (Dialect::Postgres, Change::Book(purchases)) = (dialect, change) else {
+    let Change::Book(purchases) = change else {
         return None;
+    };
+    let lines = || purchases.iter().map(|new| new.lines.len()).sum::<usize>();
+    let is_supported = match dialect {
+        Dialect::Sqlite => false,
+        Dialect::Postgres => true,
+        Dialect::Mariadb | Dialect::Mysql => lines() <= SCRIPT_LINES_MAX,
     };
     let fits = match write {
         StockWrite::Conditional | StockWrite::Absolute | StockWrite::Fenced { .. } => true,
         StockWrite::OneBucket => change.skus().len() == 1,
         StockWrite::AllBuckets => false,
     };
-    fits.then_some(purchases)
+    (is_supported && fits).then_some(purchases)
 }

@@ -17,6 +17,9 @@ use crate::service::tls::{DatabaseHost, DatabaseUrl};
 
 /// The longest wait for a free connection, or for a server that is starting.
 pub(super) const CONNECTION_WAIT: Duration = Duration::from_secs(3);
+/// A connection that has been idle for longer is tested before use, because a server or a proxy may
+/// have closed it. A busy pool therefore sends no extra request.
+pub(super) const TRUSTED_IDLE_MAX: Duration = Duration::from_millis(500);
 /// Starts a transaction with the settings of [`Dialect::session`]. Behind a transaction pooler,
 /// session settings would apply to other clients instead.
 pub(super) const BEGIN_BEHIND_POOLER: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
@@ -148,6 +151,16 @@ impl Connector {
         let pool = AnyPoolOptions::new()
             .max_connections(LOCK_POOL_SIZE)
             .acquire_timeout(LOCK_POOL_TIMEOUT)
+            // By default, a ping would precede every statement.
+            .test_before_acquire(false)
+            .before_acquire(|connection, usage| {
+                Box::pin(async move {
+                    if usage.idle_for > TRUSTED_IDLE_MAX {
+                        connection.ping().await?;
+                    }
+                    Ok(true)
+                })
+            })
             .after_connect(move |connection, _| {
                 let connector = connector.clone();
                 Box::pin(async move { connector.prepare(connection).await })
@@ -201,7 +214,7 @@ impl Connector {
                 .await?;
         }
 
-        if matches!(self.dialect, Dialect::Mariadb | Dialect::Mysql) {
+        if self.dialect.is_mysql_family() {
             // By default, a Galera node serves reads that miss other nodes' commits, so a lock
             // holder could overwrite its predecessor's stock count.
             let causal_reads = sqlx::raw_sql("SET SESSION wsrep_sync_wait = 7");

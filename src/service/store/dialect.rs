@@ -78,6 +78,11 @@ impl Dialect {
         }
     }
 
+    /// Returns whether the server is MariaDB or MySQL.
+    pub(super) fn is_mysql_family(self) -> bool {
+        matches!(self, Self::Mariadb | Self::Mysql)
+    }
+
     /// Returns the server's exact dialect.
     pub(super) async fn inspect_server(
         self,

@@ -2,11 +2,13 @@
 
 use std::time::Instant;
 
+use futures::FutureExt;
 use uuid::Uuid;
 
+use super::script::{Literal, Script};
 use super::settings::READER_VERSION;
 use super::stock::{COLUMNS, StockWrite, decode_stock};
-use super::tag::{AUTOCOMMIT, CLAIM_FENCE, READ_STOCK};
+use super::tag::{AUTOCOMMIT, CLAIM_FENCE, COMMIT, READ_STOCK};
 use super::{Dialect, Fence, Statement, Stock, Store, Template};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
@@ -54,12 +56,30 @@ impl FencedRows<'_> {
     }
 
     fn select(self, dialect: Dialect) -> Statement {
-        self.bind(dialect.sql(&format!(
-            "{READ_STOCK} SELECT {COLUMNS}, available, version FROM activity_sku \
-             JOIN activity ON id = activity_id WHERE {}",
-            self.condition()
-        )))
+        self.bind(dialect.sql(&select_where(self.condition())))
     }
+
+    /// Returns [`Self::condition`] for a [`Script`].
+    fn literal_condition(self) -> String {
+        let of_activity = format!("activity_id = '{}'", self.activity);
+        match self.sku {
+            Some(sku) => format!("{of_activity} AND sku = {}", Literal(sku)),
+            None => of_activity,
+        }
+    }
+}
+
+fn select_where(condition: &str) -> String {
+    format!(
+        "{READ_STOCK} SELECT {COLUMNS}, available, version FROM activity_sku \
+         JOIN activity ON id = activity_id WHERE {condition}"
+    )
+}
+
+/// Returns the condition that a token is the newest. A claim that finds its own nonce also meets it,
+/// so it can be repeated after a lost connection.
+fn is_newest(token: &str, nonce: &str) -> String {
+    format!("(fence < {token} OR (fence = {token} AND fence_nonce = {nonce}))")
 }
 
 impl Store {
@@ -74,6 +94,9 @@ impl Store {
         rows: FencedRows<'_>,
         token: Option<i64>,
     ) -> Result<Stock, Refusal> {
+        if self.dialect.is_mysql_family() {
+            return self.claim_with_script(rows, token).await;
+        }
         let claim = self.dialect.sql(&format!(
             "{CLAIM_FENCE} UPDATE activity_sku SET fence = {NEW_TOKEN} \
              WHERE fence < {NEW_TOKEN} AND {}",
@@ -89,6 +112,46 @@ impl Store {
         Ok(stock)
     }
 
+    /// Claims durably, in one round trip to MariaDB or MySQL.
+    async fn claim_with_script(
+        &self,
+        rows: FencedRows<'_>,
+        token: Option<i64>,
+    ) -> Result<Stock, Refusal> {
+        let token = token.map_or("fence + 1".to_string(), |token| token.to_string());
+        let nonce = rand::random::<i64>().to_string();
+        let condition = rows.literal_condition();
+
+        let mut script = Script::default();
+        script.push("BEGIN");
+        script.push(format_args!(
+            "{CLAIM_FENCE} UPDATE activity_sku SET fence = {token}, fence_nonce = {nonce} \
+             WHERE {condition} AND {}",
+            is_newest(&token, &nonce)
+        ));
+        script.push(self.dialect.render(&select_where(&condition)));
+        script.push(COMMIT);
+
+        let asked_at = Instant::now();
+        let _permit = self.workload_permit().await?;
+        let claim = self.pool.get_after(|connection| {
+            let script = script.clone();
+            async move {
+                let reply = connection.script(&script).await;
+                // Closing the connection rolls back a script that has stopped early.
+                connection.is_reusable &= reply.is_ok();
+                Ok(reply?)
+            }
+            .boxed()
+        });
+        let (_, reply) = claim.await?;
+
+        match reply.counts[..] {
+            [_begin, claimed, ..] if claimed > 0 => decode_stock(&reply.rows, asked_at),
+            _ => Err(Refusal::Conflict),
+        }
+    }
+
     /// Does what [`Self::claim`] does, but on PostgreSQL with one statement that waits for no fsync.
     ///
     /// A crash or failover can lose such a claim, and the same token can then be issued again. The
@@ -102,10 +165,12 @@ impl Store {
         token: Option<i64>,
     ) -> Result<StockRead, Refusal> {
         static CLAIM: Template = Template::new(|_| {
+            let token = "COALESCE($2, fence + 1)";
+            let is_newest = is_newest(token, "$1");
             format!(
-                "{CLAIM_FENCE} UPDATE activity_sku SET fence_nonce = ?, fence = {NEW_TOKEN} \
-                 FROM activity a WHERE activity_id = ? AND fence < {NEW_TOKEN} \
-                 AND sku = COALESCE(?, sku) \
+                "{CLAIM_FENCE} UPDATE activity_sku SET fence_nonce = $1, fence = {token} \
+                 FROM activity a WHERE activity_id = $3 AND {is_newest} \
+                 AND sku = COALESCE($4, sku) \
                  AND a.id = activity_id AND min_reader_version <= {READER_VERSION} \
                  RETURNING {COLUMNS}, available, version, \
                  set_config('synchronous_commit', 'off', TRUE) {AUTOCOMMIT}"
@@ -125,9 +190,9 @@ impl Store {
             .bind(nonce)
             .bind(token)
             .bind(rows.activity.to_string())
-            .bind(token)
             .bind(rows.sku.map(Sku::to_string));
-        let rows = self.execute_returning(claim).await?;
+        let _permit = self.workload_permit().await?;
+        let rows = self.rows(claim).await?;
         if rows.is_empty() {
             return Err(Refusal::Conflict);
         }

@@ -7,25 +7,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use sqlx::any::AnyRow;
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{AnyConnection, Connection as _};
+use sqlx::{AnyConnection, AssertSqlSafe, Connection as _, Either};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
-use super::connector::{BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, is_at_limit, within};
+use super::connector::{
+    BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, TRUSTED_IDLE_MAX, is_at_limit, within,
+};
 use super::dialect::{Dialect, Statement};
+use super::script::{Reply, Script, Stop};
 use crate::domain::error::Refusal;
 
 /// The client-side deadline of a statement. The server's own statement timeout is slightly shorter.
 pub const STATEMENT_MAX: Duration = Duration::from_secs(6);
 /// Idle connections are closed after this time, before a firewall or the server drops them.
 const IDLE_MAX: Duration = Duration::from_secs(180);
-/// A connection that has been idle for longer is tested before use, because a server or a proxy may
-/// have closed it. A busy pool therefore sends no extra request.
-const TRUSTED_IDLE_MAX: Duration = Duration::from_millis(500);
 /// A closed connection fails within this time. One that takes longer may have met a slow server.
 const CLOSED_DETECTION: Duration = Duration::from_secs(1);
 /// The time for which the pool stays smaller after the server has refused a further connection.
@@ -40,8 +41,10 @@ pub(super) struct Pool {
     are_commits_blocked: Arc<AtomicBool>,
 }
 
-/// The idle connections. sqlx's pool is not used, because it pings each connection that it takes
-/// back, which costs a round trip.
+/// The idle connections.
+///
+/// sqlx's pool pings each connection that it takes back, which costs a round trip. A generic pool
+/// could replace only this list, and not the handling of connection limits and outages around it.
 #[derive(Debug, Clone, Default)]
 struct IdleList(Arc<Mutex<Vec<Idle>>>);
 
@@ -263,6 +266,24 @@ impl Connection {
         let done = timeout(STATEMENT_MAX, statement.execute(self.start()?)).await;
         let done = self.finish(done);
         Ok(self.leave(done).await?.rows_affected())
+    }
+
+    /// Runs a script. If it stops early, the caller must end any transaction that it has started.
+    pub(super) async fn script(&mut self, script: &Script) -> Result<Reply, Stop> {
+        let mut results = sqlx::raw_sql(AssertSqlSafe(script.sql())).fetch_many(self.start()?);
+        let read_all = async move {
+            let mut reply = Reply::default();
+            loop {
+                match results.try_next().await {
+                    Ok(Some(Either::Left(done))) => reply.counts.push(done.rows_affected()),
+                    Ok(Some(Either::Right(row))) => reply.rows.push(row),
+                    Ok(None) => return Ok(Ok(reply)),
+                    Err(error) => return Stop::expected(&error).map(Err).ok_or(error),
+                }
+            }
+        };
+        let reply = timeout(STATEMENT_MAX, read_all).await;
+        self.finish(reply)?
     }
 
     /// Adapts a statement to the route, and starts its transaction if it needs one.

@@ -31,8 +31,17 @@ pub struct Written {
 }
 
 impl Written {
-    /// Adds up the effect on the stock of those orders that have made the transition.
     fn new(transition: Transition, deduct: Deduct, orders: Vec<Option<Order>>) -> Self {
+        let units = Self::units(transition, deduct, &orders);
+        Self { orders, units }
+    }
+
+    /// Adds up the effect on the stock of those orders that have made the transition.
+    pub(super) fn units(
+        transition: Transition,
+        deduct: Deduct,
+        orders: &[Option<Order>],
+    ) -> BTreeMap<Sku, i64> {
         let mut units = BTreeMap::new();
         let changed = orders
             .iter()
@@ -42,7 +51,7 @@ impl Written {
             *units.entry(line.sku.clone()).or_default() +=
                 transition.stock_effect(line.quantity, deduct);
         }
-        Self { orders, units }
+        units
     }
 }
 
@@ -201,7 +210,7 @@ impl Tx {
 
     /// Inserts the orders in `state`, skipping duplicates, and returns the purchase ids of those
     /// that were new.
-    async fn insert_orders(
+    pub(super) async fn insert_orders(
         &mut self,
         orders: &[&Order],
         state: OrderState,

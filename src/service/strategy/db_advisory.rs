@@ -21,10 +21,7 @@ impl Strategy for Advisory {
         // The stock must be read after locking, or it could already be stale.
         let stock = tx.stock(activity.id).await?;
 
-        let orders = tx
-            .apply(activity, change, &stock, StockWrite::Absolute)
-            .await?;
-        tx.commit().await?;
-        Ok(orders)
+        tx.apply_and_commit(activity, change, &stock, StockWrite::Absolute)
+            .await
     }
 }

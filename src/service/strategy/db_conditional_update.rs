@@ -1,5 +1,5 @@
-//! `db-conditional-update`: `UPDATE … SET available = available - n WHERE available >= n`. The
-//! check and the write are one statement, so no lock is held before it.
+//! `db-conditional-update`: an `UPDATE` that subtracts `n` only if `available >= n`. The check and
+//! the write are one statement, so no lock is held before it.
 
 use async_trait::async_trait;
 

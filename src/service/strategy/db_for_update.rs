@@ -18,10 +18,7 @@ impl Strategy for ForUpdate {
         let mut tx = store.begin().await?;
         let stock = tx.stock_for_update(activity.id).await?;
 
-        let orders = tx
-            .apply(activity, change, &stock, StockWrite::Absolute)
-            .await?;
-        tx.commit().await?;
-        Ok(orders)
+        tx.apply_and_commit(activity, change, &stock, StockWrite::Absolute)
+            .await
     }
 }

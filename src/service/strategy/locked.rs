@@ -66,6 +66,7 @@ pub trait Held: Send + Sync {
 #[async_trait]
 impl<L: Lock> Strategy for Locked<L> {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+        store.check_writable()?;
         if activity.lock_scope() == LockScope::Sku {
             return per_sku::apply(&self.0, store, activity, change).await;
         }

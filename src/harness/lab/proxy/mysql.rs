@@ -2,7 +2,8 @@
 //!
 //! Results are worded like PostgreSQL's command tags, such as `UPDATE 1`. The client must wait for
 //! each response before it sends its next statement. Rows are counted only if it sets
-//! `CLIENT_DEPRECATE_EOF`, as sqlx does.
+//! `CLIENT_DEPRECATE_EOF`, as sqlx does. A query with several statements has the result of its last
+//! `UPDATE`, unless it fails although that has matched a row.
 
 use std::collections::HashMap;
 use std::io;
@@ -24,6 +25,10 @@ const OK: u8 = 0x00;
 const END: u8 = 0xfe;
 const ERROR: u8 = 0xff;
 
+/// The status flag of a result that is not the last of its query.
+const MORE_RESULTS: u8 = 0x08;
+const NO_ROW_UPDATED: &str = "UPDATE 0";
+
 /// The start of a query from a client that supports query attributes, and sends none.
 const NO_ATTRIBUTES: &[u8] = &[0, 1];
 /// The statements with which drivers and pools set up or inspect a session.
@@ -40,6 +45,9 @@ pub(super) struct Session {
     statements: HashMap<u32, String>,
     /// The SQL of the latest command.
     sql: String,
+    /// The number of that command's statements that have completed, and their last `UPDATE`.
+    completed: usize,
+    last_update: Option<String>,
     expects: Expects,
 }
 
@@ -92,6 +100,8 @@ impl Session {
             }
             _ => return None,
         }
+        self.completed = 0;
+        self.last_update = None;
         self.expects = Expects::Result;
         Some(self.sql.clone())
     }
@@ -108,31 +118,55 @@ impl Session {
                 self.statements.insert(id, self.sql.clone());
             }
             (Expects::Anything | Expects::StatementId, _) => {}
-            (_, ERROR) => return Some(format!("ERROR {}", little_endian(payload.get(1..3)?))),
-            (Expects::Result, OK) => return Some(self.tag(length_encoded(&payload[1..])?)),
+            (_, ERROR) => {
+                let error = format!("ERROR {}", little_endian(payload.get(1..3)?));
+                let rejected = self.last_update.take().filter(|tag| tag == NO_ROW_UPDATED);
+                return Some(rejected.unwrap_or(error));
+            }
+            (Expects::Result, OK) => {
+                let (rows, _) = length_encoded(&payload[1..])?;
+                return self.complete(rows, payload);
+            }
             (Expects::Result, _) => {
-                let left = length_encoded(payload)?;
+                let (left, _) = length_encoded(payload)?;
                 self.expects = Expects::Columns { left };
             }
             (Expects::Columns { left: ..=1 }, _) => self.expects = Expects::Rows { count: 0 },
             (Expects::Columns { left }, _) => self.expects = Expects::Columns { left: left - 1 },
-            (Expects::Rows { count }, END) => return Some(self.tag(count)),
+            (Expects::Rows { count }, END) => return self.complete(count, payload),
             (Expects::Rows { count }, _) => self.expects = Expects::Rows { count: count + 1 },
         }
         None
     }
 
-    /// Words the result of the latest statement, which has returned or matched `rows`.
-    fn tag(&self, rows: u64) -> String {
-        match without_comments(&self.sql)
-            .split_whitespace()
-            .next()
-            .unwrap_or_default()
-        {
+    /// Ends a statement that has returned or matched `rows`, given its last packet. Returns the
+    /// query's result unless more statements follow.
+    fn complete(&mut self, rows: u64, payload: &[u8]) -> Option<String> {
+        let statement = self.sql.split(';').nth(self.completed).unwrap_or_default();
+        let verb = without_comments(statement).split_whitespace().next();
+        let tag = match verb.unwrap_or_default() {
             verb @ ("SELECT" | "INSERT" | "UPDATE" | "DELETE") => format!("{verb} {rows}"),
             verb => verb.to_string(),
+        };
+        if verb == Some("UPDATE") {
+            self.last_update = Some(tag.clone());
         }
+
+        if !has_more_results(payload) {
+            return Some(self.last_update.take().unwrap_or(tag));
+        }
+        self.completed += 1;
+        self.expects = Expects::Result;
+        None
     }
+}
+
+/// Reads the status of an `OK` or `END` packet, which follows the affected rows and the insert id.
+fn has_more_results(payload: &[u8]) -> bool {
+    let status = length_encoded(&payload[1..])
+        .and_then(|(_, rest)| length_encoded(rest))
+        .and_then(|(_, rest)| rest.first());
+    status.is_some_and(|status| status & MORE_RESULTS != 0)
 }
 
 /// Returns `sql` for display, or `None` if it is housekeeping.
@@ -173,15 +207,18 @@ fn statement_id(bytes: &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(*bytes.first_chunk()?))
 }
 
-/// Reads an integer whose first byte is either its value or announces its length.
-fn length_encoded(bytes: &[u8]) -> Option<u64> {
-    let length = match *bytes.first()? {
+/// Reads an integer whose first byte is either its value or announces its length, and returns it
+/// with the bytes that follow.
+fn length_encoded(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (first, rest) = bytes.split_first()?;
+    let length = match *first {
         0xfc => 2,
         0xfd => 3,
         0xfe => 8,
-        value => return Some(value.into()),
+        value => return Some((value.into(), rest)),
     };
-    Some(little_endian(bytes.get(1..=length)?))
+    let (value, rest) = rest.split_at_checked(length)?;
+    Some((little_endian(value), rest))
 }
 
 fn little_endian(bytes: &[u8]) -> u64 {
@@ -229,6 +266,22 @@ mod tests {
         session.request(&packet(0, b"\x03SELECT a, b FROM t"));
         let responses: [&[u8]; 5] = [&[2], b"\x03def", b"\x03def", &[OK, 1], &[END, 0, 0]];
         assert_eq!(result_of(&mut session, &responses), ["SELECT 1"]);
+    }
+
+    #[test]
+    fn several_statements_have_one_result() {
+        let more = |rows| [OK, rows, 0, MORE_RESULTS, 0];
+        let error: &[u8] = &[ERROR, 0x9a, 6];
+        for (updated, last, result) in [
+            (1, &[OK, 0, 0, 0, 0][..], "UPDATE 1"),
+            (0, error, "UPDATE 0"),
+            (1, error, "ERROR 1690"),
+        ] {
+            let mut session = Session::default();
+            session.request(&packet(0, b"\x03BEGIN; /* a */ UPDATE t; COMMIT"));
+            let responses: [&[u8]; 3] = [&more(0), &more(updated), last];
+            assert_eq!(result_of(&mut session, &responses), [result]);
+        }
     }
 
     #[test]

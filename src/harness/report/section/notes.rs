@@ -4,7 +4,6 @@ use super::distinct;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::Server;
 use crate::harness::bench::check::{CHECKS, Verdict};
-use crate::harness::bench::plan::Product;
 use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
@@ -123,19 +122,12 @@ pub(super) fn flattery(run: &Run) -> Option<Text> {
         run.choices()
             .any(|row| row.kind().spec().server == Some(server))
     };
-    let mut advantages = Vec::new();
     let single = [Server::Zookeeper, Server::Etcd]
         .into_iter()
         .filter(|server| uses(*server));
     let single: Vec<_> = single.map(|server| by_id::server(server.into())).collect();
-    if !single.is_empty() && run.plan["servers"] != "config" {
-        advantages.push(text!("flattery-single-node", servers = Text::List(single)));
-    }
-    if run.product() == Some(Product::Postgres) && run.choices().next().is_some() {
-        advantages.push(text!("flattery-one-statement"));
-    }
-    let is_relevant = !advantages.is_empty() && !run.is_remote();
-    is_relevant.then(|| text!("summary-flattery", advantages = Text::Clauses(advantages)))
+    let is_relevant = !single.is_empty() && run.plan["servers"] != "config" && !run.is_remote();
+    is_relevant.then(|| text!("summary-flattery", servers = Text::List(single)))
 }
 
 /// Names the results that the load generator limited.

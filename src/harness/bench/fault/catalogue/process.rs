@@ -48,34 +48,31 @@ pub(crate) const HOLDER_PAUSE: Fault = Fault {
         cells(Full, ALL_LOCKS, &[Lease], READ, Holds,
             "SELECT 1", "The holder checks its lease and does not write."),
         cells(Full, ALL_LOCKS, &[Fence], CLAIM, Holds,
-            "UPDATE 1", "Fencing rejects the write, because a newer holder exists.")
-            .on_mysql("COMMIT"),
+            "UPDATE 1", "Fencing rejects the write, because a newer holder exists."),
         cells(Full, Only(&[DbForUpdate]), &[Unguarded], READ_LOCKED, Holds,
             "SELECT 1", "The row lock blocks other buyers until the transaction ends."),
         cells(Full, Only(&[DbVersion]), &[Unguarded], READ_VERSION, Holds,
             "SELECT 1", "The version check rejects the stale write."),
         cells(Full, ALL_LOCKS, &[Unguarded], COMMIT, Oversells,
-            "UPDATE 1", "The next holder reads the stock before the late COMMIT.")
-            .on_mysql("COMMIT"),
+            "UPDATE 1", "The next holder reads the stock before the late COMMIT."),
         // Locks without renewal are excluded, because the rival's own lease could expire while it
         // waits for the row.
         cells(Full, RENEWED_LOCKS, &[Lease], COMMIT, Oversells,
             "COMMIT", "The next holder reads the stock before the late COMMIT."),
         cells(Full, ALL_LOCKS, &[Fence], COMMIT, Holds,
-            ABORTED, "The late COMMIT precedes the next holder's read, or fencing rejects it.")
-            .on_mysql("COMMIT"),
+            ABORTED, "The late COMMIT precedes the next holder's read, or fencing rejects it."),
         cells(Full, Only(&[DbConditionalUpdate]), &[Unguarded], COMMIT, Holds,
-            "UPDATE 1", "The conditional update decrements the current stock.")
-            .on_mysql("COMMIT"),
+            "UPDATE 1", "The conditional update decrements the current stock."),
         cells(Full, ALL_GATES, &[Unguarded], COMMIT, Holds,
-            "UPDATE 1", "The conditional update decrements the current stock.")
-            .on_mysql("COMMIT"),
+            "UPDATE 1", "The conditional update decrements the current stock."),
         cells(Full, Only(&[DbVersion]), &[Unguarded], COMMIT, Holds,
             "COMMIT", "The blocked writer fails its version check and retries."),
         cells(Full, Only(&[DbForUpdate]), &[Unguarded], COMMIT, Holds,
-            "COMMIT", "The row lock blocks other buyers until the transaction ends."),
+            "COMMIT", "The row lock blocks other buyers until the transaction ends.")
+            .on_mysql("UPDATE 1"),
         cells(Full, Only(&[DbAdvisory]), &[Unguarded], COMMIT, Holds,
-            "COMMIT", "The advisory lock blocks other buyers during the pause."),
+            "COMMIT", "The advisory lock blocks other buyers during the pause.")
+            .on_mysql("UPDATE 1"),
         cells(Quick, ALL_LOCKS, &[Unguarded], CLOSE, Oversells,
             "UPDATE 1", "The cancellation overwrites the stock from a stale read."),
         cells(Full, ALL_LOCKS, &[Lease], CLOSE, Holds,
@@ -110,7 +107,8 @@ pub(crate) const LONG_PAUSE: Fault = Fault {
     cells: &[
         cells(Quick, Only(&[RedisLua]), &[Unguarded], BOOK, Holds,
             "UPDATE 0", "Another process writes the order, and it is not duplicated.")
-            .on_mysql("INSERT 0"),
+            // The insert meets a duplicate key.
+            .on_mysql("ERROR 1062"),
     ],
     leases: 5,
     witness: |testbed| Box::pin(victim_orders(testbed)),

@@ -173,7 +173,6 @@ async fn kill_victim_at(testbed: &FaultTestbed, point: Point) -> Result<(), LabE
 }
 
 async fn deliver_twice(testbed: &FaultTestbed) -> Result<(), LabError> {
-    // At the stock write, the victim would block the other consumer on MariaDB and MySQL.
     hold_victim(testbed, Point::Request(&[tag::INSERT_ORDERS])).await?;
     testbed.start_consumer().await?;
     testbed.wait_for_depth(0).await;

@@ -110,7 +110,8 @@ pub(crate) const REDIS_DOWN: Fault = Fault {
         // Once Redis is back, the rival's job may book the overdue reservation before the victim
         // continues. The victim's write must then deduct nothing, which the invariants check.
         cells(Quick, ALL_GATES, &[Unguarded], WRITE, Holds,
-            "UPDATE 1 or UPDATE 0", "Purchases fall back to the database until Redis returns."),
+            "UPDATE 1 or UPDATE 0", "Purchases fall back to the database until Redis returns.")
+            .on_mysql("UPDATE 1 or ERROR 1062"),
         cells(Full, With(Gate), &[Unguarded], WRITE, Holds,
             "UPDATE 0", "Purchases fall back to the database until Redis returns."),
         cells(Full, With(SharedLimits), &[Unguarded], WRITE, Holds,

@@ -1,0 +1,162 @@
+//! Books a batch on MariaDB and MySQL with one [`Script`].
+//!
+//! The script assumes that every order is new. If one is a duplicate, the transaction continues with
+//! an insert that skips duplicates, and a second script for the orders that remain.
+
+use std::fmt::from_fn;
+
+use super::{BookingBatch, Commit, in_insertion_order, keep_inserted};
+use crate::domain::activity::{Activity, Sku};
+use crate::domain::error::Refusal;
+use crate::domain::order::{Order, Transition};
+use crate::service::store::dialect::to_json;
+use crate::service::store::outbox::EventRow;
+use crate::service::store::script::{Literal, Script, Stop};
+use crate::service::store::tag::{INSERT_ORDERS, LOCK_STOCK, WRITE_STOCK};
+use crate::service::store::{StockWrite, Tx, Written};
+
+/// A script with this many order lines stays below 4 MiB, the smallest default of
+/// `max_allowed_packet`.
+pub(in crate::service::store) const SCRIPT_LINES_MAX: usize = 1_000;
+
+impl Tx {
+    /// Writes the batch's orders, events and stock counts, and returns one entry per purchase.
+    pub(in crate::service::store) async fn book_with_script(
+        &mut self,
+        activity: &Activity,
+        mut batch: BookingBatch<'_>,
+        write: StockWrite,
+        commit: Commit,
+    ) -> Result<Vec<Option<Order>>, Refusal> {
+        let mut script = self.script();
+        batch.push_orders(&mut script);
+        self.push_effects(&mut script, activity, &batch, write);
+        let mut result = self.run_script(script, commit).await.map(drop);
+
+        if matches!(result, Err(Stop::Duplicate)) {
+            let orders = in_insertion_order(&batch.orders);
+            let inserted = self
+                .insert_orders(&orders, Transition::Book.target())
+                .await?;
+            batch.orders = keep_inserted(batch.orders, &inserted);
+
+            let mut script = self.script();
+            self.push_effects(&mut script, activity, &batch, write);
+            result = self.run_script(script, commit).await.map(drop);
+        }
+
+        match result {
+            Ok(()) => Ok(batch.orders),
+            Err(Stop::Assertion) => Err(write.rejected()),
+            Err(stop) => Err(stop.into()),
+        }
+    }
+
+    /// Appends the events and the stock writes. Each write must match its row in time.
+    fn push_effects(
+        &self,
+        script: &mut Script,
+        activity: &Activity,
+        batch: &BookingBatch<'_>,
+        write: StockWrite,
+    ) {
+        batch.push_events(script);
+        let deadline = batch.stock.now.as_millisecond() + super::AGE_MAX_MS;
+        let is_written = self
+            .dialect
+            .render(&format!("ROW_COUNT() = 1 AND {{now}} < {deadline}"));
+        let sells = self.dialect.render(self.still_sells());
+
+        for (sku, delta) in Written::units(Transition::Book, batch.deduct, &batch.orders) {
+            let row = format!(
+                "activity_id = '{}' AND sku = {}",
+                batch.activity,
+                Literal(&sku)
+            );
+            if matches!(write, StockWrite::OneBucket) {
+                push_bucket_choice(script, &row, activity.buckets.unwrap_or(1));
+            }
+            let update = batch.stock_update(&sku, delta, write);
+            script.push(format_args!("{WRITE_STOCK} {update} AND {row} {sells}"));
+            script.assert(&is_written);
+        }
+    }
+}
+
+impl BookingBatch<'_> {
+    fn push_orders(&self, script: &mut Script) {
+        if self.is_empty() {
+            return;
+        }
+        let activity = self.activity;
+        let state = Transition::Book.target();
+        let created_at = self.stock.now.as_millisecond();
+        let deadline = self.pay_deadline.as_millisecond();
+
+        let rows = in_insertion_order(&self.orders).into_iter().map(|order| {
+            let id = order.id.purchase;
+            let user = Literal(&order.user_id);
+            let cart = Literal(to_json(&order.lines));
+            from_fn(move |f| {
+                write!(
+                    f,
+                    "'{id}', '{activity}', {user}, {user}, '{state}', {cart}, \
+                     {created_at}, {deadline}, {deadline}"
+                )
+            })
+        });
+        let insert = format!(
+            "{INSERT_ORDERS} INSERT INTO orders \
+             (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)"
+        );
+        script.push_insert(&insert, rows);
+    }
+
+    fn push_events(&self, script: &mut Script) {
+        if self.is_empty() {
+            return;
+        }
+        let due_at = self.stock.now.as_millisecond();
+        let rows = self.orders.iter().flatten().map(|order| {
+            let EventRow { id, payload, .. } = EventRow::new(order, None);
+            let payload = Literal(payload);
+            from_fn(move |f| write!(f, "'{id}', '{}', {payload}, {due_at}", order.id))
+        });
+        script.push_insert("INSERT INTO outbox (id, order_id, payload, next_at)", rows);
+    }
+
+    /// Returns an `UPDATE` up to the end of the condition of `write`.
+    fn stock_update(&self, sku: &Sku, delta: i64, write: StockWrite) -> String {
+        let units = -delta;
+        let decrement = format!("available - {units} WHERE available >= {units}");
+        let count = self.stock.left_of(sku) - units;
+        let fence = self.stock.fence;
+
+        let (table, change) = match write {
+            StockWrite::Conditional => ("activity_sku", decrement),
+            StockWrite::OneBucket | StockWrite::AllBuckets => {
+                ("stock_bucket", format!("{decrement} AND bucket = @bucket"))
+            }
+            StockWrite::Absolute => ("activity_sku", format!("{count} WHERE TRUE")),
+            // Claims are durable here, so the nonce needs no check.
+            StockWrite::Fenced { .. } => (
+                "activity_sku",
+                format!(
+                    "{count} WHERE fence_generation = {} AND fence = {}",
+                    fence.generation, fence.token
+                ),
+            ),
+        };
+        format!("UPDATE {table} SET version = version + 1, available = {change}")
+    }
+}
+
+/// Chooses a bucket as [`Tx::add_to_one_bucket`] does.
+fn push_bucket_choice(script: &mut Script, of_sku: &str, buckets: i64) {
+    let start = rand::random_range(0..buckets.max(1));
+    script.push(format_args!("SET @bucket = {start}"));
+    script.push(format_args!(
+        "{LOCK_STOCK} SELECT bucket INTO @bucket FROM stock_bucket \
+         WHERE {of_sku} AND bucket >= {start} ORDER BY bucket LIMIT 1 FOR UPDATE SKIP LOCKED"
+    ));
+}
