@@ -10,6 +10,7 @@ mod contention;
 mod faults;
 mod restart;
 mod special;
+mod turns;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -95,6 +96,7 @@ const DISRUPTIVE: &[Claim] = claims! {
     faults::frozen_server_stops_the_holder if SERVER;
     faults::killed_server_is_reported_and_recovers if SERVER;
     faults::minority_outage_is_tolerated if |backend| !backend.has_tokens;
+    turns::hand_over_ends_with_the_turn if |backend| backend.name == "redis" || !backend.is_fifo;
     contention::fair if ALL;
     contention::mutual_exclusion_holds_under_faults if ALL;
 };

@@ -271,7 +271,9 @@ impl Keeper {
             Some(next) => {
                 let mut claim = self.new_claim(&next);
                 let requested_at = clock::now();
-                let (released, answer) = backend.hand_over(&held.claim, &mut claim).await;
+                let (released, answer) = backend
+                    .hand_over_within(&held.claim, &mut claim, next.turn())
+                    .await;
                 let attempt = Attempt {
                     claim,
                     requested_at,

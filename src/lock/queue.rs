@@ -8,6 +8,7 @@ use tokio::runtime;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::backend::{TURN_MAX, TURN_MIN};
 use super::{AcquireError, LockGuard, LockName, LockOptions};
 
 /// The time allowed for connecting and making one attempt, even if `LockOptions::wait` is shorter.
@@ -54,6 +55,15 @@ impl Contender {
             response_deadline: now + options.wait.max(RESPONSE_WAIT_MIN),
             reply,
         }
+    }
+
+    /// Returns how long this process's turn may have lasted, for this caller to be served in it.
+    ///
+    /// A caller that has waited longer than the turn arrived before the other processes asked for
+    /// the lock. Serving it first saves a round trip between processes.
+    pub(crate) fn turn(&self) -> Duration {
+        let arrived_at = self.deadline - self.options.wait;
+        arrived_at.elapsed().clamp(TURN_MIN, TURN_MAX)
     }
 
     /// Returns whether the caller has cancelled or timed out.

@@ -52,7 +52,7 @@ use self::session::{CONNECT_TIMEOUT, RedisSession, Target};
 pub(crate) use self::stale::is_stale;
 pub(super) use self::vote::{Vote, VoteRequest};
 use super::LockName;
-use super::backend::{Answer, Backend, CallError, Claim, HandedOver};
+use super::backend::{Answer, Backend, CallError, Claim, HandedOver, TURN_MIN};
 use super::connection::{Connection, Session, failed_hand_over};
 
 /// A counter below this value has not yet been seeded from the clock by `lock.lua`.
@@ -173,6 +173,7 @@ impl Redis {
         session: &RedisSession,
         previous: Option<&str>,
         claim: &mut Claim,
+        turn: Duration,
     ) -> Result<Exchange, CallError> {
         // Subscribe before sending, so that an offer right after the response is not missed.
         let pushes = session.pushes.subscribe();
@@ -184,6 +185,7 @@ impl Redis {
             &claim.owner,
             &ms(claim.ttl),
             &session.epoch,
+            &ms(turn),
         ];
 
         let permit = self.permit().await?;
@@ -310,7 +312,7 @@ impl Backend for Redis {
             return Ok(Answer::Granted);
         }
 
-        match self.exchange(&session, None, claim).await {
+        match self.exchange(&session, None, claim, TURN_MIN).await {
             // The fast path has set the key. `Unanswered` makes the client release it.
             Err(error) if acquired => Err(CallError::unanswered(error)),
             result => Ok(result?.answer),
@@ -318,6 +320,10 @@ impl Backend for Redis {
     }
 
     async fn hand_over(&self, from: &Claim, to: &mut Claim) -> HandedOver {
+        self.hand_over_within(from, to, TURN_MIN).await
+    }
+
+    async fn hand_over_within(&self, from: &Claim, to: &mut Claim, turn: Duration) -> HandedOver {
         let session = match self.connection.get().await {
             Ok(session) => session,
             Err(error) => return failed_hand_over(error),
@@ -326,7 +332,7 @@ impl Backend for Redis {
             return (self.release(from).await, self.acquire(to).await);
         }
 
-        match self.exchange(&session, Some(&from.owner), to).await {
+        match self.exchange(&session, Some(&from.owner), to, turn).await {
             Ok(Exchange { released, answer }) => (Ok(released), Ok(answer)),
             Err(error) => failed_hand_over(error),
         }

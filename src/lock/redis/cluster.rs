@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Redis, master::with_address, server_error};
 use crate::lock::LockName;
-use crate::lock::backend::{Answer, Backend, CallError, Claim, HandedOver};
+use crate::lock::backend::{Answer, Backend, CallError, Claim, HandedOver, TURN_MIN};
 use crate::lock::connection::failed_hand_over;
 
 /// The retry delay during a slot migration or failover.
@@ -161,7 +161,11 @@ impl Backend for RedisCluster {
     }
 
     async fn hand_over(&self, from: &Claim, to: &mut Claim) -> HandedOver {
-        let both = on_node!(self, from, node => match node.hand_over(from, to).await {
+        self.hand_over_within(from, to, TURN_MIN).await
+    }
+
+    async fn hand_over_within(&self, from: &Claim, to: &mut Claim, turn: Duration) -> HandedOver {
+        let both = on_node!(self, from, node => match node.hand_over_within(from, to, turn).await {
             (Err(error), Err(_)) => Err(error),
             both => Ok(both),
         });

@@ -25,6 +25,8 @@ pub(crate) struct VoteRequest {
     pub(crate) previous: Option<String>,
     /// The owner ID for which to acquire the lock.
     pub(crate) owner: Option<String>,
+    /// How long another process may have waited for the lock to pass from `previous` to `owner`.
+    pub(crate) turn: Duration,
 }
 
 /// One node's response to a [`VoteRequest`].
@@ -64,6 +66,7 @@ impl Redis {
             request.previous.as_deref().unwrap_or_default(),
             owner.unwrap_or_default(),
             &ms(claim.ttl),
+            &ms(request.turn),
         ];
         let flags: u8 = self.eval(permit, &VOTE, &claim.name, &keys, &args).await?;
 
