@@ -3,6 +3,7 @@
 //! Delivery is at least once: an entry is acknowledged only after its order or rejection has been
 //! committed, and the order's primary key makes a second delivery harmless.
 
+mod spike;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 
+use self::spike::SpikeWatch;
 use super::App;
 use super::backlog::Backlog;
 use super::booking::{ATTEMPTS_MAX, release_refused};
@@ -93,7 +95,11 @@ impl Consumer {
     async fn drain(self) -> Result<(), Refusal> {
         let queue = &self.backlog.queue;
         let mut reclaims_from = Instant::now();
+        // Each accepted order is a wake-up.
+        let mut spike = SpikeWatch::new(&self.backlog.wakeups);
         while !self.tasks.is_closed() {
+            spike.pause().await;
+
             // Pending entries come first, so failing ones could otherwise take all the time.
             let reclaim_after = if Instant::now() < reclaims_from {
                 Duration::from_hours(24)
