@@ -15,6 +15,7 @@ pub mod http;
 pub(crate) mod legacy;
 pub(crate) mod logging;
 mod redis_health;
+mod request_log;
 pub mod serve;
 pub(crate) mod sink;
 pub mod store;

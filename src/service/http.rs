@@ -20,6 +20,7 @@ mod page;
 mod payment;
 mod problem;
 mod serve;
+mod shortcut;
 mod strategy;
 
 use std::sync::Arc;
@@ -30,8 +31,9 @@ use utoipa_axum::routes;
 
 pub use self::access::Access;
 pub(crate) use self::extract::{Body, Path};
-pub(crate) use self::serve::serve_with;
 pub use self::serve::{ConnectionLimit, serve};
+pub(crate) use self::serve::{Handlers, serve_with};
+pub(crate) use self::shortcut::Shortcut;
 pub use super::auth::{Scope, Tokens};
 use crate::domain::error::Refusal;
 use crate::service::app::App;
@@ -49,9 +51,13 @@ type Routes = OpenApiRouter<Arc<App>>;
 /// Panics outside a Tokio runtime, if another metrics recorder is installed, or if a route in
 /// `extra` conflicts with a built-in route.
 pub fn router(app: Arc<App>, access: Access, extra: Router<Arc<App>>) -> Router {
+    router_with(app, Arc::new(access), extra)
+}
+
+/// Does what [`router`] does, with access rules that a [`Shortcut`] can share.
+pub(crate) fn router_with(app: Arc<App>, access: Arc<Access>, extra: Router<Arc<App>>) -> Router {
     metrics::start();
 
-    let access = Arc::new(access);
     let require =
         |scope| middleware::from_fn_with_state((Arc::clone(&access), scope), access::check);
     let caller_routes = caller_routes().merge(extra.into());

@@ -8,6 +8,7 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
 
 use crate::service::config::LogFormat;
+use crate::service::request_log::{self, WithRequest};
 
 /// While the log's reader is stalled, this many lines are buffered and later ones are dropped.
 const BUFFERED_LINES: usize = 10_000;
@@ -33,6 +34,10 @@ pub(crate) fn start(
     let filter = EnvFilter::try_from_default_env()
         .or_else(|_unset| crate::service::legacy::log_filter())
         .unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
+    // A directive that names a span needs that span in advance.
+    if !filter.to_string().contains('[') {
+        request_log::defer_spans();
+    }
     // The subscriber reports its own write errors with `eprintln!`, which panics when stderr is
     // what failed.
     let log = tracing_subscriber::fmt()
@@ -40,8 +45,11 @@ pub(crate) fn start(
         .with_writer(writer)
         .log_internal_errors(false);
     match format {
-        LogFormat::Text => log.with_ansi(io::stderr().is_terminal()).init(),
-        LogFormat::Json => log.json().init(),
+        LogFormat::Text => log
+            .with_ansi(io::stderr().is_terminal())
+            .map_event_format(WithRequest)
+            .init(),
+        LogFormat::Json => log.json().map_event_format(WithRequest).init(),
     }
 
     std::panic::set_hook(Box::new(|panic| {

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::service::app::{self, App};
 use crate::service::config::{Config, Options, Servers};
 use crate::service::diagnosis;
-use crate::service::http::{self, Access, ConnectionLimit};
+use crate::service::http::{self, Access, ConnectionLimit, Handlers, Shortcut};
 use crate::service::legacy::OrderIds;
 use crate::service::sink::SinkOptions;
 use crate::service::store::Store;
@@ -97,16 +97,18 @@ pub(crate) async fn run_with(
 
     let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
     let serving = async {
-        let router = match role {
-            Role::Api(extra) => order_ids.attach(http::router(Arc::clone(&app), access, extra)),
-            Role::Worker => http::monitoring_router(Arc::clone(&app)),
+        let mut handlers = match role {
+            Role::Api(extra) => api(&app, access, extra, order_ids),
+            Role::Worker => Handlers {
+                router: http::monitoring_router(Arc::clone(&app)),
+                shortcut: None,
+            },
         };
-        let router = match options.proxy.base_path.clone() {
-            Some(base_path) => base_path.apply(router),
-            None => router,
-        };
+        if let Some(base_path) = options.proxy.base_path.clone() {
+            handlers = base_path.apply(handlers);
+        }
         let keep_alive = Duration::from_secs(options.proxy.keep_alive_s);
-        http::serve_with(listener, router, connections, keep_alive, stop.clone()).await;
+        http::serve_with(listener, handlers, connections, keep_alive, stop.clone()).await;
         app.tasks.close();
         app.tasks.wait().await;
     };
@@ -117,6 +119,15 @@ pub(crate) async fn run_with(
         }
     }
     Ok(())
+}
+
+fn api(app: &Arc<App>, access: Access, extra: Router<Arc<App>>, order_ids: OrderIds) -> Handlers {
+    let access = Arc::new(access);
+    let router = http::router_with(Arc::clone(app), Arc::clone(&access), extra);
+    Handlers {
+        router: order_ids.clone().attach(router),
+        shortcut: Some(Shortcut::new(Arc::clone(app), access, order_ids)),
+    }
 }
 
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {

@@ -1,4 +1,4 @@
-//! The service does not depend on being able to write its log.
+//! Log lines name their request, and the service does not depend on being able to write them.
 
 use std::fs::File;
 use std::process::Stdio;
@@ -8,7 +8,7 @@ use flashlock::lab::Lab;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::shop::{eventually, text};
+use super::shop::{Shop, eventually, text};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_service_keeps_selling_when_stderr_is_closed_full_or_stalled() {
@@ -85,4 +85,29 @@ async fn an_error_keeps_its_exit_code_when_stderr_is_full() {
         .args(["migrate", "--database-url", "nonsense"])
         .stderr(File::create("/dev/full").unwrap());
     assert_eq!(command.status().await.unwrap().code(), Some(2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_purchase_is_logged_with_its_request_under_any_filter() {
+    let mut shop = Shop::open("sqlite", 1, "--log-format json").await;
+    let activity = shop.create("db-version", &[("tea", 9)], json!({})).await;
+    for (service, filter) in (1..).zip(["flashlock=debug", "[request]=debug"]) {
+        shop.start_service(&[("RUST_LOG", filter.to_string())])
+            .await;
+        let order = shop.click(service, &activity, filter, "1", "tea").await;
+        assert_eq!(order.status, 201);
+
+        let span = json!({
+            "name": "request",
+            "id": order.header("x-request-id"),
+            "method": "POST",
+            "path": format!("/v1/activities/{activity}/orders"),
+        });
+        eventually(filter, async || {
+            let log = shop.services[service].log();
+            let mut lines = log.lines().flat_map(serde_json::from_str::<Value>);
+            lines.any(|line| line["span"] == span && line["fields"]["status"] == 201)
+        })
+        .await;
+    }
 }

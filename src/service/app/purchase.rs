@@ -8,7 +8,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tracing::Instrument;
 
 use super::App;
 use super::booking::{Outcome, Reservation};
@@ -17,6 +16,7 @@ use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
 use crate::service::gate::Admission;
+use crate::service::request_log::in_current_request;
 use crate::service::strategy::check_control;
 
 /// After this time the buyer receives `outcome-unknown`, while the purchase continues.
@@ -118,7 +118,7 @@ impl App {
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
     ) -> JoinHandle<Result<Outcome, Refusal>> {
-        self.tasks.spawn(sale.buy(order).in_current_span())
+        self.tasks.spawn(in_current_request(sale.buy(order)))
     }
 }
 

@@ -3,13 +3,14 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::body::HttpBody;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::uri::Authority;
-use axum::http::{HeaderName, header};
+use axum::http::{HeaderName, Request, header};
 use axum::middleware::Next;
 use axum::response::Response;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use uuid::Uuid;
 
 use crate::domain::error::Refusal;
@@ -28,6 +29,13 @@ pub struct Access {
     per_activity: Bulkhead<Option<Uuid>>,
 }
 
+/// A request that has passed the checks. It counts as in flight until this is dropped.
+pub(super) struct Admitted<'a> {
+    scope: Scope,
+    _activity_permit: OwnedSemaphorePermit,
+    _permit: SemaphorePermit<'a>,
+}
+
 impl Access {
     /// Allows requests that present one of `tokens` and are addressed to loopback or one of
     /// `hosts`. Concurrent requests beyond `requests_max` fail with [`Refusal::Busy`].
@@ -41,9 +49,42 @@ impl Access {
         }
     }
 
+    /// Checks a request's origin, its token's scope, its media type and the concurrency limits.
+    pub(super) fn admit<B>(
+        &self,
+        request: &Request<B>,
+        has_body: bool,
+        required: Scope,
+    ) -> Result<Admitted<'_>, Refusal> {
+        self.check_origin(request)?;
+
+        let authorization = request.headers().get(header::AUTHORIZATION);
+        let scope = self
+            .tokens
+            .scope(authorization.and_then(|value| value.to_str().ok()))?;
+        if scope != required && scope != Scope::Operator {
+            return Err(Refusal::Forbidden);
+        }
+        if has_body && !is_json(request) {
+            return Err(Refusal::UnsupportedMediaType);
+        }
+
+        Ok(Admitted {
+            scope,
+            _activity_permit: self
+                .per_activity
+                .try_acquire(|| activity_of(request.uri().path()))
+                .ok_or(Refusal::Busy)?,
+            _permit: self
+                .in_flight
+                .try_acquire()
+                .map_err(|_exhausted| Refusal::Busy)?,
+        })
+    }
+
     /// Rejects requests made by another site's web pages. Checking `Host` prevents DNS rebinding,
     /// and checking `Origin` and `Sec-Fetch-Site` prevents cross-site request forgery.
-    fn check_origin(&self, request: &Request) -> Result<(), Refusal> {
+    fn check_origin<B>(&self, request: &Request<B>) -> Result<(), Refusal> {
         let host = header_text(request, header::HOST)
             .or(request.uri().authority().map(Authority::as_str))
             .unwrap_or_default();
@@ -71,7 +112,7 @@ impl Access {
 }
 
 /// Returns a header's value if it is present. A value that is not ASCII reads as empty.
-fn header_text(request: &Request, name: HeaderName) -> Option<&str> {
+fn header_text<B>(request: &Request<B>, name: HeaderName) -> Option<&str> {
     let value = request.headers().get(name)?;
     Some(value.to_str().unwrap_or_default())
 }
@@ -97,7 +138,7 @@ fn activity_of(path: &str) -> Option<Uuid> {
     path.split(['/', '.']).nth(3)?.parse().ok()
 }
 
-fn is_json(request: &Request) -> bool {
+fn is_json<B>(request: &Request<B>) -> bool {
     let media_type = header_text(request, header::CONTENT_TYPE)
         .and_then(|value| value.split(';').next())
         .unwrap_or_default();
@@ -108,31 +149,10 @@ fn is_json(request: &Request) -> bool {
 /// handler receives the token's [`Scope`] as a request extension.
 pub(super) async fn check(
     State((access, required)): State<(Arc<Access>, Scope)>,
-    mut request: Request,
+    mut request: Request<Body>,
     next: Next,
 ) -> Result<Response, Refusal> {
-    access.check_origin(&request)?;
-
-    let authorization = request.headers().get(header::AUTHORIZATION);
-    let scope = access
-        .tokens
-        .scope(authorization.and_then(|value| value.to_str().ok()))?;
-    if scope != required && scope != Scope::Operator {
-        return Err(Refusal::Forbidden);
-    }
-    if !request.body().is_end_stream() && !is_json(&request) {
-        return Err(Refusal::UnsupportedMediaType);
-    }
-
-    let _activity_permit = access
-        .per_activity
-        .try_acquire(|| activity_of(request.uri().path()))
-        .ok_or(Refusal::Busy)?;
-    let _permit = access
-        .in_flight
-        .try_acquire()
-        .map_err(|_exhausted| Refusal::Busy)?;
-
-    request.extensions_mut().insert(scope);
+    let admitted = access.admit(&request, !request.body().is_end_stream(), required)?;
+    request.extensions_mut().insert(admitted.scope);
     Ok(next.run(request).await)
 }

@@ -6,15 +6,22 @@ use axum::http::{HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use tower::ServiceExt;
 
+use super::serve::Handlers;
 use crate::service::config::BasePath;
 
 impl BasePath {
-    /// Makes `router` serve its paths with and without the prefix, and refer to them with it.
-    pub(crate) fn apply(self, router: Router) -> Router {
+    /// Makes the router serve its paths with and without the prefix, and refer to them with it. The
+    /// shortcut knows no prefix, so it is dropped.
+    pub(crate) fn apply(self, handlers: Handlers) -> Handlers {
         if self.0.is_empty() {
-            return router;
+            return handlers;
         }
-        Router::new().fallback(move |request| self.clone().forward(router.clone(), request))
+        let router = handlers.router;
+        let forward = move |request| self.clone().forward(router.clone(), request);
+        Handlers {
+            router: Router::new().fallback(forward),
+            shortcut: None,
+        }
     }
 
     async fn forward(self, router: Router, mut request: Request) -> Response {

@@ -3,14 +3,16 @@
 //! A histogram's name ends with its unit, which selects its buckets. Labels must have low
 //! cardinality.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::header;
+use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{
+    Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
 use super::extract::AppState;
@@ -198,13 +200,39 @@ pub(super) async fn record_request(request: Request, next: Next) -> Response {
     let started = Instant::now();
     let response = next.run(request).await;
 
-    let status = response.status().as_str().to_string();
+    latency(route, method, response.status()).record(started.elapsed());
+    response
+}
+
+fn latency(route: String, method: &'static str, status: StatusCode) -> Histogram {
     histogram!(
         "flashlock_http_request_duration_seconds",
         "route" => route,
         "method" => method,
-        "status" => status,
+        "status" => status.as_str().to_string(),
     )
-    .record(started.elapsed());
-    response
+}
+
+/// The latency histograms of one route, each of which is looked up only once.
+pub(super) struct RouteLatency {
+    route: &'static str,
+    method: &'static str,
+    /// Indexed by status code, which has three digits.
+    by_status: Vec<OnceLock<Histogram>>,
+}
+
+impl RouteLatency {
+    pub(super) fn new(route: &'static str, method: &'static str) -> Self {
+        Self {
+            route,
+            method,
+            by_status: vec![OnceLock::new(); 1_000],
+        }
+    }
+
+    pub(super) fn record(&self, status: StatusCode, elapsed: Duration) {
+        self.by_status[usize::from(status.as_u16())]
+            .get_or_init(|| latency(self.route.to_string(), self.method, status))
+            .record(elapsed);
+    }
 }

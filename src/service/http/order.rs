@@ -13,7 +13,7 @@ use super::page::{Page, PageQuery};
 use crate::domain::activity::UserId;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
-use crate::service::app::Outcome;
+use crate::service::app::{App, Outcome};
 use crate::service::auth::Scope;
 use crate::service::legacy::OrderIds;
 use crate::service::store::OrdersOf;
@@ -26,6 +26,19 @@ pub(super) struct PurchaseRequest {
     /// The quantities must add up to at most the activity's `units_per_user_max`.
     #[schema(min_items = 1)]
     lines: Vec<Line>,
+}
+
+impl PurchaseRequest {
+    pub(super) fn into_order(
+        self,
+        activity: Uuid,
+        order_ids: &OrderIds,
+        headers: &HeaderMap,
+    ) -> Result<NewOrder, Refusal> {
+        let key = IdempotencyKey::require(headers)?;
+        let id = order_ids.derive(activity, &self.user_id, key);
+        NewOrder::new(id, self.user_id, self.lines)
+    }
 }
 
 /// Purchase
@@ -76,10 +89,11 @@ pub(super) async fn purchase(
     headers: HeaderMap,
     Body(request): Body<PurchaseRequest>,
 ) -> Result<Response, Refusal> {
-    let key = IdempotencyKey::require(&headers)?;
-    let id = order_ids.derive(activity, &request.user_id, key);
-    let order = NewOrder::new(id, request.user_id, request.lines)?;
+    buy(&app, request.into_order(activity, &order_ids, &headers)?).await
+}
 
+pub(super) async fn buy(app: &App, order: NewOrder) -> Result<Response, Refusal> {
+    let id = order.id;
     let location = || [(header::LOCATION, format!("/v1/orders/{id}"))];
     let response = match app.purchase(order).await? {
         Outcome::Booked(order) => (StatusCode::CREATED, location(), Json(order)).into_response(),

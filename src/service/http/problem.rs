@@ -8,12 +8,13 @@ use crate::domain::error::{PROBLEM_JSON, Refusal};
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let media_type = [(header::CONTENT_TYPE, PROBLEM_JSON)];
         let status =
             StatusCode::from_u16(self.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let mut response = (status, media_type, self.problem()).into_response();
+        let mut response = Response::new(self.problem().into());
+        *response.status_mut() = status;
 
         let headers = response.headers_mut();
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
         if let Some(challenge) = self.get_str("www_authenticate") {
             headers.insert(
                 header::WWW_AUTHENTICATE,

@@ -7,6 +7,7 @@ mod progress;
 mod request;
 mod socket;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -17,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::limit::ConnectionLimit;
+pub(crate) use self::request::Handlers;
 use crate::service::config::DEFAULT_KEEP_ALIVE_S;
 
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -32,17 +34,22 @@ pub async fn serve(
     stop: CancellationToken,
 ) {
     let keep_alive = Duration::from_secs(DEFAULT_KEEP_ALIVE_S);
-    serve_with(listener, router, limit, keep_alive, stop).await;
+    let handlers = Handlers {
+        router,
+        shortcut: None,
+    };
+    serve_with(listener, handlers, limit, keep_alive, stop).await;
 }
 
 /// Does the same as [`serve`], and closes connections that have been idle for `keep_alive`.
 pub(crate) async fn serve_with(
     listener: TcpListener,
-    router: Router,
+    handlers: Handlers,
     limit: ConnectionLimit,
     keep_alive: Duration,
     stop: CancellationToken,
 ) {
+    let handlers = Arc::new(handlers);
     let connections = TaskTracker::new();
     loop {
         let next = async { (limit.acquire().await, listener.accept().await) };
@@ -55,8 +62,13 @@ pub(crate) async fn serve_with(
             Ok((stream, _)) => {
                 // A clone would share one mutex, which every poll of every connection locks.
                 let stop = stop.child_token();
-                let serving =
-                    connection::serve(stream, router.clone(), limit.clone(), keep_alive, stop);
+                let serving = connection::serve(
+                    stream,
+                    Arc::clone(&handlers),
+                    limit.clone(),
+                    keep_alive,
+                    stop,
+                );
                 connections.spawn(serving.map(|()| drop(permit)));
             }
             Err(error) => {

@@ -1,9 +1,9 @@
 //! Drives one client connection and decides when to close it.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::limit::ConnectionLimit;
 use super::progress::{Phase, Progress};
-use super::request::{self, READ_TIMEOUT};
+use super::request::{self, Handlers, READ_TIMEOUT};
 use super::socket::Socket;
 
 /// The size of hyper's buffer. It exceeds the limits in [`request`], whose errors are more precise
@@ -28,7 +28,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// shutdown or when `limit` is nearly reached.
 pub(super) async fn serve(
     stream: TcpStream,
-    router: Router,
+    handlers: Arc<Handlers>,
     limit: ConnectionLimit,
     keep_alive: Duration,
     stop: CancellationToken,
@@ -36,7 +36,7 @@ pub(super) async fn serve(
     let _best_effort = stream.set_nodelay(true);
     let progress = Progress::default();
     let socket = TokioIo::new(Socket::new(stream, progress.clone()));
-    let service = service_fn(|request| request::handle(request, router.clone(), progress.clone()));
+    let service = service_fn(|request| request::handle(request, &handlers, &progress));
 
     let mut http = http1::Builder::new();
     // hyper's timeout for headers would also apply between requests.

@@ -3,23 +3,27 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::pin::{Pin, pin};
 use std::sync::{Mutex, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request};
 use axum::response::{IntoResponse, Response};
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use hyper::body::Incoming;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 use tower::ServiceExt;
-use tracing::Instrument;
 use uuid::Uuid;
 
 use super::progress::{Phase, Progress};
 use crate::domain::error::{ProblemType, Refusal};
+use crate::service::http::shortcut::Shortcut;
+use crate::service::request_log::RequestContext;
 
 /// The time allowed for reading a request's headers, and again for reading its body.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,44 +36,60 @@ const BODY_BYTES_MAX: usize = 16 << 10;
 /// connection closes would not receive the error response.
 const DRAIN_BYTES_MAX: usize = 1 << 20;
 
+/// What responds to the requests of a server.
+pub(crate) struct Handlers {
+    pub router: Router,
+    pub shortcut: Option<Shortcut>,
+}
+
+impl Handlers {
+    async fn respond(&self, request: Request<Bytes>) -> Response {
+        if let Some(shortcut) = &self.shortcut
+            && let Some(response) = shortcut.respond(&request).await
+        {
+            return response;
+        }
+        let Ok(response) = self.router.clone().oneshot(request.map(Body::from)).await;
+        response
+    }
+}
+
 /// Responds to a request. Its id appears in the response and in the request's log lines.
 pub(super) async fn handle(
     request: Request<Incoming>,
-    router: Router,
-    progress: Progress,
+    handlers: &Handlers,
+    progress: &Progress,
 ) -> Result<Response, Infallible> {
     progress.enter(Phase::Body);
     let id = request_id(request.headers());
-    let span = tracing::info_span!(
-        "request",
-        id = id.as_ref().and_then(|id| id.to_str().ok()),
-        method = %request.method(),
-        path = request.uri().path(),
-    );
+    let context = RequestContext::new(id.clone(), &request);
 
-    let mut response = dispatch(request, router, &progress).instrument(span).await;
+    let mut response = context
+        .scope(pin!(dispatch(request, handlers, progress)))
+        .await;
     progress.enter(Phase::Waiting);
     response.headers_mut().extend(id.map(|id| (REQUEST_ID, id)));
     Ok(response)
 }
 
-async fn dispatch(request: Request<Incoming>, router: Router, progress: &Progress) -> Response {
-    let request = match buffer_request(request.map(Body::new)).await {
+async fn dispatch(
+    request: Request<Incoming>,
+    handlers: &Handlers,
+    progress: &Progress,
+) -> Response {
+    let request = match buffer_request(request).await {
         Ok(request) => request,
         Err(refusal) => return refusal.into_response(),
     };
 
     progress.handler_started();
-    let result = AssertUnwindSafe(router.oneshot(request))
+    let result = AssertUnwindSafe(pin!(handlers.respond(request)))
         .catch_unwind()
         .await;
     progress.handler_finished();
 
-    let response = match result {
-        Ok(Ok(response)) => response,
-        // The panic hook has already reported the cause.
-        Err(_panic) => Refusal::Internal.into_response(),
-    };
+    // The panic hook has already reported the cause of a panic.
+    let response = result.unwrap_or_else(|_panic| Refusal::Internal.into_response());
     log_response(&response);
     response
 }
@@ -118,7 +138,7 @@ fn is_safe_to_log(id: &HeaderValue) -> bool {
 }
 
 /// Checks the size limits and reads the request's whole body into memory.
-async fn buffer_request(request: Request<Body>) -> Result<Request<Body>, Refusal> {
+async fn buffer_request(request: Request<Incoming>) -> Result<Request<Bytes>, Refusal> {
     if request
         .uri()
         .path_and_query()
@@ -135,23 +155,31 @@ async fn buffer_request(request: Request<Body>) -> Result<Request<Body>, Refusal
         return Err(Refusal::HeaderFieldsTooLarge);
     }
 
-    if request.body().is_end_stream() {
-        return Ok(request);
-    }
     let (head, body) = request.into_parts();
-    let body = timeout(READ_TIMEOUT, read_body(body))
+    let mut read = pin!(read_body(body));
+    if let Poll::Ready(body) = futures::poll!(&mut read) {
+        return Ok(Request::from_parts(head, body?));
+    }
+
+    // hyper delivers even a body that has already arrived only after the first poll. Waiting for the
+    // next one spares most requests a timer. The connection's idle timer causes it within a second.
+    let deadline = Instant::now() + READ_TIMEOUT;
+    futures::pending!();
+    let body = timeout_at(deadline, read)
         .await
         .map_err(|_elapsed| Refusal::RequestTimeout)??;
-    Ok(Request::from_parts(head, body.into()))
+    Ok(Request::from_parts(head, body))
 }
 
-async fn read_body(body: Body) -> Result<Bytes, Refusal> {
-    let mut chunks = body.into_data_stream();
+async fn read_body(mut body: Incoming) -> Result<Bytes, Refusal> {
     let mut buffer = Vec::new();
     let mut bytes = 0;
-    while let Some(chunk) = chunks.next().await {
-        let chunk =
-            chunk.map_err(|error| Refusal::invalid(format!("cannot read the body: {error}")))?;
+    while !body.is_end_stream()
+        && let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
+    {
+        let frame =
+            frame.map_err(|error| Refusal::invalid(format!("cannot read the body: {error}")))?;
+        let chunk = frame.into_data().unwrap_or_default();
         bytes += chunk.len();
         if bytes <= BODY_BYTES_MAX {
             buffer.extend_from_slice(&chunk);

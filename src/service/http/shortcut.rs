@@ -1,0 +1,64 @@
+//! Serves well-formed purchases without the router, whose layers and extractors would take a large
+//! share of their CPU time.
+//!
+//! The checks and the handler are those of the route. A request that fails any check is left to the
+//! router, so each error response is still produced in one place.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::body::Bytes;
+use axum::http::{Method, Request};
+use axum::response::{IntoResponse, Response};
+use uuid::Uuid;
+
+use super::access::Access;
+use super::metrics::RouteLatency;
+use super::order::{self, PurchaseRequest};
+use crate::service::app::App;
+use crate::service::auth::Scope;
+use crate::service::legacy::OrderIds;
+
+const ROUTE: &str = "/v1/activities/{id}/orders";
+
+pub(crate) struct Shortcut {
+    app: Arc<App>,
+    access: Arc<Access>,
+    order_ids: OrderIds,
+    latency: RouteLatency,
+}
+
+impl Shortcut {
+    /// `access` must be the router's, so that both share its concurrency limits.
+    pub(crate) fn new(app: Arc<App>, access: Arc<Access>, order_ids: OrderIds) -> Self {
+        Self {
+            app,
+            access,
+            order_ids,
+            latency: RouteLatency::new(ROUTE, "POST"),
+        }
+    }
+
+    /// Returns `None`, without any effect, unless the request is a valid and authorized purchase.
+    pub(super) async fn respond(&self, request: &Request<Bytes>) -> Option<Response> {
+        let activity = activity_of_purchase(request)?;
+        let started = Instant::now();
+        let _admitted = self.access.admit(request, true, Scope::Caller).ok()?;
+        let order = serde_json::from_slice::<PurchaseRequest>(request.body())
+            .ok()?
+            .into_order(activity, &self.order_ids, request.headers())
+            .ok()?;
+
+        let response = order::buy(&self.app, order).await.into_response();
+        self.latency.record(response.status(), started.elapsed());
+        Some(response)
+    }
+}
+
+fn activity_of_purchase(request: &Request<Bytes>) -> Option<Uuid> {
+    if request.method() != Method::POST {
+        return None;
+    }
+    let path = request.uri().path().strip_prefix("/v1/activities/")?;
+    path.strip_suffix("/orders")?.parse().ok()
+}
