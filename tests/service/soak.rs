@@ -15,12 +15,23 @@ use super::change::patch;
 use super::link::{Break, Link};
 use super::operations::{balance, refund, units};
 use super::shop::{Answer, Shop, designs, eventually};
-use flashlock::lab::{self, Lab};
+use flashlock::lab::{self, Lab, Node};
 use flashlock::server::redis::{CLUSTER, REDIS};
 use flashlock::server::{ServerKind, postgres::POSTGRES, zookeeper::ZOOKEEPER};
 
 const BUYERS: usize = 24;
 const STOCK: i64 = 6;
+/// The jobs that run at least once a second.
+const JOBS: [&str; 5] = [
+    "booking",
+    "order expiry",
+    "stock audit",
+    "gate reconciliation",
+    "event delivery",
+];
+/// A job that has not succeeded for this long must have an alarm. One failure that is not retried
+/// holds back the time of the last success for 40 s.
+const SILENCE_MAX_S: f64 = 50.0;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_invariant_holds_through_kills_cuts_and_pauses() {
@@ -161,7 +172,13 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
         }
         is_over.store(true, Ordering::Relaxed);
     };
-    let (confirmed, ()) = futures::join!(buyers, faults);
+    let watch = async {
+        while !is_over.load(Ordering::Relaxed) {
+            join_all(shop.services.iter().map(|it| assert_no_silent_stall(it))).await;
+            sleep(Duration::from_secs(1)).await;
+        }
+    };
+    let (confirmed, (), ()) = futures::join!(buyers, faults, watch);
 
     let confirmed: BTreeMap<_, _> = confirmed.into_iter().flatten().collect();
     println!(
@@ -223,17 +240,33 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
     );
 }
 
+/// Checks one scrape of a process, unless it is paused or restarting.
+async fn assert_no_silent_stall(service: &Node) {
+    let Ok(metrics) = service.sh("curl -fsm 1 http://$IP:8080/metrics").await else {
+        return;
+    };
+    let value = |series: &str| {
+        let mut values = metrics.lines().filter_map(|line| line.strip_prefix(series));
+        values.find_map(|value| value.trim().parse::<f64>().ok())
+    };
+    let now = jiff::Timestamp::now().as_second() as f64;
+    for job in JOBS {
+        let of_job = |name| value(&format!("flashlock_job_{name}{{name=\"{job}\"}}"));
+        let since = of_job("last_success_timestamp_seconds")
+            .or(value("process_start_time_seconds"))
+            .expect("a start time");
+        assert!(
+            now - since < SILENCE_MAX_S || of_job("stalled") == Some(1.0),
+            "{job} has stalled without an alarm:\n{metrics}"
+        );
+    }
+}
+
 /// With the faults over, each frequent job of each process must succeed again, and no alarm may stay.
 async fn assert_jobs_run(shop: &Shop) {
     let since = jiff::Timestamp::now().as_second() as f64;
     for service in 0..shop.services.len() {
-        for job in [
-            "booking",
-            "order expiry",
-            "stock audit",
-            "gate reconciliation",
-            "event delivery",
-        ] {
+        for job in JOBS {
             let series = format!("flashlock_job_last_success_timestamp_seconds{{name=\"{job}\"}}");
             eventually(&series, async || {
                 shop.metric(service, &series).await >= since

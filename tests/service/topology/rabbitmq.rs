@@ -114,11 +114,20 @@ async fn rabbitmq_conforms_over_mutual_tls() {
         "{}?sslrootcert={dir}/ca.pem&sslcert={dir}/client.pem&sslkey={dir}/client.key",
         broker.url.replace("amqp:", "amqps:")
     );
-    assert_unhealthy(
-        &broker.options().replace("ca.pem", "other.pem"),
-        "UnknownIssuer",
-    )
-    .await;
+    // The system trusts the broker's CA, but the URL names another one.
+    let doctor = format!(
+        "SSL_CERT_FILE=ca.pem {} doctor {} 2>&1; echo status $?",
+        env!("CARGO_BIN_EXE_flashlock"),
+        broker
+            .options()
+            .replace("ca.pem", "other.pem")
+            .replace('&', "\\&")
+    );
+    let output = broker.node.sh(&doctor).await.unwrap();
+    assert!(
+        output.contains("UnknownIssuer") && output.contains("status 1"),
+        "{output}"
+    );
     broker.bind("#").await;
     assert_healthy(&broker.options()).await;
     assert_conforms(&broker).await;
