@@ -27,8 +27,8 @@ help:
 	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, generator, designs, refuse, book, grow, locks, backlog or console)'
-	@echo 'make peers     Fetch the Python, Node and Java lock libraries for examples/adapters and "make bench ARGS=locks"'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, round-trips, generator, designs, refuse, book, grow, locks, backlog or console)'
+	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test      Check formatting, lints and documentation, and run all tests'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and the fastest tests on real servers'
@@ -119,13 +119,21 @@ test-browser: deps browser
 bench: deps
 	$(CARGO) bench --locked --bench speed -- $(ARGS)
 
+BUILD_REDISSON_WORKER := javac -Xlint:all,-path,-classfile -Werror -proc:none -cp 'target/peers/redisson.d/*' \
+	-d target/peers/redisson-worker benches/speed/LockWorker.java benches/speed/RedissonLock.java
+GO_WORKER := $(CURDIR)/benches/speed/locks.go
+
 peers:
 	python3 -m venv target/peers
 	target/peers/bin/pip install --quiet --requirement examples/adapters/requirements.txt
 	npm install --silent --no-package-lock --prefix examples/adapters
 	[ -e /usr/share/java/curator-recipes.jar ] || \
 		apt-get install --yes --quiet --no-install-recommends libcurator-recipes-java libjackson2-databind-java default-jdk-headless
-	javac @examples/adapters/curator.args -d target/peers/classes $(addprefix examples/adapters/java/,Kit.java CuratorAdapter.java) benches/speed/Curator.java
+	javac @examples/adapters/curator.args -d target/peers/classes $(addprefix examples/adapters/java/,Kit.java CuratorAdapter.java) \
+		benches/speed/LockWorker.java benches/speed/Curator.java
+	@# Status 3 means that Maven, or the library, is unavailable.
+	if examples/adapters/build.sh redisson; then $(BUILD_REDISSON_WORKER); else [ $$? = 3 ]; fi
+	! command -v go || go -C examples/adapters/go build -o $(CURDIR)/target/peers/redsync-worker $(GO_WORKER)
 
 lab: deps release
 	./target/release/flashlock lab $(ARGS)
@@ -205,10 +213,12 @@ JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock
 lint-java:
 	@for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || \
 		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
+	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)
 
 lint-go:
 	@if timeout 120 go -C examples/adapters/go mod download; then \
-		go -C examples/adapters/go vet ./... && ! gofmt -l examples/adapters/go | grep .; else echo 'SKIPPED: the Go adapters cannot be checked'; fi
+		go -C examples/adapters/go vet ./... && go -C examples/adapters/go vet $(GO_WORKER) && \
+		! gofmt -l examples/adapters/go $(GO_WORKER) | grep .; else echo 'SKIPPED: the Go adapters cannot be checked'; fi
 
 .PHONY: lint-adapters
 lint-adapters: lint-js lint-java lint-go

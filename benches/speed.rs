@@ -27,6 +27,8 @@ mod lock_worker;
 mod locks;
 #[path = "speed/refuse.rs"]
 mod refuse;
+#[path = "speed/round_trips.rs"]
+mod round_trips;
 #[path = "speed/sale.rs"]
 mod sale;
 #[path = "speed/testbed.rs"]
@@ -49,6 +51,7 @@ pub type Outcome<T> = Result<T, Box<dyn Error>>;
 #[derive(Clone, Copy, ValueEnum)]
 enum Benchmark {
     Flow,
+    RoundTrips,
     Generator,
     Designs,
     Refuse,
@@ -62,12 +65,18 @@ enum Benchmark {
 #[derive(Parser)]
 struct Options {
     /// Benchmarks to run
-    #[arg(default_values = ["flow", "generator", "designs", "refuse", "book", "grow", "locks"])]
+    #[arg(default_values = ["flow", "round-trips", "generator", "designs", "refuse", "book", "grow", "locks"])]
     only: Vec<Benchmark>,
     /// Rows of `flow` to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_values_t = flow::Work::value_variants().to_vec())]
     rows: Vec<flow::Work>,
+    /// Databases of `round-trips`, separated by commas
+    #[arg(long, value_delimiter = ',', default_values = ["postgres", "mariadb"])]
+    #[arg(value_parser = ["postgres", "mariadb", "mysql"])]
+    databases: Vec<String>,
+    #[command(flatten)]
+    locks: locks::LockOptions,
     /// Number of rounds per measurement [default: 3 for flow, 33 for console, otherwise 5]
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
@@ -108,12 +117,15 @@ async fn main() -> Outcome<()> {
     for benchmark in &options.only {
         rows.extend(match benchmark {
             Benchmark::Flow => flow::flow(&options.rows, rounds(3)).await?,
+            Benchmark::RoundTrips => {
+                round_trips::round_trips(&options.databases, rounds(5)).await?
+            }
             Benchmark::Generator => generator::generator(rounds(5)).await?,
             Benchmark::Designs => designs::designs(rounds(5)).await?,
             Benchmark::Refuse => refuse::refuse(&testbed().await?).await?,
             Benchmark::Book => book::book(&testbed().await?).await?,
             Benchmark::Grow => grow::grow(&testbed().await?).await?,
-            Benchmark::Locks => locks::locks(&testbed().await?).await?,
+            Benchmark::Locks => locks::locks(&options.locks, rounds(5)).await?,
             Benchmark::Console => console::console(rounds(33)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });
@@ -142,7 +154,7 @@ impl Row {
 
         let marker = if met { "" } else { "  MISSED" };
         println!(
-            "{name:<72} {ratio:>6.2} ({:.2} to {:.2}), target {target}{marker}",
+            "{name:<72} {ratio:>6.2} ({:.2} to {:.2}), target {target:.2}{marker}",
             spread[0], spread[1]
         );
         Self {

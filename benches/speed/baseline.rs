@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::Outcome;
 
-pub const COMMIT: &str = "222d87d";
+pub const COMMIT: &str = "a54a5ab";
 const VARIABLE: &str = "FLASHLOCK_BASELINE_BIN";
 
 /// Returns the binary that the environment names, or else builds it from git, once.

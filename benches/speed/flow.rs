@@ -8,6 +8,7 @@ use serde_json::json;
 use super::baseline::{self, COMMIT};
 use super::load::{self, Load, Requests};
 use super::sale::{CURRENT, Sale, Setup};
+use super::testbed::{create_activity, wrk, wrk_get};
 use super::{Outcome, Row, median};
 
 const WARM_UP: Duration = Duration::from_millis(300);
@@ -16,10 +17,14 @@ const SUSTAINED: Duration = Duration::from_secs(5);
 const SPIKE_BUYERS: u64 = 100_000;
 /// The number of orders that are paid or polled.
 const ORDERS: u64 = 20_000;
+/// The target of work that must only keep its speed. It allows for noise.
+const NO_SLOWER: f64 = 0.9;
 
 /// A selectable part of the benchmark.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub enum Work {
+    /// Responses to buyers after the sell-out
+    SoldOut,
     /// Async redis-lua during a spike, also with 5 ms to the database
     Spike,
     /// Bookings with default batching
@@ -56,6 +61,12 @@ struct Spike {
 struct Spikes {
     near: Spike,
     far: Spike,
+    batched_per_s: f64,
+}
+
+struct RefusalRates {
+    sold_out: f64,
+    health: f64,
 }
 
 struct GuardRates {
@@ -84,21 +95,39 @@ pub async fn flow(selected: &[Work], rounds: usize) -> Outcome<Vec<Row>> {
 impl Comparison {
     async fn run(&self, work: Work) -> Outcome<Vec<Row>> {
         let row = match work {
+            Work::SoldOut => {
+                let rates = self.alternate(refusal_rates).await?;
+                rates
+                    .map(|rates| rates.sold_out)
+                    .print("sold out: responses/s");
+                rates
+                    .map(|rates| rates.health)
+                    .print("/healthz: responses/s");
+                rates
+                    .map(|rates| rates.sold_out / rates.health)
+                    .at_least("sold-out responses / responses of /healthz", 0.7)
+            }
             Work::Spike => return Ok(spike_rows(&self.alternate(spikes).await?)),
             Work::Batched => self
                 .alternate(batched)
                 .await?
-                .speedup("default batching: booked/s", 1.5),
+                .speedup("default batching: booked/s", 1.15),
             Work::Unbatched => self
                 .alternate(unbatched)
                 .await?
-                .speedup("batch_max 1, 64 connections: booked/s", 1.4),
-            Work::Payments => self.alternate(payments).await?.speedup("payments/s", 3.0),
+                .speedup("batch_max 1, 64 connections: booked/s", NO_SLOWER),
+            Work::Payments => self
+                .alternate(payments)
+                .await?
+                .speedup("payments/s", NO_SLOWER),
             Work::GetActivity => self
                 .alternate(get_activity)
                 .await?
-                .speedup("GET activity/s", 3.0),
-            Work::GetOrder => self.alternate(get_order).await?.speedup("GET order/s", 2.0),
+                .speedup("GET activity/s", NO_SLOWER),
+            Work::GetOrder => self
+                .alternate(get_order)
+                .await?
+                .speedup("GET order/s", NO_SLOWER),
             Work::Fence => {
                 let rates = self.alternate(guard_rates).await?;
                 rates.map(|rates| rates.none).print("guard none: booked/s");
@@ -180,7 +209,12 @@ impl Rounds<f64> {
 fn spike_rows(runs: &Rounds<Spikes>) -> Vec<Row> {
     vec![
         runs.map(|run| run.near.accepted_per_s)
-            .speedup("async spike: accepted/s", 2.0),
+            .speedup("async spike: accepted/s", NO_SLOWER),
+        runs.map(|run| run.near.accepted_per_s / run.batched_per_s)
+            .at_least(
+                "async spike: accepted/s / booked/s with default batching",
+                1.4,
+            ),
         runs.map(|run| run.near.refused as f64)
             .never("async spike: 503 responses"),
         runs.map(|run| run.near.unbooked as f64)
@@ -194,9 +228,40 @@ fn spike_rows(runs: &Rounds<Spikes>) -> Vec<Row> {
     ]
 }
 
+/// Uses wrk, because the cost of a slower generator would bring the two rates closer together.
+async fn refusal_rates(binary: &str) -> Outcome<RefusalRates> {
+    const CONNECTIONS: u32 = 256;
+    const USERS: u32 = 1_000;
+    const PAIRS: u32 = 3;
+
+    let sale = Sale::open(binary, Setup::default()).await?;
+    let http = flashlock::tls::http_client().no_proxy().build()?;
+    let activity = create_activity(&http, &sale.service, json!({})).await?;
+    let path = format!("/v1/activities/{activity}/orders");
+    // The warm-up buys the only unit.
+    wrk(&sale.service, &path, CONNECTIONS, USERS).await?;
+
+    let mut rates = RefusalRates {
+        sold_out: 0.0,
+        health: 0.0,
+    };
+    for _ in 0..PAIRS {
+        rates.sold_out += wrk(&sale.service, &path, CONNECTIONS, USERS).await? / f64::from(PAIRS);
+        rates.health += wrk_get(&sale.service, "/healthz", CONNECTIONS).await? / f64::from(PAIRS);
+    }
+
+    let late = r#"{"user_id":"late","lines":[{"sku":"tea","quantity":1}]}"#;
+    let requests = Arc::new(move |_| load::post(&path, late));
+    sale.send(Load::of(1_000), requests)
+        .await?
+        .expect_only(&[409])?;
+    Ok(rates)
+}
+
 async fn spikes(binary: &str) -> Outcome<Spikes> {
     Ok(Spikes {
         near: spike(binary, None).await?,
+        batched_per_s: batched(binary).await?,
         far: spike(binary, Some(5.0)).await?,
     })
 }

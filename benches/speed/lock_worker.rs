@@ -17,6 +17,8 @@ use zookeeper_client::{Acls, CreateMode, LockPrefix};
 use super::Outcome;
 
 pub const ROUND: Duration = Duration::from_millis(500);
+/// Our ZooKeeper lock with its release in the background, as `zookeeper-client` has it.
+pub const ZOOKEEPER_UNAWAITED: &str = "zookeeper-unawaited";
 const TTL: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_millis(5);
 
@@ -37,7 +39,7 @@ pub enum Keys {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString)]
 #[strum(serialize_all = "lowercase")]
 pub enum Retry {
-    /// The library's default of 100 or 200 ms. The last holder often reacquires the lock before the
+    /// The library's default of 50 to 300 ms. The last holder often reacquires the lock before the
     /// others retry, which gives high throughput but starves them.
     Default,
     /// A delay of [`RETRY`].
@@ -139,7 +141,9 @@ async fn open(lock: &str, urls: &[String], retry: Retry) -> Outcome<Acquire> {
             Duration::from_secs(1),
         )?),
         "redlock" => LockClient::new(RedLock::new(urls, "race:")?),
-        "zookeeper" => LockClient::new(ZooKeeper::new(&urls.join(","), "/race")),
+        "zookeeper" | ZOOKEEPER_UNAWAITED => {
+            LockClient::new(ZooKeeper::new(&urls.join(","), "/race"))
+        }
         "etcd" => LockClient::new(lock::etcd::Etcd::new(urls, "race/", Default::default())),
         "rslock" => return rslock(urls, retry),
         "zookeeper-client" => return zookeeper_client(&urls.join(",")).await,
@@ -150,11 +154,15 @@ async fn open(lock: &str, urls: &[String], retry: Retry) -> Outcome<Acquire> {
         ttl: TTL,
         hold_max: TTL * 6,
     });
+    let awaits_release = lock != ZOOKEEPER_UNAWAITED;
     Ok(Arc::new(move |key| {
         let ours = ours.clone();
         async move {
             let held = ours.acquire(&key.parse()?).await?;
             let release = async move {
+                if !awaits_release {
+                    return drop(held);
+                }
                 match held.release().await {
                     // On a busy machine some servers respond late. The release is then retried in
                     // the background.

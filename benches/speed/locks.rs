@@ -1,7 +1,8 @@
 //! Compares flashlock's locks with those of other libraries.
 //!
 //! Each library runs in its own worker processes, in alternating rounds. Throughput, waiting times
-//! and violations of mutual exclusion are computed from the workers' journals.
+//! and violations of mutual exclusion are computed from the workers' journals. The target is that no
+//! other library is ahead.
 
 use std::fs::{read_dir, read_to_string};
 use std::path::Path;
@@ -12,6 +13,7 @@ use flashlock::bench::journal::Event;
 use flashlock::bench::plan::Trial;
 use flashlock::bench::seen::Seen;
 use flashlock::bench::stats;
+use flashlock::lab::distance::Distance;
 use flashlock::lab::{Lab, Node};
 use flashlock::server::{
     ServerKind, etcd::ETCD, redis::REDIS, redis::REDLOCK, zookeeper::ZOOKEEPER,
@@ -20,13 +22,34 @@ use futures::future::try_join_all;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use super::lock_worker::{Keys, ROUND, Retry};
-use super::{Outcome, Row, Testbed};
+use super::lock_worker::{Keys, ROUND, Retry, ZOOKEEPER_UNAWAITED};
+use super::{Outcome, Row, median};
 
 /// Warm-up ends when two consecutive rounds fail to beat the best one by this factor.
 const WARM_UP_GAIN: f64 = 1.05;
 /// The limit on warm-up rounds, because throughput may never settle on a busy machine.
 const WARM_UP_ROUNDS_MAX: usize = 20;
+/// A JVM gains speed in steps, so it runs this many rounds before its throughput is compared.
+const JVM_ROUNDS: usize = 12;
+
+/// The options of this benchmark.
+#[derive(clap::Args)]
+pub struct LockOptions {
+    /// Libraries that `locks` compares with, separated by commas [default: all]
+    #[arg(long, value_delimiter = ',')]
+    #[arg(value_parser = PAIRS.map(|pair| pair.other))]
+    peers: Vec<String>,
+    /// Round-trip times in milliseconds that `locks` adds, separated by commas
+    #[arg(long, value_delimiter = ',', default_values_t = [0, 1])]
+    rtt_ms: Vec<u8>,
+}
+
+/// The way from the workers to the servers.
+struct Route {
+    urls: String,
+    rtt_ms: u8,
+    distance: Distance,
+}
 
 struct Load {
     name: &'static str,
@@ -64,7 +87,7 @@ const LOADS: [Load; 4] = [
 ];
 
 /// The libraries that poll for a held lock. They are measured with each [`Retry`] setting.
-const POLLING: [&str; 4] = ["rslock", "redis-py", "node-redlock", "pottery"];
+const POLLING: [&str; 5] = ["rslock", "redsync", "redis-py", "node-redlock", "pottery"];
 
 /// A library in another language. `make peers` installs them.
 struct Peer {
@@ -78,6 +101,14 @@ fn peer(library: &str) -> Option<Peer> {
         "curator" => Some(Peer {
             command: "java @examples/adapters/curator.args Curator",
             installed_at: "target/peers/classes/Curator.class",
+        }),
+        "redisson" => Some(Peer {
+            command: "java -cp target/peers/redisson-worker:target/peers/redisson.d/* RedissonLock",
+            installed_at: "target/peers/redisson-worker/RedissonLock.class",
+        }),
+        "redsync" => Some(Peer {
+            command: "target/peers/redsync-worker",
+            installed_at: "target/peers/redsync-worker",
         }),
         "kazoo" | "pottery" | "redis-py" => Some(Peer {
             command: "target/peers/bin/python benches/speed/locks.py",
@@ -96,65 +127,21 @@ struct Pair {
     server: &'static ServerKind,
     ours: &'static str,
     other: &'static str,
-    /// The minimum throughput ratio for each of [`LOADS`], or `None` to skip that load.
-    targets: [Option<f64>; 4],
 }
 
-const PAIRS: [Pair; 9] = [
-    Pair {
-        server: &REDIS,
-        ours: "redis",
-        other: "rslock",
-        targets: [Some(1.0), Some(0.9), Some(2.0), Some(3.0)],
-    },
-    Pair {
-        server: &REDLOCK,
-        ours: "redlock",
-        other: "rslock",
-        targets: [Some(1.1), Some(1.0), Some(5.0), Some(10.0)],
-    },
-    Pair {
-        server: &ZOOKEEPER,
-        ours: "zookeeper",
-        other: "zookeeper-client",
-        targets: [Some(1.0), Some(0.95), None, None],
-    },
-    Pair {
-        server: &ZOOKEEPER,
-        ours: "zookeeper",
-        other: "curator",
-        targets: [None, None, Some(2.0), Some(2.0)],
-    },
-    Pair {
-        server: &ETCD,
-        ours: "etcd",
-        other: "etcd-client",
-        targets: [Some(0.95), Some(0.95), None, None],
-    },
-    Pair {
-        server: &REDIS,
-        ours: "redis",
-        other: "redis-py",
-        targets: [Some(1.0); 4],
-    },
-    Pair {
-        server: &REDLOCK,
-        ours: "redlock",
-        other: "node-redlock",
-        targets: [Some(1.0); 4],
-    },
-    Pair {
-        server: &REDLOCK,
-        ours: "redlock",
-        other: "pottery",
-        targets: [Some(1.0); 4],
-    },
-    Pair {
-        server: &ZOOKEEPER,
-        ours: "zookeeper",
-        other: "kazoo",
-        targets: [Some(1.0); 4],
-    },
+const PAIRS: [Pair; 12] = [
+    Pair::new(&REDIS, "redis", "rslock"),
+    Pair::new(&REDIS, "redis", "redisson"),
+    Pair::new(&REDIS, "redis", "redsync"),
+    Pair::new(&REDIS, "redis", "redis-py"),
+    Pair::new(&REDLOCK, "redlock", "rslock"),
+    Pair::new(&REDLOCK, "redlock", "redsync"),
+    Pair::new(&REDLOCK, "redlock", "node-redlock"),
+    Pair::new(&REDLOCK, "redlock", "pottery"),
+    Pair::new(&ZOOKEEPER, ZOOKEEPER_UNAWAITED, "zookeeper-client"),
+    Pair::new(&ZOOKEEPER, "zookeeper", "curator"),
+    Pair::new(&ZOOKEEPER, "zookeeper", "kazoo"),
+    Pair::new(&ETCD, "etcd", "etcd-client"),
 ];
 
 /// One library under one workload, and its measurements.
@@ -173,32 +160,22 @@ struct Worker {
     output: Lines<BufReader<ChildStdout>>,
 }
 
-pub async fn locks(testbed: &Testbed) -> Outcome<Vec<Row>> {
+pub async fn locks(options: &LockOptions, rounds: usize) -> Outcome<Vec<Row>> {
     let mut rows = Vec::new();
     for pair in PAIRS {
+        if !options.peers.is_empty() && !options.peers.iter().any(|name| name == pair.other) {
+            continue;
+        }
         if peer(pair.other).is_some_and(|peer| !Path::new(peer.installed_at).exists()) {
             println!("{} is not installed; run `make peers`", pair.other);
             continue;
         }
 
         let nodes = Lab::of_process().shared(pair.server).await?;
-        for (load, target) in LOADS.iter().zip(pair.targets) {
-            let Some(target) = target else { continue };
-            let name = format!(
-                "{} on {} / {}, {}",
-                pair.ours,
-                nodes.len(),
-                pair.other,
-                load.name
-            );
-            let start = |retry| pair.start(&nodes, load, retry);
-
-            if load.keys == Keys::Shared && POLLING.contains(&pair.other) {
-                rows.extend(compare(testbed, start(Retry::Tuned)?, load, &name, target).await?);
-                let name = format!("{name}, its default retry");
-                rows.extend(compare(testbed, start(Retry::Default)?, load, &name, 1.0).await?);
-            } else {
-                rows.extend(compare(testbed, start(Retry::Default)?, load, &name, target).await?);
+        for &rtt_ms in &options.rtt_ms {
+            let route = Route::open(&nodes, rtt_ms)?;
+            for load in &LOADS {
+                rows.extend(pair.run(&route, load, rounds).await?);
             }
         }
     }
@@ -208,16 +185,19 @@ pub async fn locks(testbed: &Testbed) -> Outcome<Vec<Row>> {
 /// Returns the throughput ratio of the two sides, and a row for each side that violated mutual
 /// exclusion.
 async fn compare(
-    testbed: &Testbed,
     mut sides: [Side; 2],
+    route: &Route,
     load: &Load,
     name: &str,
-    target: f64,
+    rounds: usize,
 ) -> Outcome<Vec<Row>> {
+    // Without the delay, a JIT compiler sees more calls.
+    route.distance.set_round_trip(0.0);
     for side in &mut sides {
         side.warm_up().await?;
     }
-    for _ in 0..testbed.rounds {
+    route.distance.set_round_trip(route.rtt_ms.into());
+    for _ in 0..rounds {
         for side in &mut sides {
             side.measure().await?;
         }
@@ -228,13 +208,13 @@ async fn compare(
         .iter()
         .zip(&sides[1].rates)
         .map(|(ours, other)| ours / other);
-    let mut rows = vec![Row::at_least(name, ratios.collect(), target)];
+    let mut rows = vec![Row::at_least(name, ratios.collect(), 1.0)];
 
     for side in &mut sides {
         println!(
             "    {}: {:.0}/s, longest wait {:.0} ms, {:.2} context switches per acquisition",
             side.lock,
-            stats::mean(&side.rates),
+            median(&side.rates),
             side.wait_max_ms,
             stats::mean(&side.switches)
         );
@@ -250,12 +230,54 @@ async fn compare(
     Ok(rows)
 }
 
+impl Route {
+    /// Starts a proxy for each node, unless `rtt_ms` is zero.
+    fn open(nodes: &[Node], rtt_ms: u8) -> Outcome<Self> {
+        let distance = Distance::default();
+        let mut urls = Vec::new();
+        for node in nodes {
+            let mut url = node.url();
+            if rtt_ms > 0 {
+                let proxy = Lab::of_process().address()?;
+                distance.lead(proxy, node.ip, node.kind.port)?;
+                url = url.replace(&node.ip.to_string(), &proxy.to_string());
+            }
+            urls.push(url);
+        }
+        Ok(Self {
+            urls: urls.join(","),
+            rtt_ms,
+            distance,
+        })
+    }
+}
+
 impl Pair {
-    fn start(&self, nodes: &[Node], load: &Load, retry: Retry) -> Outcome<[Side; 2]> {
-        Ok([
-            Side::start(self.ours, nodes, load, retry)?,
-            Side::start(self.other, nodes, load, retry)?,
-        ])
+    const fn new(server: &'static ServerKind, ours: &'static str, other: &'static str) -> Self {
+        Self {
+            server,
+            ours,
+            other,
+        }
+    }
+
+    async fn run(&self, route: &Route, load: &Load, rounds: usize) -> Outcome<Vec<Row>> {
+        let mut retries = vec![(Retry::Default, "")];
+        if load.keys == Keys::Shared && POLLING.contains(&self.other) {
+            retries.push((Retry::Tuned, ", tuned"));
+        }
+
+        let mut rows = Vec::new();
+        for (retry, setting) in retries {
+            let name = format!(
+                "{} / {}{setting}, {} ms, {}",
+                self.ours, self.other, route.rtt_ms, load.name
+            );
+            let start = |lock| Side::start(lock, &route.urls, load, retry);
+            let sides = [start(self.ours)?, start(self.other)?];
+            rows.extend(compare(sides, route, load, &name, rounds).await?);
+        }
+        Ok(rows)
     }
 }
 
@@ -306,10 +328,9 @@ impl Worker {
 }
 
 impl Side {
-    fn start(lock: &'static str, nodes: &[Node], load: &Load, retry: Retry) -> Outcome<Self> {
-        let urls: Vec<String> = nodes.iter().map(Node::url).collect();
+    fn start(lock: &'static str, urls: &str, load: &Load, retry: Retry) -> Outcome<Self> {
         let processes = (0..load.processes)
-            .map(|_| Worker::spawn(lock, &urls.join(","), load, retry))
+            .map(|_| Worker::spawn(lock, urls, load, retry))
             .collect::<Outcome<_>>()?;
         Ok(Self {
             lock,
@@ -332,6 +353,12 @@ impl Side {
 
     /// Runs rounds until throughput stops improving, which gives JIT compilers time to work.
     async fn warm_up(&mut self) -> Outcome<()> {
+        if peer(self.lock).is_some_and(|peer| peer.command.starts_with("java")) {
+            for _ in 0..JVM_ROUNDS {
+                self.round(0).await?;
+            }
+        }
+
         let mut fastest = 0.0;
         let mut stable_rounds = 0;
         for _ in 0..WARM_UP_ROUNDS_MAX {

@@ -8,6 +8,7 @@ use flashlock::server::{flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS};
 use flashlock::store::Store;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, Row};
+use tokio::process::Command;
 
 use super::Outcome;
 
@@ -111,14 +112,25 @@ impl Testbed {
 pub async fn wrk(service: &Node, path: &str, connections: u32, users: u32) -> Outcome<f64> {
     let script = service.dir.join("purchases.lua");
     std::fs::write(&script, PURCHASE_SCRIPT)?;
-    let wrk = tokio::process::Command::new("wrk")
-        .args(["-t1", "-d1s", &format!("-c{connections}"), "-s"])
-        .arg(&script)
-        .arg(format!("{}{path}", service.url()))
-        .args(["--", &users.to_string()])
-        .output()
-        .await?;
+    let mut wrk = wrk_command(service, path, connections);
+    wrk.arg("-s").arg(&script).args(["--", &users.to_string()]);
+    count_responses(wrk).await
+}
 
+/// Does what [`wrk`] does with `GET` requests.
+pub async fn wrk_get(service: &Node, path: &str, connections: u32) -> Outcome<f64> {
+    count_responses(wrk_command(service, path, connections)).await
+}
+
+fn wrk_command(service: &Node, path: &str, connections: u32) -> Command {
+    let mut wrk = Command::new("wrk");
+    wrk.args(["-t1", "-d1s", &format!("-c{connections}")])
+        .arg(format!("{}{path}", service.url()));
+    wrk
+}
+
+async fn count_responses(mut wrk: Command) -> Outcome<f64> {
+    let wrk = wrk.output().await?;
     let output = String::from_utf8_lossy(&wrk.stdout);
     let summary = output
         .lines()
