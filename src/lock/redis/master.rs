@@ -18,8 +18,12 @@ pub struct Master {
 impl Master {
     /// Uses the server at `url`, without connecting yet. Fails if the URL is invalid.
     pub fn new(url: impl IntoConnectionInfo) -> Result<Self, RedisError> {
+        // Callers share a connection. With Nagle's algorithm, a request would wait for the response
+        // to the previous one.
+        let info = url.into_connection_info()?;
+        let tcp = info.tcp_settings().clone().set_nodelay(true);
         Ok(Self {
-            info: url.into_connection_info()?,
+            info: info.set_tcp_settings(tcp),
             sentinels: Vec::new(),
         })
     }
