@@ -274,12 +274,13 @@ impl Activity {
     }
 }
 
-fn require(condition: bool, message: &str) -> Result<(), Refusal> {
+/// Fails unless `condition` holds for the setting at `pointer`, with a message that names it.
+fn require(condition: bool, pointer: &str, rule: &str) -> Result<(), Refusal> {
     if condition {
-        Ok(())
-    } else {
-        Err(Refusal::invalid(message))
+        return Ok(());
     }
+    let name = pointer.trim_start_matches('/').replace('/', ".");
+    Err(Refusal::invalid_field(pointer, format!("{name} {rule}")))
 }
 
 /// Returns whether `number` is a valid quantity. The Lua scripts accept at most nine digits.

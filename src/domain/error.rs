@@ -31,7 +31,7 @@ use super::order_state::OrderState;
 #[serde(untagged)]
 pub enum Refusal {
     /// Invalid request
-    #[error("{why}")]
+    #[error("{}", split_pointer(why).0)]
     #[strum(props(status = 400))]
     InvalidRequest {
         #[serde(skip)]
@@ -175,8 +175,17 @@ struct Problem<'a> {
     title: &'static str,
     status: u16,
     detail: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pointer: Option<String>,
     #[serde(flatten)]
     members: &'a Refusal,
+}
+
+/// Separates the message of [`Refusal::invalid_field`] from its pointer, if `why` has one.
+fn split_pointer(why: &str) -> (&str, Option<String>) {
+    why.rsplit_once('\n')
+        .and_then(|(message, last)| Some((message, Some(serde_json::from_str(last).ok()?))))
+        .unwrap_or((why, None))
 }
 
 fn order_hint(status: OrderState) -> &'static str {
@@ -194,6 +203,13 @@ impl Refusal {
         Self::InvalidRequest {
             why: why.to_string(),
         }
+    }
+
+    /// Does the same as [`Self::invalid`], for the field of the request's body at a JSON Pointer.
+    ///
+    /// The released variant cannot gain a field, so the pointer is the last line of `why`, in JSON.
+    pub(crate) fn invalid_field(pointer: &str, why: impl std::fmt::Display) -> Self {
+        Self::invalid(format!("{why}\n{}", serde_json::json!(pointer)))
     }
 
     /// Returns whether the request was decided. Otherwise a retry may have a different outcome.
@@ -258,6 +274,10 @@ impl Refusal {
             title: self.title(),
             status: self.status(),
             detail: self.to_string(),
+            pointer: match self {
+                Self::InvalidRequest { why } => split_pointer(why).1,
+                _ => None,
+            },
             members: self,
         };
         serde_json::to_string(&problem).unwrap_or_default()

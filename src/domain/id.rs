@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize, Serializer};
+use utoipa::openapi::{ObjectBuilder, Type};
 use uuid::Uuid;
 
 /// Defines a string type that is validated when it is parsed.
@@ -121,6 +122,11 @@ impl TryFrom<String> for OrderId {
 impl utoipa::ToSchema for OrderId {}
 impl utoipa::PartialSchema for OrderId {
     fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
-        String::schema()
+        const UUID: &str = "[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}";
+        ObjectBuilder::new()
+            .schema_type(Type::String)
+            .description(Some("The activity's UUID, a dot, and the purchase's UUID."))
+            .pattern(Some(format!(r"^{UUID}\.{UUID}$")))
+            .into()
     }
 }

@@ -41,12 +41,15 @@ pub struct Order {
     pub status: OrderState,
     /// Why the order was closed or rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub reason: Option<String>,
     pub lines: Vec<Line>,
     pub created_at: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub pay_deadline: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub closed_at: Option<Timestamp>,
 }
 
@@ -169,17 +172,18 @@ impl NewOrder {
     /// Validates the quantities, and merges lines that have the same SKU.
     pub fn new(id: OrderId, user: UserId, lines: Vec<Line>) -> Result<Self, Refusal> {
         let mut sums: BTreeMap<Sku, i64> = BTreeMap::new();
-        for line in lines {
+        for (index, line) in lines.into_iter().enumerate() {
             let sum = sums.entry(line.sku).or_default();
             *sum = sum.saturating_add(line.quantity.max(0));
             if !is_units(line.quantity) || !is_units(*sum) {
-                return Err(Refusal::invalid(
+                return Err(Refusal::invalid_field(
+                    &format!("/lines/{index}/quantity"),
                     "lines[].quantity must be 1 to 100,000,000",
                 ));
             }
         }
         if sums.is_empty() {
-            return Err(Refusal::invalid("lines must not be empty"));
+            return Err(Refusal::invalid_field("/lines", "lines must not be empty"));
         }
         let lines = sums.into_iter();
         let lines = lines.map(|(sku, quantity)| Line { sku, quantity });

@@ -143,7 +143,8 @@ impl App {
             self.servers.redis(gate)?;
         }
         if activity.effective_rate_limits().shared && self.servers.redis.is_none() {
-            return Err(Refusal::invalid(
+            return Err(Refusal::invalid_field(
+                "/rate_limits/shared",
                 "rate_limits.shared needs the option --redis-url of flashlock serve",
             ));
         }

@@ -5,7 +5,8 @@ use sha2::{Digest, Sha256};
 use crate::domain::error::Refusal;
 
 /// The set of routes that a token may call.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
 pub enum Scope {
     /// Manages sales, and includes both other scopes.
     Operator,

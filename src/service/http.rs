@@ -108,6 +108,7 @@ fn operator_routes() -> Routes {
         .routes(routes!(activity::read_reconciliation))
         .routes(routes!(activity::reconcile))
         .routes(routes!(order::list_by_activity))
+        .routes(routes!(order::search))
         .routes(routes!(overview::read).layer(Extension(overview::Cache::default())))
         .routes(routes!(ledger::read))
         .routes(routes!(payment::refund))

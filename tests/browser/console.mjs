@@ -190,6 +190,15 @@ test("markup in a SKU and a user id stays text", async (t) => {
     await seeAsText(page.getByRole("dialog"), user);
     await press(page.getByRole("dialog"), "Cancel order");
     await see(page.getByRole("table"), "Cancelled");
+
+    const shortId = await page.locator("a[href^='#/orders/']").innerText();
+    await enter(page, { "Order ID": "00000000" });
+    await press(page, "Find order");
+    await see(page, "No orders");
+    await enter(page, { "Order ID": shortId });
+    await press(page, "Find order");
+    await page.reload();
+    await seeAsText(page.getByRole("table"), user);
   });
 });
 

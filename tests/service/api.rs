@@ -33,6 +33,7 @@ const OPERATIONS: &[&str] = &[
     "post /v1/activities/{id}/resume resume-activity",
     "post /v1/activities/{id}/warm-up warm-up-activity",
     "get /v1/orders list-orders-of-user",
+    "get /v1/orders/search search-orders",
     "get /v1/orders/{id} read-order",
     "post /v1/orders/{id}/cancel cancel-order",
     "post /v1/orders/{id}/payments pay-order",
@@ -131,6 +132,13 @@ impl Api {
         let schema = &described["content"][media]["schema"];
         let content = serde_json::from_str(&content).unwrap_or(json!(content));
         self.check(schema, &content, &context);
+        if let Some(problem) = content["type"]
+            .as_str()
+            .and_then(|it| it.strip_prefix("/problems/"))
+        {
+            let example = &described["content"][media]["examples"][problem];
+            assert!(example.is_object(), "undocumented problem: {context}");
+        }
         content
     }
 
@@ -382,6 +390,7 @@ async fn requests_and_responses_match_the_document() {
     )
     .await;
     for path in [
+        "/v1/orders/search?short_id=00000000",
         "/v1/overview",
         "/v1/strategies",
         "/healthz",

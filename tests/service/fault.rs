@@ -29,7 +29,7 @@ pub async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
     start_tapped(shop, "--allow-control --without-jobs --lock-journal locks").await
 }
 
-async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Tap) {
+pub async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Tap) {
     let lab = Lab::of_process();
     let url = shop.database_url();
     let (kind, query) = if url.starts_with("postgres") {

@@ -110,7 +110,7 @@ async fn an_unreadable_order_is_reported_and_skipped() {
         );
 
         if database == "mariadb" {
-            let documented = include_str!("../../docs/upgrading.md")
+            let documented = include_str!("../../docs/upgrading/222d87d.md")
                 .split("```sql")
                 .nth(1)
                 .unwrap();

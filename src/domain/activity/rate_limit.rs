@@ -49,16 +49,19 @@ impl RateLimits {
             let Some(rate) = rate else { continue };
             require(
                 (0.001..=1_000_000.0).contains(&rate.rate_per_s),
-                &format!("rate_limits.{field}.rate_per_s must be 0.001 to 1,000,000"),
+                &format!("/rate_limits/{field}/rate_per_s"),
+                "must be 0.001 to 1,000,000",
             )?;
             require(
                 (1..=1_000_000).contains(&rate.burst),
-                &format!("rate_limits.{field}.burst must be 1 to 1,000,000"),
+                &format!("/rate_limits/{field}/burst"),
+                "must be 1 to 1,000,000",
             )?;
         }
         require(
             !self.shared || self.per_user.is_some() || self.per_sku.is_some(),
-            "rate_limits.shared needs per_user, per_sku or limits: true",
+            "/rate_limits/shared",
+            "needs per_user, per_sku or limits: true",
         )
     }
 }

@@ -36,77 +36,93 @@ impl Activity {
         let distinct: HashSet<&Sku> = self.skus.iter().map(|line| &line.sku).collect();
         require(
             (1..=100).contains(&self.skus.len()),
-            "skus must have 1 to 100 entries",
+            "/skus",
+            "must have 1 to 100 entries",
         )?;
         require(
             distinct.len() == self.skus.len(),
-            "skus must not repeat a SKU",
+            "/skus",
+            "must not repeat a SKU",
         )?;
-        require(
-            self.skus.iter().all(|line| is_units(line.stock)),
-            "skus[].stock must be 1 to 100,000,000",
-        )
+        for (index, line) in self.skus.iter().enumerate() {
+            let pointer = format!("/skus/{index}/stock");
+            require(is_units(line.stock), &pointer, "must be 1 to 100,000,000")?;
+        }
+        Ok(())
     }
 
     fn check_settings(&self) -> Result<(), Refusal> {
         require(
             self.opens_at < self.closes_at,
-            "closes_at must be after opens_at",
+            "/closes_at",
+            "must be after opens_at",
         )?;
         require(
             (1..=2_592_000).contains(&self.pay_window_s),
-            "pay_window_s must be 1 to 2,592,000 (30 days)",
+            "/pay_window_s",
+            "must be 1 to 2,592,000 (30 days)",
         )?;
         require(
             is_units(self.units_per_user_max),
-            "units_per_user_max must be 1 to 100,000,000",
+            "/units_per_user_max",
+            "must be 1 to 100,000,000",
         )?;
         require(
             (1..=256).contains(&self.batch_max),
-            "batch_max must be 1 to 256",
+            "/batch_max",
+            "must be 1 to 256",
         )?;
 
         require(
             self.buckets
                 .is_none_or(|buckets| (2..=64).contains(&buckets)),
-            "buckets must be 2 to 64",
+            "/buckets",
+            "must be 2 to 64",
         )?;
         self.effective_rate_limits().check()?;
 
         let lock = self.lock.unwrap_or_default();
         require(
             (100..=600_000).contains(&lock.ttl_ms),
-            "lock.ttl_ms must be 100 to 600,000",
+            "/lock/ttl_ms",
+            "must be 100 to 600,000",
         )?;
         require(
             (0..=30_000).contains(&lock.wait_ms),
-            "lock.wait_ms must be 0 to 30,000",
+            "/lock/wait_ms",
+            "must be 0 to 30,000",
         )
     }
 
     fn check_features(&self) -> Result<(), Refusal> {
         if self.lock_scope() == LockScope::Sku {
-            self.require_feature(Feature::SkuLocks, "lock.scope sku")?;
+            self.require_feature(Feature::SkuLocks, "/lock/scope", "lock.scope sku")?;
         }
         if self.booking == Booking::Async {
-            self.require_feature(Feature::AsyncBooking, "booking async")?;
+            self.require_feature(Feature::AsyncBooking, "/booking", "booking async")?;
         }
         if self.guard.is_some() || self.lock.is_some() {
-            self.require_feature(Feature::LockSettings, "guard or lock")?;
+            let pointer = self.guard.map_or("/lock", |_| "/guard");
+            self.require_feature(Feature::LockSettings, pointer, "guard or lock")?;
         }
         if self.gate.is_some() {
-            self.require_feature(Feature::Gate, "gate")?;
+            self.require_feature(Feature::Gate, "/gate", "gate")?;
         }
         if self.buckets.is_some() {
-            self.require_feature(Feature::Buckets, "buckets")?;
+            self.require_feature(Feature::Buckets, "/buckets", "buckets")?;
         }
         if self.deduct == Deduct::OnPayment {
-            self.require_feature(Feature::DeductOnPayment, "deduct on-payment")?;
+            self.require_feature(Feature::DeductOnPayment, "/deduct", "deduct on-payment")?;
         }
         Ok(())
     }
 
-    fn require_feature(&self, feature: Feature, setting: &str) -> Result<(), Refusal> {
+    fn require_feature(
+        &self,
+        feature: Feature,
+        pointer: &str,
+        setting: &str,
+    ) -> Result<(), Refusal> {
         if self.strategy.spec().supports(feature) {
             return Ok(());
         }
@@ -114,10 +130,13 @@ impl Activity {
             .filter(|kind| kind.spec().supports(feature) && kind.spec().family != Family::Control)
             .map(Into::into)
             .collect();
-        Err(Refusal::invalid(format!(
-            "{} does not support {setting}; these strategies do: {}",
-            self.strategy,
-            alternatives.join(", ")
-        )))
+        Err(Refusal::invalid_field(
+            pointer,
+            format!(
+                "{} does not support {setting}; these strategies do: {}",
+                self.strategy,
+                alternatives.join(", ")
+            ),
+        ))
     }
 }

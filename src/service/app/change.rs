@@ -194,7 +194,8 @@ fn check_request(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> 
 fn check_times(times: NewTimes, stock: &Stock) -> Result<(), Refusal> {
     check_not_ended(stock)?;
     if times.opens_at.is_some() && stock.opens_at <= stock.now {
-        return Err(Refusal::invalid(
+        return Err(Refusal::invalid_field(
+            "/opens_at",
             "opens_at cannot change after the opening; to suspend the sale, use POST \
              /v1/activities/{id}/pause",
         ));
@@ -203,13 +204,17 @@ fn check_times(times: NewTimes, stock: &Stock) -> Result<(), Refusal> {
     let opens_at = times.opens_at.unwrap_or(stock.opens_at).as_millisecond();
     let closes_at = times.closes_at.unwrap_or(stock.closes_at).as_millisecond();
     if closes_at <= stock.now.as_millisecond() {
-        return Err(Refusal::invalid(
+        return Err(Refusal::invalid_field(
+            "/closes_at",
             "closes_at must be in the future; to end the sale now, use POST \
              /v1/activities/{id}/close",
         ));
     }
     if closes_at <= opens_at {
-        return Err(Refusal::invalid("closes_at must be after opens_at"));
+        return Err(Refusal::invalid_field(
+            "/closes_at",
+            "closes_at must be after opens_at",
+        ));
     }
     Ok(())
 }
@@ -227,7 +232,10 @@ fn check_units(units: &BTreeMap<Sku, i64>, stock: &Stock) -> Result<(), Refusal>
             }
             Some(_) => continue,
         };
-        return Err(Refusal::invalid(format!("{field}: {problem}")));
+        return Err(Refusal::invalid_field(
+            &format!("/{field}"),
+            format!("{field}: {problem}"),
+        ));
     }
     check_not_ended(stock)
 }
@@ -243,7 +251,8 @@ async fn check_unpromised(
         return Ok(());
     };
     if stock.check_open().is_ok() {
-        return Err(Refusal::invalid(
+        return Err(Refusal::invalid_field(
+            "/remove",
             "remove: an activity with async booking must be paused or not yet open",
         ));
     }
@@ -252,7 +261,8 @@ async fn check_unpromised(
     let gate = &backlog.queue.gate;
     gate.shut().await?;
     if !gate.picture().await?.holds.is_empty() {
-        return Err(Refusal::invalid(
+        return Err(Refusal::invalid_field(
+            "/remove",
             "remove: accepted orders wait to be booked; resume the activity until its backlog is \
              empty, and then pause it again",
         ));

@@ -125,18 +125,19 @@ impl App {
 pub(super) fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Refusal> {
     for line in &order.lines {
         if !activity.skus.iter().any(|stock| stock.sku == line.sku) {
-            return Err(Refusal::invalid(format!(
-                "lines: this activity does not sell {}",
-                line.sku
-            )));
+            return Err(Refusal::invalid_field(
+                "/lines",
+                format!("lines: this activity does not sell {}", line.sku),
+            ));
         }
     }
 
     let max = activity.units_per_user_max;
     if order.units() > max {
-        return Err(Refusal::invalid(format!(
-            "lines: the total quantity must not exceed units_per_user_max ({max})"
-        )));
+        return Err(Refusal::invalid_field(
+            "/lines",
+            format!("lines: the total quantity must not exceed units_per_user_max ({max})"),
+        ));
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use axum::response::Response;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use uuid::Uuid;
 
+use super::problem::forbidden;
 use crate::domain::error::Refusal;
 use crate::service::auth::{Scope, Tokens};
 use crate::service::bulkhead::Bulkhead;
@@ -152,7 +153,10 @@ pub(super) async fn check(
     mut request: Request<Body>,
     next: Next,
 ) -> Result<Response, Refusal> {
-    let admitted = access.admit(&request, !request.body().is_end_stream(), required)?;
+    let admitted = match access.admit(&request, !request.body().is_end_stream(), required) {
+        Err(Refusal::Forbidden) => return Ok(forbidden(required)),
+        admitted => admitted?,
+    };
     request.extensions_mut().insert(admitted.scope);
     Ok(next.run(request).await)
 }

@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
+use super::extract::{AppState, Body, IdempotencyKey, Path, Query, pointer_of};
 use super::page::{Page, PageQuery};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku, is_units};
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::app::{ActivitySnapshot, App, ChangeRequest, Reconciliation};
+use crate::service::app::{ActivitySnapshot, ChangeRequest, Reconciliation};
 use crate::service::legacy;
 use crate::service::store::NewTimes;
 
@@ -85,9 +85,20 @@ pub(super) async fn create(
     Body(mut settings): Body<Map<String, Value>>,
 ) -> Result<impl IntoResponse, Refusal> {
     legacy::translate_settings(&mut settings)?;
-    fill_default_times(&app, &mut settings).await?;
-    let activity =
-        serde_path_to_error::deserialize(Value::Object(settings)).map_err(Refusal::invalid)?;
+    let now = app.store.now().await?;
+    let ending_field = match settings.get("closes_at") {
+        Some(_) => "/closes_at",
+        None => "/opens_at",
+    };
+    fill_default_times(now, &mut settings)?;
+
+    let activity: Activity = serde_path_to_error::deserialize(Value::Object(settings))
+        .map_err(|error| Refusal::invalid_field(&pointer_of(&error), error))?;
+    if activity.closes_at <= now {
+        let closes_at = activity.closes_at;
+        let why = format!("closes_at must be in the future, but is {closes_at}; it is now {now}");
+        return Err(Refusal::invalid_field(ending_field, why));
+    }
     let activity = app.create_activity(activity).await?;
 
     // Clients may parse this response as `Activity`, which rejects unknown fields. It must
@@ -97,10 +108,10 @@ pub(super) async fn create(
 }
 
 /// Defaults `opens_at` to the database's current time and `closes_at` to 24 hours after `opens_at`.
-async fn fill_default_times(app: &App, settings: &mut Map<String, Value>) -> Result<(), Refusal> {
+fn fill_default_times(now: Timestamp, settings: &mut Map<String, Value>) -> Result<(), Refusal> {
     let opens_at: Timestamp = match settings.get("opens_at") {
         Some(opens_at) => serde_json::from_value(opens_at.clone()).map_err(invalid_opens_at)?,
-        None => app.store.now().await?,
+        None => now,
     };
     settings.insert("opens_at".to_string(), json!(opens_at));
 
@@ -114,7 +125,7 @@ async fn fill_default_times(app: &App, settings: &mut Map<String, Value>) -> Res
 }
 
 fn invalid_opens_at(cause: impl std::fmt::Display) -> Refusal {
-    Refusal::invalid(format!("opens_at: {cause}"))
+    Refusal::invalid_field("/opens_at", format!("opens_at: {cause}"))
 }
 
 /// Read an activity
@@ -208,12 +219,19 @@ pub(super) async fn change(
 ) -> Result<Json<ActivityStatus>, Refusal> {
     let key = IdempotencyKey::require(&headers)?;
     let mut units = BTreeMap::new();
-    for (lines, sign) in [(change.add, 1), (change.remove, -1)] {
-        for line in lines {
-            if !is_units(line.units) || units.insert(line.sku, sign * line.units).is_some() {
-                return Err(Refusal::invalid(
+    for (field, lines, sign) in [("add", change.add, 1), ("remove", change.remove, -1)] {
+        for (index, line) in lines.into_iter().enumerate() {
+            let invalid = |member: &str| {
+                Refusal::invalid_field(
+                    &format!("/{field}/{index}/{member}"),
                     "add and remove must name each SKU once, with 1 to 100,000,000 units",
-                ));
+                )
+            };
+            if !is_units(line.units) {
+                return Err(invalid("units"));
+            }
+            if units.insert(line.sku, sign * line.units).is_some() {
+                return Err(invalid("sku"));
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Request extractors that reject invalid input with a [`Refusal`] instead of axum's plain text.
 
+use std::error::Error;
+use std::iter::successors;
 use std::sync::Arc;
 
 use axum::Json;
@@ -8,6 +10,7 @@ use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts, Request, State};
 use axum::http::HeaderMap;
 use serde::de::DeserializeOwned;
+use serde_path_to_error::Segment;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::{ObjectBuilder, Required, Type};
@@ -50,9 +53,33 @@ impl From<JsonRejection> for Refusal {
     fn from(rejection: JsonRejection) -> Self {
         match rejection {
             JsonRejection::MissingJsonContentType(_) => Self::UnsupportedMediaType,
+            JsonRejection::JsonDataError(rejection) => {
+                let mut causes = successors(rejection.source(), |cause| (*cause).source());
+                match causes.find_map(|cause| cause.downcast_ref()) {
+                    Some(error) => Self::invalid_field(&pointer_of(error), rejection.body_text()),
+                    None => Self::invalid(rejection.body_text()),
+                }
+            }
             rejection => Self::invalid(rejection.body_text()),
         }
     }
+}
+
+/// Returns the JSON Pointer to the field that is invalid, unknown or missing.
+pub(super) fn pointer_of(error: &serde_path_to_error::Error<serde_json::Error>) -> String {
+    let path = error.path().iter().filter_map(|segment| match segment {
+        Segment::Seq { index } => Some(index.to_string()),
+        Segment::Map { key } => Some(key.replace('~', "~0").replace('/', "~1")),
+        Segment::Enum { .. } | Segment::Unknown => None,
+    });
+    // The path ends at the parent of a missing field, which only the message names.
+    let message = error.inner().to_string();
+    let missing = message
+        .strip_prefix("missing field `")
+        .and_then(|rest| Some(rest.split_once('`')?.0.to_string()));
+    path.chain(missing)
+        .flat_map(|token| ["/".to_string(), token])
+        .collect()
 }
 
 impl From<PathRejection> for Refusal {

@@ -42,11 +42,11 @@ pub(super) async fn liveness() -> &'static str {
     path = "/readyz",
     operation_id = "read-readiness",
     responses(
-        (status = 200, description = "The database is reachable.", body = inline(Readiness)),
+        (status = 200, description = "The database is reachable.", body = Readiness),
         (
             status = 503,
             description = "The database has not responded for 5 seconds, or the process is shutting down.",
-            body = inline(Readiness),
+            body = Readiness,
         ),
     ),
 )]

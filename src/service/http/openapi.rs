@@ -18,7 +18,9 @@ use super::Routes;
 use crate::domain::error::ProblemType;
 use crate::service::auth::Scope;
 use crate::service::config::BasePath;
-use crate::service::store::{DeadLetter, LedgerEntry, Refund};
+use crate::service::store::{DeadLetter, EVENT_TYPES, LedgerEntry, Refund};
+
+const JSON: &str = "application/json";
 
 /// The errors of every route.
 const COMMON_PROBLEMS: &[ProblemType] = &[
@@ -125,12 +127,67 @@ fn document() -> Value {
     components["examples"] = problem::examples();
     components["schemas"]["Problem"] = problem::schema();
 
-    // `additionalProperties: false` would make a new response field a breaking change, and it
-    // cannot be combined with `allOf`.
-    for (_, schema) in members(&mut components["schemas"]) {
-        remove_member(schema, "additionalProperties");
-    }
+    separate_new_activity(&mut document);
+    name_pages(&mut document);
+    add_webhook(&mut document);
     document
+}
+
+/// The settings of a request may be omitted, but not unknown. Those of a response are filled in, and
+/// `ActivityStatus` adds more fields to them.
+fn separate_new_activity(document: &mut Value) {
+    let schemas = &mut document["components"]["schemas"];
+    schemas["NewActivity"] = schemas["Activity"].clone();
+    remove_member(&mut schemas["Activity"], "additionalProperties");
+    schemas["Activity"]["required"] = json!(["id", "strategy", "skus", "opens_at", "closes_at"]);
+
+    let create = &mut document["paths"]["/v1/activities"]["post"];
+    create["requestBody"]["content"][JSON]["schema"] = reference("NewActivity");
+}
+
+/// Moves the schema of each page to the components, so that generated clients use its title.
+fn name_pages(document: &mut Value) {
+    let mut pages = Vec::new();
+    for (_, path) in members(&mut document["paths"]) {
+        if let Some(schema) =
+            path.pointer_mut("/get/responses/200/content/application~1json/schema")
+            && let Some(Value::String(name)) = remove_member(schema, "title")
+        {
+            pages.push((std::mem::replace(schema, reference(&name)), name));
+        }
+    }
+    for (schema, name) in pages {
+        document["components"]["schemas"][name] = schema;
+    }
+}
+
+fn add_webhook(document: &mut Value) {
+    document["components"]["schemas"]["OrderEvent"] = json!({
+        "type": "object",
+        "description": "A transition of an order, with the order's state after it.",
+        "required": ["type", "timestamp", "data"],
+        "properties": {
+            "type": {"type": "string", "enum": EVENT_TYPES},
+            "timestamp": {"type": "string", "format": "date-time"},
+            "data": reference("Order"),
+        },
+    });
+    document["webhooks"]["order-event"]["post"] = json!({
+        "operationId": "receive-order-event",
+        "summary": "Receive an order event",
+        "description": "Is sent at least once, and signed according to Standard Webhooks.",
+        "tags": ["public"],
+        "security": [],
+        "requestBody": {"required": true, "content": {JSON: {"schema": reference("OrderEvent")}}},
+        "responses": {
+            "200": {"description": "Any 2xx status acknowledges the event."},
+            "429": {"description": "The event is sent again later, as after any other status."},
+        },
+    });
+}
+
+fn reference(schema: &str) -> Value {
+    json!({"$ref": format!("#/components/schemas/{schema}")})
 }
 
 impl Group {

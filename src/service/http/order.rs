@@ -115,7 +115,8 @@ impl OfUser {
     /// Returns the user who must own the order, or `None` if an operator omitted the user.
     pub(super) fn required_for(&self, scope: Scope) -> Result<Option<&UserId>, Refusal> {
         match &self.user_id {
-            None if scope != Scope::Operator => Err(Refusal::invalid(
+            None if scope != Scope::Operator => Err(Refusal::invalid_field(
+                "/user_id",
                 "user_id is required, except for operators",
             )),
             user => Ok(user.as_ref()),
@@ -130,7 +131,7 @@ impl OfUser {
     get,
     path = "/v1/orders/{id}",
     operation_id = "read-order",
-    params(("id" = String, Path), ("user_id" = inline(Option<UserId>), Query)),
+    params(("id" = OrderId, Path), ("user_id" = inline(Option<UserId>), Query)),
     responses((status = 200, description = "The order in its current state.", body = Order)),
     extensions(("x-problems" = json!([ProblemType::OrderNotFound]))),
 )]
@@ -140,7 +141,9 @@ pub(super) async fn read(
     Path(id): Path<OrderId>,
     Query(owner): Query<OfUser>,
 ) -> Result<Json<Order>, Refusal> {
-    app.order(id, owner.required_for(scope)?).await.map(Json)
+    // The user is in the query here, so the error must not point into a body.
+    let user = owner.required_for(scope).map_err(Refusal::invalid)?;
+    app.order(id, user).await.map(Json)
 }
 
 /// Cancel an order
@@ -151,7 +154,7 @@ pub(super) async fn read(
     post,
     path = "/v1/orders/{id}/cancel",
     operation_id = "cancel-order",
-    params(("id" = String, Path)),
+    params(("id" = OrderId, Path)),
     request_body = OfUser,
     responses((status = 200, description = "The closed order.", body = Order)),
     extensions(("x-problems" = json!([
@@ -230,6 +233,42 @@ pub(super) async fn list_by_user(
         )
         .await?;
     Ok(Json(query.page(orders, encode_cursor)))
+}
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct SearchQuery {
+    /// The start of the part after the dot in an order's id, as the console shows it.
+    #[param(pattern = "^[0-9a-fA-F-]{8,36}$")]
+    short_id: String,
+}
+
+/// Find orders by short id
+///
+/// Returns up to 100 orders that are in the database, in all activities.
+#[utoipa::path(
+    get,
+    path = "/v1/orders/search",
+    operation_id = "search-orders",
+    params(SearchQuery),
+    responses((status = 200, description = "The matching orders.", body = Vec<Order>)),
+)]
+pub(super) async fn search(
+    State(app): AppState,
+    Query(SearchQuery { short_id }): Query<SearchQuery>,
+) -> Result<Json<Vec<Order>>, Refusal> {
+    const MATCHES_MAX: i64 = 100;
+
+    let is_allowed = |byte: u8| byte.is_ascii_hexdigit() || byte == b'-';
+    if !(8..=36).contains(&short_id.len()) || !short_id.bytes().all(is_allowed) {
+        return Err(Refusal::invalid(
+            "short_id must be the first 8 to 36 characters after the dot of an order's id",
+        ));
+    }
+    let prefix = short_id.to_lowercase();
+    let orders = app.store.orders_by_prefix(&prefix, MATCHES_MAX).await?;
+    Ok(Json(orders))
 }
 
 /// Encodes an order's sort key as `<creation time in milliseconds>.<purchase id>`.

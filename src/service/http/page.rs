@@ -91,6 +91,7 @@ impl<T: ToSchema> IntoResponses for Page<T> {
                 "The cursor of the next page. Absent on the last page.",
             ));
         let schema = ObjectBuilder::new()
+            .title(Some(format!("{}Page", T::name())))
             .property("items", Array::new(Ref::from_schema_name(T::name())))
             .required("items")
             .property("next", next);

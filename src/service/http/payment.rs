@@ -48,7 +48,7 @@ pub(super) struct PaymentResult {
     post,
     path = "/v1/orders/{id}/payments",
     operation_id = "pay-order",
-    params(("id" = String, Path)),
+    params(("id" = OrderId, Path)),
     request_body = PaymentRequest,
     responses((status = 200, description = "The outcome of the payment.", body = PaymentResult)),
     extensions(("x-problems" = json!([ProblemType::OrderNotFound]))),
@@ -75,9 +75,10 @@ pub(super) async fn pay(
 
 fn check_text(field: &str, text: &str, bytes_max: usize) -> Result<(), Refusal> {
     if !(1..=bytes_max).contains(&text.len()) || text.chars().any(char::is_control) {
-        return Err(Refusal::invalid(format!(
-            "{field} must have 1 to {bytes_max} bytes and no control characters"
-        )));
+        return Err(Refusal::invalid_field(
+            &format!("/{field}"),
+            format!("{field} must have 1 to {bytes_max} bytes and no control characters"),
+        ));
     }
     Ok(())
 }
@@ -99,7 +100,7 @@ pub(super) struct RefundRequest {
     post,
     path = "/v1/orders/{id}/refund",
     operation_id = "refund-order",
-    params(("id" = String, Path)),
+    params(("id" = OrderId, Path)),
     request_body = Option<RefundRequest>,
     responses((status = 200, description = "The closed order.", body = Order)),
     extensions(("x-problems" = json!([

@@ -2,9 +2,11 @@
 
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
 use strum::EnumProperty;
 
 use crate::domain::error::{PROBLEM_JSON, Refusal};
+use crate::service::auth::Scope;
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
@@ -39,6 +41,20 @@ impl IntoResponse for Refusal {
         }
         response
     }
+}
+
+/// Returns [`Refusal::Forbidden`] with the scope that the route requires, as in RFC 6750.
+pub(super) fn forbidden(required: Scope) -> Response {
+    let mut problem: Value =
+        serde_json::from_str(&Refusal::Forbidden.problem()).unwrap_or_default();
+    problem["detail"] = json!(format!("this route requires the {required} token"));
+    problem["scope"] = json!(required.to_string());
+
+    let challenge = format!("Bearer error=\"insufficient_scope\", scope=\"{required}\"");
+    let mut response =
+        ([(header::WWW_AUTHENTICATE, challenge)], Refusal::Forbidden).into_response();
+    *response.body_mut() = problem.to_string().into();
+    response
 }
 
 /// Adds the headers of the IETF draft "RateLimit header fields for HTTP".

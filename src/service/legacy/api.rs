@@ -43,7 +43,8 @@ pub(crate) fn translate_settings(settings: &mut Map<String, Value>) -> Result<()
         } else if *limits == json!({}) {
             *limits = json!(true);
         } else if limits.is_object() {
-            return Err(Refusal::invalid(
+            return Err(Refusal::invalid_field(
+                "/limits",
                 "limits: use true or false, and configure token buckets in rate_limits",
             ));
         }

@@ -116,6 +116,22 @@ impl Store {
         .await
     }
 
+    /// Returns up to `limit` orders whose purchase id starts with `prefix`.
+    pub(crate) async fn orders_by_prefix(
+        &self,
+        prefix: &str,
+        limit: i64,
+    ) -> Result<Vec<Order>, Refusal> {
+        let select =
+            format!("SELECT {COLUMNS} FROM orders WHERE id >= ? AND id < ? ORDER BY id LIMIT ?");
+        let select = self.dialect.sql(&select).bind(prefix.to_string());
+        // `~` sorts after every character of a UUID.
+        let rows = self
+            .rows(select.bind(format!("{prefix}~")).bind(limit))
+            .await?;
+        Ok(self.decode_readable(&ORDER, &rows))
+    }
+
     /// Leases overdue orders. Any that are not closed become due again behind the others.
     pub async fn claim_due_orders(&self, limit: i64) -> Result<Vec<Order>, Refusal> {
         self.claim_due_orders_except(&[], limit).await

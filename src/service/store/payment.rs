@@ -120,7 +120,8 @@ impl<'a> PaymentBatch<'a> {
 
         if let Some(recorded) = self.recorded.get(&request.id) {
             if recorded.purchase != purchase {
-                return Err(Refusal::invalid(
+                return Err(Refusal::invalid_field(
+                    "/provider_txn",
                     "provider_txn: this transaction has paid another order",
                 ));
             }

@@ -76,7 +76,7 @@ async fn the_invariant_holds_in_seeded_interleavings() {
         redis: Some(redis),
         locks: Default::default(),
         rslock: None,
-        amqp: None,
+        broker: None,
         is_multi_writer: false,
         monitor: Default::default(),
         instruments: Default::default(),

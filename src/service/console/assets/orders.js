@@ -31,13 +31,22 @@ export const ordersPage = {
   name: "orders",
   render({ id, query }) {
     const user = textInput({ type: "search", value: query.get("user") ?? "" });
-    const results = card("", id ? singleOrder(id) : ordersOfUser(user.value));
-    const search = form(field(t("user-id"), user), submitButton(t("search")), () => {
+    const order = textInput({ type: "search", value: query.get("order") ?? "" });
+    const orderId = id || order.value;
+    const results = card("", orderId ? ordersWithId(orderId) : ordersOfUser(user.value));
+
+    const byUser = form(field(t("user-id"), user), submitButton(t("search")), () => {
       history.pushState(null, "", withQuery("#/orders", { user: user.value }));
       fill(results, ordersOfUser(user.value));
     });
-    search.className = "search";
-    return { content: [pageHeader(t("page-orders"), t("orders-hint")), search, results] };
+    const byId = form(field(t("order-id"), order), submitButton(t("find-order")), () => {
+      const wanted = order.value.trim();
+      history.pushState(null, "", withQuery("#/orders", { order: wanted }));
+      fill(results, wanted ? ordersWithId(wanted) : ordersOfUser(""));
+    });
+    byUser.className = "search";
+    byId.className = "search";
+    return { content: [pageHeader(t("page-orders"), t("orders-hint")), byUser, byId, results] };
   },
 };
 
@@ -48,9 +57,16 @@ function ordersOfUser(user) {
     : emptyState(t("search-empty"), t("search-empty-hint"));
 }
 
-/** @param {string} id */
-function singleOrder(id) {
+/** @param {string} id A whole order id, or a short one. */
+function ordersWithId(id) {
   return deferred(async (reload) => {
+    if (!id.includes(".")) {
+      /** @type {Order[]} */
+      const orders = await request("GET", withQuery("v1/orders/search", { short_id: id }));
+      return orders.length > 0
+        ? table(orders, columns(reload))
+        : emptyState(t("orders-empty"), t("orders-empty-hint"));
+    }
     /** @type {Order} */
     const order = await request("GET", `v1/orders/${encodeURIComponent(id)}`);
     return [h("p", { class: "muted" }, h("code", {}, order.id)), table([order], columns(reload))];

@@ -11,7 +11,7 @@ export class Settings {
 
   /** @param {OpenApi} api */
   constructor(api) {
-    this.#fields = fieldsOf(api, api.components.schemas.Activity);
+    this.#fields = fieldsOf(api, api.components.schemas.NewActivity);
   }
 
   /** @param {string} path */

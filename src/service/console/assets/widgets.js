@@ -103,7 +103,9 @@ export function codeBlock(text) {
  * @param {string} id
  */
 export function idLink(page, id) {
-  return h("a", { href: `#/${page}/${id}`, title: id, class: "id" }, id.slice(-8));
+  // The database can search for the start of a purchase's id. Activity ids start with their time.
+  const short = page === "orders" ? id.slice(id.indexOf(".") + 1).slice(0, 8) : id.slice(-8);
+  return h("a", { href: `#/${page}/${id}`, title: id, class: "id" }, short);
 }
 
 /**

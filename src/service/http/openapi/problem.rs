@@ -9,7 +9,6 @@ use axum::response::IntoResponse;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use strum::IntoEnumIterator;
-use utoipa::PartialSchema;
 use uuid::Uuid;
 
 use crate::domain::activity::Sku;
@@ -32,7 +31,7 @@ const HEADERS: [(&str, &str); 4] = [
 
 fn example(problem: ProblemType) -> Refusal {
     match problem {
-        ProblemType::InvalidRequest => Refusal::invalid("lines must not be empty"),
+        ProblemType::InvalidRequest => Refusal::invalid_field("/lines", "lines must not be empty"),
         ProblemType::Unauthorized => Refusal::Unauthorized,
         ProblemType::Forbidden => Refusal::Forbidden,
         ProblemType::ForeignOrigin => Refusal::ForeignOrigin,
@@ -116,11 +115,8 @@ fn response(refusals: &[Refusal]) -> Value {
     }
 
     let titles: Vec<&str> = refusals.iter().map(Refusal::title).collect();
-    let types: Vec<String> = refusals.iter().map(Refusal::type_uri).collect();
-    let schema = json!({
-        "$ref": "#/components/schemas/Problem",
-        "properties": {"type": {"enum": types}},
-    });
+    // Client generators reject a reference that narrows `type`, so only the examples list the types.
+    let schema = json!({"$ref": "#/components/schemas/Problem"});
     json!({
         "description": titles.join(". ") + ".",
         "headers": headers,
@@ -153,11 +149,16 @@ pub(super) fn schema() -> Value {
             "title": {"type": "string"},
             "status": {"type": "integer"},
             "detail": {"type": "string", "description": "A human-readable explanation."},
+            "pointer": {
+                "type": "string",
+                "description": "The JSON Pointer to the field of the body that is invalid or missing.",
+            },
+            "scope": {"type": "string", "description": "The scope that the route requires."},
             "server": {"type": "string"},
             "sku": {"type": "string"},
-            "left": {"type": "integer"},
-            "order_id": {"type": "string"},
-            "order_status": OrderState::schema(),
+            "left": {"type": "integer", "format": "int64"},
+            "order_id": {"$ref": "#/components/schemas/OrderId"},
+            "order_status": {"$ref": "#/components/schemas/OrderState"},
             "opens_at": time,
             "closes_at": time,
         },

@@ -165,12 +165,14 @@ rate-limits-shared-hint = The rates hold for all processes together.
 
 ## Orders
 
-orders-hint = Find a user's orders in all activities.
+orders-hint = Find orders in all activities, by their user or their ID.
+order-id = Order ID
+find-order = Find order
 orders-empty = No orders
 orders-empty-hint = Only orders that are committed to the database are listed.
 search = Search
-search-empty = Enter a user ID
-search-empty-hint = It must match exactly, including its case.
+search-empty = Enter a user ID or an order ID
+search-empty-hint = A user ID must match exactly, including its case. An order ID may be short, as in the tables.
 user = User
 user-id = User ID
 items = Items

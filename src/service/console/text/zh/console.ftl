@@ -165,12 +165,14 @@ rate-limits-shared-hint = 速率对所有进程合计生效。
 
 ## Orders
 
-orders-hint = 查询某个用户在所有活动中的订单。
+orders-hint = 按用户或订单 ID 查询所有活动中的订单。
+order-id = 订单 ID
+find-order = 查找订单
 orders-empty = 没有订单
 orders-empty-hint = 这里只列出已提交到数据库的订单。
 search = 查询
-search-empty = 请输入用户 ID
-search-empty-hint = 须完全匹配，区分大小写。
+search-empty = 请输入用户 ID 或订单 ID
+search-empty-hint = 用户 ID 须完全匹配，区分大小写。订单 ID 可以是表格中显示的短 ID。
 user = 用户
 user-id = 用户 ID
 items = 商品
