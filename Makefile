@@ -35,7 +35,7 @@ help:
 	@echo 'make test-browser'
 	@echo '               Test the console, the demo and the HTML report in Chromium'
 	@echo 'make test-topologies'
-	@echo '               Test MySQL, Galera, RabbitMQ and other production set-ups'
+	@echo '               Test MySQL, Galera, RabbitMQ, Kafka, generated clients and other production set-ups'
 	@echo 'make semver    Check the public Rust API against the last release'
 	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
@@ -218,7 +218,7 @@ lint-java:
 lint-go:
 	@if timeout 120 go -C examples/adapters/go mod download; then \
 		go -C examples/adapters/go vet ./... && go -C examples/adapters/go vet $(GO_WORKER) && \
-		! gofmt -l examples/adapters/go $(GO_WORKER) | grep .; else echo 'SKIPPED: the Go adapters cannot be checked'; fi
+		! gofmt -l examples $(GO_WORKER) | grep .; else echo 'SKIPPED: the Go adapters cannot be checked'; fi
 
 .PHONY: lint-adapters
 lint-adapters: lint-js lint-java lint-go

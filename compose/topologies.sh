@@ -6,7 +6,8 @@
 #   compose/topologies.sh --released  only build the last release, and print the path of its binary
 #
 # Debian packages neither MySQL, Compose v2 nor k6, so they come from conda-forge. They are installed
-# in TOPOLOGY_TOOLS, which the user `nobody` must be able to read if the tests run as root.
+# in TOPOLOGY_TOOLS, which the user `nobody` must be able to read if the tests run as root. Kafka comes
+# from Maven, and the example clients need Maven and Go.
 #
 # The rolling upgrade starts from the commit that the Makefile names as RELEASED. Its binary is built
 # from the Git history and kept in TOPOLOGY_TOOLS, unless FLASHLOCK_RELEASED_BIN names one.
@@ -47,6 +48,12 @@ install_conda_packages() {
     done
 }
 
+install_kafka() {
+    export KAFKA_LIBS=$tools/kafka
+    command -v mvn >/dev/null || fail "installing Kafka needs Maven"
+    mvn --quiet --batch-mode --file compose/kafka "-DoutputDirectory=$KAFKA_LIBS" dependency:copy-dependencies
+}
+
 # With this directory first in PATH, the lab starts MySQL wherever a test asks for MariaDB.
 install_mysql_as_mariadb() {
     printf '#!/bin/sh\n' >"$tools/as-mariadb/mariadb-install-db"
@@ -60,6 +67,7 @@ install_mysql_as_mariadb() {
 install_servers() {
     install_debian_packages
     install_conda_packages
+    install_kafka
     install_mysql_as_mariadb
 }
 

@@ -24,6 +24,7 @@ pub(crate) use secret::parse_from;
 
 pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
 const DEFAULT_AMQP_EXCHANGE: &str = "flashlock.events";
+const DEFAULT_KAFKA_TOPIC: &str = "flashlock.events";
 
 /// All options of the service. [`Config`] has public fields and so cannot grow.
 #[derive(Debug, Clone, Args)]
@@ -42,6 +43,15 @@ pub(crate) struct Options {
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
     #[arg(value_name = "NAME", default_value = DEFAULT_AMQP_EXCHANGE)]
     pub amqp_exchange: String,
+    /// Append order events to Kafka: HOST:9092,HOST:9092, or for TLS and SASL
+    /// kafkas://USER:PASSWORD@HOST:9093,HOST:9093?sasl=scram-sha-512.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_KAFKA_BROKERS")]
+    #[arg(value_name = "BROKERS", hide_env_values = true)]
+    pub kafka_brokers: Option<String>,
+    /// The Kafka topic for order events. It must exist.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_KAFKA_TOPIC")]
+    #[arg(value_name = "NAME", default_value = DEFAULT_KAFKA_TOPIC)]
+    pub kafka_topic: String,
     /// About how many entries the event stream keeps, read or not. Each needs about 520 bytes.
     #[arg(help_heading = "Events", long, env = "FLASHLOCK_EVENT_STREAM_MAX")]
     #[arg(value_name = "N", default_value_t = DEFAULT_STREAM_MAX)]
@@ -69,6 +79,8 @@ impl From<Config> for Options {
             lock_adapter: None,
             flaw: None,
             amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
+            kafka_brokers: None,
+            kafka_topic: DEFAULT_KAFKA_TOPIC.to_string(),
             event_stream_max: DEFAULT_STREAM_MAX,
             queue: QueueOptions::default(),
             proxy: ProxyOptions::default(),
@@ -84,7 +96,8 @@ pub struct Config {
         long,
         env = "FLASHLOCK_LISTEN",
         value_name = "ADDRESS",
-        default_value = "127.0.0.1:8080"
+        default_value = "127.0.0.1:8080",
+        value_parser = listen_address
     )]
     pub listen: SocketAddr,
     /// Host names that clients may use in addition to localhost, separated by commas.
@@ -229,6 +242,15 @@ pub struct Config {
 pub enum LogFormat {
     Text,
     Json,
+}
+
+/// Parses `IP:PORT` or `localhost:PORT`.
+pub(crate) fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
+    let address = match text.split_once(':') {
+        Some(("localhost", port)) => format!("127.0.0.1:{port}").parse(),
+        _ => text.parse(),
+    };
+    address.map_err(|_invalid| "write IP:PORT, such as 127.0.0.1:8080, 0.0.0.0:8080 or [::1]:8080")
 }
 
 fn not_empty() -> NonEmptyStringValueParser {

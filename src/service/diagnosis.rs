@@ -7,6 +7,7 @@ mod amqp;
 mod database;
 pub(crate) mod durability;
 mod etcd;
+mod kafka;
 mod monitor;
 mod redis;
 mod report;

@@ -1,7 +1,7 @@
 //! Compatibility with commit cc06ec7, whose schema, API and command line differ from today's.
 //!
 //! The rest of the crate knows that version only through the hooks exported here, and through the
-//! route aliases in `http/deprecated.rs`. `docs/upgrading.md` describes the behaviour for
+//! route aliases in `http/deprecated.rs`. `docs/upgrading/cc06ec7.md` describes the behaviour for
 //! operators.
 
 mod api;

@@ -1,6 +1,6 @@
 //! Starts the service, and shuts it down gracefully.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -75,11 +75,16 @@ pub(crate) async fn run_with(
     let stop = CancellationToken::new();
     let listener = listen(config.listen).map_err(|error| format!("{}: {error}", config.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
+    if matches!(role, Role::Api(_)) {
+        let base_path = options.proxy.base_path.as_ref().map_or("", |path| &path.0);
+        let address = reachable(listener.local_addr()?);
+        tracing::info!("the console is at http://{address}{base_path}/");
+    }
     tokio::spawn(servers.all_redis.clone().watch());
     servers.monitor.start();
     let app = App::new(store, servers, receiver, retention)
         .with_queues(options.queue, config.without_jobs);
-    let app = Arc::new(match app.servers.amqp.clone() {
+    let app = Arc::new(match app.servers.broker.clone() {
         Some(broker) => app.with_sink(Some(broker)),
         None => app.with_relay(&SinkOptions {
             extra_keys: config.extra_webhook_keys()?,
@@ -128,6 +133,16 @@ fn api(app: &Arc<App>, access: Access, extra: Router<Arc<App>>, order_ids: Order
         router: order_ids.clone().attach(router),
         shortcut: Some(Shortcut::new(Arc::clone(app), access, order_ids)),
     }
+}
+
+/// Returns an address at which a browser on this machine reaches a listener.
+fn reachable(mut address: SocketAddr) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    address
 }
 
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {

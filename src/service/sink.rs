@@ -1,6 +1,7 @@
 //! Destinations for order events.
 
 mod amqp;
+mod kafka;
 mod stream;
 mod webhook;
 
@@ -13,6 +14,7 @@ use async_trait::async_trait;
 use crate::service::gate::Redis;
 use crate::service::store::Event;
 pub(crate) use amqp::{Amqp, AmqpError};
+pub(crate) use kafka::{Kafka, KafkaError};
 pub(crate) use stream::{STREAM, STREAM_ENTRY_BYTES};
 pub(crate) use webhook::signing_keys;
 
@@ -79,12 +81,17 @@ pub enum Receiver {
 }
 
 impl SendError {
-    fn unreachable(cause: impl std::fmt::Display) -> Self {
+    fn new(kind: Failure, message: impl ToString) -> Self {
         Self {
-            kind: Failure::Unreachable,
-            message: format!("the receiver is unreachable: {cause}"),
+            kind,
+            message: message.to_string(),
             retry_after: None,
         }
+    }
+
+    fn unreachable(cause: impl std::fmt::Display) -> Self {
+        let message = format!("the receiver is unreachable: {cause}");
+        Self::new(Failure::Unreachable, message)
     }
 }
 

@@ -6,6 +6,7 @@ mod amqp;
 mod certificates;
 mod database;
 mod etcd;
+mod kafka;
 mod query;
 mod redis;
 
@@ -13,6 +14,7 @@ pub(crate) use self::amqp::AmqpBroker;
 pub use self::database::check_database_url;
 pub(crate) use self::database::{DatabaseHost, DatabaseUrl};
 pub(crate) use self::etcd::EtcdCluster;
+pub(crate) use self::kafka::KafkaCluster;
 pub use self::redis::{redis_cluster, redis_servers};
 
 /// Returns a builder for an HTTP client that supports HTTPS.

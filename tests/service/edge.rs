@@ -363,10 +363,16 @@ async fn a_token_grants_only_its_scope() {
         (Method::GET, "/v1/activities".to_string(), [200, 200, 403]),
         (Method::POST, format!("{order}/payments"), [400, 403, 400]),
     ];
-    for (method, path, expected) in cases {
+    let scopes = ["operator", "caller", "payment"];
+    for ((method, path, expected), scope) in cases.into_iter().zip(scopes) {
         for (token, status) in ["o", "c", "p"].into_iter().zip(expected) {
             let response = service.send(method.clone(), &path, token, json!({})).await;
             assert_eq!(response.0, status, "{path} {token}: {}", response.1);
+            assert!(
+                status != 403 || response.1["scope"] == scope,
+                "{}",
+                response.1
+            );
         }
         for headers in [
             "",

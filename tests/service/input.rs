@@ -311,7 +311,67 @@ async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
                     response.status != 400 || text(&response.body["detail"]).contains(field),
                     "{body}: {response:?}"
                 );
+                assert!(
+                    response.status != 400 || response.body["pointer"] == pointer,
+                    "{body}: {response:?}"
+                );
             }
+        }
+
+        // An unknown field is refused at any depth, and so is the lack of a required one.
+        for parent in ["", "/skus/0", "/lock", "/add/0", "/lines/0"] {
+            let mut body = valid.clone();
+            let Some(object) = body.pointer_mut(parent) else {
+                continue;
+            };
+            object["a/b~\n"] = json!(1);
+            let path = route.replace("{id}", id);
+            let response = shop.send(method.clone(), 0, &path, "1", &body).await;
+            assert_eq!(response.body["pointer"], format!("{parent}/a~1b~0\n"));
+            assert!(validate(&body).is_err(), "{body}");
+
+            let mut body = valid.clone();
+            let object = body.pointer_mut(parent).unwrap().as_object_mut().unwrap();
+            if object.remove("sku").is_some() {
+                let response = shop.send(method.clone(), 0, &path, "1", &body).await;
+                assert_eq!(response.body["pointer"], format!("{parent}/sku"));
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sale_that_has_already_ended_is_not_created() {
+    let shop = Shop::open("sqlite", 1, "").await;
+    let sale = json!({"strategy": "db-version", "skus": [{"sku": "tea", "stock": 1}]});
+    for field in ["opens_at", "closes_at"] {
+        let mut sale = sale.clone();
+        sale["opens_at"] = json!("2016-01-01T10:00:00Z");
+        sale[field] = json!("2016-01-01T11:00:00Z");
+        let refused = shop.post(0, "/v1/activities", "", &sale).await;
+        assert_eq!(refused, "400 invalid-request");
+        assert_eq!(refused.body["pointer"], format!("/{field}"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_is_found_by_its_short_id() {
+    for database in DATABASES {
+        let shop = Shop::open(database, 1, "--without-jobs").await;
+        let activity = &shop.create("db-version", &[("tea", 9)], json!({})).await;
+        shop.buy(0, activity, "bob", "1", "tea").await;
+        let order = shop.buy(0, activity, "ann", "1", "tea").await;
+        let search = async |id: &str| {
+            shop.get(0, &format!("/v1/orders/search?short_id={id}"))
+                .await
+        };
+
+        let purchase = order.id().split_off(37);
+        for id in [&purchase[..8], &purchase[..9].to_uppercase(), &purchase] {
+            assert_eq!(search(id).await.body, json!([order.body]), "{database}");
+        }
+        for invalid in ["", &purchase[..7], "0000000%25"] {
+            assert_eq!(search(invalid).await, "400 invalid-request");
         }
     }
 }

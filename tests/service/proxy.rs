@@ -99,3 +99,14 @@ async fn a_base_path_appears_in_links_whether_or_not_the_proxy_strips_it() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_names_the_console_and_a_wrong_address_gets_an_example() {
+    let options = ["--listen", "localhost:0", "--base-path", "/sale"];
+    let service = Service::start("", &options).await;
+    let console = format!("the console is at http://{}/sale/", service.address);
+    eventually(&console, async || service.log().contains(&console)).await;
+
+    let stderr = refusal("", &["--listen", "8080"]).await;
+    assert!(stderr.contains("such as 127.0.0.1:8080"), "{stderr}");
+}

@@ -15,7 +15,7 @@ use super::edge::{Service, refusal};
 use super::shop::eventually;
 
 /// Writes server and client certificates, their CA and an unrelated CA to the server's directory.
-fn write_certificates(node: &Node) {
+pub fn write_certificates(node: &Node) {
     let authority = |name: &str| {
         let mut settings = CertificateParams::default();
         settings.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -1,11 +1,13 @@
 //! The production set-ups of docs/deployment.md. `make test-topologies` also runs the ignored
 //! tests, which are slow or need servers that `make deps` does not install.
 
+mod clients;
 mod connections;
 mod credentials;
 mod deployment;
 mod doctor;
 mod fixture;
+mod kafka;
 mod mysql;
 mod postgres;
 mod rabbitmq;

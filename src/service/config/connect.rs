@@ -19,7 +19,7 @@ use crate::service::diagnosis::{
 };
 use crate::service::gate::{Redis, Server};
 use crate::service::redis_health::{AllRedis, REDIS_TIMEOUT};
-use crate::service::sink::Amqp;
+use crate::service::sink::{Amqp, Kafka};
 use crate::service::store::{Connector, Dialect};
 use crate::service::strategy::locked::journal::LockJournal;
 use crate::service::strategy::rslock::Rslock;
@@ -55,7 +55,7 @@ impl Servers {
     ) -> Result<Self, Box<dyn Error>> {
         let config = &options.config;
         let mut servers = Self {
-            amqp: None,
+            broker: None,
             monitor: Monitor::default(),
             instruments,
             is_multi_writer: false,
@@ -79,6 +79,9 @@ impl Servers {
         }
         if let Some(url) = &options.amqp_url {
             servers.add_amqp(tls::AmqpBroker::parse(url)?, &options.amqp_exchange);
+        }
+        if let Some(brokers) = &options.kafka_brokers {
+            servers.add_kafka(tls::KafkaCluster::parse(brokers)?, &options.kafka_topic);
         }
 
         servers.journal_locks();
@@ -129,7 +132,14 @@ impl Servers {
         let address = broker.address();
         let sink = Arc::new(Amqp::new(broker, exchange));
         self.monitor.add("--amqp-url", &address, sink.clone());
-        self.amqp = Some(sink);
+        self.broker = Some(sink);
+    }
+
+    fn add_kafka(&mut self, cluster: tls::KafkaCluster, topic: &str) {
+        let address = cluster.brokers.join(",");
+        let sink = Arc::new(Kafka::new(cluster, topic));
+        self.monitor.add("--kafka-brokers", &address, sink.clone());
+        self.broker = Some(sink);
     }
 
     async fn add_redis(

@@ -14,7 +14,9 @@ impl Options {
         self.config.check()?;
         self.check_unsafe_variants()?;
         self.check_zookeeper_auth()?;
-        self.check_amqp()
+        self.check_one_receiver()?;
+        self.check_amqp()?;
+        self.check_kafka()
     }
 
     /// Validates the options of a worker, which has no routes that need a token.
@@ -25,7 +27,9 @@ impl Options {
         self.config.check_servers()?;
         self.check_unsafe_variants()?;
         self.check_zookeeper_auth()?;
-        self.check_amqp()
+        self.check_one_receiver()?;
+        self.check_amqp()?;
+        self.check_kafka()
     }
 
     /// The argument parser cannot check this: it counts `FLASHLOCK_ALLOW_CONTROL=false` as present.
@@ -49,13 +53,38 @@ impl Options {
         }
     }
 
+    fn check_one_receiver(&self) -> Result<(), &'static str> {
+        let receivers = [
+            self.amqp_url.is_some(),
+            self.kafka_brokers.is_some(),
+            self.config.webhook_url.is_some(),
+            self.config.event_stream,
+        ];
+        if receivers.into_iter().filter(|is_set| *is_set).count() > 1 {
+            return Err(
+                "set only one of --amqp-url, --kafka-brokers, --webhook-url and --event-stream",
+            );
+        }
+        Ok(())
+    }
+
+    fn check_kafka(&self) -> Result<(), String> {
+        let Some(brokers) = &self.kafka_brokers else {
+            return Ok(());
+        };
+        let topic = &self.kafka_topic;
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        if !(1..=249).contains(&topic.len()) || !topic.bytes().all(is_allowed) {
+            return Err("--kafka-topic: use 1 to 249 letters, digits and -._".into());
+        }
+        tls::KafkaCluster::parse(brokers).map_err(|error| format!("--kafka-brokers: {error}"))?;
+        Ok(())
+    }
+
     fn check_amqp(&self) -> Result<(), String> {
         let Some(url) = &self.amqp_url else {
             return Ok(());
         };
-        if self.config.webhook_url.is_some() || self.config.event_stream {
-            return Err("set only one of --amqp-url, --webhook-url and --event-stream".into());
-        }
         if !(1..=255).contains(&self.amqp_exchange.len()) {
             return Err("--amqp-exchange: the name must have 1 to 255 bytes".into());
         }

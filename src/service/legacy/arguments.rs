@@ -49,7 +49,7 @@ pub(crate) fn warn_about_ignored_variables() {
         .into_iter()
         .filter(|name| env::var_os(name).is_some());
     for name in ignored.chain(has_partial_roles.then_some("FLASHLOCK_ROLES")) {
-        tracing::warn!("{name} is ignored; docs/upgrading.md lists its replacement");
+        tracing::warn!("{name} is ignored; docs/upgrading/cc06ec7.md lists its replacement");
     }
 }
 

@@ -201,7 +201,7 @@ impl Sink for Amqp {
             .map(|envelope| envelope.kind)
             .ok()
             .filter(|kind| kind.len() <= usize::from(u8::MAX))
-            .ok_or_else(|| failure(Failure::Rejected, "the event has no valid type"))?;
+            .ok_or_else(|| SendError::new(Failure::Rejected, "the event has no valid type"))?;
 
         let session = self.session().await?;
         let _channel = session.permits.acquire().await;
@@ -214,9 +214,9 @@ impl Sink for Amqp {
             Confirmation::Ack(Some(_returned)) => {
                 let message = format!("unroutable: no queue is bound for {kind}");
                 lock(&self.unroutable).insert(kind, Instant::now());
-                Err(failure(Failure::Rejected, message))
+                Err(SendError::new(Failure::Rejected, message))
             }
-            Confirmation::Nack(_) | Confirmation::NotRequested => Err(failure(
+            Confirmation::Nack(_) | Confirmation::NotRequested => Err(SendError::new(
                 Failure::Overloaded,
                 "the broker did not confirm the message; a queue may be full",
             )),
@@ -270,16 +270,8 @@ impl From<AmqpError> for SendError {
     fn from(error: AmqpError) -> Self {
         match error {
             AmqpError::Unavailable(_) => Self::unreachable(error),
-            AmqpError::Blocked | AmqpError::Refused(_) => failure(Failure::Overloaded, error),
+            AmqpError::Blocked | AmqpError::Refused(_) => Self::new(Failure::Overloaded, error),
         }
-    }
-}
-
-fn failure(kind: Failure, message: impl ToString) -> SendError {
-    SendError {
-        kind,
-        message: message.to_string(),
-        retry_after: None,
     }
 }
 

@@ -11,7 +11,7 @@ use crate::lock::LockClient;
 use crate::service::diagnosis::Monitor;
 use crate::service::gate::Redis;
 use crate::service::redis_health::AllRedis;
-use crate::service::sink::Amqp;
+use crate::service::sink::Sink;
 
 /// Clients for the configured servers. Requesting a missing one returns an error that names the
 /// option to set.
@@ -20,7 +20,8 @@ pub struct Servers {
     pub(crate) redis: Option<Redis>,
     pub(crate) locks: HashMap<StrategyKind, LockClient>,
     pub(crate) rslock: Option<Rslock>,
-    pub(crate) amqp: Option<Arc<Amqp>>,
+    /// The message broker that receives events, if any.
+    pub(crate) broker: Option<Arc<dyn Sink>>,
     pub(crate) is_sqlite: bool,
     /// Whether the database is a cluster in which every node accepts writes.
     pub(crate) is_multi_writer: bool,
@@ -55,16 +56,22 @@ impl Servers {
     /// Fails if the database lacks the locks that `strategy` needs, as SQLite and Galera do.
     pub fn check_advisory(&self, strategy: StrategyKind) -> Result<(), Refusal> {
         if self.is_sqlite {
-            return Err(Refusal::invalid(format!(
-                "{strategy} needs PostgreSQL, MariaDB or MySQL; on SQLite, use \
+            return Err(Refusal::invalid_field(
+                "/strategy",
+                format!(
+                    "{strategy} needs PostgreSQL, MariaDB or MySQL; on SQLite, use \
                  db-conditional-update"
-            )));
+                ),
+            ));
         }
         if self.is_multi_writer && strategy == StrategyKind::DbAdvisory {
-            return Err(Refusal::invalid(format!(
-                "{strategy} would oversell on Galera, because GET_LOCK locks only one node; \
+            return Err(Refusal::invalid_field(
+                "/strategy",
+                format!(
+                    "{strategy} would oversell on Galera, because GET_LOCK locks only one node; \
                  use db-conditional-update"
-            )));
+                ),
+            ));
         }
         Ok(())
     }

@@ -5,10 +5,10 @@ use std::io;
 use lapin::tcp::{RustlsConnector, RustlsConnectorConfig};
 use lapin::uri::{AMQPScheme, AMQPUri};
 use reqwest::Url;
+use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::certificates::{self, Certificates};
+use super::certificates::{self, Certificates, chain};
 use super::install_crypto_provider;
 use super::query::check_options;
 
@@ -67,9 +67,4 @@ impl AmqpBroker {
         };
         connector.map(Some)
     }
-}
-
-fn chain(pem: &[u8]) -> io::Result<Vec<CertificateDer<'static>>> {
-    let certificates: Result<_, _> = CertificateDer::pem_slice_iter(pem).collect();
-    certificates.map_err(io::Error::other)
 }

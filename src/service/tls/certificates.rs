@@ -1,6 +1,9 @@
 //! Loads the certificate files that a URL names. The options have the same names as in PostgreSQL.
 
 use reqwest::Url;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
 
 use super::query::option;
 
@@ -39,6 +42,35 @@ impl Certificates {
         };
         Ok(Some(Self { root, client }))
     }
+
+    /// Returns a TLS client that trusts only the named CA or, without one, the system's.
+    pub(super) fn client_config(&self) -> Result<ClientConfig, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(match &self.root {
+            Some(pem) => chain(pem).map_err(|error| format!("sslrootcert: {error}"))?,
+            None => rustls_native_certs::load_native_certs().certs,
+        });
+        if roots.is_empty() {
+            return Err("no CA certificate was found; name one with ?sslrootcert=FILE".to_string());
+        }
+
+        let config = ClientConfig::builder().with_root_certificates(roots);
+        let Some(client) = &self.client else {
+            return Ok(config.with_no_client_auth());
+        };
+        let chain = chain(&client.chain).map_err(|error| format!("sslcert: {error}"))?;
+        let key = PrivateKeyDer::from_pem_slice(&client.key)
+            .map_err(|error| format!("sslkey: {error}"))?;
+        config
+            .with_client_auth_cert(chain, key)
+            .map_err(|error| format!("sslkey: {error}"))
+    }
+}
+
+/// Parses the certificates of a PEM file.
+pub(super) fn chain(pem: &[u8]) -> std::io::Result<Vec<CertificateDer<'static>>> {
+    let certificates: Result<_, _> = CertificateDer::pem_slice_iter(pem).collect();
+    certificates.map_err(std::io::Error::other)
 }
 
 /// Reads the file that the option `name` refers to, if the URL has that option.

@@ -5,7 +5,7 @@ use reqwest::Url;
 
 use super::certificates::{self, Certificates};
 use super::install_crypto_provider;
-use super::query::check_options;
+use super::query::{check_options, credentials, rejoin_passwords};
 
 const EXPECTED: &str = "write http://HOST:2379,http://HOST:2379, or https:// in all URLs for TLS";
 
@@ -17,18 +17,15 @@ pub(crate) struct EtcdCluster {
     pub options: ConnectOptions,
 }
 
-#[derive(PartialEq, Eq)]
-struct Credentials {
-    user: String,
-    password: String,
-}
-
 impl EtcdCluster {
     /// Validates the URLs without connecting. Credentials and certificates in one URL apply to all.
     pub(crate) fn parse(urls: &[String]) -> Result<Self, String> {
         install_crypto_provider();
 
-        let urls: Result<Vec<Url>, _> = urls.iter().map(|url| Url::parse(url)).collect();
+        let urls: Result<Vec<Url>, _> = rejoin_passwords(urls)
+            .iter()
+            .map(|url| Url::parse(url))
+            .collect();
         let urls = urls.map_err(|error| format!("{EXPECTED} ({error})"))?;
         let all_use = |scheme| urls.iter().all(|url| url.scheme() == scheme);
         if !all_use("http") && !all_use("https") {
@@ -63,21 +60,6 @@ fn common<T: PartialEq>(what: &str, mut values: Vec<T>) -> Result<Option<T>, Str
         return Err(format!("all members must use the same {what}"));
     }
     Ok(values.pop())
-}
-
-fn credentials(url: &Url) -> Option<Credentials> {
-    // `Url` percent-decodes only query strings, in which `+` and `&` have a meaning.
-    let decode = |text: &str| {
-        let mut url = url.clone();
-        url.set_query(Some(&text.replace('+', "%2B").replace('&', "%26")));
-        url.query_pairs()
-            .map(|(decoded, _)| decoded)
-            .collect::<String>()
-    };
-    (!url.username().is_empty()).then(|| Credentials {
-        user: decode(url.username()),
-        password: decode(url.password().unwrap_or_default()),
-    })
 }
 
 fn tls_options(certificates: Certificates) -> TlsOptions {

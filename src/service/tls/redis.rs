@@ -3,12 +3,13 @@
 use std::fmt::Display;
 
 use redis::cluster::ClusterClient;
+use redis::io::tcp::TcpSettings;
 use redis::{ClientTlsConfig, TlsCertificates};
 use reqwest::Url;
 
 use super::certificates::Certificates;
 use super::install_crypto_provider;
-use super::query::{check_options, take_option};
+use super::query::{check_options, rejoin_passwords, take_option};
 use crate::lock::redis::{Master, with_credentials};
 
 /// The supported URL options. `db`, `user` and `pass` apply only to Unix sockets, and the
@@ -41,7 +42,10 @@ struct Endpoint {
 pub fn redis_servers(urls: &[String]) -> Result<Vec<Master>, String> {
     match urls.join(",").split_once("-sentinel://") {
         Some((scheme, rest)) => Ok(vec![sentinel_master(scheme, rest)?]),
-        None => urls.iter().map(|url| redis_server(url)).collect(),
+        None => rejoin_passwords(urls)
+            .iter()
+            .map(|url| redis_server(url))
+            .collect(),
     }
 }
 
@@ -119,13 +123,14 @@ fn sentinel_address(host: &str) -> String {
 ///
 /// Panics if `urls` is empty.
 pub fn redis_cluster(urls: &[String]) -> Result<ClusterClient, String> {
-    let nodes = urls
+    let nodes = rejoin_passwords(urls)
         .iter()
         .map(|url| parse_endpoint(url))
         .collect::<Result<Vec<_>, _>>()?;
     let certificates = nodes[0].certificates.clone();
 
-    let mut cluster = ClusterClient::builder(nodes.into_iter().map(|node| node.url));
+    let mut cluster = ClusterClient::builder(nodes.into_iter().map(|node| node.url))
+        .tcp_settings(TcpSettings::default().set_nodelay(true));
     if let Some(certificates) = certificates {
         cluster = cluster.certs(certificates);
     }

@@ -1,0 +1,177 @@
+//! The Kafka sink. Kafka's own tools create the topics and read them back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flashlock::lab::{Lab, Node};
+use flashlock::server::kafka::KAFKA;
+use serde_json::{Value, json};
+
+use super::fixture::*;
+use super::sinks::{Destination, Message, assert_conforms};
+use crate::service::shop::{Shop, eventually, text};
+use crate::service::tls::write_certificates;
+
+const TOPIC: &str = "flashlock.events";
+const PARTITIONS: usize = 5;
+const PASSWORD: &str = "scram-secret";
+
+struct Broker {
+    node: Node,
+    address: String,
+}
+
+struct Record {
+    partition: String,
+    headers: String,
+    key: String,
+    value: String,
+}
+
+impl Broker {
+    async fn start() -> Self {
+        let user = format!("--add-scram SCRAM-SHA-512=[name=shop,password={PASSWORD}]");
+        let jars = std::env::var("KAFKA_LIBS").expect("compose/topologies.sh sets KAFKA_LIBS");
+        let variables = [("OPTIONS", user), ("KAFKA_LIBS", jars)];
+        let nodes = Lab::of_process().start(&KAFKA, &variables).await;
+        let node = nodes.unwrap().remove(0);
+        Self {
+            address: node.url(),
+            node,
+        }
+    }
+
+    async fn tool(&self, class: &str, arguments: &str) -> String {
+        let command = format!(
+            "java -XX:TieredStopAtLevel=1 -cp \"$KAFKA_LIBS/*\" org.apache.kafka.tools.{class} \
+             --bootstrap-server $IP:9092 {arguments}"
+        );
+        self.node.sh(&command).await.unwrap()
+    }
+
+    async fn create_topic(&self, topic: &str) {
+        let arguments = format!("--create --topic {topic} --partitions {PARTITIONS}");
+        self.tool("TopicCommand", &arguments).await;
+    }
+
+    async fn read(&self, topic: &str) -> Vec<Record> {
+        let arguments = format!(
+            "--topic {topic} --from-beginning --timeout-ms 6000 --property print.partition=true \
+             --property print.headers=true --property print.key=true \
+             --consumer-property enable.auto.commit=false"
+        );
+        let output = self.tool("consumer.ConsoleConsumer", &arguments).await;
+        let record = |line: &str| {
+            let fields: Vec<_> = line.split('\t').map(str::to_string).collect();
+            let [partition, headers, key, value] = fields.try_into().ok()?;
+            Some(Record {
+                partition,
+                headers,
+                key,
+                value,
+            })
+        };
+        output.lines().filter_map(record).collect()
+    }
+}
+
+impl Destination for Broker {
+    fn options(&self) -> String {
+        format!("--kafka-brokers {}", self.address)
+    }
+
+    fn fail(&self) {
+        self.node.process.kill();
+    }
+
+    async fn recover(&self) {
+        self.node.restart().await.unwrap();
+    }
+
+    async fn messages(&self) -> Vec<Message> {
+        let mut messages = Vec::new();
+        for record in self.read(TOPIC).await {
+            let event: Value = serde_json::from_str(&record.value).unwrap();
+            let (id, kind) = record.headers.split_once(",type:").unwrap();
+            assert_eq!(record.key, text(&event["data"]["id"]));
+            assert_eq!(kind, event["type"]);
+            messages.push(Message {
+                id: id.strip_prefix("id:").unwrap().to_string(),
+                payload: record.value,
+            });
+        }
+        messages
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; make test-topologies runs it"]
+async fn kafka_conforms_and_partitions_like_its_own_producer() {
+    let broker = Broker::start().await;
+    assert_unhealthy(&broker.options(), "does not exist").await;
+    assert_eq!(broker.tool("TopicCommand", "--list").await.trim(), "");
+    broker.create_topic(TOPIC).await;
+    assert_healthy(&broker.options()).await;
+    assert_conforms(&broker).await;
+
+    let partitions = async |topic| -> BTreeSet<_> {
+        let records = broker.read(topic).await.into_iter();
+        records.map(|it| (it.key, it.partition)).collect()
+    };
+    let ours = partitions(TOPIC).await;
+    let lines: String = ours.iter().map(|(key, _)| format!("{key}\tx\n")).collect();
+    std::fs::write(broker.node.dir.join("keys"), lines).unwrap();
+    broker.create_topic("java").await;
+    let produce = "--topic java --property parse.key=true <keys";
+    broker.tool("ConsoleProducer", produce).await;
+    assert_eq!(partitions("java").await, ours);
+
+    let used: BTreeMap<_, _> = ours.into_iter().map(|(key, at)| (at, key)).collect();
+    assert_eq!(used.len(), PARTITIONS);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; make test-topologies runs it"]
+async fn kafka_works_with_tls_and_sasl_and_reports_a_missing_permission() {
+    let mut broker = Broker::start().await;
+    broker.create_topic(TOPIC).await;
+    write_certificates(&broker.node);
+    let secure = r#"cat server.key server.pem >keystore.pem; cat >extra <<END
+listeners=PLAINTEXT://$IP:9092,CONTROLLER://$IP:9093,SASL_SSL://$IP:9094
+ssl.keystore.type=PEM
+ssl.keystore.location=keystore.pem
+sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN
+listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_shop="a,b";
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS
+END"#;
+    broker.node.sh(secure).await.unwrap();
+    broker.node.restart().await.unwrap();
+
+    let ip = broker.node.ip;
+    let dir = broker.node.dir.display().to_string();
+    let address = |password: &str, sasl: &str, ca: &str| {
+        format!("kafkas://shop:{password}@{ip}:9094?sasl={sasl}&sslrootcert={dir}/{ca}.pem")
+    };
+    let option = |address: String| format!("--kafka-brokers {address}");
+    broker.address = address(PASSWORD, "scram-sha-512", "ca");
+    let allow = |operation: &str| {
+        format!("--add --allow-principal User:shop --topic {TOPIC} --operation {operation}")
+    };
+    assert_unhealthy(&broker.options(), "may not describe").await;
+    broker.tool("AclCommand", &allow("Describe")).await;
+    assert_healthy(&option(address("a,b", "plain", "ca"))).await;
+    assert_unhealthy(&option(address(SECRET, "scram-sha-512", "ca")), "Sasl").await;
+    assert_unhealthy(&option(address("a,b", "plain", "other")), "UnknownIssuer").await;
+
+    let shop = Shop::open("postgres", 1, &broker.options()).await;
+    let activity = &shop.create("db-version", &[("tea", 9)], json!({})).await;
+    buy_all(&shop, activity, "u", 5).await;
+    wait_for_warning(&shop, "TopicAuthorizationFailed").await;
+    assert_eq!(shop.number("SELECT MAX(refusals) FROM outbox").await, 0);
+
+    broker.tool("AclCommand", &allow("Write")).await;
+    wait_for_outbox(&shop, "TRUE", 0).await;
+    assert_eq!(broker.messages().await.len(), 5);
+    eventually("no warning", async || warnings(&shop).await == "{}").await;
+}
