@@ -39,7 +39,8 @@ prepare() {
   fi
 
   # The padding that aligns table columns is most of the file.
-  sed -E '/^\|/ { s/ +/ /g; s/-{4,}/---/g; }' "$run/report.md" >"$1/report.md"
+  sed -E '/^\|/ { s/ +/ /g; s/-{4,}/---/g; }' "$run/report.md" |
+    awk -v json="$3" -f "$destination/shorten.awk" >"$1/report.md"
   jq -c . "$run/$3" >"$1/$3"
   cp -r "$run/charts" "$1"
 }

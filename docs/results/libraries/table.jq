@@ -77,7 +77,7 @@ def track_record:
 track_record,
 
 "## Current releases\n",
-"Each defect is [reproduced without flashlock](defects.md). Settings that are not listed have their defaults. Faults of",
+"Each [defect](../../verify.md#defects-and-limits) is [reproduced without flashlock](defects.md). Settings that are not listed have their defaults. Faults of",
 "servers and clocks use a lease of 6,000 ms.\n",
 table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
   .[] | [name, .library.version, result, (reasons("limit") | dash), untested, server, .lease_ms,
