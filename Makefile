@@ -165,7 +165,10 @@ SLOW_TESTS := a_conversion_that_is_killed_repeatedly every_invariant_holds_with_
 	locks::restart::zookeeper_ensemble ids_round_trip_under_any_mariadb_defaults \
 	mariadb_is_used_only_without_foreign_data open_loop_latency_reveals_a_stall verify::slow_ verify::defects::slow_ \
 	verify::search::slow_ stall::jobs_that_lose stall::a_backlog_without stall::batches_shrink proxy::an_idle_connection \
-	connections::writes_are_refused connections::buyers_wait semi_synchronous_replication
+	connections::writes_are_refused connections::buyers_wait semi_synchronous_replication \
+	locks::redis_cluster locks::restart::etcd_cluster locks::restart::redis_behind_sentinels a_renamed_binary_compares \
+	postgres_is_used_only_without_foreign_data a_parameter_sweep_runs_on_sqlite other_mistakes_are_caught \
+	a_replay_injects_two_faults the_standard_profile_runs_the_whole_flow an_unexplained_oversell_prints
 
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
