@@ -55,7 +55,7 @@ impl Broker {
 
     async fn read(&self, topic: &str) -> Vec<Record> {
         let arguments = format!(
-            "--topic {topic} --from-beginning --timeout-ms 6000 --property print.partition=true \
+            "--topic {topic} --from-beginning --timeout-ms 12000 --property print.partition=true \
              --property print.headers=true --property print.key=true \
              --consumer-property enable.auto.commit=false"
         );
