@@ -87,6 +87,9 @@ pub struct Store {
     /// False for a PostgreSQL database with a legacy encoding, which no session or column can
     /// override.
     stores_unicode: bool,
+    /// Whether the statements of a step are sent together, as on MariaDB and MySQL. On Galera that
+    /// can oversell when another node aborts the transaction, so each statement gets its own reply.
+    uses_scripts: bool,
 }
 
 impl Store {
@@ -110,6 +113,10 @@ impl Store {
             );
         }
 
+        let galera = "SHOW VARIABLES WHERE Variable_name = 'wsrep_on' AND Value = 'ON'";
+        let uses_scripts =
+            dialect.is_mysql_family() && migrator.rows(dialect.sql(galera)).await?.is_empty();
+
         let pool = Pool::connect(url, connections_max).await?;
         migrator.close().await?;
 
@@ -122,6 +129,7 @@ impl Store {
             ignores_closing_time: false,
             unreadable: Arc::default(),
             stores_unicode,
+            uses_scripts,
         })
     }
 

@@ -22,11 +22,11 @@ impl Store {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        let Some(purchases) = as_one_request(self.dialect, change, write) else {
+        let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write) else {
             let tx = self.begin().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         };
-        if self.dialect.is_mysql_family() {
+        if self.uses_scripts {
             let tx = self.begin_with_script().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         }
@@ -64,9 +64,9 @@ impl Tx {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        if let Some(purchases) = as_one_request(self.dialect, change, write) {
+        if let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write) {
             let batch = self.allocate(activity, purchases, stock)?;
-            if self.dialect.is_mysql_family() {
+            if self.uses_scripts {
                 return self
                     .book_with_script(activity, batch, write, Commit::Explicit)
                     .await;
@@ -91,8 +91,8 @@ impl Tx {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        if self.dialect.is_mysql_family()
-            && let Some(purchases) = as_one_request(self.dialect, change, write)
+        if self.uses_scripts
+            && let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write)
         {
             let batch = self.allocate(activity, purchases, stock)?;
             return self
@@ -153,6 +153,7 @@ impl Tx {
 /// Returns the purchases of a change that a single request can write.
 fn as_one_request<'a>(
     dialect: Dialect,
+    uses_scripts: bool,
     change: &Change<'a>,
     write: StockWrite,
 ) -> Option<&'a [Arc<NewOrder>]> {
@@ -163,7 +164,7 @@ fn as_one_request<'a>(
     let is_supported = match dialect {
         Dialect::Sqlite => false,
         Dialect::Postgres => true,
-        Dialect::Mariadb | Dialect::Mysql => lines() <= SCRIPT_LINES_MAX,
+        Dialect::Mariadb | Dialect::Mysql => uses_scripts && lines() <= SCRIPT_LINES_MAX,
     };
     let fits = match write {
         StockWrite::Conditional | StockWrite::Absolute | StockWrite::Fenced { .. } => true,

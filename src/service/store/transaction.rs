@@ -21,6 +21,7 @@ pub const TRANSACTION_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct Tx {
     pub(super) dialect: Dialect,
+    pub(super) uses_scripts: bool,
     /// A time before the first read that the transaction depends on.
     pub(super) begun: Instant,
     /// The statement that releases a session-level lock, which COMMIT does not release.
@@ -80,6 +81,7 @@ impl Store {
     ) -> Tx {
         Tx {
             dialect: self.dialect,
+            uses_scripts: self.uses_scripts,
             begun,
             release: None,
             is_sale: false,

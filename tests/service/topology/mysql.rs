@@ -112,6 +112,8 @@ async fn two_galera_writers_refuse_advisory_locks_and_otherwise_sell_exactly() {
     for strategy in strategies("postgres").filter(|name| *name != "db-advisory") {
         sell_out(&shop, strategy, 40, json!({"batch_max": 4})).await;
     }
+    // Its absolute write is right only if an abort by the other node undoes the whole booking.
+    sell_out(&shop, "db-for-update", 200, json!({"batch_max": 1})).await;
     for strategy in ["redis-set-nx", "db-unique-insert"] {
         sell_out(
             &shop,
