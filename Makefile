@@ -76,13 +76,16 @@ define publish
 	bash docs/results/publish.sh target/release/flashlock $1=$2
 endef
 
+# The time limit is generous, so that a slower machine publishes as much evidence as a faster one.
+ALL_BLOCKS := --blocks 20 --time-max-s 7200
+
 results-compare: servers release
-	$(call publish,compare,$(COMPARE_RUN),compare --profile standard)
+	$(call publish,compare,$(COMPARE_RUN),compare --profile standard $(ALL_BLOCKS))
 
 results-mysql: servers mysql release
-	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql --time-max-s 1400)
+	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql $(ALL_BLOCKS))
 
-MODEL_OPTIONS := --vary rtt_ms=1,2,5 --batch-max 1 --booking sync --guards fence --stock 20 --blocks 20 --time-max-s 1800
+MODEL_OPTIONS := --vary rtt_ms=1,2,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
 results-model: servers release
 	$(call publish,model,$(MODEL_RUN),compare $(MODEL_OPTIONS))
 
