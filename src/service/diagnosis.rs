@@ -14,7 +14,7 @@ mod report;
 mod semi_sync;
 mod zookeeper;
 
-pub(crate) use self::database::{DatabaseProbe, check_schema, is_multi_writer};
+pub(crate) use self::database::{DatabaseProbe, check_schema};
 pub(crate) use self::etcd::EtcdProbe;
 pub(crate) use self::monitor::{Monitor, PROBE_TAG};
 pub(crate) use self::redis::{RedisProbe, RedisUse, is_cluster_node};

@@ -11,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::service::app::{self, App};
 use crate::service::config::{Config, Options, Servers};
-use crate::service::diagnosis;
 use crate::service::http::{self, Access, ConnectionLimit, Handlers, Shortcut};
 use crate::service::legacy::OrderIds;
 use crate::service::sink::SinkOptions;
@@ -66,7 +65,7 @@ pub(crate) async fn run_with(
     let order_ids = OrderIds::load(&config.database_url).await?;
     let store = Store::open(&config.database_url, config.database_connections_max).await?;
     let mut servers = Servers::with_instruments(&options, instruments).await?;
-    servers.is_multi_writer = diagnosis::is_multi_writer(&config.database_url).await?;
+    servers.is_multi_writer = store.is_multi_writer();
     servers.all_redis.check().await?;
     let receiver = config.receiver(&servers)?;
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);

@@ -87,9 +87,7 @@ pub struct Store {
     /// False for a PostgreSQL database with a legacy encoding, which no session or column can
     /// override.
     stores_unicode: bool,
-    /// Whether the statements of a step are sent together, as on MariaDB and MySQL. On Galera that
-    /// can oversell when another node aborts the transaction, so each statement gets its own reply.
-    uses_scripts: bool,
+    is_multi_writer: bool,
 }
 
 impl Store {
@@ -114,8 +112,8 @@ impl Store {
         }
 
         let galera = "SHOW VARIABLES WHERE Variable_name = 'wsrep_on' AND Value = 'ON'";
-        let uses_scripts =
-            dialect.is_mysql_family() && migrator.rows(dialect.sql(galera)).await?.is_empty();
+        let is_multi_writer =
+            dialect.is_mysql_family() && !migrator.rows(dialect.sql(galera)).await?.is_empty();
 
         let pool = Pool::connect(url, connections_max).await?;
         migrator.close().await?;
@@ -129,8 +127,19 @@ impl Store {
             ignores_closing_time: false,
             unreadable: Arc::default(),
             stores_unicode,
-            uses_scripts,
+            is_multi_writer,
         })
+    }
+
+    /// Returns whether the database is a node of Galera, in which every node accepts writes.
+    pub(crate) fn is_multi_writer(&self) -> bool {
+        self.is_multi_writer
+    }
+
+    /// Returns whether the statements of a step are sent together. On Galera that can oversell when
+    /// another node aborts the transaction, so each statement gets its own reply.
+    fn uses_scripts(&self) -> bool {
+        self.dialect.is_mysql_family() && !self.is_multi_writer
     }
 
     /// Returns a handle for purchases that were accepted in time, which may be booked after

@@ -42,16 +42,6 @@ pub(crate) struct DatabaseProbe {
     pool_size: u32,
 }
 
-/// Returns whether the database is a node of a cluster in which every node accepts writes.
-pub(crate) async fn is_multi_writer(url: &str) -> Result<bool, sqlx::Error> {
-    Ok(match Dialect::of_url(url) {
-        Dialect::Sqlite | Dialect::Postgres => false,
-        Dialect::Mariadb | Dialect::Mysql => {
-            durability::query_database(url).await?.replication == Replication::MultiWriter
-        }
-    })
-}
-
 /// Checks that the service could start on the schema of an existing database, without
 /// changing it.
 pub(crate) async fn check_schema(url: &str, report: &mut Report) {

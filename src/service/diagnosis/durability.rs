@@ -100,7 +100,7 @@ pub(crate) async fn of_redis(server: &Master) -> Settings {
     query.await.unwrap_or_default()
 }
 
-pub(super) async fn query_database(url: &str) -> Result<Settings, sqlx::Error> {
+async fn query_database(url: &str) -> Result<Settings, sqlx::Error> {
     let query = async {
         let mut connection = Connector::new(url)?.connect_once().await?;
         let settings = read_database(&mut connection, Dialect::of_url(url)).await?;

@@ -22,11 +22,12 @@ impl Store {
         stock: &Stock,
         write: StockWrite,
     ) -> Result<Vec<Option<Order>>, Refusal> {
-        let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write) else {
+        let Some(purchases) = as_one_request(self.dialect, self.uses_scripts(), change, write)
+        else {
             let tx = self.begin().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         };
-        if self.uses_scripts {
+        if self.uses_scripts() {
             let tx = self.begin_with_script().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         }

@@ -94,7 +94,7 @@ impl Store {
         rows: FencedRows<'_>,
         token: Option<i64>,
     ) -> Result<Stock, Refusal> {
-        if self.uses_scripts {
+        if self.uses_scripts() {
             return self.claim_with_script(rows, token).await;
         }
         let claim = self.dialect.sql(&format!(

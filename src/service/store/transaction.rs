@@ -81,7 +81,7 @@ impl Store {
     ) -> Tx {
         Tx {
             dialect: self.dialect,
-            uses_scripts: self.uses_scripts,
+            uses_scripts: self.uses_scripts(),
             begun,
             release: None,
             is_sale: false,
