@@ -1,5 +1,7 @@
 //! Runs one sequence on a testbed, and checks its history after every step.
 
+mod injection;
+
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::time::Duration;
@@ -12,9 +14,9 @@ use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use super::model::{Answer, Call, History, HoldId, Kind, Model};
-use super::sequence::{Fault, FaultKind, Name, Op, Sequence, Step};
+use super::sequence::{Name, Op, Sequence, Step};
 use crate::harness::bench::journal::now;
-use crate::harness::lab::proxy::{self, Proxy, Side};
+use crate::harness::lab::proxy::Proxy;
 use crate::harness::verify::adapter::Problem;
 use crate::harness::verify::check::{Responsiveness, explain_taken, patience};
 use crate::harness::verify::record::Process::{A, A2, B, C};
@@ -25,10 +27,7 @@ use crate::harness::verify::testbed::{
 
 /// After this time, the next step starts although an operation has not returned.
 const STEP_WAIT: Duration = Duration::from_millis(300);
-/// The time in which a command must reach the proxy, or its fault is skipped.
-const COMMAND_WAIT: Duration = Duration::from_millis(500);
-/// The time in which a proxy acts on the message that it holds.
-const PROXY_WAIT: Duration = Duration::from_millis(20);
+const RETURN_POLL: Duration = Duration::from_millis(5);
 const NAMES: [Name; 2] = [Name::First, Name::Second];
 
 /// The end of the call at an index of the history.
@@ -148,7 +147,7 @@ impl<'a> Execution<'a> {
         if let Some(owner) = owner {
             let deadline = Instant::now() + STEP_WAIT;
             while self.is_busy(owner) && Instant::now() < deadline {
-                self.during(sleep(PROXY_WAIT / 4)).await?;
+                self.during(sleep(RETURN_POLL)).await?;
             }
         }
         Ok(())
@@ -197,14 +196,9 @@ impl<'a> Execution<'a> {
                     ))
                 });
             }
-            Op::Pause if self.pause.is_none() => {
-                let running = self.running;
-                self.pause = Some(self.during(running.lock()).await?);
-                self.start_fault();
-                self.testbed.pause(A);
-            }
+            Op::Pause => self.pause().await?,
             Op::Sleep { ms } => self.during(sleep(Duration::from_millis(ms))).await?,
-            Op::Pause | Op::Renew | Op::Cancel { .. } => {}
+            Op::Renew | Op::Cancel { .. } => {}
         }
         Ok(true)
     }
@@ -354,80 +348,6 @@ impl<'a> Execution<'a> {
         }
     }
 
-    fn arm(&self, fault: Fault) -> LocalBoxFuture<'a, Vec<String>> {
-        proxy::hold_command(&self.testbed.proxies, fault.command - 1, side(fault)).boxed_local()
-    }
-
-    /// Injects each fault of `step` whose command arrives. The proxies are armed for the first.
-    async fn inject(
-        &mut self,
-        step: &Step,
-        mut hit: LocalBoxFuture<'a, Vec<String>>,
-    ) -> Result<(), Stop> {
-        let testbed = self.testbed;
-        let wait = if step.op == Op::Renew {
-            testbed.lease
-        } else {
-            COMMAND_WAIT
-        };
-        self.start_fault();
-        for (number, fault) in step.faults.iter().enumerate() {
-            let Ok(commands) = self.during(timeout(wait, &mut hit)).await? else {
-                testbed.proxies.iter().for_each(Proxy::open);
-                break;
-            };
-            testbed.note_held(&commands, side(*fault));
-            if fault.kind.is_delay() {
-                self.delayed = Some(step.op);
-                return Ok(());
-            }
-
-            // A retry must not overtake the arming of the next fault.
-            testbed.adapter(A).signal(rustix::process::Signal::STOP);
-            match fault.kind {
-                FaultKind::DroppedRequest => testbed.drop_request(),
-                FaultKind::ErrorReply => testbed.reject_request(),
-                _ => testbed.disconnect_victim(),
-            }
-            sleep(PROXY_WAIT).await;
-            if let Some(next) = step.faults.get(number + 1) {
-                hit = self.arm(*next);
-            }
-            testbed.adapter(A).signal(rustix::process::Signal::CONT);
-        }
-        self.end_fault();
-        Ok(())
-    }
-
-    async fn deliver(&mut self) -> Result<(), Stop> {
-        if self.delayed.take().is_some() {
-            self.testbed.proxies.iter().for_each(Proxy::open);
-            self.testbed.note(A, Action::Delivered);
-            self.during(sleep(SETTLE)).await?;
-            self.end_fault();
-        }
-        Ok(())
-    }
-
-    fn resume(&mut self) {
-        if self.pause.take().is_some() {
-            self.testbed.resume(A);
-            self.end_fault();
-        }
-    }
-
-    fn start_fault(&mut self) {
-        self.history.faults.push(now()..u64::MAX);
-    }
-
-    fn end_fault(&mut self) {
-        if self.pause.is_none() && self.delayed.is_none() {
-            for fault in &mut self.history.faults {
-                fault.end = fault.end.min(now());
-            }
-        }
-    }
-
     /// Has C try each lock that some owner has not released, and then checks the history.
     async fn probe_held_locks(&mut self) -> Result<(), Stop> {
         for lock in NAMES {
@@ -528,12 +448,5 @@ impl<'a> Execution<'a> {
             sleep((self.testbed.lease / 2).saturating_sub(since)).await;
         }
         Ok(())
-    }
-}
-
-fn side(fault: Fault) -> Side {
-    match fault.kind {
-        FaultKind::LostReply | FaultKind::LateReply => Side::Reply,
-        FaultKind::DroppedRequest | FaultKind::ErrorReply | FaultKind::LateRequest => Side::Request,
     }
 }
