@@ -319,51 +319,54 @@ async fn an_order_that_came_late_into_the_database_is_found_by_all() {
     );
 }
 
-/// It holds the stock's row, or the lock, and says nothing any more.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_frozen_process_does_not_block_the_others() {
     join_all(["postgres", "mariadb"].map(async |database| {
-        let shop = &Shop::open(database, 2, "").await;
-        let activity = &shop
-            .create(
-                "db-for-update",
-                &[("tea", 100_000)],
-                json!({"batch_max": 1}),
-            )
-            .await;
-        let row = format!(
-            "SELECT 1 FROM activity_sku WHERE activity_id = '{activity}' FOR UPDATE SKIP LOCKED"
-        );
-        let (frozen, next, is_caught) = (
-            &shop.services[0].process,
-            AtomicUsize::new(0),
-            AtomicBool::new(false),
-        );
-        let crowd = join_all((0..16).map(async |_| {
-            while !is_caught.load(Ordering::Relaxed) {
-                let user = next.fetch_add(1, Ordering::Relaxed);
-                shop.click(0, activity, &format!("u{user}"), "1", "tea")
-                    .await;
-            }
-        }));
-        let freeze = async {
-            loop {
-                frozen.pause().await;
-                if shop.number(&row).await == 0 {
-                    is_caught.store(true, Ordering::Relaxed);
-                    break;
-                }
-                frozen.resume();
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            let order = shop.buy_at(1, activity, "a", "1", "tea").await;
-            assert_eq!(order, "201 PENDING_PAYMENT", "{database}");
-            frozen.resume();
-        };
-        futures::join!(crowd, freeze);
-        shop.check_books(activity).await;
+        assert_sells_despite_frozen_process(&Shop::open(database, 2, "").await).await;
     }))
     .await;
+}
+
+/// Freezes the first process while it has locked the stock row, and buys through the second.
+pub async fn assert_sells_despite_frozen_process(shop: &Shop) {
+    let activity = &shop
+        .create(
+            "db-for-update",
+            &[("tea", 100_000)],
+            json!({"batch_max": 1}),
+        )
+        .await;
+    let row = format!(
+        "SELECT 1 FROM activity_sku WHERE activity_id = '{activity}' FOR UPDATE SKIP LOCKED"
+    );
+    let (frozen, next, is_caught) = (
+        &shop.services[0].process,
+        AtomicUsize::new(0),
+        AtomicBool::new(false),
+    );
+    let clients = join_all((0..16).map(async |_| {
+        while !is_caught.load(Ordering::Relaxed) {
+            let user = next.fetch_add(1, Ordering::Relaxed);
+            shop.click(0, activity, &format!("u{user}"), "1", "tea")
+                .await;
+        }
+    }));
+    let freeze = async {
+        loop {
+            frozen.pause().await;
+            if shop.number(&row).await == 0 {
+                is_caught.store(true, Ordering::Relaxed);
+                break;
+            }
+            frozen.resume();
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let order = shop.buy_at(1, activity, "a", "1", "tea").await;
+        assert_eq!(order, "201 PENDING_PAYMENT", "{}", shop.database_url());
+        frozen.resume();
+    };
+    futures::join!(clients, freeze);
+    shop.check_books(activity).await;
 }
 
 /// The lock of three sales is held by a process that is gone, and its lease is long.

@@ -2,9 +2,10 @@
 
 use super::{Durability, ServerKind};
 
-/// One KRaft node that is both broker and controller. `$KAFKA_LIBS` names the directory of its jars,
-/// `$OPTIONS` is passed to `kafka-storage format`, and a file `extra` holds further settings for a
-/// restart.
+/// One KRaft node that is both broker and controller. With more `nodes`, they form a cluster.
+///
+/// `$KAFKA_LIBS` names the directory of its jars, `$OPTIONS` is passed to `kafka-storage format`, and
+/// a file `extra` holds further settings for a restart.
 pub const KAFKA: ServerKind = ServerKind {
     name: "kafka",
     option: "FLASHLOCK_KAFKA_BROKERS",
@@ -13,7 +14,6 @@ pub const KAFKA: ServerKind = ServerKind {
     user: None,
     port: 9092,
     conf: "process.roles=broker,controller
-node.id=1
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL
 log.dirs=data

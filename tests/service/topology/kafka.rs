@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flashlock::lab::{Lab, Node};
+use flashlock::server::ServerKind;
 use flashlock::server::kafka::KAFKA;
 use serde_json::{Value, json};
 
@@ -29,15 +30,19 @@ struct Record {
 
 impl Broker {
     async fn start() -> Self {
+        Self::start_all(&KAFKA).await.remove(0)
+    }
+
+    async fn start_all(kind: &'static ServerKind) -> Vec<Self> {
         let user = format!("--add-scram SCRAM-SHA-512=[name=shop,password={PASSWORD}]");
         let jars = std::env::var("KAFKA_LIBS").expect("compose/topologies.sh sets KAFKA_LIBS");
         let variables = [("OPTIONS", user), ("KAFKA_LIBS", jars)];
-        let nodes = Lab::of_process().start(&KAFKA, &variables).await;
-        let node = nodes.unwrap().remove(0);
-        Self {
+        let nodes = Lab::of_process().start(kind, &variables).await;
+        let broker = |node: Node| Self {
             address: node.url(),
             node,
-        }
+        };
+        nodes.unwrap().into_iter().map(broker).collect()
     }
 
     async fn tool(&self, class: &str, arguments: &str) -> String {
@@ -101,6 +106,47 @@ impl Destination for Broker {
         }
         messages
     }
+}
+
+/// Three brokers. The first leads every partition, and does not return after its failure.
+struct Cluster(Vec<Broker>);
+
+impl Destination for Cluster {
+    fn options(&self) -> String {
+        let addresses: Vec<_> = self.0.iter().map(|broker| &*broker.address).collect();
+        format!("--kafka-brokers {}", addresses.join(","))
+    }
+
+    fn fail(&self) {
+        self.0[0].fail();
+    }
+
+    async fn recover(&self) {
+        let describe = format!("--describe --topic {TOPIC}");
+        eventually("the other brokers take over", async || {
+            let partitions = self.0[1].tool("TopicCommand", &describe).await;
+            partitions.contains("Leader: 2") && partitions.contains("Leader: 3")
+        })
+        .await;
+    }
+
+    async fn messages(&self) -> Vec<Message> {
+        self.0[1].messages().await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; make test-topologies runs it"]
+async fn kafka_conforms_when_its_leader_fails_over() {
+    const CLUSTER: ServerKind = ServerKind { nodes: 3, ..KAFKA };
+    let cluster = Cluster(Broker::start_all(&CLUSTER).await);
+    let create = format!(
+        "--create --topic {TOPIC} --replica-assignment 1:2:3,1:3:2 --config min.insync.replicas=2"
+    );
+    cluster.0[0].tool("TopicCommand", &create).await;
+
+    assert_conforms(&cluster).await;
+    assert_healthy(&cluster.options()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

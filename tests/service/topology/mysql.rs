@@ -7,6 +7,7 @@ use futures::future::join_all;
 use serde_json::json;
 
 use super::fixture::*;
+use crate::service::fault::assert_sells_despite_frozen_process;
 use crate::service::retention::{close_and_purge, wait_for_deletion};
 use crate::service::shop::{Shop, eventually, strategies};
 
@@ -32,6 +33,18 @@ async fn caching_sha2_password_works_without_tls_after_a_restart() {
     let shop = Shop::open_on("mysql", 2, "", &[(DATABASE_URL, url)]).await;
     sell_out_each(&shop, &DATABASE_STRATEGIES).await;
     node.restart().await.unwrap();
+    sell_out_each(&shop, &DATABASE_STRATEGIES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MySQL; make test-topologies runs it"]
+async fn wait_timeout_ends_the_stall_of_a_frozen_process_on_mysql() {
+    let node = start(&MYSQL).await;
+    sql(&node, &documented("Frozen processes")).await;
+    let shop = Shop::open_on("mysql", 2, "", &[(DATABASE_URL, node.url())]).await;
+
+    assert_sells_despite_frozen_process(&shop).await;
+    // The stall has outlasted the timeout, so the server has also closed the idle connections.
     sell_out_each(&shop, &DATABASE_STRATEGIES).await;
 }
 
