@@ -44,7 +44,7 @@ pub async fn backlog() -> Outcome<Vec<Row>> {
         sale.activity
     );
     for user in 0..EXCESS {
-        let body = json!({"user_id": user.to_string(), "lines": [{"sku": "tea", "quantity": 1}]});
+        let body = json!({"user_id": user.to_string(), "lines": [{"sku": "tea0", "quantity": 1}]});
         let response = http
             .post(&url)
             .header("idempotency-key", "k")
