@@ -10,13 +10,14 @@ COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql
 MODEL_RUN ?= run/results/model
 SALE_RUN ?= run/results/sale
+BATCHED_SALE_RUN ?= run/results/batched-sale
 FAULTS_RUN ?= run/results/faults
 INCIDENTS_RUN ?= run/results/incidents
 LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
 .PHONY: servers test-topologies release results results-compare results-mysql results-model results-sale results-faults
-.PHONY: demo browser test-browser test-quick mysql
+.PHONY: demo browser test-browser test-quick test-install mysql
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
@@ -36,6 +37,8 @@ help:
 	@echo '               Test the console, the demo and the HTML report in Chromium'
 	@echo 'make test-topologies'
 	@echo '               Test MySQL, Galera, RabbitMQ, Kafka, generated clients and other production set-ups'
+	@echo 'make test-install'
+	@echo '               Install the last commit from a package and from Git, and run it outside the checkout'
 	@echo 'make semver    Check the public Rust API against the last release'
 	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
@@ -91,6 +94,7 @@ results-model: servers release
 
 results-sale: servers mysql release
 	$(call publish,sale,$(SALE_RUN),compare --requirements examples/sale.toml)
+	$(call publish,batched-sale,$(BATCHED_SALE_RUN),compare --requirements examples/batched-sale.toml)
 
 results-faults: servers release
 	$(call publish,faults,$(FAULTS_RUN),faults --profile full)
@@ -198,6 +202,10 @@ test-quick: deps test-units
 test-topologies: deps
 	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
 	$(if $(ARGS),,RUST_TEST_THREADS=3 $(TESTS) --test all -- $(SLOW_TESTS))
+
+test-install:
+	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler) bash compose/deps.sh --servers
+	CARGO=$(CARGO) bash tests/install.sh $(ARGS)
 
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture service::soak::

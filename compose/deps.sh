@@ -63,6 +63,7 @@ missing() {
     has_mariadb || echo mariadb-server
     has etcd || echo etcd-server
     has curl || echo curl
+    for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
     [ "$servers_only" = no ] || return 0
     has jq || echo jq
     has wrk || echo wrk
@@ -70,7 +71,6 @@ missing() {
     has haproxy || echo haproxy
     has etcdctl || echo etcd-client
     has pgbouncer || echo pgbouncer
-    for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
 }
 
 check_toolchain() {
