@@ -168,14 +168,16 @@ IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
 TESTS = $(IN_MEMORY) $(CARGO) test --locked
 
 # These take long, or need unusual set-ups. `make test-topologies` runs them.
-SLOW_TESTS := a_conversion_that_is_killed_repeatedly every_invariant_holds_with_the_queue_on_redis_cluster \
+SLOW_TESTS := a_conversion_that_is_killed_repeatedly service::soak:: \
 	locks::restart::zookeeper_ensemble ids_round_trip_under_any_mariadb_defaults \
 	mariadb_is_used_only_without_foreign_data open_loop_latency_reveals_a_stall verify::slow_ verify::defects::slow_ \
 	verify::search::slow_ stall::jobs_that_lose stall::a_backlog_without stall::batches_shrink proxy::an_idle_connection \
 	connections::writes_are_refused connections::buyers_wait semi_synchronous_replication \
 	locks::redis_cluster locks::restart::etcd_cluster locks::restart::redis_behind_sentinels a_renamed_binary_compares \
 	postgres_is_used_only_without_foreign_data a_parameter_sweep_runs_on_sqlite other_mistakes_are_caught \
-	a_replay_injects_two_faults the_standard_profile_runs_the_whole_flow an_unexplained_oversell_prints
+	a_replay_injects_two_faults the_standard_profile_runs_the_whole_flow an_unexplained_oversell_prints \
+	locks::restart::redis_cluster_that_changes incident::an_expired_lock incident::version_checks incident::a_lost_aof_tail \
+	an_adapter_that_fails_only_inside an_inconclusive_run_prints
 
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
@@ -184,9 +186,8 @@ test: deps
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) lint-python lint-adapters browser & others=$$!; $(MAKE) build && wait $$others && wait
 	$(TESTS) --test all $(or $(ARGS),-- $(addprefix --skip ,$(SLOW_TESTS)))
-	@# These two detect delays, so each runs alone.
+	@# This detects delays, so it runs alone.
 	$(TESTS) --test all -- --ignored every_fault_meets_its_prediction_on_postgres
-	$(TESTS) --test all -- --ignored an_exhausted_pool_stalls_pages
 	nice $(MAKE) check-library test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
 
 .PHONY: test-units

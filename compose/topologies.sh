@@ -126,7 +126,7 @@ echo "Running comparisons under fixed conditions, on running services, and with 
 PATH=$tools/bin:$PATH RUST_TEST_THREADS=1 run_tests --ignored compare::run::{conditions,target}::
 
 echo "Running the fault scenarios. They have deadlines, so the tests run one at a time."
-RUST_TEST_THREADS=1 run_tests --ignored --skip _on_postgres compare::run::faults::
+RUST_TEST_THREADS=1 run_tests --ignored --skip _on_postgres compare::run::{faults,incident}::
 
 echo "Running the service and lock tests with MySQL in place of MariaDB."
 # These are the modules that use MariaDB, except those that need its own dumps or SQL modes
