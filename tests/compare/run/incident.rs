@@ -82,7 +82,7 @@ fn an_expired_lock_oversells_without_watchdog_and_fence() {
 }
 
 #[test]
-#[ignore = "its symptom is a stall, which other tests would cause too; make test runs it alone"]
+#[ignore = "its symptom is a stall, which other tests would cause too; make test-topologies runs it"]
 fn an_exhausted_pool_stalls_pages_but_keeps_the_stock_right() {
     let (_, result) = incident(&["pool-exhaustion"], 0);
     assert_eq!(result["failure"]["checks"]["S2"]["verdict"], "ok");
