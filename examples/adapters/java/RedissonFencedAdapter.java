@@ -39,7 +39,7 @@ public final class RedissonFencedAdapter {
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
         RedissonClient client = RedissonAdapter.connect(kit);
-        kit.library("Redisson RFencedLock", RFencedLock.class, "lockWatchdogTimeout = lease")
+        kit.library("Redisson RFencedLock", RFencedLock.class, "tryLockAndGetToken, with lockWatchdogTimeout = lease")
                 .capabilities("renewal", "fencing_token", "is_held", "owners", "reentrancy", "cancel", "try_once")
                 .serve(name -> new FencedLock(client.getFencedLock(name)));
     }
