@@ -170,16 +170,20 @@ async fn a_purchase_survives_kill_9_at_every_point() {
         victims.push((strategy, victim, tap));
     }
     let shop = &shop;
+    // The strategies wait for their leases concurrently, but take turns to kill and restart. Those
+    // calls block this task, and a victim that stays at its breakpoint meanwhile would time out.
+    let turns = &tokio::sync::Mutex::new(());
     join_all(victims.iter().map(async |(strategy, victim, tap)| {
-        let terms = if *strategy == "redis-lua" || *strategy == "redis-watch" {
+        // Only the lock library renews leases, and only its locks write to the journal.
+        let is_in_journal =
+            strategy.parse::<StrategyKind>().unwrap().spec().renewal == Renewal::Watchdog;
+        let has_no_lease = matches!(*strategy, "redis-lua" | "redis-watch")
+            || strategy.starts_with("db-") && *strategy != "db-unique-insert";
+        // This is as long as ZooKeeper's shortest session, which the test waits for anyway.
+        let terms = if has_no_lease {
             json!({})
         } else {
-            json!({"lock": {"ttl_ms": 1000}})
-        };
-        let terms = if strategy.starts_with("db-") && *strategy != "db-unique-insert" {
-            json!({})
-        } else {
-            terms
+            json!({"lock": {"ttl_ms": 4000}})
         };
         let activity = &shop.create(strategy, &[("tea", 9)], terms).await;
         for (n, (point, is_carried_out)) in [(INSERT, false), (COMMIT, false), (COMMIT, true)]
@@ -204,17 +208,16 @@ async fn a_purchase_survives_kill_9_at_every_point() {
                 }
                 process.kill();
             };
+            let turn = turns.lock().await;
             let (lost, ()) =
                 futures::join!(shop.click(*victim, activity, user, "1", "tea"), strike);
+            drop(turn);
             // On a busy machine it may have said before that it does not know.
             assert!(lost.status >= 500, "{context}: {lost:?}");
             let is_held = matches!(
                 last_step(&shop.services[*victim]),
                 Some(Step::Granted { .. } | Step::Renewed { .. })
             );
-            // Only the lock library renews leases, and only its locks write to the journal.
-            let is_in_journal =
-                strategy.parse::<StrategyKind>().unwrap().spec().renewal == Renewal::Watchdog;
             assert_eq!(is_held, is_in_journal, "{context}");
             let order = shop.buy_at(0, activity, user, "1", "tea").await;
             assert!(order.status < 300, "{context}: {order:?}");
@@ -222,6 +225,7 @@ async fn a_purchase_survives_kill_9_at_every_point() {
                 shop.state(&order.id()).await == "200 PENDING_PAYMENT"
             })
             .await;
+            let _turn = turns.lock().await;
             shop.services[*victim].restart().await.expect("the victim");
         }
         assert_eq!(shop.rest(activity).await, [6], "{strategy}");
