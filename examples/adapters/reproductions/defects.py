@@ -74,6 +74,9 @@ async def leaves_znode(servers: list[str], timeout_s: float, loses_reply: bool) 
     await client.start()
     await client.ensure_path(f"/{NAME}")
     if loses_reply:
+        # The client reconnects one session timeout after its last reply. The session survives that
+        # only if the server heard from the client later.
+        await asyncio.sleep(2)
         transport = client.session.conn.writer.transport
         transport.pause_reading()
         asyncio.get_event_loop().call_later(0.5, transport.abort)
@@ -90,7 +93,7 @@ def timeout_leaves_znode(servers: list[str]) -> bool:
 
 
 def lost_reply_leaves_znode(servers: list[str]) -> bool:
-    """a lost reply to create leaves a second znode"""
+    """a lost reply to create leaves its znode"""
     return asyncio.run(leaves_znode(servers, 5, loses_reply=True))
 
 
