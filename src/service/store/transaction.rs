@@ -30,7 +30,7 @@ pub struct Tx {
     pub(super) is_sale: bool,
     pub(super) ignores_closing_time: bool,
     /// Whether `BEGIN` has yet to be sent, with the first script.
-    is_begin_pending: bool,
+    pub(super) is_begin_pending: bool,
     /// `None` once the transaction has ended.
     connection: Option<Connection>,
     /// Held until the server has ended the transaction.

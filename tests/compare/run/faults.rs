@@ -225,6 +225,23 @@ fn every_fault_meets_its_prediction_on_mysql() {
     assert_every_fault_meets_its_prediction("mysql");
 }
 
+/// The lock table and the stock share a clock, so the step also makes the stock read look old.
+#[test]
+#[ignore = "needs MySQL; make test-topologies runs it"]
+fn a_step_of_the_databases_clock_oversells_unless_the_write_is_fenced() {
+    let guards = [("none", "violated"), ("lease", "violated"), ("fence", "ok")];
+    let scenario = |guard| format!("clock_step.db-unique-insert.{guard}.write");
+    for database in ["mariadb", "mysql"] {
+        let mut command = command();
+        command.args(["--database", database]);
+        let faults = run(command.args(guards.map(|(guard, _)| scenario(guard))), 0);
+        for (guard, verdict) in guards {
+            let check = &faults.row(&scenario(guard))["checks"]["S1"];
+            assert_eq!(check["verdict"], verdict, "{database}, {guard}");
+        }
+    }
+}
+
 #[test]
 fn mariadb_stands_in_for_a_missing_mysql_and_says_so() {
     let scenarios = [

@@ -28,9 +28,10 @@ impl Tx {
         write: StockWrite,
         commit: Commit,
     ) -> Result<Vec<Option<Order>>, Refusal> {
+        let is_written = self.written_condition(&batch, write, commit);
         let mut script = self.script();
         batch.push_orders(&mut script);
-        self.push_effects(&mut script, activity, &batch, write);
+        self.push_effects(&mut script, activity, &batch, write, &is_written);
         let mut result = self.run_script(script, commit).await.map(drop);
 
         if matches!(result, Err(Stop::Duplicate)) {
@@ -41,7 +42,7 @@ impl Tx {
             batch.orders = keep_inserted(batch.orders, &inserted);
 
             let mut script = self.script();
-            self.push_effects(&mut script, activity, &batch, write);
+            self.push_effects(&mut script, activity, &batch, write, &is_written);
             result = self.run_script(script, commit).await.map(drop);
         }
 
@@ -52,19 +53,35 @@ impl Tx {
         }
     }
 
-    /// Appends the events and the stock writes. Each write must match its row in time.
+    /// Returns the condition that a stock write has matched its row in time.
+    ///
+    /// As on PostgreSQL, a write under a distributed lock without a fence has no time limit. A step
+    /// of the database's clock would reject it, and so hide that the lock was lost.
+    fn written_condition(
+        &self,
+        batch: &BookingBatch<'_>,
+        write: StockWrite,
+        commit: Commit,
+    ) -> String {
+        let holds_database_lock = commit == Commit::Auto && !self.is_begin_pending;
+        if matches!(write, StockWrite::Absolute) && !holds_database_lock {
+            return "ROW_COUNT() = 1".to_string();
+        }
+        let deadline = batch.stock.now.as_millisecond() + super::AGE_MAX_MS;
+        self.dialect
+            .render(&format!("ROW_COUNT() = 1 AND {{now}} < {deadline}"))
+    }
+
+    /// Appends the events and the stock writes, each of which must meet `is_written`.
     fn push_effects(
         &self,
         script: &mut Script,
         activity: &Activity,
         batch: &BookingBatch<'_>,
         write: StockWrite,
+        is_written: &str,
     ) {
         batch.push_events(script);
-        let deadline = batch.stock.now.as_millisecond() + super::AGE_MAX_MS;
-        let is_written = self
-            .dialect
-            .render(&format!("ROW_COUNT() = 1 AND {{now}} < {deadline}"));
         let sells = self.dialect.render(self.still_sells());
 
         for (sku, delta) in Written::units(Transition::Book, batch.deduct, &batch.orders) {
@@ -78,7 +95,7 @@ impl Tx {
             }
             let update = batch.stock_update(&sku, delta, write);
             script.push(format_args!("{WRITE_STOCK} {update} AND {row} {sells}"));
-            script.assert(&is_written);
+            script.assert(is_written);
         }
     }
 }
