@@ -168,16 +168,18 @@ IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
 TESTS = $(IN_MEMORY) $(CARGO) test --locked
 
 # These take long, or need unusual set-ups. `make test-topologies` runs them.
-SLOW_TESTS := a_conversion_that_is_killed_repeatedly service::soak:: \
-	locks::restart::zookeeper_ensemble ids_round_trip_under_any_mariadb_defaults \
-	mariadb_is_used_only_without_foreign_data open_loop_latency_reveals_a_stall verify::slow_ verify::defects::slow_ \
-	verify::search::slow_ stall::jobs_that_lose stall::a_backlog_without stall::batches_shrink proxy::an_idle_connection \
-	connections::writes_are_refused connections::buyers_wait semi_synchronous_replication \
-	locks::redis_cluster locks::restart::etcd_cluster locks::restart::redis_behind_sentinels a_renamed_binary_compares \
-	postgres_is_used_only_without_foreign_data a_parameter_sweep_runs_on_sqlite other_mistakes_are_caught \
-	a_replay_injects_two_faults the_standard_profile_runs_the_whole_flow an_unexplained_oversell_prints \
-	locks::restart::redis_cluster_that_changes incident::an_expired_lock incident::version_checks incident::a_lost_aof_tail \
-	an_adapter_that_fails_only_inside an_inconclusive_run_prints
+SLOW_TESTS := service::soak:: locks::restart:: locks::redis_cluster proxy::an_idle_connection \
+	topology::connections:: topology::credentials:: topology::postgres:: semi_synchronous_replication doctor::weak_durability \
+	a_sale_goes_on_when_sentinel a_sale_goes_on_while_a_redis_cluster fault::silent_connections delivery::a_slow_receiver \
+	stall::jobs_that_lose stall::a_backlog_without stall::batches_shrink \
+	a_conversion_that_is_killed_repeatedly ids_round_trip_under_any_mariadb_defaults \
+	mariadb_is_used_only_without_foreign_data postgres_is_used_only_without_foreign_data mariadb_stands_in_for \
+	open_loop_latency_reveals_a_stall a_renamed_binary_compares a_parameter_sweep_runs_on_sqlite \
+	the_standard_profile_runs_the_whole_flow an_interrupt_keeps_the_finished_trials an_inconclusive_run_prints \
+	incident::an_expired_lock incident::version_checks incident::a_lost_aof_tail incident::one_client_does_not \
+	verify::slow_ verify::defects::slow_ verify::search::slow_ other_mistakes_are_caught a_replay_injects_two_faults \
+	an_unexplained_oversell_prints an_adapter_that_fails_only_inside our_own_locks_pass_on_the_other_backends \
+	a_wrong_lease_and_a_failure a_librarys_tokens_fence_a_sale
 
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
@@ -200,9 +202,10 @@ QUICK_TESTS := docs:: layers:: compare::cells:: compare::planted:: compare::run:
 test-quick: deps test-units
 	$(TESTS) --test all -- $(QUICK_TESTS)
 
+# The script runs all of service::topology.
 test-topologies: deps
 	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
-	$(if $(ARGS),,RUST_TEST_THREADS=3 $(TESTS) --test all -- $(SLOW_TESTS))
+	$(if $(ARGS),,RUST_TEST_THREADS=3 $(TESTS) --test all -- $(SLOW_TESTS) --skip service::topology::)
 
 test-install:
 	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler) bash compose/deps.sh --servers
