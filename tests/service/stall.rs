@@ -38,6 +38,12 @@ async fn an_order_that_fails_alone_is_reported_and_blocks_no_other() {
         for user in ["ann", "bob"] {
             let first = shop.buy(0, activity, user, "1", "tea").await.id();
             wait_for_state(shop, &first, "200 PENDING_PAYMENT").await;
+            // Redis learns of the booking after the commit, and refuses the user until then.
+            eventually("only the stuck orders are queued", async || {
+                let books = shop.books(activity).await;
+                books["holds"].as_array().unwrap().len() == stuck.len()
+            })
+            .await;
             let close = "UPDATE orders SET state = 'CLOSED', reason = 'user', due_at = NULL";
             shop.execute(&format!("{close} WHERE user_id = '{user}'"))
                 .await;
