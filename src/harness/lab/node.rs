@@ -171,7 +171,8 @@ impl Node {
         env: &[Variable],
     ) -> Result<String, LabError> {
         let seconds = timeout.as_secs().to_string();
-        let mut bash = shell::bash(&["timeout", &seconds], line, &self.dir, &self.env);
+        let launcher = [shell::ENV, "timeout", &seconds];
+        let mut bash = shell::bash(&launcher, line, &self.dir, &self.env);
         bash.envs(env.iter().cloned());
 
         let result = tokio::process::Command::from(bash).output().await?;

@@ -14,6 +14,9 @@ use crate::harness::server::mysql::{self, MYSQL};
 const NOBODY: u32 = 65534;
 /// The only inherited environment variables. Others could point to servers outside the lab.
 const INHERITED: [&str; 4] = ["PATH", "FLASHLOCK_BIN", "RUST_LOG", "RUST_BACKTRACE"];
+/// Starts other programs. Its absolute path lets Rust use `posix_spawn` in a cleared environment,
+/// whereas `fork` would copy the page tables of this process for every command.
+pub(super) const ENV: &str = "/usr/bin/env";
 
 /// Creates a node's directory and `conf` file, and returns the command that runs the server with
 /// its output redirected to the file `log`.
@@ -26,7 +29,7 @@ pub(super) fn prepare_server(
     std::fs::write(dir.join("conf"), kind.conf)?;
     let log = File::create(dir.join("log"))?;
 
-    let mut launcher = vec!["env"];
+    let mut launcher = vec![ENV];
     if let Some(user) = kind.user.filter(|_| rustix::process::geteuid().is_root()) {
         std::os::unix::fs::chown(dir, Some(NOBODY), Some(NOBODY))?;
         launcher = vec![
@@ -49,7 +52,7 @@ pub(super) fn prepare_server(
 /// Returns a command that runs `script` in `dir` under a `launcher` such as `timeout 30`. `PATH` is
 /// extended with the directories in which Debian installs servers.
 pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]) -> Command {
-    let path = "PATH=$PATH:/usr/sbin:$(echo /usr/lib/postgresql/*/bin | tr ' ' :)";
+    let path = "for bin in /usr/sbin /usr/lib/postgresql/*/bin; do PATH=$PATH:$bin; done";
 
     let mut bash = Command::new(launcher[0]);
     bash.args(&launcher[1..])
