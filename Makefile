@@ -56,6 +56,9 @@ mysql:
 servers:
 	@bash compose/deps.sh --servers || echo 'Continuing with the servers that are installed.' >&2
 
+# With huge pages in its allocator, rustc is about 5% faster.
+release build: export MALLOC_CONF ?= thp:always,metadata_thp:always
+
 release:
 	$(CARGO) build --release --locked
 
@@ -183,10 +186,11 @@ SLOW_TESTS := service::soak:: locks::restart:: locks::redis_cluster proxy::an_id
 
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
-test: deps
-	@# The linters run, and the browser is installed, while the compiler runs.
+# A password prompt of sudo must come before the compiler's output.
+test: $(if $(filter 0,$(shell id -u)),,deps)
+	@# The servers and the browser are installed, and the linters run, while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
-		$(MAKE) lint-python lint-adapters browser & others=$$!; $(MAKE) build && wait $$others && wait
+		$(MAKE) -j1 deps browser lint-python lint-adapters & others=$$!; $(MAKE) build && wait $$others && wait
 	$(TESTS) --test all $(or $(ARGS),-- $(addprefix --skip ,$(SLOW_TESTS)))
 	@# This detects delays, so it runs alone.
 	$(TESTS) --test all -- --ignored every_fault_meets_its_prediction_on_postgres
@@ -233,6 +237,9 @@ lint-java:
 		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
 	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)
 
+# `go vet` compiles every dependency, and optimizing them would be wasted.
+lint-go: export GOFLAGS += '-gcflags=all=-N -l'
+lint-go: export GOGC := 400
 lint-go:
 	@if timeout 120 go -C examples/adapters/go mod download; then \
 		go -C examples/adapters/go vet ./... && go -C examples/adapters/go vet $(GO_WORKER) && \

@@ -28,14 +28,15 @@ build_java() {
     spring-redis-5.*) options+=(-Dlettuce.version=5.1.8.RELEASE) ;;
     spring-redis-6.*) options+=(-Dlettuce.version=6.2.6.RELEASE) ;;
   esac
+  # The processes are short-lived, so the optimizing compiler and a concurrent collector only cost time.
+  local jvm=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
   rm -rf "$dir"
-  mvn --quiet --batch-mode --file "$here/java" --activate-profiles "$1" "${options[@]}" \
+  MAVEN_OPTS=${MAVEN_OPTS:-${jvm[*]}} mvn --quiet --batch-mode --file "$here/java" --activate-profiles "$1" "${options[@]}" \
     "-DoutputDirectory=$dir" dependency:copy-dependencies || exit 3
   # The two warnings that are off concern the libraries' jars.
-  javac -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/*" -d "$dir" "${sources[@]}"
+  javac "${jvm[@]/#/-J}" -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/*" -d "$dir" "${sources[@]}"
 
-  # The processes are short-lived, so the optimizing compiler and a concurrent collector only cost time.
-  local java=(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$dir:$dir/*")
+  local java=(java "${jvm[@]}" -cp "$dir:$dir/*")
   write_launcher "$program" "${java[@]}" "$2"
   write_launcher "$program.reproduce" "${java[@]}" "$3"
 }
