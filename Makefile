@@ -160,10 +160,10 @@ build:
 	$(CARGO) build --all-targets --locked
 
 check-library:
-	$(CARGO) check --no-default-features --features lock-redis --locked
 	RUSTDOC=$(CURDIR)/.ci/rustdoc $(CARGO) test --doc --locked
+	$(CARGO) check --no-default-features --features lock-redis --locked
 
-# Tests wait for servers most of the time.
+# Many tests wait for servers.
 test test-quick soak: export RUST_TEST_THREADS ?= 6
 # The servers keep their files in memory, if it has 4 GiB free and can hold programs.
 TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk '$$1 > 2^32 { print "/dev/shm"; exit }')
@@ -191,10 +191,11 @@ test: $(if $(filter 0,$(shell id -u)),,deps)
 	@# The servers and the browser are installed, and the linters run, while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
 		$(MAKE) -j1 deps browser lint-python lint-adapters & others=$$!; $(MAKE) build && wait $$others && wait
-	$(TESTS) --test all $(or $(ARGS),-- $(addprefix --skip ,$(SLOW_TESTS)))
+	nice $(MAKE) check-library & library=$$!; \
+		$(TESTS) --test all $(or $(ARGS),-- $(addprefix --skip ,$(SLOW_TESTS))) && wait $$library
 	@# This detects delays, so it runs alone.
 	$(TESTS) --test all -- --ignored every_fault_meets_its_prediction_on_postgres
-	nice $(MAKE) check-library test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
+	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
 
 .PHONY: test-units
 test-units:
