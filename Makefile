@@ -186,11 +186,10 @@ SLOW_TESTS := service::soak:: locks::restart:: locks::redis_cluster proxy::an_id
 
 # Without npm or its registry, the test that needs these linters says that it was skipped.
 test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
-# A password prompt of sudo must come before the compiler's output.
-test: $(if $(filter 0,$(shell id -u)),,deps)
-	@# The servers and the browser are installed, and the linters run, while the compiler runs.
+test: deps
+	@# The linters run, and the browser is installed, while the compiler runs.
 	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
-		$(MAKE) -j1 deps browser lint-python lint-adapters & others=$$!; $(MAKE) build && wait $$others && wait
+		$(MAKE) lint-python lint-adapters browser & others=$$!; $(MAKE) build && wait $$others && wait
 	nice $(MAKE) check-library & library=$$!; \
 		$(TESTS) --test all $(or $(ARGS),-- $(addprefix --skip ,$(SLOW_TESTS))) && wait $$library
 	@# This detects delays, so it runs alone.
