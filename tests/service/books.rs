@@ -54,6 +54,40 @@ async fn stock_edited_by_hand_is_reconciled_from_the_orders() {
     .await;
 }
 
+/// No count changes, so the audit has to notice by itself: in a running sale within the minute that
+/// `eventually` allows, and in one that ends before it is settled.
+#[tokio::test(flavor = "multi_thread")]
+async fn orders_without_a_deduction_raise_the_alarm_of_the_audit() {
+    let check = async |(database, strategy, ends)| {
+        let shop = &Shop::open(database, 1, "").await;
+        let activity = &shop.create(strategy, &[("tea", 2)], json!({})).await;
+        let corrections = async || shop.metric(0, "flashlock_stock_corrections_total").await;
+        // The correction of a later activity shows that this one has had its first audit.
+        let later = shop.create("db-version", &[("cup", 2)], json!({})).await;
+        shop.execute("UPDATE activity_sku SET available = 1 WHERE sku = 'cup'")
+            .await;
+        eventually("an audit", async || corrections().await == 1.0).await;
+        assert_eq!(shop.check_books(&later).await, [2]);
+
+        shop.execute(&format!(
+            r#"INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at)
+               VALUES ('{}', '{activity}', 'ann', 'ann', 'PAID', '[{{"sku":"tea","quantity":1}}]', 0)"#,
+            uuid::Uuid::new_v4()
+        ))
+        .await;
+        if ends {
+            shop.set(0, activity, "close").await;
+        }
+        eventually("the alarm", async || corrections().await == 2.0).await;
+        assert_eq!(shop.check_books(activity).await, [1]);
+    };
+    let cases = [
+        ("mariadb", "db-conditional-update", false),
+        ("postgres", "redis-lua", true),
+    ];
+    join_all(cases.map(check)).await;
+}
+
 /// Its tokens begin anew, below those that the database knows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_server_that_lost_its_data_blocks_nothing() {

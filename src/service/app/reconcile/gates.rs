@@ -86,7 +86,11 @@ impl App {
         reconciled: Reconciled,
     ) -> Result<(), Refusal> {
         self.record_drift(activity.id, &reconciled).await?;
-        if activity.is_over && reconciled.holds == 0 && Queue::of(gate).remove_if_empty().await? {
+        if activity.is_over
+            && self.has_final_audit(activity.id)
+            && reconciled.holds == 0
+            && Queue::of(gate).remove_if_empty().await?
+        {
             gate.remove().await?;
             self.store.settled(activity.id).await?;
         }

@@ -16,15 +16,18 @@ use crate::service::store::Watched;
 /// An audit sums all orders, so the next one waits this many times as long as the last one took.
 const COOLDOWN_FACTOR: u32 = 20;
 const COOLDOWN_MAX: Duration = Duration::from_secs(30);
-/// Unchanged stock is audited this often, because editing an order by hand does not change the
-/// stock.
-const IDLE_INTERVAL: Duration = Duration::from_secs(300);
+/// Unchanged stock is audited this often, because an order that lacks its deduction, or is edited by
+/// hand, does not change the stock.
+const IDLE_INTERVAL: Duration = Duration::from_secs(40);
 
 #[derive(Debug)]
 pub(in crate::service::app) struct LastAudit {
     /// The stock that was audited, or `None` if the audit has to be retried.
     stock: Option<Watched>,
-    cooldown_until: Instant,
+    /// Whether the activity had ended.
+    is_final: bool,
+    started: Instant,
+    cooldown: Duration,
 }
 
 impl App {
@@ -54,12 +57,21 @@ impl App {
 
     fn is_audit_due(&self, activity: &Watched) -> bool {
         match lock(&self.audits).get(&activity.id) {
+            // A settled activity is never audited again.
+            Some(last) if activity.is_over && !last.is_final => true,
             Some(last) if last.stock.as_ref() == Some(activity) => {
-                Instant::now() > last.cooldown_until + IDLE_INTERVAL
+                last.started.elapsed() > IDLE_INTERVAL
             }
-            Some(last) => Instant::now() > last.cooldown_until,
+            Some(last) => last.started.elapsed() > last.cooldown,
             None => true,
         }
+    }
+
+    /// Returns whether this process has tried to audit the activity since it ended.
+    pub(super) fn has_final_audit(&self, id: Uuid) -> bool {
+        lock(&self.audits)
+            .get(&id)
+            .is_some_and(|last| last.is_final)
     }
 
     async fn audit(&self, activity: &Watched) {
@@ -78,7 +90,9 @@ impl App {
         let is_decided = result.err().is_none_or(|refusal| refusal.is_final());
         let audit = LastAudit {
             stock: is_decided.then(|| activity.clone()),
-            cooldown_until: started + (started.elapsed() * COOLDOWN_FACTOR).min(COOLDOWN_MAX),
+            is_final: activity.is_over,
+            started,
+            cooldown: (started.elapsed() * COOLDOWN_FACTOR).min(COOLDOWN_MAX),
         };
         lock(&self.audits).insert(activity.id, audit);
     }
