@@ -2,6 +2,7 @@
 //! database where that matters.
 
 pub mod api;
+mod atomicity;
 mod batching;
 mod books;
 mod change;

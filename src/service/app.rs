@@ -280,6 +280,8 @@ impl App {
             );
             (stall.activity, alarm)
         });
+        let url_file = self.store.connector().alarm();
+        let stalls = stalls.chain(url_file.map(|alarm| (Uuid::nil(), alarm)));
         for (activity, alarm) in self.stuck_order_alarms().into_iter().chain(stalls) {
             alarms
                 .entry(activity)

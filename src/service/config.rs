@@ -20,7 +20,7 @@ pub use crate::service::strategy::Servers;
 use crate::service::strategy::locked::seeded_bug::SeededBug;
 pub(crate) use proxy::{BasePath, DEFAULT_KEEP_ALIVE_S, ProxyOptions};
 pub use secret::parse;
-pub(crate) use secret::parse_from;
+pub(crate) use secret::{DatabaseUrlFile, parse_from};
 
 pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
 const DEFAULT_AMQP_EXCHANGE: &str = "flashlock.events";
@@ -68,6 +68,8 @@ pub(crate) struct Options {
     pub queue: QueueOptions,
     #[command(flatten)]
     pub proxy: ProxyOptions,
+    #[command(flatten)]
+    pub database_url_file: DatabaseUrlFile,
 }
 
 impl From<Config> for Options {
@@ -84,6 +86,7 @@ impl From<Config> for Options {
             event_stream_max: DEFAULT_STREAM_MAX,
             queue: QueueOptions::default(),
             proxy: ProxyOptions::default(),
+            database_url_file: DatabaseUrlFile::default(),
         }
     }
 }

@@ -63,9 +63,10 @@ pub(crate) async fn run_with(
 
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;
-    let store = Store::open(&config.database_url, config.database_connections_max).await?;
-    let mut servers = Servers::with_instruments(&options, instruments).await?;
-    servers.is_multi_writer = store.is_multi_writer();
+    let servers = Servers::with_instruments(&options, instruments).await?;
+    let connector = servers.database.clone();
+    let pool_size = config.database_connections_max;
+    let store = Store::open_with(&config.database_url, connector, pool_size).await?;
     servers.all_redis.check().await?;
     let receiver = config.receiver(&servers)?;
     let retention = Duration::from_secs(u64::from(config.retention_days) * 24 * 3600);

@@ -10,11 +10,13 @@ mod booking;
 mod bucket;
 mod change;
 mod claim;
+mod cluster;
 mod column;
 mod connector;
 mod correction;
 mod dialect;
 mod error;
+mod event;
 mod fence;
 mod gate;
 mod isolation;
@@ -33,6 +35,7 @@ pub(crate) mod tag;
 mod transaction;
 mod transition;
 mod unreadable;
+mod url_file;
 
 use std::sync::Arc;
 
@@ -47,11 +50,14 @@ pub use activity::Watched;
 pub(crate) use backlog::QueuedActivity;
 pub(crate) use change::{ChangeKey, ChangeProgress, NewTimes};
 pub(crate) use claim::ClaimOrder;
+pub(crate) use cluster::MultiWriter;
 pub(crate) use column::text;
 use column::{json, parse, time, time_or_null};
 pub(crate) use connector::Connector;
 pub(crate) use dialect::{Dialect, Statement, bind_all, placeholders};
 use dialect::{Repeatable, Template, to_json};
+pub(crate) use error::may_be_limit;
+pub(crate) use event::EVENT_TYPES;
 pub(crate) use fence::{FencedRows, StockRead};
 pub use gate::GateView;
 pub(crate) use isolation::Workload;
@@ -59,7 +65,7 @@ pub(crate) use ledger::{LedgerEntry, LedgerPosition};
 pub(crate) use migration::Migrator;
 pub use migration::OpenError;
 pub use order::OrdersOf;
-pub(crate) use outbox::{ClaimedEvent, EVENT_TYPES, REJECTIONS_MAX};
+pub(crate) use outbox::{ClaimedEvent, REJECTIONS_MAX};
 pub use outbox::{DeadLetter, Event};
 pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
 pub use payment::{PaymentOutcome, Refund};
@@ -87,12 +93,20 @@ pub struct Store {
     /// False for a PostgreSQL database with a legacy encoding, which no session or column can
     /// override.
     stores_unicode: bool,
-    is_multi_writer: bool,
 }
 
 impl Store {
     /// Connects and applies any pending migrations.
     pub async fn open(url: &str, connections_max: u32) -> Result<Self, OpenError> {
+        Self::open_with(url, Connector::new(url)?, connections_max).await
+    }
+
+    /// Does what [`Self::open`] does, with a connector for the same `url`.
+    pub(crate) async fn open_with(
+        url: &str,
+        connector: Connector,
+        connections_max: u32,
+    ) -> Result<Self, OpenError> {
         let mut migrator = Migrator::connect(url).await?;
         migrator.upgrade().await?;
         let dialect = migrator.dialect;
@@ -111,11 +125,7 @@ impl Store {
             );
         }
 
-        let galera = "SHOW VARIABLES WHERE Variable_name = 'wsrep_on' AND Value = 'ON'";
-        let is_multi_writer =
-            dialect.is_mysql_family() && !migrator.rows(dialect.sql(galera)).await?.is_empty();
-
-        let pool = Pool::connect(url, connections_max).await?;
+        let pool = Pool::connect(connector, connections_max).await?;
         migrator.close().await?;
 
         Ok(Self {
@@ -127,19 +137,17 @@ impl Store {
             ignores_closing_time: false,
             unreadable: Arc::default(),
             stores_unicode,
-            is_multi_writer,
         })
     }
 
-    /// Returns whether the database is a node of Galera, in which every node accepts writes.
-    pub(crate) fn is_multi_writer(&self) -> bool {
-        self.is_multi_writer
+    pub(crate) fn connector(&self) -> &Connector {
+        &self.pool.connector
     }
 
-    /// Returns whether the statements of a step are sent together. On Galera that can oversell when
-    /// another node aborts the transaction, so each statement gets its own reply.
+    /// Returns whether the statements of a step are sent together. A multi-writer cluster aborts
+    /// transactions routinely, and reports that reliably only if each statement is a request.
     fn uses_scripts(&self) -> bool {
-        self.dialect.is_mysql_family() && !self.is_multi_writer
+        self.dialect.is_mysql_family() && self.connector().multi_writer().is_none()
     }
 
     /// Returns a handle for purchases that were accepted in time, which may be booked after

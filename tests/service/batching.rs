@@ -293,7 +293,7 @@ async fn sql_in_a_name_is_stored_as_text() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_that_is_too_large_for_one_request_is_booked() {
+async fn a_batch_with_many_lines_is_booked() {
     let shop = &Shop::open("mariadb", 1, "--without-jobs").await;
     let skus = [("a", 600), ("b", 600), ("c", 600)];
     let activity = &shop.create(CONDITIONAL, &skus, json!({})).await;
@@ -304,6 +304,22 @@ async fn a_batch_that_is_too_large_for_one_request_is_booked() {
     let booked = batches.book(&ConditionalUpdate, &purchases).await;
     assert_eq!(booked.unwrap(), [true; 400]);
     assert_eq!(shop.check_books(activity).await, [200; 3]);
+}
+
+/// A process has stale settings for up to a second after an activity's id is used again.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_order_is_booked_against_a_stock_row_that_is_missing() {
+    for database in ["postgres", "mariadb"] {
+        let shop = &Shop::open(database, 1, "--without-jobs").await;
+        let activity = &shop.create("db-buckets", &[("tea", 999)], json!({})).await;
+        shop.execute("UPDATE activity_sku SET available = 999")
+            .await;
+        shop.execute("DELETE FROM stock_bucket").await;
+
+        let response = shop.click(0, activity, "ann", "1", "tea").await;
+        assert_eq!(response, "503 conflict", "{database}");
+        assert_eq!(shop.live_orders(activity).await, 0, "{database}");
+    }
 }
 
 /// The crash loses the claim, so the database issues the same token to the next holder.

@@ -1,10 +1,18 @@
 //! The end of an activity: settling, deletion, and the reuse of its id.
 
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use axum::Router;
+use axum::http::{HeaderMap, StatusCode};
+use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use reqwest::Method;
 use serde_json::json;
+use tokio::net::TcpListener;
 
-use super::shop::{Shop, eventually};
+use super::shop::{DATABASES, Shop, eventually};
 
 async fn count(shop: &Shop, activity: &str, condition: &str) -> i64 {
     shop.number(&format!(
@@ -62,6 +70,68 @@ async fn a_reused_id_sells_with_its_new_settings() {
         }
         assert_eq!(shop.check_books(activity).await, [0]);
     }
+}
+
+/// The same users and keys give the same order ids in both sales.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reused_id_sells_its_stock_and_reports_both_sales_despite_undelivered_events() {
+    let check = async |database| {
+        let is_up = Arc::new(AtomicBool::new(false));
+        let received = Arc::new(Mutex::new(HashMap::new()));
+        let receive = {
+            let is_up = Arc::clone(&is_up);
+            let received = Arc::clone(&received);
+            async move |headers: HeaderMap, body: String| {
+                if !is_up.load(Ordering::Relaxed) {
+                    return StatusCode::SERVICE_UNAVAILABLE;
+                }
+                let id = headers["webhook-id"].to_str().unwrap().to_string();
+                received.lock().unwrap().entry(id).or_insert(body);
+                StatusCode::OK
+            }
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let webhook = format!(
+            "--webhook-url http://{} --webhook-secret whsec_{}",
+            listener.local_addr().unwrap(),
+            "c2Vj".repeat(8)
+        );
+        tokio::spawn(async { axum::serve(listener, Router::new().fallback(receive)).await });
+
+        let mut shop = Shop::open(database, 1, "--without-jobs").await;
+        let strategy = "db-conditional-update";
+        let activity = &shop.create(strategy, &[("tea", 10)], json!({})).await;
+        let users: Vec<_> = (0..10).map(|n| format!("u{n}")).collect();
+        for user in &users {
+            let order = shop.buy(0, activity, user, "1", "tea").await.id();
+            assert_eq!(shop.pay(0, &order, user, user).await, "200 APPLIED");
+        }
+        shop.set(0, activity, "close").await;
+        shop.execute("UPDATE activity SET settled_at = 0").await;
+        shop.start_service(&[("OPTIONS", format!("{webhook} --retention-days 0"))])
+            .await;
+        wait_for_deletion(&shop, activity).await;
+        let stored = "SELECT COUNT(*) FROM outbox";
+        assert_eq!(shop.number(stored).await, 20, "{database}");
+
+        shop.create(strategy, &[("tea", 2)], json!({"id": activity}))
+            .await;
+        let mut responses = Vec::new();
+        for user in &users {
+            responses.push(shop.click(0, activity, user, "1", "tea").await.status);
+        }
+        assert_eq!(responses[..2], [201; 2], "{database}");
+        assert_eq!(responses[2..], [409; 8], "{database}");
+        assert_eq!(shop.check_books(activity).await, [0]);
+
+        is_up.store(true, Ordering::Relaxed);
+        eventually("all events are delivered", async || {
+            shop.number(stored).await == 0
+        })
+        .await;
+        assert_eq!(received.lock().unwrap().len(), 22, "{database}");
+    };
+    join_all(DATABASES.map(check)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

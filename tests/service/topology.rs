@@ -2,6 +2,7 @@
 //! tests, which are slow or need servers that `make deps` does not install.
 
 mod clients;
+mod clusters;
 mod connections;
 mod credentials;
 mod deployment;
@@ -12,4 +13,5 @@ mod mysql;
 mod postgres;
 mod rabbitmq;
 mod rolling_upgrade;
+mod server_changes;
 mod sinks;

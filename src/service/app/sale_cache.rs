@@ -11,6 +11,7 @@ use super::App;
 use super::open_sale::OpenSale;
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
+use crate::domain::strategy::StrategyKind;
 
 /// An activity stays cached for this long after it closes, for late buyers.
 const CACHE_AFTER_END: SignedDuration = SignedDuration::from_hours(1);
@@ -59,7 +60,8 @@ impl App {
             .remove(&id);
     }
 
-    /// Evicts the activities that have been deleted or replaced. Always returns `false`.
+    /// Evicts the activities that have been deleted or replaced, and those that the database can no
+    /// longer run. Always returns `false`.
     pub(super) async fn evict_outdated_sales(&self) -> Result<bool, Refusal> {
         let cached: Vec<Arc<Activity>> = {
             let sales = self
@@ -78,7 +80,9 @@ impl App {
                 let is_current = stored.remove(&activity.id).is_some_and(|readable| {
                     readable.is_none_or(|stored| is_same_sale(activity, stored))
                 });
-                if !is_current {
+                let has_lost_its_lock = activity.strategy == StrategyKind::DbAdvisory
+                    && self.servers.check_advisory(activity.strategy).is_err();
+                if !is_current || has_lost_its_lock {
                     self.evict_sale(activity.id);
                 }
             }

@@ -31,7 +31,7 @@ const ZOOKEEPER_ROOT: &str = "/flashlock";
 
 impl Servers {
     /// Creates the clients. They connect on first use, so an unavailable server affects only the
-    /// strategies that need it. Unlike `serve`, this does not query the database to detect Galera.
+    /// strategies that need it.
     pub async fn new(config: &Config) -> Result<Self, Box<dyn Error>> {
         let servers = Self::with_options(&config.clone().into()).await?;
         servers.instruments.publish();
@@ -58,7 +58,8 @@ impl Servers {
             broker: None,
             monitor: Monitor::default(),
             instruments,
-            is_multi_writer: false,
+            database: Connector::new(&config.database_url)?
+                .with_url_file(options.database_url_file.0.clone()),
             redis: None,
             locks: HashMap::new(),
             rslock: None,
@@ -93,9 +94,9 @@ impl Servers {
     }
 
     fn add_database(&mut self, url: &str, pool_size: u32) -> Result<(), sqlx::Error> {
-        let connector = Connector::new(url)?;
+        let connector = self.database.clone();
         self.add_lock(StrategyKind::DbUniqueInsert, connector.lock_backend()?);
-        let probe = Arc::new(DatabaseProbe::new(url, pool_size)?);
+        let probe = Arc::new(DatabaseProbe::new(url, connector.clone(), pool_size));
         self.monitor
             .add("--database-url", &connector.address(), probe);
         Ok(())

@@ -1,11 +1,38 @@
 //! Parses the command line, and reads secret options from files.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Command, Parser};
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
 
 /// The subcommands whose secrets can be given as files.
 const SUBCOMMANDS: &[&str] = &["serve", "worker", "doctor", "migrate", "reconcile"];
+
+/// The file that `--database-url-file` names. [`parse`] adds that option, so this adds none.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct DatabaseUrlFile(pub Option<PathBuf>);
+
+impl FromArgMatches for DatabaseUrlFile {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let path = matches.try_get_one::<String>("database_url_file");
+        Ok(Self(path.ok().flatten().map(PathBuf::from)))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for DatabaseUrlFile {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
 
 /// Parses the command line. Each secret can also be read from a file, as in `--redis-url-file FILE`
 /// or the variable `FLASHLOCK_REDIS_URL_FILE`.

@@ -13,7 +13,7 @@ use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use super::semi_sync::{self, SemiSync};
 use crate::lock::database::is_one_of;
-use crate::service::store::{Connector, Dialect, Migrator};
+use crate::service::store::{Connector, Dialect, Migrator, MultiWriter};
 
 /// The tables that the service writes, each with one of its columns.
 const TABLES: [(&str, &str); 10] = [
@@ -119,13 +119,13 @@ impl Probe for DatabaseProbe {
 }
 
 impl DatabaseProbe {
-    pub(crate) fn new(url: &str, pool_size: u32) -> Result<Self, sqlx::Error> {
-        Ok(Self {
-            connector: Connector::new(url)?,
+    pub(crate) fn new(url: &str, connector: Connector, pool_size: u32) -> Self {
+        Self {
+            connector,
             dialect: Dialect::of_url(url),
             sqlite_file: sqlite_file(url),
             pool_size,
-        })
+        }
     }
 
     fn check_version(&self, settings: &Settings, report: &mut Report) {
@@ -161,7 +161,7 @@ impl DatabaseProbe {
 
     fn check_replication(&self, settings: &Settings, report: &mut Report) {
         if let Some(semi_sync) = SemiSync::of(settings)
-            .filter(|_| !settings.is_on("wsrep_on") && settings.is_on("log_bin"))
+            .filter(|_| settings.multi_writer.is_none() && settings.is_on("log_bin"))
         {
             return semi_sync.check(report);
         }
@@ -186,12 +186,7 @@ impl DatabaseProbe {
                 "start a standby, or clear synchronous_standby_names",
             ),
             Replication::Synchronous => report.pass(check, "commits wait for a replica"),
-            Replication::MultiWriter if !settings.is_on("wsrep_ready") => report.fail(
-                check,
-                "this Galera node has no quorum or is not synchronized",
-                "restore the cluster, or connect to another node",
-            ),
-            Replication::MultiWriter => report.pass(check, "Galera; db-advisory is refused"),
+            Replication::MultiWriter => check_cluster(settings, report),
             Replication::Unknown => report.unknown(check, "the replicas cannot be listed"),
         }
     }
@@ -252,6 +247,21 @@ impl DatabaseProbe {
                 "stop the old primary, or each will sell the same stock",
             ),
         }
+    }
+}
+
+fn check_cluster(settings: &Settings, report: &mut Report) {
+    match settings.multi_writer {
+        Some(MultiWriter::Galera) if !settings.is_on("wsrep_ready") => report.fail(
+            Check::Replication,
+            "this Galera node has no quorum or is not synchronized",
+            "restore the cluster, or connect to another node",
+        ),
+        Some(cluster) => report.pass(
+            Check::Replication,
+            format!("{cluster}; db-advisory is refused"),
+        ),
+        None => {}
     }
 }
 

@@ -9,7 +9,7 @@ use sqlx::{AnyConnection, Connection, Executor};
 use tokio::time::timeout;
 
 use crate::lock::redis::Master;
-use crate::service::store::{Connector, Dialect, text};
+use crate::service::store::{Connector, Dialect, MultiWriter, text};
 
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
 const REDIS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ const POSTGRES: &str = r#"
         (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"#;
 const MYSQL: &str = "
     SHOW VARIABLES WHERE Variable_name IN ('version', 'innodb_flush_log_at_trx_commit',
-        'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'wsrep_on', 'binlog_format',
+        'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'binlog_format',
         'sql_log_bin', 'max_connections', 'max_user_connections')
         OR Variable_name LIKE 'rpl_semi_sync%';
     SHOW GLOBAL STATUS WHERE Variable_name IN ('Slaves_connected', 'wsrep_ready',
@@ -46,6 +46,7 @@ pub(crate) struct Settings {
     pub version: Option<String>,
     pub durability: Durability,
     pub replication: Replication,
+    pub multi_writer: Option<MultiWriter>,
     /// The settings that were read, under the server's names for them.
     pub values: BTreeMap<String, String>,
 }
@@ -138,7 +139,9 @@ pub(super) async fn read_database(
     Ok(match dialect {
         Dialect::Sqlite => settings.classify_sqlite(),
         Dialect::Postgres => settings.classify_postgres(),
-        Dialect::Mariadb | Dialect::Mysql => settings.classify_mysql(),
+        Dialect::Mariadb | Dialect::Mysql => {
+            settings.classify_mysql(MultiWriter::detect(connection).await?)
+        }
     })
 }
 
@@ -234,7 +237,7 @@ impl Settings {
         self
     }
 
-    fn classify_mysql(mut self) -> Self {
+    fn classify_mysql(mut self, multi_writer: Option<MultiWriter>) -> Self {
         // Crash recovery rolls back the transactions that are missing from the binary log.
         let syncs_binlog = !self.is_on("log_bin") || self.get("sync_binlog") == Some("1");
         self.durability = match self.get("innodb_flush_log_at_trx_commit") {
@@ -243,7 +246,8 @@ impl Settings {
             None => Durability::Unknown,
         };
 
-        self.replication = if self.is_on("wsrep_on") {
+        self.multi_writer = multi_writer;
+        self.replication = if multi_writer.is_some() {
             Replication::MultiWriter
         } else if self.get("log_bin") == Some("OFF") {
             Replication::None

@@ -51,6 +51,16 @@ impl Store {
 
     /// Inserts an open activity with its stock, or returns `ActivityExists`.
     pub async fn create_activity(&self, activity: &Activity) -> Result<(), Refusal> {
+        match self.insert_activity(activity).await {
+            // A deadlock is a conflict too, so only a read shows that the id is taken.
+            Err(Refusal::Conflict) if !self.activities_by_id(&[activity.id]).await?.is_empty() => {
+                Err(Refusal::ActivityExists)
+            }
+            inserted => inserted,
+        }
+    }
+
+    async fn insert_activity(&self, activity: &Activity) -> Result<(), Refusal> {
         let mut tx = self.isolated(Workload::Stock(activity.id)).begin().await?;
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
@@ -69,11 +79,7 @@ impl Store {
             .bind(settings.min_reader_version())
             .bind(activity.gate.map(|gate| gate.to_string()))
             .bind(activity.deduct.to_string());
-        let inserted = tx.execute(insert.bind(json!(settings).to_string())).await;
-        inserted.map_err(|refusal| match refusal {
-            Refusal::Conflict => Refusal::ActivityExists,
-            refusal => refusal,
-        })?;
+        tx.execute(insert.bind(json!(settings).to_string())).await?;
 
         if let Some(buckets) = activity.buckets {
             tx.insert_buckets(activity, buckets).await?;

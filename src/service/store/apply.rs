@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::booking::{BookingBatch, SCRIPT_LINES_MAX};
+use super::booking::BookingBatch;
 use super::stock::StockWrite;
 use super::transaction::Commit;
 use super::{Dialect, Stock, Store, TRANSACTION_MAX, Tx};
@@ -27,7 +27,7 @@ impl Store {
             let tx = self.begin().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         };
-        if self.uses_scripts() {
+        if self.dialect.is_mysql_family() {
             let tx = self.begin_with_script().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         }
@@ -161,11 +161,10 @@ fn as_one_request<'a>(
     let Change::Book(purchases) = change else {
         return None;
     };
-    let lines = || purchases.iter().map(|new| new.lines.len()).sum::<usize>();
     let is_supported = match dialect {
         Dialect::Sqlite => false,
         Dialect::Postgres => true,
-        Dialect::Mariadb | Dialect::Mysql => uses_scripts && lines() <= SCRIPT_LINES_MAX,
+        Dialect::Mariadb | Dialect::Mysql => uses_scripts,
     };
     let fits = match write {
         StockWrite::Conditional | StockWrite::Absolute | StockWrite::Fenced { .. } => true,

@@ -14,7 +14,6 @@ use super::{Stock, TRANSACTION_MAX};
 use crate::domain::activity::{Activity, Deduct};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, Transition};
-pub(super) use mysql::SCRIPT_LINES_MAX;
 
 /// No idle transaction timeout stops a process that pauses just before a request that commits by
 /// itself, so the server checks the age of the stock read.

@@ -1,9 +1,9 @@
 //! Opens database connections: finds the primary among a URL's hosts, and prepares the session.
 
 use std::io;
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -11,7 +11,9 @@ use sqlx::any::AnyPoolOptions;
 use sqlx::{AnyConnection, AnyPool, Connection, Error, Executor};
 use tokio::time::{sleep, timeout};
 
+use super::cluster::MultiWriter;
 use super::dialect::Dialect;
+use super::url_file::UrlFile;
 use crate::lock::database::{Database, is_one_of};
 use crate::service::tls::{DatabaseHost, DatabaseUrl};
 
@@ -36,16 +38,24 @@ const LOCK_POOL_SIZE: u32 = 8;
 const LOCK_POOL_TIMEOUT: Duration = Duration::from_secs(1);
 const IF_WRITABLE: &str = "SELECT 1 WHERE current_setting('transaction_read_only') = 'off'";
 const SQLITE_BUSY: &[&str] = &["5", "261"];
-/// MySQL's errors for a variable that is unknown, or that cannot be set without Galera.
-const NOT_GALERA: &[&str] = &["1193", "1210"];
 
-/// A source of connections. Clones share what they know about the primary.
+/// A source of connections. Clones share what they know about the server.
 #[derive(Clone)]
 pub(crate) struct Connector {
+    /// The URL at startup. Only its credentials can change.
     url: Arc<DatabaseUrl>,
+    url_file: Option<Arc<UrlFile>>,
     dialect: Dialect,
+    server: Arc<ServerState>,
+}
+
+#[derive(Default)]
+struct ServerState {
     /// The index of the host to try first.
-    preferred: Arc<AtomicUsize>,
+    preferred: AtomicUsize,
+    multi_writer: Mutex<Option<MultiWriter>>,
+    /// Increases when the connections that are open have to be replaced.
+    generation: AtomicU64,
 }
 
 impl Connector {
@@ -54,8 +64,65 @@ impl Connector {
         Ok(Self {
             url: Arc::new(DatabaseUrl::parse(url).map_err(Error::InvalidArgument)?),
             dialect: Dialect::of_url(url),
-            preferred: Arc::default(),
+            url_file: None,
+            server: Arc::default(),
         })
+    }
+
+    /// Takes the credentials of each new connection from `path`, the file that the URL came from.
+    /// A pipe cannot be read again, and is ignored.
+    pub(crate) fn with_url_file(mut self, path: Option<PathBuf>) -> Self {
+        let path = path.filter(|path| path.is_file() && self.dialect != Dialect::Sqlite);
+        self.url_file = path.map(|path| Arc::new(UrlFile::new(path, Arc::clone(&self.url))));
+        self
+    }
+
+    /// Returns why the URL's file is being ignored, if it is.
+    pub(crate) fn alarm(&self) -> Option<String> {
+        self.url_file.as_ref()?.alarm()
+    }
+
+    async fn current_url(&self) -> Arc<DatabaseUrl> {
+        match &self.url_file {
+            Some(file) => file.reread().await,
+            None => Arc::clone(&self.url),
+        }
+    }
+
+    /// Returns the cluster that the latest connection or health check has found.
+    pub(crate) fn multi_writer(&self) -> Option<MultiWriter> {
+        *self.lock_multi_writer()
+    }
+
+    fn lock_multi_writer(&self) -> MutexGuard<'_, Option<MultiWriter>> {
+        let cluster = self.server.multi_writer.lock();
+        cluster.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Detects a multi-writer cluster. After a change, the sessions that are open have the wrong
+    /// settings, and are replaced.
+    pub(super) async fn check_cluster(
+        &self,
+        connection: &mut AnyConnection,
+    ) -> Result<Option<MultiWriter>, Error> {
+        if !self.dialect.is_mysql_family() {
+            return Ok(None);
+        }
+        let cluster = MultiWriter::detect(connection).await?;
+        if std::mem::replace(&mut *self.lock_multi_writer(), cluster) != cluster {
+            self.retire(self.generation());
+        }
+        Ok(cluster)
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        self.server.generation.load(Ordering::Relaxed)
+    }
+
+    /// Keeps the connections of `generation` and earlier ones from being used again.
+    pub(super) fn retire(&self, generation: u64) {
+        let current = &self.server.generation;
+        current.fetch_max(generation + 1, Ordering::Relaxed);
     }
 
     /// Returns the hosts or the file, without credentials.
@@ -108,16 +175,17 @@ impl Connector {
 
     /// Tries each host once, starting with the last known primary.
     pub(crate) async fn connect_once(&self) -> Result<AnyConnection, Error> {
-        let hosts = &self.url.hosts;
+        let url = self.current_url().await;
+        let hosts = &url.hosts;
         if let [host] = hosts.as_slice() {
             return self.open(host).await;
         }
 
-        let first = self.preferred.load(Ordering::Relaxed);
+        let first = self.server.preferred.load(Ordering::Relaxed);
         let mut failures = Vec::new();
         for index in (first..hosts.len()).chain(0..first) {
             // Stored first, so that a cancelled search resumes here.
-            self.preferred.store(index, Ordering::Relaxed);
+            self.server.preferred.store(index, Ordering::Relaxed);
             match self.open(&hosts[index]).await {
                 Ok(connection) => return Ok(connection),
                 // The host is alive, so it is probably still the primary.
@@ -134,7 +202,8 @@ impl Connector {
 
     /// Returns the addresses of all hosts that accept writes.
     pub(crate) async fn primaries(&self) -> Vec<String> {
-        let attempts: Vec<_> = self.url.hosts.iter().map(|host| self.open(host)).collect();
+        let url = self.current_url().await;
+        let attempts: Vec<_> = url.hosts.iter().map(|host| self.open(host)).collect();
         let mut primaries = Vec::new();
         for (host, attempt) in self.url.hosts.iter().zip(join_all(attempts).await) {
             if let Ok(connection) = attempt {
@@ -169,6 +238,9 @@ impl Connector {
         if self.is_multi_host() {
             tokio::spawn(self.clone().follow_primary(pool.clone()));
         }
+        if self.url_file.is_some() {
+            tokio::spawn(self.clone().follow_credentials(pool.clone()));
+        }
 
         let begin = self.is_behind_pooler().then_some(BEGIN_BEHIND_POOLER);
         Ok(Database::new(pool).with_pooler_transaction(begin))
@@ -178,13 +250,26 @@ impl Connector {
     async fn follow_primary(self, pool: AnyPool) {
         loop {
             if let Ok(connection) = self.connect_once().await {
-                let host = &self.url.hosts[self.preferred.load(Ordering::Relaxed)];
-                if let Ok(options) = host.url.parse() {
-                    pool.set_connect_options(options);
-                }
+                self.update_options(&pool).await;
                 wait_for_demotion(connection).await;
             }
             sleep(BACKOFF_MAX).await;
+        }
+    }
+
+    /// Keeps the credentials of `pool` current, which opens its connections by itself.
+    async fn follow_credentials(self, pool: AnyPool) {
+        loop {
+            sleep(BACKOFF_MAX).await;
+            self.update_options(&pool).await;
+        }
+    }
+
+    async fn update_options(&self, pool: &AnyPool) {
+        let url = self.current_url().await;
+        let host = &url.hosts[self.server.preferred.load(Ordering::Relaxed)];
+        if let Ok(options) = host.url.parse() {
+            pool.set_connect_options(options);
         }
     }
 
@@ -214,15 +299,10 @@ impl Connector {
                 .await?;
         }
 
-        if self.dialect.is_mysql_family() {
-            // By default, a Galera node serves reads that miss other nodes' commits, so a lock
-            // holder could overwrite its predecessor's stock count.
-            let causal_reads = sqlx::raw_sql("SET SESSION wsrep_sync_wait = 7");
-            if let Err(error) = connection.execute(causal_reads).await
-                && !is_one_of(&error, NOT_GALERA)
-            {
-                return Err(error);
-            }
+        if let Some(cluster) = self.check_cluster(connection).await? {
+            connection
+                .execute(sqlx::raw_sql(cluster.causal_reads()))
+                .await?;
         }
         Ok(())
     }

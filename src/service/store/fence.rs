@@ -5,10 +5,11 @@ use std::time::Instant;
 use futures::FutureExt;
 use uuid::Uuid;
 
+use super::error::UNAVAILABLE;
 use super::script::{Literal, Script};
 use super::settings::READER_VERSION;
 use super::stock::{COLUMNS, StockWrite, decode_stock};
-use super::tag::{AUTOCOMMIT, CLAIM_FENCE, COMMIT, READ_STOCK};
+use super::tag::{AUTOCOMMIT, CLAIM_FENCE, READ_STOCK};
 use super::{Dialect, Fence, Statement, Stock, Store, Template};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
@@ -94,9 +95,6 @@ impl Store {
         rows: FencedRows<'_>,
         token: Option<i64>,
     ) -> Result<Stock, Refusal> {
-        if self.uses_scripts() {
-            return self.claim_with_script(rows, token).await;
-        }
         let claim = self.dialect.sql(&format!(
             "{CLAIM_FENCE} UPDATE activity_sku SET fence = {NEW_TOKEN} \
              WHERE fence < {NEW_TOKEN} AND {}",
@@ -112,14 +110,16 @@ impl Store {
         Ok(stock)
     }
 
-    /// Claims durably, in one round trip to MariaDB or MySQL.
+    /// Claims durably, in one round trip to MariaDB or MySQL. The server may roll a script back
+    /// without an error, and the read may then show another holder's token. The write therefore
+    /// checks the nonce.
     async fn claim_with_script(
         &self,
         rows: FencedRows<'_>,
         token: Option<i64>,
-    ) -> Result<Stock, Refusal> {
+    ) -> Result<StockRead, Refusal> {
         let token = token.map_or("fence + 1".to_string(), |token| token.to_string());
-        let nonce = rand::random::<i64>().to_string();
+        let nonce: i64 = rand::random();
         let condition = rows.literal_condition();
 
         let mut script = Script::default();
@@ -127,10 +127,10 @@ impl Store {
         script.push(format_args!(
             "{CLAIM_FENCE} UPDATE activity_sku SET fence = {token}, fence_nonce = {nonce} \
              WHERE {condition} AND {}",
-            is_newest(&token, &nonce)
+            is_newest(&token, &nonce.to_string())
         ));
         script.push(self.dialect.render(&select_where(&condition)));
-        script.push(COMMIT);
+        script.push_commit();
 
         let asked_at = Instant::now();
         let _permit = self.workload_permit().await?;
@@ -140,14 +140,21 @@ impl Store {
                 let reply = connection.script(&script).await;
                 // Closing the connection rolls back a script that has stopped early.
                 connection.is_reusable &= reply.is_ok();
-                Ok(reply?)
+                match reply.map_err(Refusal::from) {
+                    // A claim sells nothing, and is safe to repeat.
+                    Err(Refusal::OutcomeUnknown) => Err(UNAVAILABLE),
+                    reply => reply,
+                }
             }
             .boxed()
         });
         let (_, reply) = claim.await?;
 
         match reply.counts[..] {
-            [_begin, claimed, ..] if claimed > 0 => decode_stock(&reply.rows, asked_at),
+            [_begin, claimed, ..] if claimed > 0 => Ok(StockRead {
+                stock: decode_stock(&reply.rows, asked_at)?,
+                write: StockWrite::Fenced { nonce: Some(nonce) },
+            }),
             _ => Err(Refusal::Conflict),
         }
     }
@@ -176,6 +183,9 @@ impl Store {
                  set_config('synchronous_commit', 'off', TRUE) {AUTOCOMMIT}"
             )
         });
+        if self.uses_scripts() {
+            return self.claim_with_script(rows, token).await;
+        }
         if self.dialect != Dialect::Postgres {
             return Ok(StockRead {
                 stock: self.claim_durably(rows, token).await?,

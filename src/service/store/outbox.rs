@@ -12,9 +12,10 @@ use uuid::Uuid;
 
 use super::activity::DELETE_MAX;
 use super::claim::{ClaimOrder, Queue};
+use super::event::{EventIds, EventRow};
 use super::{Decoder, Store, Template, Tx, bind_all, parse, placeholders, to_json};
 use crate::domain::error::Refusal;
-use crate::domain::order::{Order, OrderId, OrderState};
+use crate::domain::order::Order;
 
 const EVENT: Decoder<ClaimedEvent> = Decoder {
     table: "outbox",
@@ -33,13 +34,6 @@ const QUEUE: Queue = Queue {
     filter: "TRUE",
     lease_ms: 30_000,
 };
-/// An order's first event. Any of `LATER_EVENTS` follow it, in their order.
-const CREATED: &str = "order.created";
-const LATER_EVENTS: [&str; 2] = [PAID, CLOSED];
-const PAID: &str = "order.paid";
-const CLOSED: &str = "order.closed";
-const REJECTED: &str = "order.rejected";
-pub(crate) const EVENT_TYPES: [&str; 4] = [CREATED, PAID, CLOSED, REJECTED];
 /// An event waits this long past its predecessor's next attempt before it is checked again.
 const PREDECESSOR_WAIT_MS: i64 = 500;
 /// An event behind a dead letter is checked this often. Replaying the dead letter also makes it
@@ -251,15 +245,12 @@ impl Store {
 
         let select = self
             .dialect
-            .sql("SELECT order_id FROM outbox WHERE id = ?")
+            .sql("SELECT order_id, payload FROM outbox WHERE id = ?")
             .bind(id.to_string());
-        if let Some(order) = tx
-            .rows(select)
-            .await?
-            .first()
-            .and_then(|row| parse(row, "order_id").ok())
+        if let Some(row) = tx.rows(select).await?.first()
+            && let Ok(order) = parse(row, "order_id")
         {
-            let ids = LATER_EVENTS.map(|kind| event_id(order, kind));
+            let ids = EventIds::of_stored(order, &super::text(row, "payload")?).successors();
             let marks = placeholders(ids.len());
             let wake = format!(
                 "UPDATE outbox SET next_at = {{now}} WHERE id IN ({marks}) AND next_at IS NOT NULL"
@@ -311,16 +302,14 @@ fn decode_letter(row: &AnyRow) -> Result<DeadLetter, sqlx::Error> {
 fn decode_event(row: &AnyRow) -> Result<ClaimedEvent, sqlx::Error> {
     let id = parse(row, "id")?;
     let attempts = row.try_get::<i64, _>("attempts")? + 1;
+    let payload: String = row.try_get("payload")?;
     let predecessors = parse(row, "order_id").map_or(Vec::new(), |order| {
-        let sequence = [CREATED, PAID]
-            .into_iter()
-            .map(|kind| event_id(order, kind));
-        sequence.take_while(|earlier| *earlier != id).collect()
+        EventIds::of_stored(order, &payload).predecessors(id)
     });
     Ok(ClaimedEvent {
         event: Event {
             id,
-            payload: row.try_get("payload")?,
+            payload,
             attempts,
         },
         rejections: row
@@ -329,45 +318,4 @@ fn decode_event(row: &AnyRow) -> Result<ClaimedEvent, sqlx::Error> {
             .unwrap_or_default(),
         predecessors,
     })
-}
-
-fn event_id(order: OrderId, kind: &str) -> Uuid {
-    Uuid::new_v5(&order.purchase, kind.as_bytes())
-}
-
-/// A new row of the outbox.
-#[derive(Serialize)]
-pub(super) struct EventRow {
-    pub id: Uuid,
-    order_id: OrderId,
-    pub payload: String,
-}
-
-#[derive(Serialize)]
-struct Payload<'a> {
-    data: &'a Order,
-    timestamp: Timestamp,
-    r#type: &'static str,
-}
-
-impl EventRow {
-    /// Describes the order's current state. `at` defaults to its closing or creation time.
-    pub fn new(order: &Order, at: Option<Timestamp>) -> Self {
-        let kind = match order.status {
-            OrderState::Accepted | OrderState::PendingPayment => CREATED,
-            OrderState::Paid => PAID,
-            OrderState::Closed => CLOSED,
-            OrderState::Rejected => REJECTED,
-        };
-        let payload = Payload {
-            data: order,
-            timestamp: at.or(order.closed_at).unwrap_or(order.created_at),
-            r#type: kind,
-        };
-        Self {
-            id: event_id(order.id, kind),
-            order_id: order.id,
-            payload: to_json(&payload),
-        }
-    }
 }

@@ -20,6 +20,7 @@ use super::connector::{
     BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, TRUSTED_IDLE_MAX, is_at_limit, within,
 };
 use super::dialect::{Dialect, Statement};
+use super::error::{UNAVAILABLE, of_commit, unavailable};
 use super::script::{Reply, Script, Stop};
 use crate::domain::error::Refusal;
 
@@ -27,6 +28,8 @@ use crate::domain::error::Refusal;
 pub const STATEMENT_MAX: Duration = Duration::from_secs(6);
 /// Idle connections are closed after this time, before a firewall or the server drops them.
 const IDLE_MAX: Duration = Duration::from_secs(180);
+/// The same on MySQL, which closes them after the `wait_timeout` of [`Dialect::session`].
+const MYSQL_IDLE_MAX: Duration = Duration::from_secs(10);
 /// A closed connection fails within this time. One that takes longer may have met a slow server.
 const CLOSED_DETECTION: Duration = Duration::from_secs(1);
 /// The time for which the pool stays smaller after the server has refused a further connection.
@@ -34,7 +37,7 @@ const SHRINK_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
 pub(super) struct Pool {
-    connector: Connector,
+    pub(super) connector: Connector,
     idle: IdleList,
     permits: Arc<Semaphore>,
     /// Whether the last health check found commits that wait for a replica.
@@ -51,18 +54,26 @@ struct IdleList(Arc<Mutex<Vec<Idle>>>);
 #[derive(Debug)]
 struct Idle {
     since: Instant,
+    session: Session,
+}
+
+#[derive(Debug)]
+struct Session {
     connection: AnyConnection,
+    /// The connector's generation when the connection was opened.
+    generation: u64,
 }
 
 /// A connection in use. Dropping it returns it to the pool if it is reusable, and closes it
 /// otherwise.
 #[derive(Debug)]
 pub(super) struct Connection {
-    inner: Option<AnyConnection>,
+    session: Option<Session>,
     /// False while a statement is in flight, and after the server has proved unreachable or
-    /// read-only.
+    /// read-only, or has failed to end a transaction.
     pub(super) is_reusable: bool,
     route: Route,
+    connector: Connector,
     idle: IdleList,
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -107,10 +118,9 @@ pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphore
 
 impl Pool {
     /// Allows `size` connections, and one more for [`Self::ping`].
-    pub(super) async fn connect(url: &str, size: u32) -> Result<Self, sqlx::Error> {
-        let connector = Connector::new(url)?;
+    pub(super) async fn connect(connector: Connector, size: u32) -> Result<Self, sqlx::Error> {
         let idle = IdleList::default();
-        idle.push(connector.connect().await?);
+        idle.push(Session::new(connector.connect().await?, &connector));
         Ok(Self {
             connector,
             idle,
@@ -133,7 +143,7 @@ impl Pool {
                         drop(permit);
                     });
                 }
-                connection => return Ok(self.lend(connection?, Some(permit))),
+                session => return self.lend(session, Some(permit)),
             }
         }
     }
@@ -159,11 +169,16 @@ impl Pool {
 
     /// Closes expired connections and queries the server, without queueing behind requests.
     pub(super) async fn ping(&self, dialect: Dialect) -> Result<(), Refusal> {
-        self.idle.close(|idle| idle.since.elapsed() > IDLE_MAX);
+        let idle_max = match dialect {
+            Dialect::Mysql => MYSQL_IDLE_MAX,
+            Dialect::Sqlite | Dialect::Postgres | Dialect::Mariadb => IDLE_MAX,
+        };
+        self.idle.close(|idle| idle.since.elapsed() > idle_max);
         let mut connection = match self.take_or_open().await {
             Err(error) if is_at_limit(&error) => self.get().await?,
-            connection => self.lend(connection?, None),
+            session => self.lend(session, None)?,
         };
+        connection.check_cluster().await?;
         let blocked = connection
             .rows(dialect.sql(dialect.blocked_commits()))
             .await;
@@ -191,40 +206,60 @@ impl Pool {
         Ok(())
     }
 
-    async fn take_or_open(&self) -> Result<AnyConnection, sqlx::Error> {
+    async fn take_or_open(&self) -> Result<Session, sqlx::Error> {
+        let generation = self.connector.generation();
+        self.idle
+            .close(|idle| idle.session.generation != generation);
         let idle = self.idle.lock().pop();
         match idle {
-            Some(idle) if idle.since.elapsed() < TRUSTED_IDLE_MAX => Ok(idle.connection),
+            Some(idle) if idle.since.elapsed() < TRUSTED_IDLE_MAX => Ok(idle.session),
             // Boxing this rare path keeps the future of every statement small.
             idle => Box::pin(self.test_or_open(idle)).await,
         }
     }
 
-    async fn test_or_open(&self, idle: Option<Idle>) -> Result<AnyConnection, sqlx::Error> {
+    async fn test_or_open(&self, idle: Option<Idle>) -> Result<Session, sqlx::Error> {
         within(CONNECTION_WAIT, async {
-            if let Some(Idle { mut connection, .. }) = idle {
-                if within(CLOSED_DETECTION, connection.ping()).await.is_ok() {
-                    return Ok(connection);
+            if let Some(Idle { mut session, .. }) = idle {
+                let ping = session.connection.ping();
+                if within(CLOSED_DETECTION, ping).await.is_ok() {
+                    return Ok(session);
                 }
                 self.idle.close(|_| true);
             }
-            self.connector.connect_if_room().await
+            let connection = self.connector.connect_if_room().await?;
+            Ok(Session::new(connection, &self.connector))
         })
         .await
     }
 
-    fn lend(&self, inner: AnyConnection, permit: Option<OwnedSemaphorePermit>) -> Connection {
+    /// Whatever keeps a connection from opening, such as a rotated password, is an outage.
+    fn lend(
+        &self,
+        session: Result<Session, sqlx::Error>,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<Connection, Refusal> {
         let route = if self.connector.is_behind_pooler() {
             Route::Pooler
         } else {
             Route::Direct
         };
-        Connection {
-            inner: Some(inner),
+        Ok(Connection {
+            session: Some(session.map_err(|error| unavailable(&error))?),
             is_reusable: true,
             route,
+            connector: self.connector.clone(),
             idle: self.idle.clone(),
             _permit: permit,
+        })
+    }
+}
+
+impl Session {
+    fn new(connection: AnyConnection, connector: &Connector) -> Self {
+        Self {
+            connection,
+            generation: connector.generation(),
         }
     }
 }
@@ -234,12 +269,12 @@ impl IdleList {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, connection: AnyConnection) {
+    fn push(&self, session: Session) {
         let since = Instant::now();
-        self.lock().push(Idle { since, connection });
+        self.lock().push(Idle { since, session });
     }
 
-    fn close(&self, filter: fn(&Idle) -> bool) {
+    fn close(&self, filter: impl Fn(&Idle) -> bool) {
         self.lock().retain(|idle| !filter(idle));
     }
 }
@@ -271,19 +306,47 @@ impl Connection {
     /// Runs a script. If it stops early, the caller must end any transaction that it has started.
     pub(super) async fn script(&mut self, script: &Script) -> Result<Reply, Stop> {
         let mut results = sqlx::raw_sql(AssertSqlSafe(script.sql())).fetch_many(self.start()?);
-        let read_all = async move {
-            let mut reply = Reply::default();
+        let mut reply = Reply::default();
+        let read_all = async {
             loop {
                 match results.try_next().await {
                     Ok(Some(Either::Left(done))) => reply.counts.push(done.rows_affected()),
                     Ok(Some(Either::Right(row))) => reply.rows.push(row),
-                    Ok(None) => return Ok(Ok(reply)),
-                    Err(error) => return Stop::expected(&error).map(Err).ok_or(error),
+                    Ok(None) if reply.counts.len() == script.len() => return Ok(None),
+                    Ok(None) => {
+                        let cause = "a proxy does not return one result for each statement";
+                        return Err(sqlx::Error::Protocol(cause.to_string()));
+                    }
+                    Err(error) => {
+                        let stop = script.expected_stop(reply.counts.len(), &error);
+                        return stop.map(Some).ok_or(error);
+                    }
                 }
             }
         };
-        let reply = timeout(STATEMENT_MAX, read_all).await;
-        self.finish(reply)?
+        let stop = timeout(STATEMENT_MAX, read_all).await;
+        drop(results);
+
+        match self.finish(stop) {
+            Ok(None) => Ok(reply),
+            Ok(Some(stop)) => Err(stop),
+            Err(refusal) => Err(script.outcome(reply.counts.len(), refusal).into()),
+        }
+    }
+
+    /// Runs a statement that ends a transaction or releases a lock. If it fails, the connection is
+    /// closed, which has the same effect as a rollback.
+    pub(super) async fn end(&mut self, sql: &'static str) -> Result<(), Refusal> {
+        let ended = self.raw(sql).await;
+        self.is_reusable = ended.is_ok();
+        ended
+    }
+
+    /// Checks whether the server has joined or left a multi-writer cluster.
+    async fn check_cluster(&mut self) -> Result<(), Refusal> {
+        let connector = self.connector.clone();
+        let checked = timeout(STATEMENT_MAX, connector.check_cluster(self.start()?)).await;
+        self.finish(checked).map(drop)
     }
 
     /// Adapts a statement to the route, and starts its transaction if it needs one.
@@ -298,11 +361,18 @@ impl Connection {
 
     /// Ends the transaction that [`Self::enter`] started, if any.
     async fn leave<T>(&mut self, result: Result<T, Refusal>) -> Result<T, Refusal> {
-        if self.route == Route::Pooler && self.is_reusable {
-            self.raw(if result.is_ok() { "COMMIT" } else { "ROLLBACK" })
-                .await?;
+        if self.route != Route::Pooler || !self.is_reusable {
+            return result;
         }
-        result
+        if result.is_err() {
+            let _closed_on_failure = self.end("ROLLBACK").await;
+            return result;
+        }
+        match self.end("COMMIT").await.map_err(of_commit) {
+            // To the caller, this is like a connection that fails during a single statement.
+            Err(Refusal::OutcomeUnknown) => Err(UNAVAILABLE),
+            committed => committed.and(result),
+        }
     }
 
     async fn begin_behind_pooler(&mut self) -> Result<(), Refusal> {
@@ -312,14 +382,15 @@ impl Connection {
         begun
     }
 
-    pub(super) async fn raw(&mut self, sql: &'static str) -> Result<(), Refusal> {
+    async fn raw(&mut self, sql: &'static str) -> Result<(), Refusal> {
         let done = timeout(STATEMENT_MAX, sqlx::raw_sql(sql).execute(self.start()?)).await;
         self.finish(done).map(drop)
     }
 
     fn start(&mut self) -> Result<&mut AnyConnection, Refusal> {
         self.is_reusable = false;
-        self.inner.as_mut().ok_or(Refusal::Internal)
+        let session = self.session.as_mut().ok_or(Refusal::Internal)?;
+        Ok(&mut session.connection)
     }
 
     fn finish<T>(&mut self, result: Result<Result<T, sqlx::Error>, Elapsed>) -> Result<T, Refusal> {
@@ -328,9 +399,9 @@ impl Connection {
             .flatten();
         let result = result.map_err(Refusal::from);
         self.is_reusable = !matches!(result, Err(Refusal::Unavailable { .. }));
-        if !self.is_reusable {
-            // A restart or failover that broke this connection has broken the idle ones too.
-            self.idle.close(|_| true);
+        if let Some(session) = self.session.as_ref().filter(|_| !self.is_reusable) {
+            // A restart, a failover or a change of the schema affects the other connections too.
+            self.connector.retire(session.generation);
         }
         result
     }
@@ -338,8 +409,8 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(connection) = self.inner.take().filter(|_| self.is_reusable) {
-            self.idle.push(connection);
+        if let Some(session) = self.session.take().filter(|_| self.is_reusable) {
+            self.idle.push(session);
         }
     }
 }

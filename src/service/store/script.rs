@@ -1,26 +1,45 @@
 //! Sends several statements to MariaDB or MySQL in one round trip.
 //!
 //! The protocol allows no parameters there, so every text is written as a [`Literal`]. The server
-//! stops at the first error, and leaves the transaction open.
+//! stops at the first error, and leaves the transaction open. It sends one result for each statement
+//! before that, so their number identifies the statement that failed.
 
 use std::fmt::{self, Display, Write};
 
 use sqlx::any::AnyRow;
 
+use super::error::of_commit;
+use super::tag::COMMIT;
 use crate::domain::error::Refusal;
 use crate::lock::database::is_one_of;
 
 const DUPLICATE_KEY: &[&str] = &["1062"];
 const OUT_OF_RANGE: &[&str] = &["1690"];
+const NO_SUCH_SAVEPOINT: &[&str] = &["1305"];
 
 /// Statements that are sent together.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Script(String);
+pub(super) struct Script {
+    sql: String,
+    /// One entry for each statement.
+    roles: Vec<Role>,
+}
 
-/// The results of a script that ran to its end.
+/// Determines what an error of a statement means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Plain,
+    /// An insert for which the caller handles a duplicate key.
+    MayDuplicate,
+    Assertion,
+    Release,
+    Commit,
+}
+
+/// The results of a script.
 #[derive(Default)]
 pub(super) struct Reply {
-    /// The number of affected rows, for each statement.
+    /// The number of affected rows, for each statement that has completed.
     pub counts: Vec<u64>,
     /// The rows that the statements returned.
     pub rows: Vec<AnyRow>,
@@ -31,7 +50,8 @@ pub(super) struct Reply {
 pub(super) enum Stop {
     /// A condition of [`Script::assert`] was false.
     Assertion,
-    /// An insert met a duplicate key. Only that statement was undone.
+    /// The insert before [`Script::expect_duplicates`] met a duplicate key. Only that statement was
+    /// undone, and no later one has run.
     Duplicate,
     Error(Refusal),
 }
@@ -41,10 +61,10 @@ pub(super) enum Stop {
 pub(super) struct Literal<T>(pub T);
 
 impl Script {
-    /// Appends a statement, in which all text from outside the program must be a [`Literal`].
+    /// Appends exactly one statement, in which all text from outside the program must be a
+    /// [`Literal`].
     pub(super) fn push(&mut self, statement: impl Display) {
-        let separator = if self.0.is_empty() { "" } else { "; " };
-        let _infallible = write!(self.0, "{separator}{statement}");
+        self.push_as(Role::Plain, statement);
     }
 
     /// Appends an `INSERT` with one row for each of `values`, which must not be empty.
@@ -52,31 +72,76 @@ impl Script {
         self.push(insert);
         for (index, row) in values.enumerate() {
             let separator = if index == 0 { " VALUES " } else { ", " };
-            let _infallible = write!(self.0, "{separator}({row})");
+            let _infallible = write!(self.sql, "{separator}({row})");
+        }
+    }
+
+    /// Makes a duplicate key in the last statement a [`Stop::Duplicate`].
+    pub(super) fn expect_duplicates(&mut self) {
+        if let Some(role) = self.roles.last_mut() {
+            *role = Role::MayDuplicate;
         }
     }
 
     /// Stops the script unless `condition` is true. MySQL has `IF` only in stored programs, which
     /// need privileges, so a false condition overflows an integer instead.
     pub(super) fn assert(&mut self, condition: impl Display) {
-        self.push(format_args!(
-            "SET @assertion = {} + (({condition}) IS NOT TRUE)",
-            i64::MAX
-        ));
+        let max = i64::MAX;
+        self.push_as(
+            Role::Assertion,
+            format_args!("SET @assertion = {max} + (({condition}) IS NOT TRUE)"),
+        );
+    }
+
+    /// Stops the script with `Conflict` if a rollback has deleted the savepoint.
+    pub(super) fn push_release(&mut self, savepoint: &str) {
+        self.push_as(Role::Release, format_args!("RELEASE SAVEPOINT {savepoint}"));
+    }
+
+    pub(super) fn push_commit(&mut self) {
+        self.push_as(Role::Commit, COMMIT);
+    }
+
+    fn push_as(&mut self, role: Role, statement: impl Display) {
+        let separator = if self.sql.is_empty() { "" } else { "; " };
+        let _infallible = write!(self.sql, "{separator}{statement}");
+        self.roles.push(role);
     }
 
     pub(super) fn sql(&self) -> &str {
-        &self.0
+        &self.sql
     }
-}
 
-impl Stop {
-    /// Returns the stop that a script expects and handles, if `error` is one.
-    pub(super) fn expected(error: &sqlx::Error) -> Option<Self> {
-        if is_one_of(error, DUPLICATE_KEY) {
-            return Some(Self::Duplicate);
+    /// Returns the number of statements.
+    pub(super) fn len(&self) -> usize {
+        self.roles.len()
+    }
+
+    /// Returns the stop that the caller handles, if `error` after `completed` statements is one.
+    pub(super) fn expected_stop(&self, completed: usize, error: &sqlx::Error) -> Option<Stop> {
+        match self.roles.get(completed)? {
+            Role::MayDuplicate => is_one_of(error, DUPLICATE_KEY).then_some(Stop::Duplicate),
+            Role::Assertion => is_one_of(error, OUT_OF_RANGE).then_some(Stop::Assertion),
+            Role::Release => {
+                is_one_of(error, NO_SUCH_SAVEPOINT).then_some(Refusal::Conflict.into())
+            }
+            Role::Plain | Role::Commit => None,
         }
-        is_one_of(error, OUT_OF_RANGE).then_some(Self::Assertion)
+    }
+
+    /// Returns what `refusal` after `completed` statements means for the whole script.
+    pub(super) fn outcome(&self, completed: usize, refusal: Refusal) -> Refusal {
+        let Some(commit) = self.roles.iter().position(|role| *role == Role::Commit) else {
+            return refusal;
+        };
+        // A failed connection may have lost the results of further statements.
+        if completed > commit || matches!(refusal, Refusal::Unavailable { .. }) {
+            Refusal::OutcomeUnknown
+        } else if completed == commit {
+            of_commit(refusal)
+        } else {
+            refusal
+        }
     }
 }
 

@@ -229,6 +229,9 @@ impl Tx {
                 self.rows(lock.bind(number)).await.map(drop)
             }
             Dialect::Mariadb | Dialect::Mysql => {
+                if let Some(cluster) = self.multi_writer {
+                    return Err(cluster.refuse_advisory_locks());
+                }
                 // GET_LOCK belongs to the session, so it must be released after COMMIT.
                 self.release = Some("DO RELEASE_ALL_LOCKS()");
                 let lock = self.dialect.sql("SELECT GET_LOCK(?, 3) AS is_granted");

@@ -1,13 +1,26 @@
 //! Write transactions.
+//!
+//! A server can roll a transaction back between two statements of one [`Script`] and report no
+//! error, as Galera does when another node wins a conflict. A transaction that runs scripts
+//! therefore verifies itself:
+//!
+//! - Autocommit is off, so that no later statement commits by itself.
+//! - A savepoint precedes the first write. A rollback deletes it, so releasing it just before
+//!   `COMMIT` fails unless the orders, their events and the deduction are all in this transaction.
+//! - The orders are counted after `COMMIT`, which also succeeds if nothing is left to commit.
 
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
+use sqlx::Row;
 use sqlx::any::AnyRow;
 use tokio::sync::OwnedSemaphorePermit;
+use uuid::Uuid;
 
 use super::Store;
+use super::cluster::MultiWriter;
 use super::dialect::{Dialect, Statement};
+use super::error::of_commit;
 use super::pool::{self, Connection};
 use super::script::{Reply, Script, Stop};
 use super::tag::COMMIT;
@@ -16,11 +29,13 @@ use crate::domain::error::Refusal;
 /// A transaction that has taken longer is rolled back. This bounds how far back a scan for new
 /// orders has to reach.
 pub const TRANSACTION_MAX: Duration = Duration::from_secs(10);
+const SAVEPOINT: &str = "booking";
 
-/// A write transaction. Dropping it rolls it back.
+/// A write transaction. Dropping it rolls it back. After a statement has failed, it cannot commit.
 #[derive(Debug)]
 pub struct Tx {
     pub(super) dialect: Dialect,
+    pub(super) multi_writer: Option<MultiWriter>,
     pub(super) uses_scripts: bool,
     /// A time before the first read that the transaction depends on.
     pub(super) begun: Instant,
@@ -31,6 +46,10 @@ pub struct Tx {
     pub(super) ignores_closing_time: bool,
     /// Whether `BEGIN` has yet to be sent, with the first script.
     pub(super) is_begin_pending: bool,
+    /// The orders that scripts have inserted, once a script has been sent.
+    scripted_orders: Option<Vec<Uuid>>,
+    /// True while a request is in flight, and after one has failed or was cancelled.
+    is_in_doubt: bool,
     /// `None` once the transaction has ended.
     connection: Option<Connection>,
     /// Held until the server has ended the transaction.
@@ -69,7 +88,13 @@ impl Store {
         let begun = Instant::now();
         let permit = self.workload_permit().await?;
         let mut tx = self.transaction(begun, self.pool.get().await?, permit);
-        tx.is_begin_pending = true;
+        // Opening the connection may have revealed a multi-writer cluster.
+        if tx.uses_scripts {
+            tx.is_begin_pending = true;
+        } else {
+            tx.start_request()?.begin("BEGIN").await?;
+            tx.is_in_doubt = false;
+        }
         Ok(tx)
     }
 
@@ -81,12 +106,15 @@ impl Store {
     ) -> Tx {
         Tx {
             dialect: self.dialect,
+            multi_writer: self.connector().multi_writer(),
             uses_scripts: self.uses_scripts(),
             begun,
             release: None,
             is_sale: false,
             ignores_closing_time: self.ignores_closing_time,
             is_begin_pending: false,
+            scripted_orders: None,
+            is_in_doubt: false,
             connection: Some(connection),
             permit,
         }
@@ -94,16 +122,14 @@ impl Store {
 }
 
 impl Tx {
-    /// Commits. Returns `OutcomeUnknown` if the server did not respond, because it may have
-    /// committed.
+    /// Commits. Returns `OutcomeUnknown` if the server may have committed despite an error.
     pub async fn commit(mut self) -> Result<(), Refusal> {
-        self.check_deadline()?;
-        let connection = self.connection()?;
-        if let Err(refusal) = connection.raw(COMMIT).await {
-            // The transaction may still be open.
-            connection.is_reusable = false;
-            return Err(of_commit(refusal));
+        if self.scripted_orders.is_some() {
+            let script = self.script();
+            return Ok(self.run_script(script, &[], Commit::Auto).await?);
         }
+        self.check_deadline()?;
+        self.start_request()?.end(COMMIT).await.map_err(of_commit)?;
         self.end().await;
         Ok(())
     }
@@ -114,46 +140,65 @@ impl Tx {
         if self.is_begin_pending {
             script.push("BEGIN");
         }
+        if self.scripted_orders.is_none() {
+            script.push(format_args!("SAVEPOINT {SAVEPOINT}"));
+            script.push("SET autocommit = 0");
+        }
         script
     }
 
-    /// Runs a script. With [`Commit::Auto`], the same request ends the transaction, unless the script
-    /// stops early.
+    /// Runs a script that completes the booking of `orders`. With [`Commit::Auto`], the same request
+    /// ends the transaction, unless the script stops early. The transaction can continue only after
+    /// [`Stop::Duplicate`].
     pub(super) async fn run_script(
         &mut self,
         mut script: Script,
+        orders: &[Uuid],
         commit: Commit,
-    ) -> Result<Reply, Stop> {
+    ) -> Result<(), Stop> {
+        let mut booked = self.scripted_orders.clone().unwrap_or_default();
+        booked.extend(orders);
         if commit == Commit::Auto {
             self.check_deadline()?;
-            script.push(COMMIT);
+            push_verified_commit(&mut script, &booked);
         }
-        if script.sql().is_empty() {
-            return Ok(Reply::default());
+        if script.len() == 0 {
+            return Ok(());
         }
 
         self.is_begin_pending = false;
-        match (self.connection()?.script(&script).await, commit) {
-            (Err(Stop::Error(refusal)), Commit::Auto) => Err(of_commit(refusal).into()),
-            (Ok(reply), Commit::Auto) => {
-                self.end().await;
-                Ok(reply)
-            }
-            (result, _) => result,
+        self.scripted_orders.get_or_insert_default();
+        let result = self.start_request()?.script(&script).await;
+        self.is_in_doubt = !matches!(result, Ok(_) | Err(Stop::Duplicate));
+        let reply = result?;
+
+        if commit == Commit::Auto {
+            self.end().await;
+            check_committed(&reply, &booked)?;
         }
+        self.scripted_orders = Some(booked);
+        Ok(())
     }
 
     pub(super) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
-        self.connection()?.rows(statement).await
+        let rows = self.start_request()?.rows(statement).await?;
+        self.is_in_doubt = false;
+        Ok(rows)
     }
 
     pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
-        self.connection()?.execute(statement).await
+        let changed = self.start_request()?.execute(statement).await?;
+        self.is_in_doubt = false;
+        Ok(changed)
     }
 
-    fn connection(&mut self) -> Result<&mut Connection, Refusal> {
-        let begun = self.connection.as_mut().filter(|_| !self.is_begin_pending);
-        begun.ok_or(Refusal::Internal)
+    /// Returns the connection, unless the state of the transaction on the server is in doubt. An
+    /// error can undo one statement or the whole transaction, so no request may follow it.
+    fn start_request(&mut self) -> Result<&mut Connection, Refusal> {
+        if self.is_begin_pending || std::mem::replace(&mut self.is_in_doubt, true) {
+            return Err(Refusal::Internal);
+        }
+        self.connection.as_mut().ok_or(Refusal::Internal)
     }
 
     fn check_deadline(&self) -> Result<(), Refusal> {
@@ -166,18 +211,37 @@ impl Tx {
     /// Returns the connection of a committed transaction to the pool.
     async fn end(&mut self) {
         if let (Some(mut connection), Some(release)) = (self.connection.take(), self.release) {
-            // If the release fails, closing the connection releases the lock.
-            connection.is_reusable = connection.raw(release).await.is_ok();
+            let _released_by_closing = connection.end(release).await;
         }
     }
 }
 
-/// A server that fails during a commit may have completed it.
-fn of_commit(refusal: Refusal) -> Refusal {
-    match refusal {
-        Refusal::Unavailable { .. } => Refusal::OutcomeUnknown,
-        refusal => refusal,
+fn push_verified_commit(script: &mut Script, orders: &[Uuid]) {
+    script.push_release(SAVEPOINT);
+    script.push_commit();
+    script.push("SET autocommit = 1");
+    if !orders.is_empty() {
+        let ids: Vec<String> = orders.iter().map(Uuid::to_string).collect();
+        let ids = ids.join("', '");
+        script.push(format_args!(
+            "SELECT COUNT(*) AS committed FROM orders WHERE id IN ('{ids}')"
+        ));
     }
+}
+
+/// Checks the count that [`push_verified_commit`] has requested.
+fn check_committed(reply: &Reply, orders: &[Uuid]) -> Result<(), Refusal> {
+    let count = reply.rows.last().map(|row| row.try_get("committed"));
+    let committed: i64 = count.and_then(Result::ok).unwrap_or(0);
+    if committed != orders.len() as i64 {
+        tracing::warn!(
+            committed,
+            sent = orders.len(),
+            "orders are missing after COMMIT"
+        );
+        return Err(Refusal::OutcomeUnknown);
+    }
+    Ok(())
 }
 
 impl Drop for Tx {
@@ -185,12 +249,18 @@ impl Drop for Tx {
         let Some(mut connection) = self.connection.take() else {
             return;
         };
+        if self.is_begin_pending {
+            return;
+        }
         // Closing the connection both rolls back and releases a session-level lock.
-        connection.is_reusable &= self.release.is_none();
-        if connection.is_reusable && !self.is_begin_pending {
+        if std::mem::take(&mut connection.is_reusable) && self.release.is_none() {
+            let rollback = match self.scripted_orders {
+                Some(_) => "ROLLBACK; SET autocommit = 1",
+                None => "ROLLBACK",
+            };
             let permit = self.permit.take();
             tokio::spawn(async move {
-                let _closed_on_failure = connection.raw("ROLLBACK").await;
+                let _closed_on_failure = connection.end(rollback).await;
                 drop(permit);
             });
         }

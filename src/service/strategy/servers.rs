@@ -12,6 +12,7 @@ use crate::service::diagnosis::Monitor;
 use crate::service::gate::Redis;
 use crate::service::redis_health::AllRedis;
 use crate::service::sink::Sink;
+use crate::service::store::Connector;
 
 /// Clients for the configured servers. Requesting a missing one returns an error that names the
 /// option to set.
@@ -23,8 +24,8 @@ pub struct Servers {
     /// The message broker that receives events, if any.
     pub(crate) broker: Option<Arc<dyn Sink>>,
     pub(crate) is_sqlite: bool,
-    /// Whether the database is a cluster in which every node accepts writes.
-    pub(crate) is_multi_writer: bool,
+    /// Opens the database connections of the store, the database lock and the server checks.
+    pub(crate) database: Connector,
     /// Monitors every server other than Redis.
     pub(crate) monitor: Monitor,
     pub(crate) instruments: Instruments,
@@ -53,7 +54,8 @@ impl Servers {
         self.rslock.clone().ok_or_else(|| missing(strategy))
     }
 
-    /// Fails if the database lacks the locks that `strategy` needs, as SQLite and Galera do.
+    /// Fails if the database lacks the locks that `strategy` needs, as SQLite and multi-writer
+    /// clusters do.
     pub fn check_advisory(&self, strategy: StrategyKind) -> Result<(), Refusal> {
         if self.is_sqlite {
             return Err(Refusal::invalid_field(
@@ -64,16 +66,12 @@ impl Servers {
                 ),
             ));
         }
-        if self.is_multi_writer && strategy == StrategyKind::DbAdvisory {
-            return Err(Refusal::invalid_field(
-                "/strategy",
-                format!(
-                    "{strategy} would oversell on Galera, because GET_LOCK locks only one node; \
-                 use db-conditional-update"
-                ),
-            ));
+        match self.database.multi_writer() {
+            Some(cluster) if strategy == StrategyKind::DbAdvisory => {
+                Err(cluster.refuse_advisory_locks())
+            }
+            Some(_) | None => Ok(()),
         }
-        Ok(())
     }
 
     /// Returns the current problems of all servers, by option and address.

@@ -131,6 +131,16 @@ impl DatabaseUrl {
         Ok(parsed)
     }
 
+    /// Returns whether both URLs are the same apart from their user and password.
+    pub(crate) fn differs_only_in_credentials(&self, other: &Self) -> bool {
+        let settings = |url: &Self| {
+            let hosts: Vec<_> = url.hosts.iter().map(without_credentials).collect();
+            let options = (url.connect_timeout, url.requires_primary);
+            (hosts, options, url.is_behind_pooler)
+        };
+        settings(self) == settings(other)
+    }
+
     /// Applies and removes the options that sqlx lacks.
     fn take_postgres_options(&mut self, url: &mut Url) -> Result<(), String> {
         if let Some(seconds) = take_option(url, "connect_timeout") {
@@ -166,6 +176,18 @@ impl DatabaseUrl {
         }
         Ok(())
     }
+}
+
+fn without_credentials(host: &DatabaseHost) -> Option<Url> {
+    let mut url = Url::parse(&host.url).ok()?;
+    // A URL without a host has no credentials before it.
+    let _has_no_host = url.set_username("").and(url.set_password(None));
+    let options: Vec<_> = url.query_pairs().into_owned().collect();
+    let others = options
+        .iter()
+        .filter(|(name, _)| name != "user" && name != "password");
+    url.query_pairs_mut().clear().extend_pairs(others);
+    Some(url)
 }
 
 /// Removes an option whose value must be one of `choices`. The first is the default.

@@ -77,7 +77,7 @@ async fn the_invariant_holds_in_seeded_interleavings() {
         locks: Default::default(),
         rslock: None,
         broker: None,
-        is_multi_writer: false,
+        database: store.connector().clone(),
         monitor: Default::default(),
         instruments: Default::default(),
         is_sqlite: true,

@@ -1,23 +1,22 @@
 //! Books a batch on MariaDB and MySQL with one [`Script`].
 //!
-//! The script assumes that every order is new. If one is a duplicate, the transaction continues with
-//! an insert that skips duplicates, and a second script for the orders that remain.
+//! The script assumes that every order is new. If the insert of the orders meets a duplicate, the
+//! transaction continues with an insert that skips duplicates, and a second script for the orders that
+//! remain. Any other error ends it.
 
 use std::fmt::from_fn;
+
+use uuid::Uuid;
 
 use super::{BookingBatch, Commit, in_insertion_order, keep_inserted};
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Transition};
 use crate::service::store::dialect::to_json;
-use crate::service::store::outbox::EventRow;
+use crate::service::store::event::EventRow;
 use crate::service::store::script::{Literal, Script, Stop};
 use crate::service::store::tag::{INSERT_ORDERS, LOCK_STOCK, WRITE_STOCK};
-use crate::service::store::{StockWrite, Tx, Written};
-
-/// A script with this many order lines stays below 4 MiB, the smallest default of
-/// `max_allowed_packet`.
-pub(in crate::service::store) const SCRIPT_LINES_MAX: usize = 1_000;
+use crate::service::store::{Fence, StockWrite, Tx, Written};
 
 impl Tx {
     /// Writes the batch's orders, events and stock counts, and returns one entry per purchase.
@@ -32,7 +31,7 @@ impl Tx {
         let mut script = self.script();
         batch.push_orders(&mut script);
         self.push_effects(&mut script, activity, &batch, write, &is_written);
-        let mut result = self.run_script(script, commit).await.map(drop);
+        let mut result = self.run_script(script, &batch.ids(), commit).await;
 
         if matches!(result, Err(Stop::Duplicate)) {
             let orders = in_insertion_order(&batch.orders);
@@ -43,7 +42,7 @@ impl Tx {
 
             let mut script = self.script();
             self.push_effects(&mut script, activity, &batch, write, &is_written);
-            result = self.run_script(script, commit).await.map(drop);
+            result = self.run_script(script, &batch.ids(), commit).await;
         }
 
         match result {
@@ -101,6 +100,11 @@ impl Tx {
 }
 
 impl BookingBatch<'_> {
+    fn ids(&self) -> Vec<Uuid> {
+        let orders = self.orders.iter().flatten();
+        orders.map(|order| order.id.purchase).collect()
+    }
+
     fn push_orders(&self, script: &mut Script) {
         if self.is_empty() {
             return;
@@ -127,6 +131,7 @@ impl BookingBatch<'_> {
              (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)"
         );
         script.push_insert(&insert, rows);
+        script.expect_duplicates();
     }
 
     fn push_events(&self, script: &mut Script) {
@@ -147,7 +152,6 @@ impl BookingBatch<'_> {
         let units = -delta;
         let decrement = format!("available - {units} WHERE available >= {units}");
         let count = self.stock.left_of(sku) - units;
-        let fence = self.stock.fence;
 
         let (table, change) = match write {
             StockWrite::Conditional => ("activity_sku", decrement),
@@ -155,14 +159,12 @@ impl BookingBatch<'_> {
                 ("stock_bucket", format!("{decrement} AND bucket = @bucket"))
             }
             StockWrite::Absolute => ("activity_sku", format!("{count} WHERE TRUE")),
-            // Claims are durable here, so the nonce needs no check.
-            StockWrite::Fenced { .. } => (
-                "activity_sku",
-                format!(
-                    "{count} WHERE fence_generation = {} AND fence = {}",
-                    fence.generation, fence.token
-                ),
-            ),
+            StockWrite::Fenced { nonce } => {
+                let Fence { generation, token } = self.stock.fence;
+                let nonce = nonce.map_or(String::new(), |n| format!(" AND fence_nonce = {n}"));
+                let claim = format!("fence_generation = {generation} AND fence = {token}{nonce}");
+                ("activity_sku", format!("{count} WHERE {claim}"))
+            }
         };
         format!("UPDATE {table} SET version = version + 1, available = {change}")
     }

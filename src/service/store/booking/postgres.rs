@@ -23,7 +23,7 @@ use super::{AGE_MAX_MS, BookingBatch, Commit, in_insertion_order, keep_inserted}
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Transition};
 use crate::service::store::dialect::{list, statement, to_json};
-use crate::service::store::outbox::EventRow;
+use crate::service::store::event::EventRow;
 use crate::service::store::tag::{AUTOCOMMIT, INSERT_ORDERS, WRITE_STOCK};
 use crate::service::store::{Dialect, Statement, StockWrite, Template};
 
@@ -74,7 +74,10 @@ impl BookingBatch<'_> {
     /// Returns the statement that writes orders and events, and leaves the stock to the caller.
     pub fn insert_statement(&self) -> Statement {
         fn sql(shape: Shape) -> String {
-            format!("{} SELECT {BOOKED_IDS} AS booked_ids", shape.inserts())
+            format!(
+                "{} SELECT {BOOKED_IDS} AS booked_ids",
+                shape.inserts("TRUE")
+            )
         }
         static ONE: Template = Template::new(|_| sql(Shape::OneLine));
         static MANY: Template = Template::new(|_| sql(Shape::SeveralSkus));
@@ -203,7 +206,7 @@ impl Variant {
                available = CASE WHEN {condition} AND {SELLS} THEN {count} ELSE -1 END
              FROM sold WHERE s.activity_id = $1 AND s.sku = sold.sku {rows}
              RETURNING {booked_ids} AS booked_ids {commit}",
-            inserts = self.shape.inserts(),
+            inserts = self.shape.inserts(&self.shape.has_stock_rows(table)),
             sold = self.shape.sold(),
             booked_ids = if self.shape == Shape::OneLine {
                 "$5"
@@ -215,8 +218,8 @@ impl Variant {
 }
 
 impl Shape {
-    /// Returns the `WITH` clause that inserts the new orders and their events.
-    fn inserts(self) -> String {
+    /// Returns the `WITH` clause that inserts the new orders and their events, if `condition` holds.
+    fn inserts(self, condition: &str) -> String {
         let (orders, events, only_booked) = match self {
             Self::OneLine => (
                 "(SELECT $5, $6, $7)".to_string(),
@@ -230,7 +233,8 @@ impl Shape {
                INSERT INTO orders
                  (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)
                SELECT purchase, $1, buyer, buyer, '{state}', cart, $2, $3, $3
-               FROM {orders} AS r (purchase, buyer, cart) ON CONFLICT DO NOTHING RETURNING id
+               FROM {orders} AS r (purchase, buyer, cart) WHERE {condition}
+               ON CONFLICT DO NOTHING RETURNING id
              ), events AS (
                INSERT INTO outbox (id, order_id, payload, next_at)
                SELECT event, $1 || '.' || purchase, payload, $2
@@ -238,6 +242,21 @@ impl Shape {
              )",
             state = Transition::Book.target(),
         )
+    }
+
+    /// Returns the condition that `table` has rows for every SKU. An `UPDATE` that matches no row
+    /// cannot fail, so the orders would otherwise be committed without a deduction.
+    fn has_stock_rows(self, table: &str) -> String {
+        let exists =
+            |sku| format!("EXISTS (SELECT FROM {table} WHERE activity_id = $1 AND sku = {sku})");
+        match self {
+            Self::OneLine | Self::OneSku => exists("split_part($11, chr(10), 1)"),
+            Self::SeveralSkus => format!(
+                "(SELECT bool_and({}) FROM (SELECT DISTINCT name FROM {} AS line (name)) AS cart)",
+                exists("name"),
+                unnest(&[11])
+            ),
+        }
     }
 
     /// Returns the query for the units of the new orders, by SKU. It reads `events`, so that they
