@@ -235,7 +235,7 @@ fn only_mariadb_bounds_the_stall_of_an_open_transaction() {
         report["results"][0]["stall"]["worst"].clone()
     };
     assert_eq!(worst_stall("10.11.14-MariaDB")["seconds"], 12.0);
-    assert_eq!(worst_stall("8.4.2")["kind"], "unbounded");
+    assert_eq!(worst_stall("8.4.2")["setting"], "wait_timeout");
 }
 
 #[test]

@@ -67,8 +67,8 @@ impl Row {
         let setting = match self.product {
             Product::Postgres => "idle_in_transaction_session_timeout",
             Product::Mariadb => "idle_transaction_timeout",
-            // MySQL has no timeout for an idle transaction.
-            Product::Mysql | Product::Sqlite => return Stall::Unbounded,
+            Product::Mysql => "wait_timeout",
+            Product::Sqlite => return Stall::Unbounded,
         };
         Stall::Bounded {
             seconds: IDLE_TRANSACTION_TIMEOUT_S,
@@ -89,6 +89,7 @@ mod tests {
             "idle_in_transaction_session_timeout = '{idle_s}s'"
         )));
         assert!(sql.contains(&format!("idle_transaction_timeout = {idle_s} ")));
+        assert!(sql.contains(&format!(" wait_timeout = {idle_s} ")));
         assert!(LockTerms::default().ttl_ms as f64 <= idle_s * 1e3);
 
         let session_s = ZOOKEEPER_SESSION_TIMEOUT_S;

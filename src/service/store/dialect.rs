@@ -154,8 +154,9 @@ impl Dialect {
     /// scan that suits the empty tables before a sale would still be used a million rows later, so
     /// those scans are disabled. So is JIT compilation, which their penalty cost would trigger.
     ///
-    /// MySQL reads `/*M! … */` as a comment. It has no idle transaction timeout, so a paused
-    /// process keeps its row locks there until its connection closes.
+    /// Only MariaDB runs `/*M! … */`, and only MySQL runs `/*!80000 … */`. MySQL has no idle
+    /// transaction timeout, so it has to close every idle session to free the row locks of a paused
+    /// process.
     pub(super) fn session(self) -> &'static str {
         match self {
             Self::Sqlite => {
@@ -174,7 +175,8 @@ impl Dialect {
                  SET SESSION time_zone = '+00:00', autocommit = 1, completion_type = 'NO_CHAIN', \
                  sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = \
                  18446744073709551615, innodb_lock_wait_timeout = 3, lock_wait_timeout = 3 /*M! \
-                 , max_statement_time = 5, idle_transaction_timeout = 12 */"
+                 , max_statement_time = 5, idle_transaction_timeout = 12 */ /*!80000 \
+                 , wait_timeout = 12 */"
             }
         }
     }
@@ -201,7 +203,8 @@ impl Dialect {
             Self::Sqlite => "PRAGMA busy_timeout = 8000",
             Self::Postgres => "SET statement_timeout = 0",
             Self::Mariadb | Self::Mysql => {
-                "SET SESSION default_storage_engine = InnoDB /*M! , max_statement_time = 0 */"
+                "SET SESSION default_storage_engine = InnoDB /*M! , max_statement_time = 0 */ \
+                 /*!80000 , wait_timeout = DEFAULT */"
             }
         }
     }

@@ -38,14 +38,14 @@ async fn caching_sha2_password_works_without_tls_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs MySQL; make test-topologies runs it"]
-async fn wait_timeout_ends_the_stall_of_a_frozen_process_on_mysql() {
+async fn a_frozen_process_does_not_block_the_others_on_a_default_mysql() {
     let node = start(&MYSQL).await;
-    sql(&node, &documented("Frozen processes")).await;
     let shop = Shop::open_on("mysql", 2, "", &[(DATABASE_URL, node.url())]).await;
 
     assert_sells_despite_frozen_process(&shop).await;
     // The stall has outlasted the timeout, so the server has also closed the idle connections.
     sell_out_each(&shop, &DATABASE_STRATEGIES).await;
+    assert_eq!(sql(&node, "SELECT @@GLOBAL.wait_timeout").await, "28800");
 }
 
 #[tokio::test(flavor = "multi_thread")]
