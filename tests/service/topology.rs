@@ -14,4 +14,5 @@ mod postgres;
 mod rabbitmq;
 mod rolling_upgrade;
 mod server_changes;
+mod server_limits;
 mod sinks;

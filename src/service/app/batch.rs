@@ -1,13 +1,18 @@
 //! Coalesces concurrent requests: items that arrive during one call share the next call.
 
+mod split;
+
 use std::collections::HashMap;
 use std::hash::Hash;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use uuid::Uuid;
 
+pub(super) use self::split::run_in_parts;
 use super::lock;
 use crate::domain::error::Refusal;
 
@@ -17,6 +22,10 @@ const QUEUE_MAX: usize = 10_000;
 /// overloaded sale would book orders long after their buyers had timed out, retried and been told
 /// "sold out".
 const WAIT_MAX: Duration = Duration::from_secs(5);
+/// A batch that times out after this long may be too large for the statement timeout, which is
+/// longer than the database's lock timeout. Later batches are then smaller, and grow again while
+/// they take less than half of this time.
+const SLOW: Duration = Duration::from_secs(4);
 
 /// A queue of items `T` that are processed in batches, each yielding a result `R`.
 #[derive(Debug)]
@@ -45,17 +54,32 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     {
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let receiver = Arc::new(Mutex::new(receiver));
+        let limit = Arc::new(AtomicUsize::new(size));
         for _ in 0..workers {
+            let limit = Arc::clone(&limit);
             let receiver = Arc::clone(&receiver);
             let call = call.clone();
             tokio::spawn(async move {
                 let mut batch: Vec<Request<T, R>> = Vec::new();
-                while receiver.lock().await.recv_many(&mut batch, size).await > 0 {
+                while receiver
+                    .lock()
+                    .await
+                    .recv_many(&mut batch, limit.load(Relaxed))
+                    .await
+                    > 0
+                {
                     shed(&mut batch, Instant::now());
                     if !batch.is_empty() {
                         metrics::histogram!("flashlock_batch_orders", "queue" => name)
                             .record(batch.len() as f64);
-                        process(std::mem::take(&mut batch), &call).await;
+                        let items = batch.len();
+                        let started = Instant::now();
+                        let has_timed_out = process(std::mem::take(&mut batch), &call).await;
+                        if has_timed_out && started.elapsed() > SLOW {
+                            limit.store(items.div_ceil(2), Relaxed);
+                        } else if started.elapsed() < SLOW / 2 {
+                            limit.fetch_max(size.min(2 * items), Relaxed);
+                        }
                     }
                 }
             });
@@ -128,44 +152,40 @@ fn shed<T, R>(batch: &mut Vec<Request<T, R>>, now: Instant) {
     }
 }
 
-/// Runs one batch. After an error that a single item can cause, it bisects the batch so that only
-/// that item fails.
-async fn process<T: Clone, R: Send + 'static, F>(
+/// Runs one batch, and returns whether any of it has timed out.
+async fn process<T: Clone + Send, R: Send + 'static, F>(
     batch: Vec<Request<T, R>>,
-    call: &impl Fn(Vec<T>) -> F,
-) where
+    call: &(impl Fn(Vec<T>) -> F + Sync),
+) -> bool
+where
     F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
 {
-    let mut pending = vec![batch];
-    while let Some(mut batch) = pending.pop() {
-        let items = batch.iter().map(|request| request.item.clone()).collect();
+    let attempt = |part: &[Request<T, R>]| {
+        let items = part.iter().map(|request| request.item.clone()).collect();
         // The call runs in its own task, so that a panic fails the batch without stopping the
         // worker.
-        match tokio::spawn(call(items))
-            .await
-            .unwrap_or(Err(Refusal::OutcomeUnknown))
-        {
-            Ok(results) => {
-                for (request, result) in batch.into_iter().zip(results) {
-                    let _caller_left = request.reply.send(Ok(result));
-                }
-            }
-            Err(Refusal::Internal | Refusal::InvalidRequest { .. }) if batch.len() > 1 => {
-                pending.push(batch.split_off(batch.len() / 2));
-                pending.push(batch);
-            }
-            Err(refusal) => {
-                for request in batch {
-                    let _caller_left = request.reply.send(Err(refusal.clone()));
-                }
+        tokio::spawn(call(items)).map(|joined| joined.unwrap_or(Err(Refusal::OutcomeUnknown)))
+    };
+    let mut has_timed_out = false;
+    let reply = |part: Vec<Request<T, R>>, results: Result<Vec<R>, Refusal>| match results {
+        Ok(results) => {
+            for (request, result) in part.into_iter().zip(results) {
+                let _caller_left = request.reply.send(Ok(result));
             }
         }
-    }
+        Err(refusal) => {
+            has_timed_out |= matches!(refusal, Refusal::Busy | Refusal::OutcomeUnknown);
+            for request in part {
+                let _caller_left = request.reply.send(Err(refusal.clone()));
+            }
+        }
+    };
+    run_in_parts(batch, attempt, reply).await;
+    has_timed_out
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
     use futures::future::join_all;
 
     use super::*;

@@ -7,6 +7,7 @@ use futures::StreamExt;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use super::batch::run_in_parts;
 use super::consumer::STUCK;
 use super::open_sale::OpenSale;
 use super::stalls::Work;
@@ -121,7 +122,15 @@ impl App {
 }
 
 impl OpenSale {
+    /// Closes as many of the orders as it can, and returns the first error.
     async fn close_batch(&self, orders: Vec<Order>, reason: CloseReason) -> Result<(), Refusal> {
+        let mut results = Vec::new();
+        let attempt = |part: &[Order]| self.close_together(part.to_vec(), reason);
+        run_in_parts(orders, attempt, |_, result| results.push(result)).await;
+        results.into_iter().collect()
+    }
+
+    async fn close_together(&self, orders: Vec<Order>, reason: CloseReason) -> Result<(), Refusal> {
         let closed = self.apply(&Change::Close(&orders, reason)).await?;
         let closed: Vec<NewOrder> = closed.iter().flatten().map(Into::into).collect();
         metrics::counter!("flashlock_orders_closed_total", "reason" => reason.to_string())

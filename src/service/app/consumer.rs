@@ -23,6 +23,7 @@ use super::precheck::decide;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order};
 use crate::service::gate::{Delivery, Gate};
+use crate::service::store::may_be_limit;
 
 /// The most orders in one transaction.
 pub(super) const BATCH_SIZE: usize = 500;
@@ -180,12 +181,14 @@ impl Consumer {
             .sale
             .book_accepted(&self.backlog.queue.gate, &orders)
             .await;
-        let size = next_batch_size(
-            self.batch_size(),
-            batch.len(),
-            started.elapsed(),
-            result.is_ok(),
-        );
+        let took = started.elapsed();
+        let size = match &result {
+            // Other errors split the batch by themselves.
+            Err(error) if remedy(error) == Remedy::Wait && may_be_limit(error, took) => {
+                batch.len().div_ceil(2)
+            }
+            _ => next_batch_size(self.batch_size(), batch.len(), took, result.is_ok()),
+        };
         self.backlog.batch_limit.store(size, SeqCst);
         result
     }
@@ -213,6 +216,8 @@ fn remedy(error: &Refusal) -> Remedy {
     match error {
         // A conflict has outlasted several attempts, so it may be a row that is in the way.
         Refusal::Internal | Refusal::Conflict => Remedy::Isolate,
+        // A deferred constraint fails the commit, and a second attempt is harmless.
+        Refusal::OutcomeUnknown => Remedy::Isolate,
         // The database's clock has stepped back since the order was accepted.
         Refusal::ActivityNotOpen { .. } => Remedy::Wait,
         error if error.is_final() => Remedy::Isolate,

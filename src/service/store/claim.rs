@@ -1,7 +1,10 @@
 //! Uses a table as a work queue: each due row is leased to one process at a time.
 
+use std::time::Instant;
+
 use sqlx::any::AnyRow;
 
+use super::error::may_be_limit;
 use super::{Dialect, Store, text};
 use crate::domain::error::Refusal;
 
@@ -24,7 +27,7 @@ pub(crate) enum ClaimOrder {
 }
 
 impl Store {
-    /// Leases up to `limit` due rows.
+    /// Leases up to `limit` due rows, or fewer if the server does not allow so many in a transaction.
     pub(super) async fn claim_due(
         &self,
         queue: Queue<'_>,
@@ -66,14 +69,32 @@ impl Store {
             return Ok(Vec::new());
         }
 
-        let mut tx = self.begin().await?;
         let lock = if self.dialect == Dialect::Sqlite {
             ""
         } else {
             "FOR UPDATE SKIP LOCKED"
         };
         let select = format!("SELECT {columns} {first_due} {lock}");
-        let rows = tx.rows(self.dialect.sql(&select).bind(limit)).await?;
+        let started = Instant::now();
+        let mut limit = limit;
+        loop {
+            match self.lease_rows(&select, &lease, limit).await {
+                Err(refusal) if limit > 1 && may_be_limit(&refusal, started.elapsed()) => {
+                    limit /= 2
+                }
+                leased => return leased,
+            }
+        }
+    }
+
+    async fn lease_rows(
+        &self,
+        select: &str,
+        lease: &str,
+        limit: i64,
+    ) -> Result<Vec<AnyRow>, Refusal> {
+        let mut tx = self.begin().await?;
+        let rows = tx.rows(self.dialect.sql(select).bind(limit)).await?;
         if !rows.is_empty() {
             let ids = rows
                 .iter()

@@ -1,0 +1,138 @@
+//! Splits a batch that fails, so that an item fails only if it would fail alone. The cause may be
+//! one item, or the size of the batch.
+
+use std::time::{Duration, Instant};
+
+use crate::domain::error::Refusal;
+use crate::service::store::may_be_limit;
+
+struct Part<T> {
+    items: Vec<T>,
+    /// Whether an earlier attempt with these items had an unknown outcome.
+    may_be_applied: bool,
+}
+
+/// What to do after a part of a batch has failed.
+#[derive(Debug, PartialEq, Eq)]
+enum Remedy {
+    Split,
+    FailPart,
+    /// The other parts would fail in the same way.
+    FailAll,
+}
+
+/// Calls `attempt` for the batch or, if necessary, for parts of it, and passes each item to `finish`
+/// once, with the result of its part. `attempt` must be safe to repeat after an error.
+pub(in crate::service::app) async fn run_in_parts<T, R, F>(
+    batch: Vec<T>,
+    attempt: impl Fn(&[T]) -> F,
+    mut finish: impl FnMut(Vec<T>, Result<R, Refusal>),
+) where
+    F: Future<Output = Result<R, Refusal>>,
+{
+    let mut pending = vec![Part {
+        items: batch,
+        may_be_applied: false,
+    }];
+    while let Some(mut part) = pending.pop() {
+        let started = Instant::now();
+        let refusal = match attempt(&part.items).await {
+            Ok(result) => {
+                finish(part.items, Ok(result));
+                continue;
+            }
+            Err(refusal) => refusal,
+        };
+        part.may_be_applied |= matches!(refusal, Refusal::OutcomeUnknown);
+
+        let mut fail = |part: Part<T>| match part.may_be_applied {
+            true => finish(part.items, Err(Refusal::OutcomeUnknown)),
+            false => finish(part.items, Err(refusal.clone())),
+        };
+        match remedy(&refusal, part.items.len(), started.elapsed()) {
+            Remedy::Split => {
+                let second_half = Part {
+                    items: part.items.split_off(part.items.len() / 2),
+                    may_be_applied: part.may_be_applied,
+                };
+                pending.extend([second_half, part]);
+            }
+            Remedy::FailPart => fail(part),
+            Remedy::FailAll => pending.drain(..).chain([part]).for_each(fail),
+        }
+    }
+}
+
+fn remedy(refusal: &Refusal, items: usize, took: Duration) -> Remedy {
+    match refusal {
+        _ if items > 1 && may_be_limit(refusal, took) => Remedy::Split,
+        Refusal::Internal | Refusal::InvalidRequest { .. } if items > 1 => Remedy::Split,
+        Refusal::Unavailable { .. } => Remedy::FailAll,
+        // A timeout must not be repeated for every part.
+        Refusal::OutcomeUnknown if !may_be_limit(refusal, took) => Remedy::FailAll,
+        _ => Remedy::FailPart,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::ready;
+
+    use super::*;
+
+    fn outage() -> Refusal {
+        sqlx::Error::PoolClosed.into()
+    }
+
+    /// Runs 16 items, and returns the name of each one's result and the number of attempts.
+    async fn run(attempt: impl Fn(usize) -> Result<(), Refusal>) -> (Vec<&'static str>, u32) {
+        let attempts = Cell::new(0);
+        let mut results = vec![""; 16];
+        let count = |part: &[usize]| {
+            attempts.set(attempts.get() + 1);
+            ready(attempt(part.len()))
+        };
+        run_in_parts((0..16).collect(), count, |part, result| {
+            for item in part {
+                results[item] = result.as_ref().map_or_else(Refusal::name, |()| "ok");
+            }
+        })
+        .await;
+        (results, attempts.get())
+    }
+
+    #[tokio::test]
+    async fn a_limit_fails_no_item() {
+        for refusal in [outage(), Refusal::OutcomeUnknown, Refusal::Internal] {
+            let limited = |items| {
+                if items > 4 {
+                    Err(refusal.clone())
+                } else {
+                    Ok(())
+                }
+            };
+            assert_eq!(run(limited).await, (vec!["ok"; 16], 7));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_outage_is_not_tried_for_every_item() {
+        assert_eq!(run(|_| Err(outage())).await, (vec!["unavailable"; 16], 5));
+        for refusal in [outage(), Refusal::OutcomeUnknown] {
+            assert_eq!(
+                remedy(&refusal, 16, Duration::from_secs(3)),
+                Remedy::FailAll
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_later_error_does_not_hide_an_unknown_outcome() {
+        let fail = |items| match items {
+            16 => Err(Refusal::OutcomeUnknown),
+            _ => Err(Refusal::Busy),
+        };
+        assert_eq!(run(fail).await.0, ["outcome-unknown"; 16]);
+    }
+}
