@@ -30,13 +30,14 @@ help:
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
 	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, round-trips, generator, designs, refuse, book, grow, locks, backlog or console)'
 	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
-	@echo 'make test      Check formatting, lints and documentation, and run all tests'
 	@echo 'make test-quick'
-	@echo '               Run the unit tests and the fastest tests on real servers'
-	@echo 'make test-browser'
-	@echo '               Test the console, the demo and the HTML report in Chromium'
+	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'
+	@echo 'make test      Run the linters and every test that needs only servers from Debian, as CI does (40 minutes cold)'
 	@echo 'make test-topologies'
-	@echo '               Test MySQL, Galera, RabbitMQ, Kafka, generated clients and other production set-ups'
+	@echo '               Run the tests that need Maven, Go, conda-forge or the last release: MySQL, Kafka, k6, Compose,'
+	@echo '               generated clients and the rolling upgrade. Lint the Java and Go code (35 minutes cold)'
+	@echo 'make test-browser'
+	@echo '               Run only the tests of the console, the demo and the HTML report in Chromium'
 	@echo 'make test-install'
 	@echo '               Install the last commit from a package and from Git, and run it outside the checkout'
 	@echo 'make semver    Check the public Rust API against the last release'
@@ -170,46 +171,28 @@ TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk 
 IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
 TESTS = $(IN_MEMORY) $(CARGO) test --locked
 
-# These take long, or need unusual set-ups. `make test-topologies` runs them.
-SLOW_TESTS := service::soak:: locks::restart:: locks::redis_cluster proxy::an_idle_connection \
-	topology::connections:: topology::credentials:: topology::postgres:: semi_synchronous_replication doctor::weak_durability \
-	a_sale_goes_on_when_sentinel a_sale_goes_on_while_a_redis_cluster fault::silent_connections delivery::a_slow_receiver \
-	stall::jobs_that_lose stall::a_backlog_without stall::batches_shrink \
-	a_conversion_that_is_killed_repeatedly ids_round_trip_under_any_mariadb_defaults \
-	mariadb_is_used_only_without_foreign_data postgres_is_used_only_without_foreign_data mariadb_stands_in_for \
-	open_loop_latency_reveals_a_stall a_renamed_binary_compares a_parameter_sweep_runs_on_sqlite \
-	the_standard_profile_runs_the_whole_flow an_interrupt_keeps_the_finished_trials an_inconclusive_run_prints \
-	incident::an_expired_lock incident::version_checks incident::a_lost_aof_tail incident::one_client_does_not \
-	verify::slow_ verify::defects::slow_ verify::search::slow_ other_mistakes_are_caught a_replay_injects_two_faults \
-	an_unexplained_oversell_prints an_adapter_that_fails_only_inside our_own_locks_pass_on_the_other_backends \
-	a_wrong_lease_and_a_failure a_librarys_tokens_fence_a_sale
-
-# Without npm or its registry, the test that needs these linters says that it was skipped.
-test: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
-test: deps
+# `#[ignore]` selects the tier: this runs the tests that are not ignored. See tests/all.rs.
+test: test-deps
 	@# The linters run, and the browser is installed, while the compiler runs.
-	timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/npm @redocly/cli@2 @stoplight/spectral-cli@6 & \
-		$(MAKE) lint-python lint-adapters browser & others=$$!; $(MAKE) build && wait $$others && wait
-	nice $(MAKE) check-library & library=$$!; \
-		$(TESTS) --test all $(or $(ARGS),-- $(addprefix --skip ,$(SLOW_TESTS))) && wait $$library
-	@# This detects delays, so it runs alone.
-	$(TESTS) --test all -- --ignored every_fault_meets_its_prediction_on_postgres
+	$(MAKE) browser openapi-linters lint-python lint-js & others=$$!; $(MAKE) build && wait $$others
+	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
+	$(TESTS) --test all -- --test-threads 1 ::alone::
 	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
 
-.PHONY: test-units
+.PHONY: test-deps test-units openapi-linters
+test-deps:
+	@bash compose/deps.sh --tests
+
 test-units:
-	$(TESTS) --lib $(ARGS)
+	$(TESTS) --lib
 
-QUICK_TESTS := docs:: layers:: compare::cells:: compare::planted:: compare::run::synthetic:: compare::run::recorded:: \
-	service::api:: service::compatibility:: service::input:: service::life:: service::upgrade:: \
-	service::sale::concurrent_buyers locks::client::
-test-quick: deps test-units
-	$(TESTS) --test all -- $(QUICK_TESTS)
+# ARGS holds test filters, as in: make test-quick ARGS=service::queue::
+test-quick: test-deps openapi-linters test-units
+	$(TESTS) --test all -- $(or $(ARGS),docs:: layers:: service::api:: service::sale::concurrent_buyers)
 
-# The script runs all of service::topology.
-test-topologies: deps
+# This runs the ignored tests.
+test-topologies:
 	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
-	$(if $(ARGS),,RUST_TEST_THREADS=3 $(TESTS) --test all -- $(SLOW_TESTS) --skip service::topology::)
 
 test-install:
 	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler) bash compose/deps.sh --servers
@@ -218,41 +201,43 @@ test-install:
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture service::soak::
 
-lint-python:
-	@[ -x target/ruff/bin/ruff ] || timeout 60 python3 -m pip install --quiet --target target/ruff 'ruff==0.17.*' || true
-	@if [ -x target/ruff/bin/ruff ]; then target/ruff/bin/ruff check --no-cache examples/adapters tests; else echo 'SKIPPED: ruff is unavailable'; fi
+NPM_INSTALL := npm install --silent --no-save --prefer-offline --prefix
+PIP_INSTALL := python3 -m pip install --quiet --target
 
-ESLINT := target/eslint/node_modules/.bin/eslint
+# A test runs these on the OpenAPI document.
+test test-quick: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
+openapi-linters:
+	@[ -x target/npm/node_modules/.bin/spectral ] || $(NPM_INSTALL) target/npm @redocly/cli@2 @stoplight/spectral-cli@6
+
+lint-python:
+	@[ -x target/ruff/bin/ruff ] || $(PIP_INSTALL) target/ruff 'ruff==0.17.*'
+	@[ -d target/mypy/mypy ] || $(PIP_INSTALL) target/mypy 'mypy==2.5.*'
+	target/ruff/bin/ruff check --no-cache examples/adapters tests
+	PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports --no-site-packages --cache-dir target/mypy/cache \
+		examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py
+
+JS_TOOLS := target/eslint/node_modules/.bin
 lint-js:
-	@[ -x $(ESLINT) ] || timeout 60 npm install --silent --no-save --fetch-retries=0 --prefix target/eslint eslint@9 @eslint/js@9 globals@14 typescript@5 || true
-	@if [ -x $(ESLINT) ]; then $(ESLINT) --config .ci/eslint.config.cjs src tests/browser examples/k6; else echo 'SKIPPED: eslint and tsc are unavailable'; fi
-	@[ ! -x $(ESLINT) ] || $(dir $(ESLINT))tsc --project .ci
+	@[ -x $(JS_TOOLS)/eslint ] || $(NPM_INSTALL) target/eslint eslint@9 @eslint/js@9 globals@14 typescript@5
+	@npm install --silent --no-package-lock --prefer-offline --prefix examples/adapters
+	$(JS_TOOLS)/eslint --config .ci/eslint.config.cjs src tests/browser examples/k6 examples/adapters
+	$(JS_TOOLS)/tsc --project .ci
+	$(JS_TOOLS)/tsc --project examples/adapters
 
 JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
 
-# Status 3 means that Maven, or a library, is unavailable.
 .PHONY: lint-java lint-go
 lint-java:
-	@for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || \
-		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
-	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)
+	for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || exit; done
+	$(BUILD_REDISSON_WORKER)
 
 # `go vet` compiles every dependency, and optimizing them would be wasted.
 lint-go: export GOFLAGS += '-gcflags=all=-N -l'
 lint-go: export GOGC := 400
 lint-go:
-	@if timeout 120 go -C examples/adapters/go mod download; then \
-		go -C examples/adapters/go vet ./... && go -C examples/adapters/go vet $(GO_WORKER) && \
-		! gofmt -l examples $(GO_WORKER) | grep .; else echo 'SKIPPED: the Go adapters cannot be checked'; fi
-
-.PHONY: lint-adapters
-lint-adapters: lint-js lint-java lint-go
-	@[ -d target/mypy/mypy ] || timeout 60 python3 -m pip install --quiet --target target/mypy 'mypy==2.5.*' || true
-	@if [ -d target/mypy/mypy ]; then PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports \
-		--no-site-packages --cache-dir target/mypy/cache examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py; else echo 'SKIPPED: mypy is unavailable'; fi
-	@if [ -x $(ESLINT) ] && timeout 60 npm install --silent --no-package-lock --fetch-retries=0 --prefix examples/adapters; then \
-		$(ESLINT) --config .ci/eslint.config.cjs examples/adapters && $(dir $(ESLINT))tsc --project examples/adapters; \
-		else echo 'SKIPPED: the Node adapter cannot be checked'; fi
+	go -C examples/adapters/go vet ./...
+	go -C examples/adapters/go vet $(GO_WORKER)
+	! gofmt -l examples $(GO_WORKER) | grep .
 
 semver:
 	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

@@ -5,6 +5,7 @@
 #   compose/deps.sh           install missing packages with apt, using sudo unless run as root
 #   compose/deps.sh --check   only list missing packages
 #   compose/deps.sh --servers leave out the tools, which a comparison does not need
+#   compose/deps.sh --tests   add what only `make test` needs, such as RabbitMQ and Galera
 #   compose/deps.sh --browser install only what the browser tests need
 #
 # EXTRA_PACKAGES names further packages to install.
@@ -16,13 +17,15 @@ set -eu
 check_only=no
 servers_only=no
 browser_only=no
+for_tests=no
 case "${1-}" in
 '') ;;
 --check) check_only=yes ;;
 --servers) servers_only=yes ;;
+--tests) for_tests=yes ;;
 --browser) browser_only=yes ;;
 *)
-    echo "usage: $0 [--check | --servers | --browser]" >&2
+    echo "usage: $0 [--check | --servers | --tests | --browser]" >&2
     exit 2
     ;;
 esac
@@ -71,6 +74,13 @@ missing() {
     has haproxy || echo haproxy
     has etcdctl || echo etcd-client
     has pgbouncer || echo pgbouncer
+    [ "$for_tests" = yes ] || return 0
+    [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] || echo rabbitmq-server
+    [ -e /usr/lib/galera/libgalera_smm.so ] || echo galera-4
+    has git || echo git
+    has openssl || echo openssl
+    has npm || echo nodejs npm
+    python3 -m pip --version >/dev/null 2>&1 || echo python3-pip
 }
 
 check_toolchain() {

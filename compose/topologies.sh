@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
-# Tests the production topologies of docs/deployment.md, including those that `make test` skips.
+# Runs the ignored tests, which need Maven, Go, conda-forge or the last release.
 #
-#   compose/topologies.sh             install the missing servers, then run the tests
+#   compose/topologies.sh             install what is missing, lint the Java and Go code, and run the tests
+#   compose/topologies.sh FILTER...   install what is missing, and run the matching tests one at a time
 #   compose/topologies.sh --install   only install the servers
 #   compose/topologies.sh --released  only build the last release, and print the path of its binary
+#
+# Every step runs even if an earlier one failed, and the failed steps are listed at the end.
 #
 # Debian packages neither MySQL, Compose v2 nor k6, so they come from conda-forge. They are installed
 # in TOPOLOGY_TOOLS, which the user `nobody` must be able to read if the tests run as root. Kafka comes
@@ -16,59 +19,57 @@ cd "$(dirname "$0")/.."
 
 tools=${TOPOLOGY_TOOLS:-/var/tmp/flashlock-topologies-$(id -u)}
 released=${RELEASED:-$(sed -n 's/^RELEASED ?= //p' Makefile)}
+failed_steps=()
+
+export PATH=$tools/bin:$PATH
+export KAFKA_LIBS=$tools/kafka
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-4}
 
 fail() {
     echo "$*" >&2
     exit 2
 }
 
-install_debian_packages() {
-    local packages=
-    [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] || packages+=" rabbitmq-server"
-    [ -e /usr/lib/galera/libgalera_smm.so ] || packages+=" galera-4"
-    EXTRA_PACKAGES=$packages sh compose/deps.sh
+# Usage: step TITLE COMMAND...
+step() {
+    echo "== $1"
+    # Bash would ignore `set -e` in the command if it were part of a condition.
+    set +e
+    (
+        set -e
+        "${@:2}"
+    )
+    [ $? = 0 ] || failed_steps+=("$1")
+    set -e
 }
 
 create_tools_directory() {
     mkdir -p "$tools"
     [ -O "$tools" ] || fail "$tools belongs to another user; set TOPOLOGY_TOOLS"
-    mkdir -p "$tools/bin" "$tools/as-mariadb"
+    mkdir -p "$tools/bin"
 }
 
-install_conda_packages() {
-    TOPOLOGY_TOOLS=$tools bash compose/mysql.sh
-    local conda program
-    for program in docker-compose k6; do
-        [ ! -x "$tools/bin/$program" ] || continue
-        conda=$(command -v micromamba || command -v mamba || command -v conda) ||
-            fail "installing $program needs micromamba, mamba or conda"
-        "$conda" create --yes --quiet --prefix "$tools/$program" --override-channels -c conda-forge \
-            "$program"
-        ln -sf "$tools/$program/bin/$program" "$tools/bin"
-    done
+# Usage: install_from_conda PROGRAM
+install_from_conda() {
+    local conda
+    [ ! -x "$tools/bin/$1" ] || return 0
+    conda=$(command -v micromamba || command -v mamba || command -v conda) ||
+        fail "installing $1 needs micromamba, mamba or conda"
+    "$conda" create --yes --quiet --prefix "$tools/$1" --override-channels -c conda-forge "$1"
+    ln -sf "$tools/$1/bin/$1" "$tools/bin"
 }
 
 install_kafka() {
-    export KAFKA_LIBS=$tools/kafka
     command -v mvn >/dev/null || fail "installing Kafka needs Maven"
     mvn --quiet --batch-mode --file compose/kafka "-DoutputDirectory=$KAFKA_LIBS" dependency:copy-dependencies
 }
 
-# With this directory first in PATH, the lab starts MySQL wherever a test asks for MariaDB.
-install_mysql_as_mariadb() {
-    printf '#!/bin/sh\n' >"$tools/as-mariadb/mariadb-install-db"
-    {
-        printf '#!/bin/bash\nPATH=%q:$PATH\n' "$tools/bin"
-        cat src/harness/server/conf/mysql.sh
-    } >"$tools/as-mariadb/mariadbd"
-    chmod 755 "$tools"/as-mariadb/*
-}
-
 install_servers() {
-    install_debian_packages
-    install_conda_packages
-    install_kafka
-    install_mysql_as_mariadb
+    step "Install Debian's servers" sh compose/deps.sh --tests
+    step 'Install MySQL' bash compose/mysql.sh
+    step 'Install Compose' install_from_conda docker-compose
+    step 'Install k6' install_from_conda k6
+    step 'Install Kafka' install_kafka
 }
 
 # Usage: build_released COMMIT BINARY
@@ -84,53 +85,47 @@ build_released() {
     rm -rf "$source"
 }
 
-# Exports FLASHLOCK_RELEASED_BIN as an absolute path.
+# Builds the binary that FLASHLOCK_RELEASED_BIN names, unless it exists or the caller chose it.
 provide_released_binary() {
-    local binary=${FLASHLOCK_RELEASED_BIN:-} commit
-    if [ -z "$binary" ]; then
-        commit=$(git rev-parse --quiet --verify "$released^{commit}") ||
-            fail "release $released is not in the Git history; fetch it, or set FLASHLOCK_RELEASED_BIN"
-        binary=$tools/flashlock-$commit
-        [ -x "$binary" ] || build_released "$commit" "$binary"
-    fi
-    [ -f "$binary" ] && [ -x "$binary" ] || fail "$binary is not an executable file"
-    FLASHLOCK_RELEASED_BIN=$(realpath "$binary")
-    export FLASHLOCK_RELEASED_BIN
+    [ ! -x "$FLASHLOCK_RELEASED_BIN" ] || return 0
+    [ "$FLASHLOCK_RELEASED_BIN" = "$built_binary" ] || fail "$FLASHLOCK_RELEASED_BIN is not an executable file"
+    [ -n "$commit" ] || fail "release $released is not in the Git history; fetch it, or set FLASHLOCK_RELEASED_BIN"
+    build_released "$commit" "$built_binary"
 }
 
-run_tests() {
-    RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} "${CARGO:-cargo}" test --locked --test all -- "$@"
+run_ignored_tests() {
+    "${CARGO:-cargo}" test --locked --test all -- --ignored "$@"
 }
 
 create_tools_directory
+commit=$(git rev-parse --quiet --verify "$released^{commit}") || commit=
+built_binary=$(realpath "$tools")/flashlock-$commit
+FLASHLOCK_RELEASED_BIN=$(realpath -m "${FLASHLOCK_RELEASED_BIN:-$built_binary}")
+export FLASHLOCK_RELEASED_BIN
+
 case $* in
     '')
         install_servers
-        provide_released_binary
+        step "Build release $released" provide_released_binary
+        step 'Lint the Java code' make lint-java
+        step 'Lint the Go code' make lint-go
+        step 'Run the tests' run_ignored_tests --skip ::alone::
+        step 'Run the tests that need the whole machine' run_ignored_tests --test-threads 1 ::alone::
         ;;
-    --install)
-        install_servers
-        exit
-        ;;
+    --install) install_servers ;;
     --released)
         provide_released_binary
         echo "$FLASHLOCK_RELEASED_BIN"
-        exit
         ;;
-    *) fail "usage: $0 [--install | --released]" ;;
+    -*) fail "usage: $0 [FILTER... | --install | --released]" ;;
+    *)
+        install_servers
+        step "Build release $released" provide_released_binary
+        step 'Run the tests' run_ignored_tests --test-threads 1 "$@"
+        ;;
 esac
 
-PATH=$tools/bin:$PATH run_tests --include-ignored service::topology::
-
-echo "Running comparisons under fixed conditions, on running services, and with k6."
-PATH=$tools/bin:$PATH RUST_TEST_THREADS=1 run_tests --ignored compare::run::{conditions,target}::
-
-echo "Running the fault scenarios. They have deadlines, so the tests run one at a time."
-RUST_TEST_THREADS=1 run_tests --ignored --skip _on_postgres compare::run::{faults,incident}::
-
-echo "Running the service and lock tests with MySQL in place of MariaDB."
-# These are the modules that use MariaDB, except those that need its own dumps or SQL modes
-# (upgrade, legacy and server_defaults). MySQL never ends the transaction of a frozen process.
-PATH=$tools/as-mariadb:$PATH run_tests locks::mariadb --skip a_frozen_process_does_not_block \
-    service::{batching,books,change,delivery,design,event,fault,input,isolation,life}:: \
-    service::{migration,operations,overview,queue,sale,tls,topology::credentials,topology::doctor}::
+if [ ${#failed_steps[@]} != 0 ]; then
+    printf 'FAILED: %s\n' "${failed_steps[@]}" >&2
+    exit 1
+fi

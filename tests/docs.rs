@@ -53,6 +53,20 @@ fn the_readme_is_short() {
     assert!(read("README.md").lines().count() < 150);
 }
 
+/// `make test-topologies` runs every ignored test, so nothing else may be a reason to ignore one.
+#[test]
+fn an_ignored_test_names_what_it_needs() {
+    for file in files("tests".as_ref(), ".rs") {
+        for line in read(&file).lines().map(str::trim) {
+            assert!(
+                !line.starts_with("#[ignore") || line.starts_with("#[ignore = \"needs "),
+                "{}: {line}",
+                file.display()
+            );
+        }
+    }
+}
+
 #[test]
 fn links_lead_somewhere() {
     for page in files("docs".as_ref(), ".md")

@@ -152,27 +152,64 @@ fn our_own_locks_pass_on_the_other_backends() {
 }
 
 #[test]
-fn slow_runs_of_every_check_pass_the_correct_locks() {
-    let textbook = verify("--backend redis --only checks", &TEXTBOOK, 0);
-    assert!(
-        textbook
-            .column("checks", "verdict")
-            .iter()
-            .all(|it| it == "pass")
-    );
-    for backend in [
-        "redis",
-        "redis-sentinel",
-        "redis-cluster",
-        "redlock",
-        "zookeeper",
-        "etcd",
-        "postgres",
-        "mysql",
-    ] {
-        let options = format!("--backend {backend} --only checks");
-        verify(&options, &[FLASHLOCK, "adapter"], 0);
-    }
+fn the_textbook_lock_passes_every_check() {
+    let run = verify("--backend redis --only checks", &TEXTBOOK, 0);
+    let verdicts = run.column("checks", "verdict");
+    assert!(verdicts.iter().all(|it| it == "pass"), "{}", run.output);
+}
+
+fn assert_our_lock_passes_every_check(backend: &str) -> Run {
+    let options = format!("--backend {backend} --only checks");
+    verify(&options, &[FLASHLOCK, "adapter"], 0)
+}
+
+#[test]
+fn our_lock_passes_every_check_on_redis() {
+    assert_our_lock_passes_every_check("redis");
+}
+
+#[test]
+fn our_lock_passes_every_check_on_redis_sentinel() {
+    assert_our_lock_passes_every_check("redis-sentinel");
+}
+
+#[test]
+fn our_lock_passes_every_check_on_redis_cluster() {
+    assert_our_lock_passes_every_check("redis-cluster");
+}
+
+#[test]
+fn our_lock_passes_every_check_on_redlock() {
+    assert_our_lock_passes_every_check("redlock");
+}
+
+#[test]
+fn our_lock_passes_every_check_on_zookeeper() {
+    assert_our_lock_passes_every_check("zookeeper");
+}
+
+#[test]
+fn our_lock_passes_every_check_on_etcd() {
+    assert_our_lock_passes_every_check("etcd");
+}
+
+#[test]
+fn our_lock_passes_every_check_on_postgres() {
+    assert_our_lock_passes_every_check("postgres");
+}
+
+/// This backend uses MySQL if that is installed, and MariaDB otherwise.
+#[test]
+fn our_lock_passes_every_check_on_mariadb_or_mysql() {
+    assert_our_lock_passes_every_check("mysql");
+}
+
+#[test]
+#[ignore = "needs MySQL"]
+fn our_lock_passes_every_check_on_mysql() {
+    let report = assert_our_lock_passes_every_check("mysql").report();
+    let environment = &report["environment"];
+    assert_eq!(environment["mariadb"]["product"], "mysql", "{environment}");
 }
 
 #[test]

@@ -15,6 +15,8 @@ use super::binary;
 
 /// Long enough for all servers to shut down gracefully.
 const GONE_POLLS: u32 = 1200;
+/// This variable is set when a test runs itself in a subprocess.
+const IS_SUBPROCESS: &str = "IS_TEST_SUBPROCESS";
 
 #[tokio::test]
 async fn every_kind_starts_and_restarts() {
@@ -44,8 +46,14 @@ async fn every_kind_starts_and_restarts() {
 /// Cleanup also covers paused servers and PostgreSQL's scarce System V shared memory.
 #[tokio::test]
 async fn nothing_is_left_of_a_killed_lab() {
+    if std::env::var_os(IS_SUBPROCESS).is_some() {
+        return run_servers_until_killed().await;
+    }
+
+    let this_test = "compare::lab::nothing_is_left_of_a_killed_lab";
     let mut harness = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "compare::lab::holds", "--ignored", "--nocapture"])
+        .args(["--exact", this_test, "--nocapture"])
+        .env(IS_SUBPROCESS, "1")
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -77,9 +85,7 @@ async fn nothing_is_left_of_a_killed_lab() {
     assert!(!has_memory(&memory), "segment {memory} was leaked");
 }
 
-#[tokio::test]
-#[ignore = "the process that `nothing_is_left_of_a_killed_lab` kills"]
-async fn holds() {
+async fn run_servers_until_killed() {
     let lab = Lab::of_process();
     let _running = lab.shared(&server::redis::CLUSTER).await.unwrap();
     let postgres = lab.shared(&server::postgres::POSTGRES).await.unwrap();

@@ -12,7 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::backend;
-use super::bed::{SOON, Testbed};
+use super::bed::{SOON, Servers, Testbed};
 
 const OPTIONS: LockOptions = LockOptions {
     wait: Duration::from_secs(4),
@@ -35,10 +35,22 @@ fn now_ns() -> i64 {
     now.tv_sec * 1_000_000_000 + now.tv_nsec
 }
 
-/// Acquires and releases the lock for the configured duration, and records each hold.
+/// The workers are subprocesses that run this test with `IS_TEST_SUBPROCESS` set.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "a subprocess of the contention tests"]
-async fn worker() {
+async fn a_worker_records_its_holds() {
+    if std::env::var_os("IS_TEST_SUBPROCESS").is_some() {
+        return work().await;
+    }
+
+    let servers = Arc::new(Servers::start(&backend::REDIS).await);
+    let bed = Testbed::new(&servers, "worker").await;
+    let hold_log = servers.file("worker");
+    ended(&[start(&bed, &hold_log, Duration::from_secs(2))]).await;
+    assert!(!checked(&bed, &hold_log).is_empty());
+}
+
+/// Acquires and releases the lock for the configured duration, and records each hold.
+async fn work() {
     let variable = |name: &str| std::env::var(name).unwrap();
     let backend = backend::ALL
         .iter()
@@ -86,8 +98,9 @@ fn start(bed: &Testbed, hold_log: &str, lasts: Duration) -> Process {
     command
         .args(["--pdeathsig", "KILL"])
         .arg(std::env::current_exe().unwrap());
-    command.args(["--exact", "locks::contention::worker", "--ignored"]);
+    command.args(["--exact", "locks::contention::a_worker_records_its_holds"]);
     command
+        .env("IS_TEST_SUBPROCESS", "1")
         .env("BACKEND", bed.backend.name)
         .env("URLS", bed.servers.urls.join(" "));
     command

@@ -1,5 +1,4 @@
-//! The production set-ups of docs/deployment.md. `make test-topologies` also runs the ignored
-//! tests, which are slow or need servers that `make deps` does not install.
+//! The production set-ups of docs/deployment.md.
 
 mod clients;
 mod clusters;

@@ -177,7 +177,7 @@ fn mistakes_of_holders_and_waiters_are_caught() {
 
 /// Some of these verdicts need a responsive machine, so the runs do not overlap.
 #[test]
-fn slow_mistakes_under_faults_are_caught() {
+fn mistakes_under_faults_are_caught() {
     let mistakes = [
         Mistake {
             variant: "IgnoresErrors",
@@ -258,7 +258,7 @@ fn slow_mistakes_under_faults_are_caught() {
 }
 
 #[test]
-fn slow_failover_is_a_defect_only_after_an_ignored_wait() {
+fn failover_is_a_defect_only_after_an_ignored_wait() {
     let options = "--backend redis-replica --only failover";
     let ignored = verify(options, &["python3", UNUSUAL, "IgnoresWait"], 1);
     assert_eq!(ignored.column("checks", "verdict"), ["untested", "defect"]);
@@ -269,7 +269,7 @@ fn slow_failover_is_a_defect_only_after_an_ignored_wait() {
 }
 
 #[test]
-fn slow_limits_are_reported_without_failing() {
+fn limits_are_reported_without_failing() {
     for (variant, check, limit) in [
         (
             "StealsByOwnClock needs_synchronized_clocks",

@@ -23,7 +23,7 @@ fn file(steps: Value) -> Value {
 }
 
 #[test]
-fn slow_search_shrinks_a_failure_to_a_file_that_replays_it() {
+fn a_search_shrinks_a_failure_to_a_file_that_replays_it() {
     let adapter = [
         "python3",
         UNUSUAL,
@@ -51,7 +51,7 @@ fn slow_search_shrinks_a_failure_to_a_file_that_replays_it() {
 }
 
 #[test]
-fn slow_search_passes_correct_locks() {
+fn a_search_passes_correct_locks() {
     for (backend, adapter) in [("redis", TEXTBOOK), ("etcd", [FLASHLOCK, "adapter"])] {
         let run = verify(
             &format!("--backend {backend} --only search --search 30 --seed 1"),

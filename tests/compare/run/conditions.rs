@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use tempfile::TempDir;
 
 use super::{Finished, ON_DISK, finish, flashlock, report_json};
 
@@ -132,39 +133,52 @@ fn an_interrupt_keeps_the_finished_trials_of_the_first_block() {
     assert!(report["recommendation"].is_null());
 }
 
-#[test]
-#[ignore = "slow; run by `make test-topologies`"]
-fn conditions_combine_on_every_database() {
-    for database in ["postgres", "mariadb", "mysql"] {
-        let options = format!(
-            "--database {database} --strategies db-buckets,redis-set-nx --guards fence --batch-max 1 \
-             --blocks 1 --stock 20 --crowd 16 --rtt-ms 2 --processes 3 --skus 2 --vary hold_ms=50"
-        );
-        let (report, output) = compare(&options, None);
-        let header = "3 service processes, 2 ms added to each round trip, 50 ms of work under the lock, 2 SKUs";
-        assert!(output.contains(header), "{output}");
+fn assert_conditions_combine(database: &str) {
+    let options = format!(
+        "--database {database} --strategies db-buckets,redis-set-nx --guards fence --batch-max 1 \
+         --blocks 1 --stock 20 --crowd 16 --rtt-ms 2 --processes 3 --skus 2 --vary hold_ms=50"
+    );
+    let (report, output) = compare(&options, None);
+    assert!(!output.contains("stands in"), "{output}");
+    let header =
+        "3 service processes, 2 ms added to each round trip, 50 ms of work under the lock, 2 SKUs";
+    assert!(output.contains(header), "{output}");
 
-        for row in report["curves"].as_array().unwrap() {
-            // The 16 clients cannot buy faster than this if each purchase is delayed.
-            assert!(figure(row, "selling_rate_per_s") <= 16.0 / 0.05, "{row}");
-            assert!(figure(row, "round_trip_ms") >= 2.0, "{row}");
-        }
-        let pauses = report["faults"].as_array().unwrap();
-        assert!(
-            pauses
-                .iter()
-                .any(|row| row["trial"]["strategy"] == "redis-set-nx")
-        );
-        assert!(
-            pauses
-                .iter()
-                .all(|row| row["trial"]["rtt_ms"] == 2.0 && row["trial"]["skus"] == 2)
-        );
+    for row in report["curves"].as_array().unwrap() {
+        // The 16 clients cannot buy faster than this if each purchase is delayed.
+        assert!(figure(row, "selling_rate_per_s") <= 16.0 / 0.05, "{row}");
+        assert!(figure(row, "round_trip_ms") >= 2.0, "{row}");
     }
+    let pauses = report["faults"].as_array().unwrap();
+    assert!(
+        pauses
+            .iter()
+            .any(|row| row["trial"]["strategy"] == "redis-set-nx")
+    );
+    assert!(
+        pauses
+            .iter()
+            .all(|row| row["trial"]["rtt_ms"] == 2.0 && row["trial"]["skus"] == 2)
+    );
 }
 
 #[test]
-#[ignore = "slow; run by `make test-topologies`"]
+fn conditions_combine_on_postgres() {
+    assert_conditions_combine("postgres");
+}
+
+#[test]
+fn conditions_combine_on_mariadb() {
+    assert_conditions_combine("mariadb");
+}
+
+#[test]
+#[ignore = "needs MySQL"]
+fn conditions_combine_on_mysql() {
+    assert_conditions_combine("mysql");
+}
+
+#[test]
 fn pause_scenarios_run_with_work_under_the_lock() {
     for database in ["postgres", "mariadb"] {
         let options = format!(
@@ -178,7 +192,6 @@ fn pause_scenarios_run_with_work_under_the_lock() {
 }
 
 #[test]
-#[ignore = "slow; run by `make test-topologies`"]
 fn a_slow_candidate_is_stopped_and_reports_what_it_sold() {
     let requirements =
         "stock = 2000\nbuyers = 2500\npeak_rate_per_s = 100\nhold_ms = 50\nbatching = false";
@@ -197,7 +210,6 @@ fn a_slow_candidate_is_stopped_and_reports_what_it_sold() {
 }
 
 #[test]
-#[ignore = "slow; run by `make test-topologies`"]
 fn a_load_beyond_this_machine_rules_nothing_out() {
     let requirements = "stock = 100\nbuyers = 100000\npeak_rate_per_s = 50000000\np99_ms = 100";
     let (report, output) = compare("--strategies db-conditional-update", Some(requirements));
@@ -205,34 +217,49 @@ fn a_load_beyond_this_machine_rules_nothing_out() {
     assert!(output.contains("could not generate your load"), "{output}");
 }
 
-#[test]
-#[ignore = "needs the last release; run by `make test-topologies`"]
-fn a_baseline_of_the_last_release_is_compared_without_the_metrics_that_are_no_longer_planned() {
-    let dir = tempfile::tempdir().unwrap();
-    let [old, new] = ["old", "new"].map(|name| dir.path().join(name).display().to_string());
-    let released = std::env::var("FLASHLOCK_RELEASED_BIN").expect("the path of the last release");
-    let options = "compare --profile standard --strategies db-conditional-update,db-version --batch-max 64 \
-        --blocks 5 --stock 50 --out";
-    for (binary, out) in [(released.as_str(), &old), (BINARY, &new)] {
-        let Finished { code, output } = finish(
-            Command::new(binary)
-                .args(options.split_whitespace())
-                .arg(out),
-        );
-        assert_eq!(code, Some(0), "{output}");
-    }
+/// Runs a small comparison with the standard profile, and returns its directory.
+fn standard_run(binary: &str, extra_options: &str) -> TempDir {
+    let out = tempfile::tempdir().unwrap();
+    let options = "compare --profile standard --strategies db-conditional-update,db-version \
+        --batch-max 64 --blocks 5 --stock 50";
+    let mut command = Command::new(binary);
+    command
+        .args(options.split_whitespace())
+        .args(extra_options.split_whitespace());
+    let Finished { code, output } = finish(command.arg("--out").arg(out.path()));
+    assert_eq!(code, Some(0), "{output}");
+    out
+}
 
-    let against = |limit| flashlock(&["report", &new, "--against", &old, "--fail-if", limit]);
-    let Finished { code, output } = against("db-version.capacity_per_s < 100 * baseline");
-    assert!(code == Some(0) && output.contains("skipped"), "{output}");
-    assert!(
-        output.contains("db-version, batch 64") && !output.contains("rtt_ms"),
-        "{output}"
-    );
-    for limit in [
-        "db-version.selling_rate_per_s < 100 * baseline",
-        "db-conditional-update.capacity_per_s < 100 * baseline",
-    ] {
-        assert_eq!(against(limit).code, Some(4), "{limit}");
+/// A standard run saturates the machine to measure capacity.
+mod alone {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs the released binary"]
+    fn a_baseline_of_the_last_release_is_compared_on_the_metrics_that_are_planned() {
+        let released =
+            std::env::var("FLASHLOCK_RELEASED_BIN").expect("the path of the last release");
+        let baseline = standard_run(&released, "");
+        let against_baseline = |run: &TempDir, limit| {
+            let [run, baseline] = [run, &baseline].map(|dir| dir.path().to_str().unwrap());
+            flashlock(&["report", run, "--against", baseline, "--fail-if", limit])
+        };
+        let throughput = "db-version.selling_rate_per_s < 100 * baseline";
+        let capacity = "db-conditional-update.capacity_per_s < 100 * baseline";
+
+        let run = standard_run(BINARY, "");
+        for limit in [throughput, capacity] {
+            let Finished { code, output } = against_baseline(&run, limit);
+            assert_eq!(code, Some(4), "{limit}: {output}");
+        }
+
+        let run = standard_run(BINARY, "--capacity-blocks 0 --rtt-ms 0");
+        let Finished { code, output } = against_baseline(&run, capacity);
+        assert!(code == Some(0) && output.contains("skipped"), "{output}");
+        assert!(
+            output.contains("db-version, batch 64") && !output.contains("rtt_ms"),
+            "{output}"
+        );
     }
 }

@@ -207,39 +207,30 @@ fn remove_events(dir: &Path, event: &str) -> Vec<(PathBuf, String)> {
     originals
 }
 
-#[test]
-#[ignore = "scenarios have deadlines, which other tests would make them miss; make test runs it alone"]
-fn every_fault_meets_its_prediction_on_postgres() {
-    assert_every_fault_meets_its_prediction("postgres");
-}
-
-#[test]
-#[ignore = "slow; make test-topologies runs it"]
-fn every_fault_meets_its_prediction_on_mariadb() {
-    assert_every_fault_meets_its_prediction("mariadb");
-}
-
-#[test]
-#[ignore = "needs MySQL; make test-topologies runs it"]
-fn every_fault_meets_its_prediction_on_mysql() {
-    assert_every_fault_meets_its_prediction("mysql");
-}
-
 /// The lock table and the stock share a clock, so the step also makes the stock read look old.
-#[test]
-#[ignore = "needs MySQL; make test-topologies runs it"]
-fn a_step_of_the_databases_clock_oversells_unless_the_write_is_fenced() {
+fn assert_a_clock_step_oversells_unless_fenced(database: &str) {
     let guards = [("none", "violated"), ("lease", "violated"), ("fence", "ok")];
     let scenario = |guard| format!("clock_step.db-unique-insert.{guard}.write");
-    for database in ["mariadb", "mysql"] {
-        let mut command = command();
-        command.args(["--database", database]);
-        let faults = run(command.args(guards.map(|(guard, _)| scenario(guard))), 0);
-        for (guard, verdict) in guards {
-            let check = &faults.row(&scenario(guard))["checks"]["S1"];
-            assert_eq!(check["verdict"], verdict, "{database}, {guard}");
-        }
+    let mut command = command();
+    command.args(["--database", database]);
+    let faults = run(command.args(guards.map(|(guard, _)| scenario(guard))), 0);
+    assert!(!faults.output.contains("stands in"), "{}", faults.output);
+
+    for (guard, verdict) in guards {
+        let check = &faults.row(&scenario(guard))["checks"]["S1"];
+        assert_eq!(check["verdict"], verdict, "{guard}");
     }
+}
+
+#[test]
+fn a_step_of_mariadbs_clock_oversells_unless_the_write_is_fenced() {
+    assert_a_clock_step_oversells_unless_fenced("mariadb");
+}
+
+#[test]
+#[ignore = "needs MySQL"]
+fn a_step_of_mysqls_clock_oversells_unless_the_write_is_fenced() {
+    assert_a_clock_step_oversells_unless_fenced("mysql");
 }
 
 #[test]
@@ -295,15 +286,35 @@ fn a_fault_that_is_not_injected_is_never_confirmed() {
 }
 
 #[test]
-#[ignore = "slow; make test-topologies runs it"]
-fn no_fault_at_all_is_confirmed_in_a_dry_run() {
-    let faults: BTreeSet<_> = matrix().iter().map(|cell| cell.fault.name).collect();
-    assert_eq!(assert_none_is_confirmed(&["--profile=full"]), faults.len());
-}
-
-#[test]
 fn a_database_without_a_server_is_refused() {
     let Finished { code, output } = flashlock(&["faults", "--database", "sqlite"]);
     assert_eq!(code, Some(2));
     assert!(output.contains("postgres, mariadb, mysql"), "{output}");
+}
+
+/// These runs start many testbeds concurrently, and their scenarios have deadlines.
+mod alone {
+    use super::*;
+
+    #[test]
+    fn every_fault_meets_its_prediction_on_postgres() {
+        assert_every_fault_meets_its_prediction("postgres");
+    }
+
+    #[test]
+    fn every_fault_meets_its_prediction_on_mariadb() {
+        assert_every_fault_meets_its_prediction("mariadb");
+    }
+
+    #[test]
+    #[ignore = "needs MySQL"]
+    fn every_fault_meets_its_prediction_on_mysql() {
+        assert_every_fault_meets_its_prediction("mysql");
+    }
+
+    #[test]
+    fn no_fault_at_all_is_confirmed_in_a_dry_run() {
+        let faults: BTreeSet<_> = matrix().iter().map(|cell| cell.fault.name).collect();
+        assert_eq!(assert_none_is_confirmed(&["--profile=full"]), faults.len());
+    }
 }

@@ -82,14 +82,6 @@ fn an_expired_lock_oversells_without_watchdog_and_fence() {
 }
 
 #[test]
-#[ignore = "its symptom is a stall, which other tests would cause too; make test-topologies runs it"]
-fn an_exhausted_pool_stalls_pages_but_keeps_the_stock_right() {
-    let (_, result) = incident(&["pool-exhaustion"], 0);
-    assert_eq!(result["failure"]["checks"]["S2"]["verdict"], "ok");
-    assert!(result["failure"]["metrics"]["timeouts"].as_f64() > Some(0.0));
-}
-
-#[test]
 fn version_checks_waste_attempts_but_keep_the_stock_right() {
     let (_, result) = incident(&["optimistic-livelock", "--clients=100"], 0);
     assert_eq!(result["failure"]["checks"]["S2"]["verdict"], "ok");
@@ -126,5 +118,17 @@ fn unsafe_variants_need_allow_control() {
         let Finished { code, output } = finish(command.env("FLASHLOCK_ALLOW_CONTROL", "false"));
         assert_eq!(code, Some(2));
         assert!(output.contains("--allow-control"), "{output}");
+    }
+}
+
+/// The symptom of this incident is a stall, which other tests would cause too.
+mod alone {
+    use super::*;
+
+    #[test]
+    fn an_exhausted_pool_stalls_pages_but_keeps_the_stock_right() {
+        let (_, result) = incident(&["pool-exhaustion"], 0);
+        assert_eq!(result["failure"]["checks"]["S2"]["verdict"], "ok");
+        assert!(result["failure"]["metrics"]["timeouts"].as_f64() > Some(0.0));
     }
 }

@@ -261,7 +261,7 @@ async fn the_audit_finds_an_oversold_sku_beside_an_unsold_one() {
 }
 
 #[tokio::test]
-#[ignore = "needs k6; run by `make test-topologies`"]
+#[ignore = "needs k6"]
 async fn k6_runs_the_whole_flow_and_the_audit_catches_the_control() {
     let deployment = Deployment::start().await;
     for variables in [

@@ -54,13 +54,13 @@ async fn run_example(language: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Maven; make test-topologies runs it"]
+#[ignore = "needs Maven"]
 async fn a_generated_java_client_runs_a_sale() {
     run_example("java").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Go; make test-topologies runs it"]
+#[ignore = "needs Go"]
 async fn a_generated_go_client_runs_a_sale() {
     run_example("go").await;
 }

@@ -12,7 +12,7 @@ use crate::service::retention::{close_and_purge, wait_for_deletion};
 use crate::service::shop::{Shop, eventually, strategies};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs MySQL; make test-topologies runs it"]
+#[ignore = "needs MySQL"]
 async fn caching_sha2_password_works_without_tls_after_a_restart() {
     let node = start(&MYSQL).await;
     assert_run(&format!("migrate --database-url {}", node.url()), 0, &[]).await;
@@ -37,7 +37,7 @@ async fn caching_sha2_password_works_without_tls_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs MySQL; make test-topologies runs it"]
+#[ignore = "needs MySQL"]
 async fn a_frozen_process_does_not_block_the_others_on_a_default_mysql() {
     let node = start(&MYSQL).await;
     let shop = Shop::open_on("mysql", 2, "", &[(DATABASE_URL, node.url())]).await;
@@ -49,7 +49,7 @@ async fn a_frozen_process_does_not_block_the_others_on_a_default_mysql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs MySQL; make test-topologies runs it"]
+#[ignore = "needs MySQL"]
 async fn a_duplicate_never_fails_its_batch_on_mysql() {
     let nodes = start_all(&MYSQL).await;
     let url = format!("{}?ssl-mode=DISABLED", nodes[0].url());
@@ -71,7 +71,7 @@ async fn a_duplicate_never_fails_its_batch_on_mysql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs MySQL; make test-topologies runs it"]
+#[ignore = "needs MySQL"]
 async fn an_asynchronous_replica_causes_a_warning() {
     for (kind, follow) in [
         (
@@ -109,7 +109,6 @@ async fn an_asynchronous_replica_causes_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; make test-topologies runs it"]
 async fn two_galera_writers_refuse_advisory_locks_and_otherwise_sell_exactly() {
     let nodes = start_all(&GALERA).await;
     // The test's own queries must not be stale, but the second service gets the default of 0.
@@ -188,7 +187,6 @@ async fn semi_synchronous_replication_passes_only_if_it_cannot_fall_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; make test-topologies runs it"]
 async fn half_a_million_payments_are_deleted_without_blocking_a_smaller_sale() {
     let mut shop = Shop::open("mariadb", 1, "").await;
     let large = &shop

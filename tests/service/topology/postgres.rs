@@ -112,7 +112,6 @@ async fn promoting_an_asynchronous_standby_loses_orders_as_readiness_warns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; make test-topologies runs it"]
 async fn promoting_a_synchronous_standby_loses_no_confirmed_order() {
     let nodes = start_all(&STANDBY).await;
     require_standby(&nodes[0]).await;
@@ -121,7 +120,6 @@ async fn promoting_a_synchronous_standby_loses_no_confirmed_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; make test-topologies runs it"]
 async fn the_failover_scenarios_go_as_predicted() {
     let out = tempfile::tempdir().unwrap();
     let output = tokio::process::Command::new(env!("CARGO_BIN_EXE_flashlock"))

@@ -99,7 +99,6 @@ impl Destination for Broker {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs RabbitMQ; make test-topologies runs it"]
 async fn rabbitmq_conforms_over_mutual_tls() {
     let mut broker = Broker::start().await;
     let enable_tls = "printf '%s\n' listeners.ssl.1=$IP:5671 ssl_options.{cacertfile=$PWD/ca.pem,\
@@ -134,7 +133,6 @@ async fn rabbitmq_conforms_over_mutual_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs RabbitMQ; make test-topologies runs it"]
 async fn an_unroutable_event_stays_in_the_outbox() {
     let broker = Broker::start().await;
     broker.bind("order.created").await;
@@ -163,7 +161,6 @@ async fn an_unroutable_event_stays_in_the_outbox() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs RabbitMQ; make test-topologies runs it"]
 async fn a_broker_that_refuses_messages_is_reported_and_loses_none() {
     let broker = Broker::start().await;
     broker.bind("#").await;
@@ -210,7 +207,6 @@ async fn a_handshake_with_a_silent_broker_leaks_no_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs RabbitMQ; make test-topologies runs it"]
 async fn topic_permissions_and_few_channels_cause_no_warning() {
     let broker = Broker::start().await;
     broker.bind("#").await;

@@ -305,13 +305,13 @@ async fn upgrade_under_load(database: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binary; make test-topologies runs it"]
+#[ignore = "needs the released binary"]
 async fn a_rolling_upgrade_on_postgres_neither_oversells_nor_loses_an_order() {
     upgrade_under_load("postgres").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binary; make test-topologies runs it"]
+#[ignore = "needs the released binary"]
 async fn a_rolling_upgrade_on_mariadb_neither_oversells_nor_loses_an_order() {
     upgrade_under_load("mariadb").await;
 }

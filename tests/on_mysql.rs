@@ -1,0 +1,77 @@
+//! Repeats the service and lock tests that use MariaDB, with MySQL in its place.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::docs::{files, read};
+
+/// The tests that depend on MariaDB itself.
+const MARIADB_ONLY: [&str; 5] = [
+    // These restore its dumps.
+    "service::legacy::",
+    "service::upgrade::",
+    // These use its SQL modes, its replication and Galera.
+    "service::server_defaults::",
+    "service::topology::mysql::",
+    // MySQL has no timeout for idle transactions.
+    "a_frozen_process_does_not_block_the_others",
+];
+
+/// Returns a test filter for each file of service tests that uses MariaDB.
+fn modules_that_use_mariadb() -> Vec<String> {
+    let uses_mariadb = |source: String| {
+        let names = ["mariadb", "MARIADB", "DATABASES", "everywhere("];
+        names.iter().any(|name| source.contains(name))
+    };
+    files("tests/service".as_ref(), ".rs")
+        .iter()
+        .filter(|file| uses_mariadb(read(file)))
+        .map(|file| file.strip_prefix("tests").unwrap().with_extension(""))
+        .map(|module| module.to_string_lossy().replace('/', "::") + "::")
+        .collect()
+}
+
+/// Returns a directory for the front of `PATH`, with which the lab starts MySQL instead of MariaDB.
+fn mysql_as_mariadb() -> TempDir {
+    // Servers run as `nobody` if the tests run as root.
+    let publish = |path: &Path| fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+    let directory = tempfile::tempdir_in("/var/tmp").unwrap();
+    publish(directory.path());
+
+    for (program, script) in [
+        ("mariadb-install-db", String::new()),
+        ("mariadbd", read("src/harness/server/conf/mysql.sh")),
+    ] {
+        let path = directory.path().join(program);
+        fs::write(&path, format!("#!/bin/bash\n{script}")).unwrap();
+        publish(&path);
+    }
+    directory
+}
+
+mod alone {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs MySQL"]
+    fn the_mariadb_tests_pass_on_mysql() {
+        let version = Command::new("mysqld").arg("--version").output();
+        let version = String::from_utf8(version.expect("mysqld is in PATH").stdout).unwrap();
+        assert!(!version.contains("MariaDB"), "PATH leads to {version}");
+
+        let programs = mysql_as_mariadb();
+        let path = std::env::var("PATH").unwrap();
+        let status = Command::new(std::env::current_exe().unwrap())
+            .env("PATH", format!("{}:{path}", programs.path().display()))
+            .arg("locks::mariadb")
+            .args(modules_that_use_mariadb())
+            .args(MARIADB_ONLY.iter().flat_map(|&tests| ["--skip", tests]))
+            .status()
+            .unwrap();
+        assert!(status.success(), "the failures on MySQL are listed above");
+    }
+}
