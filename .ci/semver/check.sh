@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks the public Rust API of the working tree against a released commit.
+# Checks the public Rust API of the working tree against a released commit. Nothing may break, and new public
+# paths outside `lock` must be listed in new-paths.txt.
 # Usage: check.sh COMMIT
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -38,9 +39,20 @@ check_lints() {
 
 check_signatures() {
   local changes
-  changes=$(jq -rs -f .ci/semver/signatures.jq "$work/released.json" "$work/current.json")
+  changes=$(jq -rs -L .ci/semver -f .ci/semver/signatures.jq "$work/released.json" "$work/current.json")
   if [ -n "$changes" ]; then
     printf 'FAILED: changed signatures\n%s\n' "$changes"
+    status=1
+  fi
+}
+
+check_new_paths() {
+  local differences
+  differences=$(jq -rs -L .ci/semver --rawfile list .ci/semver/new-paths.txt -f .ci/semver/new-paths.jq \
+    "$work/released.json" "$work/current.json")
+  if [ -n "$differences" ]; then
+    printf 'FAILED: the public paths outside `lock` differ from .ci/semver/new-paths.txt\n%s\n' "$differences"
+    echo 'Make each new item `pub(crate)`, or list it if it must be supported from now on.'
     status=1
   fi
 }
@@ -67,6 +79,7 @@ git archive "$release" | tar -x -C "$work/released"
 # The first check finds items that have moved behind the `service` feature.
 check 'the lock library' --no-default-features --features $LOCK_FEATURES
 check 'the whole crate'
+check_new_paths
 
 if [ $status = 0 ]; then
   echo "The public API is compatible with $release."
