@@ -4,7 +4,7 @@
 CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
-RELEASED ?= a54a5ab
+RELEASED ?= 850ab16
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql
@@ -40,7 +40,7 @@ help:
 	@echo '               Run only the tests of the console, the demo and the HTML report in Chromium'
 	@echo 'make test-install'
 	@echo '               Install the last commit from a package and from Git, and run it outside the checkout'
-	@echo 'make semver    Check the public Rust API against the last release'
+	@echo 'make semver    Check the public Rust API against the last release, and refuse unlisted new paths'
 	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
 	@echo 'make lab       Start servers and print their URLs until Ctrl-C (ARGS="--only redis,postgres")'

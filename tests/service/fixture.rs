@@ -10,9 +10,10 @@ use super::shop::Shop;
 
 pub const RELEASE_222D87D: Fixture = Fixture { release: "222d87d" };
 pub const RELEASE_A54A5AB: Fixture = Fixture { release: "a54a5ab" };
+pub const RELEASE_850AB16: Fixture = Fixture { release: "850ab16" };
 
 /// The releases whose data and interfaces this version must support, oldest first.
-pub const RELEASES: [Fixture; 2] = [RELEASE_222D87D, RELEASE_A54A5AB];
+pub const RELEASES: [Fixture; 3] = [RELEASE_222D87D, RELEASE_A54A5AB, RELEASE_850AB16];
 
 /// The fixtures of one release, named by its commit.
 #[derive(Debug, Clone, Copy)]

@@ -1,4 +1,5 @@
-//! The sale of release a54a5ab, with a queue backlog, buckets, deductions and a gate before a lock.
+//! The sale of releases a54a5ab and 850ab16, with a queue backlog, buckets, deductions and a gate
+//! before a lock.
 //!
 //! `tests/fixtures/record/designs.sh` shows how each of its orders came about.
 
@@ -10,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Sale, sell_out};
-use crate::service::fixture::RELEASE_A54A5AB;
+use crate::service::fixture::{Fixture, RELEASE_850AB16, RELEASE_A54A5AB};
 use crate::service::operations::{balance, refund};
 use crate::service::shop::{DATABASES, Shop};
 
@@ -69,9 +70,18 @@ async fn restore_streams(sale: &mut Sale) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_released_sale_with_a_backlog_reads_as_before_and_finishes_with_exact_books() {
+async fn a_sale_of_a54a5ab_reads_as_before_and_finishes_with_exact_books() {
+    assert_sale_continues(RELEASE_A54A5AB).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sale_of_850ab16_reads_as_before_and_finishes_with_exact_books() {
+    assert_sale_continues(RELEASE_850AB16).await;
+}
+
+async fn assert_sale_continues(release: Fixture) {
     join_all(DATABASES.map(async |database| {
-        let mut sale = Sale::restore(RELEASE_A54A5AB, database, "").await;
+        let mut sale = Sale::restore(release, database, "").await;
         restore_streams(&mut sale).await;
 
         let without_jobs = ("OPTIONS", "--without-jobs".to_string());

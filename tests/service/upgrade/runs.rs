@@ -1,4 +1,4 @@
-//! The run directories that releases wrote. `tests/fixtures/record/run.sh` has their commands.
+//! The run directories that releases wrote. `tests/fixtures/record/run.sh` has the latest commands.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::assert_includes;
-use crate::service::fixture::{Fixture, RELEASE_222D87D, RELEASE_A54A5AB};
+use crate::service::fixture::{Fixture, RELEASE_222D87D, RELEASE_850AB16, RELEASE_A54A5AB};
 
 /// A working directory with copies of stored runs, because `report` writes into a run.
 struct Workspace(TempDir);
@@ -53,9 +53,23 @@ impl Workspace {
     }
 }
 
+/// Returns the report of a release that showed S2 as ok in fault scenarios without reading the gate.
+fn report_without_unread_gates(release: Fixture) -> Value {
+    let mut report: Value = release.json("report.json");
+    for row in report["faults"].as_array_mut().expect("an array") {
+        if row["trial"]["strategy"] == "redis-lua" {
+            row["checks"]["S2"]["verdict"] = "not_tried".into();
+            if let Some(says) = row["checks"]["S2"].get_mut("says") {
+                *says = "gate not recorded".into();
+            }
+        }
+    }
+    report
+}
+
 #[test]
 fn a_comparison_of_222d87d_gives_the_recorded_results() {
-    let mut report: Value = RELEASE_222D87D.json("report.json");
+    let mut report = report_without_unread_gates(RELEASE_222D87D);
     // The release called a safe row `not_tried` if any invariant did not apply to it.
     for row in report["results"].as_array_mut().expect("an array") {
         if row["safety"]["verdict"] == "not_tried" {
@@ -67,7 +81,49 @@ fn a_comparison_of_222d87d_gives_the_recorded_results() {
 
 #[test]
 fn a_comparison_of_a54a5ab_gives_the_recorded_results() {
-    assert_recorded_results(RELEASE_A54A5AB, &RELEASE_A54A5AB.json("report.json"));
+    assert_recorded_results(
+        RELEASE_A54A5AB,
+        &report_without_unread_gates(RELEASE_A54A5AB),
+    );
+}
+
+#[test]
+fn a_comparison_of_850ab16_gives_the_recorded_results() {
+    assert_recorded_results(RELEASE_850AB16, &RELEASE_850AB16.json("report.json"));
+}
+
+#[test]
+fn the_other_runs_of_850ab16_give_the_recorded_results() {
+    for (run, code) in [("sale", 0), ("faults", 0), ("verify", 1)] {
+        let report = Workspace::with(RELEASE_850AB16, &[run]).report(run, code);
+        let recorded = RELEASE_850AB16.json(&format!("{run}-report.json"));
+        assert_includes(&report, &recorded, run);
+    }
+}
+
+#[test]
+fn a_replay_file_of_850ab16_shows_its_defect_only_in_the_broken_lock() {
+    let file = RELEASE_850AB16.path("verify/replay.json");
+    let replay = |adapter: &[&str], code| {
+        let workspace = Workspace::with(RELEASE_850AB16, &[]);
+        let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
+            .args(["verify", "--backend", "redis", "--replay"])
+            .arg(&file)
+            .arg("--out")
+            .arg(workspace.0.path().join("replay"))
+            .args(["--", "python3"])
+            .args(adapter)
+            .env("PYTHONPATH", "examples/adapters")
+            .output()
+            .expect("the binary runs");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        workspace.report("replay", code)["checks"][0].take()
+    };
+
+    let broken = replay(&["tests/verify/unusual.py", "IgnoresErrors"], 1);
+    assert_eq!(broken["reason"], "overlap");
+    let correct = replay(&["examples/adapters/textbook.py"], 0);
+    assert_eq!(correct["verdict"], "pass");
 }
 
 #[test]
@@ -88,17 +144,7 @@ fn a_fault_journal_of_a54a5ab_shows_its_gate_as_not_recorded() {
 /// Asserts what `report`, `advise` and `check` find in the release's comparison.
 fn assert_recorded_results(release: Fixture, report: &Value) {
     let workspace = Workspace::with(release, &["run"]);
-    let mut report = report.clone();
-    // Both releases reported S2 as ok in fault scenarios whose gate they had not read.
-    for row in report["faults"].as_array_mut().expect("an array") {
-        if row["trial"]["strategy"] == "redis-lua" {
-            row["checks"]["S2"]["verdict"] = "not_tried".into();
-            if let Some(says) = row["checks"]["S2"].get_mut("says") {
-                *says = "gate not recorded".into();
-            }
-        }
-    }
-    assert_includes(&workspace.report("run", 0), &report, "report");
+    assert_includes(&workspace.report("run", 0), report, "report");
 
     let requirements = release.path("requirements.toml").display().to_string();
     let advise = [
@@ -131,8 +177,13 @@ fn a_verification_of_a54a5ab_gives_the_recorded_results() {
 
 #[test]
 fn stored_runs_keep_their_exit_codes() {
-    let workspace = Workspace::with(RELEASE_A54A5AB, &["run", "faults", "verify"]);
-    let recorded = RELEASE_A54A5AB.read("exit-codes.txt");
+    assert_recorded_exit_codes(RELEASE_A54A5AB, &["run", "faults", "verify"]);
+    assert_recorded_exit_codes(RELEASE_850AB16, &["run", "sale", "faults", "verify"]);
+}
+
+fn assert_recorded_exit_codes(release: Fixture, runs: &[&str]) {
+    let workspace = Workspace::with(release, runs);
+    let recorded = release.read("exit-codes.txt");
     assert!(!recorded.is_empty(), "no exit code is recorded");
 
     for line in recorded.lines() {
@@ -145,9 +196,14 @@ fn stored_runs_keep_their_exit_codes() {
 #[test]
 fn stored_comparisons_are_baselines_for_limits() {
     const BEYOND_LIMIT: i32 = 4;
-    let workspace = Workspace::with(RELEASE_A54A5AB, &["run"]);
 
-    for release in [RELEASE_222D87D, RELEASE_A54A5AB] {
+    // Runs are comparable only if they were recorded on the same kind of processor.
+    for (current, release) in [
+        (RELEASE_A54A5AB, RELEASE_222D87D),
+        (RELEASE_A54A5AB, RELEASE_A54A5AB),
+        (RELEASE_850AB16, RELEASE_850AB16),
+    ] {
+        let workspace = Workspace::with(current, &["run"]);
         let baseline = release.release;
         workspace.copy(release, "run", baseline);
 
