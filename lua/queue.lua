@@ -85,6 +85,13 @@ function operations.acknowledge(...)
   end
 end
 
+-- Deletes the pending entry of a purchase, if it has one.
+function operations.withdraw(purchase)
+  for _, entry in ipairs(pending_entries('-')) do
+    if entry[FIELDS][PURCHASE] == purchase then return operations.acknowledge(entry[ID], purchase) end
+  end
+end
+
 -- Counts a failure of a purchase that is still queued, and returns its count.
 function operations.count_failure(purchase)
   if call('HEXISTS', INDEX, purchase) == 0 then return 0 end

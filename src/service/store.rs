@@ -32,6 +32,7 @@ mod script;
 mod settings;
 mod stock;
 pub(crate) mod tag;
+mod tombstone;
 mod transaction;
 mod transition;
 mod unreadable;

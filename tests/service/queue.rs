@@ -1,5 +1,7 @@
 //! Async booking through the queue. Most tests start without a consumer, so that a backlog forms.
 
+mod cancellation;
+
 use flashlock::gate::shard;
 use flashlock::lab::{self, Lab, Node};
 use flashlock::server::redis::REDIS;

@@ -8,7 +8,7 @@ use redis::RedisResult;
 use super::batch::Batcher;
 use super::lock;
 use crate::domain::error::Refusal;
-use crate::domain::order::{NewOrder, OrderId};
+use crate::domain::order::{NewOrder, Order, OrderId};
 use crate::service::gate::Queue;
 use crate::service::store::Store;
 
@@ -59,12 +59,14 @@ pub(super) struct Backlog {
     /// read cannot erase a newer sighting.
     outdated_sightings: AtomicU64,
     record_reads: Batcher<(), bool>,
+    tombstone_reads: Batcher<OrderId, Option<Order>>,
     replication: Option<Batcher<Arc<NewOrder>, bool>>,
 }
 
 impl Backlog {
     pub fn new(queue: Queue, store: Store, options: QueueOptions) -> Self {
         let activity = queue.gate.activity;
+        let tombstone_reads = start_tombstone_reads(store.clone());
         let record_reads = Batcher::new("backlog", BATCH_SIZE, 1, move |readers: Vec<()>| {
             let store = store.clone();
             async move { Ok(vec![store.has_backlog(activity).await?; readers.len()]) }
@@ -82,6 +84,7 @@ impl Backlog {
             sightings: AtomicU64::new(0),
             outdated_sightings: AtomicU64::new(0),
             record_reads,
+            tombstone_reads,
         }
     }
 
@@ -117,6 +120,11 @@ impl Backlog {
         Ok(self.was_seen() || self.record_reads.submit(()).await?)
     }
 
+    /// Returns the order's tombstone, if it has one. Concurrent calls share a read.
+    pub async fn tombstone(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
+        self.tombstone_reads.submit(id).await
+    }
+
     /// Returns whether the order's entry has reached the required replicas, if any are required.
     pub async fn is_replicated(&self, order: &Arc<NewOrder>) -> bool {
         match &self.replication {
@@ -124,6 +132,18 @@ impl Backlog {
             None => true,
         }
     }
+}
+
+fn start_tombstone_reads(store: Store) -> Batcher<OrderId, Option<Order>> {
+    Batcher::new("backlog", BATCH_SIZE, 1, move |ids: Vec<OrderId>| {
+        let store = store.clone();
+        async move {
+            let purchases: Vec<_> = ids.iter().map(|id| id.purchase).collect();
+            let tombstones = store.tombstones(&purchases).await?;
+            let find = |id: &OrderId| tombstones.iter().find(|order| order.id == *id).cloned();
+            Ok(ids.iter().map(find).collect())
+        }
+    })
 }
 
 fn start_replication_waits(queue: Queue, replicas: u8) -> Batcher<Arc<NewOrder>, bool> {

@@ -34,7 +34,12 @@ impl App {
         for _ in 0..CANCEL_ATTEMPTS {
             let order = self.order(id, user).await?;
             match order.status {
-                OrderState::Accepted => self.sale(id.activity).await?.reject_stuck(&order).await?,
+                OrderState::Accepted => {
+                    match self.sale(id.activity).await?.reject_stuck(&order).await {
+                        Ok(()) | Err(Refusal::Conflict) => {}
+                        Err(refusal) => return Err(refusal),
+                    }
+                }
                 OrderState::Closed => return Ok(order),
                 OrderState::Rejected if order.reason.as_deref() == Some(STUCK.name()) => {
                     return Ok(order);
@@ -54,6 +59,22 @@ impl App {
             }
         }
         Err(Refusal::Busy)
+    }
+
+    /// Completes the cancellation of orders that were booked although they have a tombstone. That
+    /// takes a booking that was already in progress when the obstacle was removed, or a process of a
+    /// release without tombstones.
+    pub(super) async fn close_orders_with_tombstones(&self) -> Result<(), Refusal> {
+        for order in self.store.orders_with_tombstones().await? {
+            let id = order.id;
+            tracing::warn!(order = %id, status = %order.status, "a cancelled order was booked");
+            if order.status == OrderState::PendingPayment {
+                self.close_orders(id.activity, vec![order], CloseReason::User)
+                    .await?;
+            }
+            self.store.delete_tombstone(id.purchase).await?;
+        }
+        Ok(())
     }
 
     /// Closes one batch of overdue orders, and returns whether more may be due.

@@ -21,7 +21,7 @@ use super::booking::{ATTEMPTS_MAX, release_refused};
 use super::open_sale::OpenSale;
 use super::precheck::decide;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder, Order};
+use crate::domain::order::{Change, NewOrder, Order, OrderState};
 use crate::service::gate::{Delivery, Gate};
 use crate::service::store::may_be_limit;
 
@@ -226,15 +226,27 @@ fn remedy(error: &Refusal) -> Remedy {
 }
 
 impl OpenSale {
-    /// Rejects an accepted order that keeps failing alone, and returns `Busy` for any other. The
-    /// consumer then finds the rejection, and deletes the order's entry.
+    /// Rejects an accepted order that keeps failing alone and frees its units. Returns `Busy` for
+    /// any other accepted order, and has no effect on one that has just been booked.
     pub(super) async fn reject_stuck(&self, order: &Order) -> Result<(), Refusal> {
         let queue = &self.backlog().ok_or(Refusal::Busy)?.queue;
         if !queue.stuck().await?.contains(&order.id) {
             return Err(Refusal::Busy);
         }
-        let refused = [(&order.into(), &STUCK)];
-        self.store.reject_all(self.activity.id, &refused).await
+
+        // Some databases skip a refused row without an error, so only a read shows the result.
+        let purchase = NewOrder::from(order);
+        let _read_below = self.store.reject(&purchase, &STUCK).await;
+        match self.store.order(order.id).await? {
+            None => self.store.insert_tombstone(&purchase, &STUCK).await?,
+            Some(stored) if stored.status == OrderState::Rejected => {}
+            Some(_booked) => return Ok(()),
+        }
+
+        // The entry goes last. Without it, reconciliation would return the units a second time.
+        queue.gate.ended(&[purchase]).await;
+        let _left_to_the_consumer = queue.withdraw(order.id).await;
+        Ok(())
     }
 
     /// Books or rejects each of the accepted orders, also after the closing time. It is idempotent.
@@ -244,7 +256,10 @@ impl OpenSale {
         orders: &[Arc<NewOrder>],
     ) -> Result<(), Refusal> {
         let store = self.store.ignoring_closing_time();
-        let mut undecided = orders.to_vec();
+        let mut undecided = self.without_tombstones(gate, orders).await?;
+        if undecided.is_empty() {
+            return Ok(());
+        }
         for _ in 0..ATTEMPTS_MAX {
             match self.apply_on(&store, &Change::Book(&undecided)).await {
                 Ok(booked) => {
@@ -262,6 +277,23 @@ impl OpenSale {
             }
         }
         Err(Refusal::Conflict)
+    }
+
+    /// Releases the orders that have a tombstone, and returns the others. Redis delivers such an
+    /// order again if it has missed the cancellation, or has lost data since.
+    async fn without_tombstones(
+        &self,
+        gate: &Gate,
+        orders: &[Arc<NewOrder>],
+    ) -> Result<Vec<Arc<NewOrder>>, Refusal> {
+        let purchases: Vec<_> = orders.iter().map(|order| order.id.purchase).collect();
+        let tombstones = self.store.tombstones(&purchases).await?;
+        let ended: Vec<_> = tombstones.iter().map(Order::to_release).collect();
+        gate.ended(&ended).await;
+
+        let mut others = orders.to_vec();
+        others.retain(|order| ended.iter().all(|rejected| rejected.id != order.id));
+        Ok(others)
     }
 
     /// Settles the duplicates and the refusals among orders that a booking left out, and returns

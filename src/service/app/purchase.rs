@@ -211,7 +211,23 @@ impl OpenSale {
                 // The purchase itself may be in the backlog, so its outcome is unknown.
                 self.replay_or(&order, Refusal::OutcomeUnknown).await
             }
-            _ => self.book(order, Reservation::Unconfirmed).await,
+            _ => self.book_unless_cancelled(order).await,
+        }
+    }
+
+    /// Books a purchase without a reservation. Only async booking leaves tombstones, which the
+    /// booking itself would not notice.
+    async fn book_unless_cancelled(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+        let tombstone = match self.backlog() {
+            Some(backlog) => backlog.tombstone(order.id).await,
+            None => Ok(None),
+        };
+        match tombstone {
+            Ok(None) => self.book(order, Reservation::Unconfirmed).await,
+            Ok(Some(original)) if original.lines == order.lines => Ok(Outcome::Replayed(original)),
+            Ok(Some(_)) => Err(Refusal::IdempotencyKeyReused),
+            // Redis may have queued the purchase without confirming it.
+            Err(_) => Err(Refusal::OutcomeUnknown),
         }
     }
 

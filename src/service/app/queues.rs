@@ -55,6 +55,12 @@ impl App {
             .collect()
             .await;
 
+        if !results.is_empty()
+            && let Err(error) = self.close_orders_with_tombstones().await
+        {
+            tracing::warn!(%error, "cannot check yet whether a cancelled order was booked");
+        }
+
         // While no queue can be read, the gauges keep their last values.
         let statuses: Vec<&Status> = results.iter().flatten().collect();
         if results.is_empty() || !statuses.is_empty() {
@@ -127,8 +133,8 @@ impl App {
                 .map(ToString::to_string)
                 .collect();
             let alarm = format!(
-                "accepted orders that the database keeps refusing: {}, including {}. Repair the \
-                 buyer's other orders, or cancel these",
+                "accepted orders that the database keeps refusing: {}, including {}. Remove the \
+                 cause, such as a constraint or the buyer's other order, or cancel these",
                 stuck.len(),
                 listed.join(", ")
             );

@@ -16,7 +16,7 @@ use crate::lock::database::is_one_of;
 use crate::service::store::{Connector, Dialect, Migrator, MultiWriter};
 
 /// The tables that the service writes, each with one of its columns.
-const TABLES: [(&str, &str); 10] = [
+const TABLES: [(&str, &str); 11] = [
     ("activity", "id"),
     ("activity_change", "id"),
     ("activity_sku", "sku"),
@@ -25,6 +25,7 @@ const TABLES: [(&str, &str); 10] = [
     ("correction", "id"),
     ("lock_lease", "name"),
     ("orders", "id"),
+    ("order_tombstone", "id"),
     ("outbox", "id"),
     ("payment", "id"),
 ];

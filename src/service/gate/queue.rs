@@ -142,6 +142,11 @@ impl Queue {
         self.run(("acknowledge", ids)).await
     }
 
+    /// Deletes the pending entry of an order whose rejection is committed. It is idempotent.
+    pub async fn withdraw(&self, order: OrderId) -> RedisResult<()> {
+        self.run(("withdraw", order.purchase.to_string())).await
+    }
+
     /// Records that a pending order has failed alone. Returns its id if that has made it stuck.
     pub async fn count_failure(&self, delivery: &Delivery) -> RedisResult<Option<OrderId>> {
         let failures: u64 = self.run(("count_failure", &delivery.purchase)).await?;

@@ -1,6 +1,8 @@
 //! Reads orders.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -28,6 +30,8 @@ pub(super) const ORDER: Decoder<Order> = Decoder {
 };
 pub(super) const COLUMNS: &str =
     "id, activity_id, user_id, state, reason, cart, created_at, pay_deadline, closed_at";
+/// The tables that have [`COLUMNS`]. Only rejected orders are in the second.
+const TABLES: [&str; 2] = ["orders", "order_tombstone"];
 /// An overdue order is leased to one process for this long.
 const EXPIRY_LEASE_MS: i64 = 10_000;
 
@@ -52,7 +56,8 @@ impl Store {
         let marks = placeholders(new.len());
         let select = self.dialect.sql(&format!(
             "{FIND_ORDERS} SELECT {COLUMNS} FROM orders WHERE id IN ({marks}) \
-             UNION ALL SELECT {COLUMNS} FROM orders WHERE activity_id = ? AND live_key IN ({marks})"
+             UNION ALL SELECT {COLUMNS} FROM orders WHERE activity_id = ? AND live_key IN ({marks}) \
+             UNION ALL SELECT {COLUMNS} FROM order_tombstone WHERE id IN ({marks})"
         ));
         let purchases: Vec<&Uuid> = new.iter().map(|order| &order.id.purchase).collect();
         let users: Vec<&UserId> = new.iter().map(|order| &order.user).collect();
@@ -60,7 +65,7 @@ impl Store {
             bind_all(select, &purchases).bind(activity.to_string()),
             &users,
         );
-        self.rows(select)
+        self.rows(bind_all(select, &purchases))
             .await?
             .iter()
             .map(|row| self.decode(&ORDER, row))
@@ -82,16 +87,30 @@ impl Store {
         ids: &[OrderId],
     ) -> Result<Vec<Result<Option<Order>, Refusal>>, Refusal> {
         let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
-        let select = format!("SELECT {COLUMNS} FROM orders WHERE id {{in_ids}}");
-        let rows = self
-            .rows(self.dialect.sql_with_ids(&select, &purchases))
-            .await?;
+        let mut rows = self.rows_by_id("orders", &purchases).await?;
+        let found = by_order_id(&rows);
+        let missing = ids.iter().filter(|id| !found.contains_key(*id));
+        let missing: Vec<Uuid> = missing.map(|id| id.purchase).collect();
+        if !missing.is_empty() {
+            rows.extend(self.rows_by_id("order_tombstone", &missing).await?);
+        }
 
         let rows = by_order_id(&rows);
         let orders = ids
             .iter()
             .map(|id| rows.get(id).map(|row| self.decode(&ORDER, row)));
         Ok(orders.map(Option::transpose).collect())
+    }
+
+    /// Reads rows of one of the [`TABLES`]. `purchases` must not be empty.
+    pub(super) async fn rows_by_id(
+        &self,
+        table: &str,
+        purchases: &[impl Display],
+    ) -> Result<Vec<AnyRow>, Refusal> {
+        let select = format!("SELECT {COLUMNS} FROM {table} WHERE id {{in_ids}}");
+        self.rows(self.dialect.sql_with_ids(&select, purchases))
+            .await
     }
 
     /// Lists orders, newest first, starting after the creation time and purchase id in `before`.
@@ -106,14 +125,20 @@ impl Store {
             OrdersOf::User(user) => ("user_id", user.to_string()),
         };
         let start = before.unwrap_or((Timestamp::MAX, Uuid::max()));
-        let select = format!(
-            "SELECT {COLUMNS} FROM orders WHERE {column} = ? AND created_at <= ? AND (created_at \
-             < ? OR id < ?) ORDER BY created_at DESC, id DESC LIMIT ?"
-        );
-        self.read_page(&ORDER, limit, |last| {
-            bind_position(self.dialect.sql(&select).bind(of.clone()), last, start)
-        })
-        .await
+        let mut orders = Vec::new();
+        for table in TABLES {
+            let select = format!(
+                "SELECT {COLUMNS} FROM {table} WHERE {column} = ? AND created_at <= ? AND \
+                 (created_at < ? OR id < ?) ORDER BY created_at DESC, id DESC LIMIT ?"
+            );
+            let page = self.read_page(&ORDER, limit, |last| {
+                bind_position(self.dialect.sql(&select).bind(of.clone()), last, start)
+            });
+            orders.extend(page.await?);
+        }
+        Ok(first_by_key(orders, limit, |order| {
+            Reverse((order.created_at, order.id.purchase))
+        }))
     }
 
     /// Returns up to `limit` orders whose purchase id starts with `prefix`.
@@ -122,14 +147,19 @@ impl Store {
         prefix: &str,
         limit: i64,
     ) -> Result<Vec<Order>, Refusal> {
-        let select =
-            format!("SELECT {COLUMNS} FROM orders WHERE id >= ? AND id < ? ORDER BY id LIMIT ?");
-        let select = self.dialect.sql(&select).bind(prefix.to_string());
-        // `~` sorts after every character of a UUID.
-        let rows = self
-            .rows(select.bind(format!("{prefix}~")).bind(limit))
-            .await?;
-        Ok(self.decode_readable(&ORDER, &rows))
+        let mut orders = Vec::new();
+        for table in TABLES {
+            let select = format!(
+                "SELECT {COLUMNS} FROM {table} WHERE id >= ? AND id < ? ORDER BY id LIMIT ?"
+            );
+            let select = self.dialect.sql(&select).bind(prefix.to_string());
+            // `~` sorts after every character of a UUID.
+            let rows = self
+                .rows(select.bind(format!("{prefix}~")).bind(limit))
+                .await?;
+            orders.extend(self.decode_readable(&ORDER, &rows));
+        }
+        Ok(first_by_key(orders, limit, |order| order.id.purchase))
     }
 
     /// Leases overdue orders. Any that are not closed become due again behind the others.
@@ -186,18 +216,30 @@ impl Store {
         since: (Timestamp, Uuid),
         limit: i64,
     ) -> Result<Vec<(Timestamp, Uuid, UserId)>, Refusal> {
-        let select = "SELECT created_at, id, activity_id, user_id FROM orders \
-                      WHERE activity_id = ? AND created_at >= ? AND (created_at > ? OR id > ?) \
-                      ORDER BY created_at, id LIMIT ?";
-        self.read_page(&BUYER, limit, |last| {
-            bind_position(
-                self.dialect.sql(select).bind(activity.to_string()),
-                last,
-                since,
-            )
-        })
-        .await
+        let mut buyers = Vec::new();
+        for table in TABLES {
+            let select = format!(
+                "SELECT created_at, id, activity_id, user_id FROM {table} \
+                 WHERE activity_id = ? AND created_at >= ? AND (created_at > ? OR id > ?) \
+                 ORDER BY created_at, id LIMIT ?"
+            );
+            let page = self.read_page(&BUYER, limit, |last| {
+                let select = self.dialect.sql(&select).bind(activity.to_string());
+                bind_position(select, last, since)
+            });
+            buyers.extend(page.await?);
+        }
+        Ok(first_by_key(buyers, limit, |(created_at, purchase, _)| {
+            (*created_at, *purchase)
+        }))
     }
+}
+
+/// Merges the pages that were read from each of the [`TABLES`] into one.
+fn first_by_key<T, K: Ord>(mut items: Vec<T>, limit: i64, key: impl Fn(&T) -> K) -> Vec<T> {
+    items.sort_by_key(key);
+    items.truncate(usize::try_from(limit).unwrap_or_default());
+    items
 }
 
 fn decode_buyer(row: &AnyRow) -> Result<(Timestamp, Uuid, UserId), sqlx::Error> {

@@ -237,14 +237,22 @@ impl Tx {
         let select = format!(
             "SELECT {}, (SELECT {{now}}) AS now_ms, (SELECT min_reader_version FROM activity a \
              WHERE a.id = activity_id) AS min_reader_version, (SELECT deduct FROM activity a \
-             WHERE a.id = activity_id) AS deduct FROM orders WHERE id {{in_ids}} {lock}",
+             WHERE a.id = activity_id) AS deduct",
             order::COLUMNS
         );
         let ids: Vec<Uuid> = payments
             .iter()
             .map(|payment| payment.order.purchase)
             .collect();
-        self.rows(self.dialect.sql_with_ids(&select, &ids)).await
+        let orders = format!("{select} FROM orders WHERE id {{in_ids}} {lock}");
+        let rows = self.rows(self.dialect.sql_with_ids(&orders, &ids)).await?;
+        if !rows.is_empty() || locked == LockedOrders::Skip {
+            return Ok(rows);
+        }
+        // A tombstone never changes, so it needs no lock.
+        let tombstones = format!("{select} FROM order_tombstone WHERE id {{in_ids}}");
+        self.rows(self.dialect.sql_with_ids(&tombstones, &ids))
+            .await
     }
 
     async fn recorded_payments(

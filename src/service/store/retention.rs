@@ -12,8 +12,9 @@ use crate::domain::error::Refusal;
 /// The most activities that are deleted in turns.
 const ACTIVITIES_MAX: i64 = 8;
 /// The tables that grow with a sale, each with a column that identifies an activity's rows.
-const LARGE_TABLES: [(&str, &str); 5] = [
+const LARGE_TABLES: [(&str, &str); 6] = [
     ("orders", "id"),
+    ("order_tombstone", "id"),
     ("payment", "id"),
     ("deduction", "order_id"),
     ("correction", "id"),

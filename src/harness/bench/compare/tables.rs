@@ -12,11 +12,12 @@ use crate::harness::bench::services::ID_MARKER;
 use crate::service::store::text;
 
 /// The tables that a sale writes, each with the column that starts with the activity's id.
-const SALE_TABLES: [(&str, &str); 9] = [
+const SALE_TABLES: [(&str, &str); 10] = [
     ("activity_change", "activity_id"),
     ("activity_sku", "activity_id"),
     ("correction", "activity_id"),
     ("deduction", "activity_id"),
+    ("order_tombstone", "activity_id"),
     ("orders", "activity_id"),
     ("outbox", "order_id"),
     ("payment", "activity_id"),
