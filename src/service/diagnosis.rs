@@ -12,6 +12,7 @@ mod monitor;
 mod redis;
 mod report;
 mod semi_sync;
+mod standby;
 mod zookeeper;
 
 pub(crate) use self::database::{DatabaseProbe, check_schema};

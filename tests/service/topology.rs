@@ -15,3 +15,4 @@ mod rolling_upgrade;
 mod server_changes;
 mod server_limits;
 mod sinks;
+mod standby;

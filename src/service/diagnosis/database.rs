@@ -181,11 +181,9 @@ impl DatabaseProbe {
                     semi_sync::REMEDY
                 },
             ),
-            Replication::Synchronous if settings.get("wal_senders") == Some("0") => report.fail(
-                check,
-                "commits wait for a synchronous standby, and none is connected",
-                "start a standby, or clear synchronous_standby_names",
-            ),
+            Replication::Synchronous if self.dialect == Dialect::Postgres => {
+                super::standby::check(settings, report);
+            }
             Replication::Synchronous => report.pass(check, "commits wait for a replica"),
             Replication::MultiWriter => check_cluster(settings, report),
             Replication::Unknown => report.unknown(check, "the replicas cannot be listed"),

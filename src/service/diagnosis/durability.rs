@@ -24,10 +24,16 @@ const POSTGRES: &str = r#"
         (SELECT NULLIF(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user AND NOT rolsuper),
         (SELECT NULLIF(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))::text
     UNION ALL SELECT 'in_recovery', pg_is_in_recovery()::text
-    UNION ALL SELECT 'wal_senders', count(*)::text FROM pg_stat_replication
     UNION ALL SELECT 'standbys', count(*)::text FROM pg_stat_replication
     WHERE application_name <> 'pg_basebackup' AND NOT EXISTS
         (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"#;
+/// The clients that can acknowledge a commit, including logical subscribers. Without `pg_monitor`, the
+/// state is NULL, so a standby that is still catching up cannot be left out.
+const POSTGRES_STANDBYS: &str = "
+    SELECT application_name FROM pg_stat_replication
+    WHERE CASE WHEN state IS NULL THEN application_name <> 'pg_basebackup'
+        ELSE state IN ('streaming', 'stopping') AND flush_lsn IS NOT NULL END
+    ORDER BY 1";
 const MYSQL: &str = "
     SHOW VARIABLES WHERE Variable_name IN ('version', 'innodb_flush_log_at_trx_commit',
         'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'binlog_format',
@@ -49,6 +55,10 @@ pub(crate) struct Settings {
     pub multi_writer: Option<MultiWriter>,
     /// The settings that were read, under the server's names for them.
     pub values: BTreeMap<String, String>,
+    /// The names of PostgreSQL's connected standbys. They are read only if commits wait for some.
+    pub standbys: Vec<String>,
+    /// Whether one of this user's commits has been waiting for a replica for seconds.
+    pub has_blocked_commits: bool,
 }
 
 /// What happens to acknowledged writes if the machine loses power.
@@ -136,13 +146,25 @@ pub(super) async fn read_database(
     }
 
     let settings = Settings::unclassified(values);
-    Ok(match dialect {
+    let mut settings = match dialect {
         Dialect::Sqlite => settings.classify_sqlite(),
         Dialect::Postgres => settings.classify_postgres(),
         Dialect::Mariadb | Dialect::Mysql => {
             settings.classify_mysql(MultiWriter::detect(connection).await?)
         }
-    })
+    };
+
+    if settings.replication == Replication::Synchronous {
+        let blocked = sqlx::raw_sql(dialect.blocked_commits());
+        settings.has_blocked_commits = !connection.fetch_all(blocked).await?.is_empty();
+        if dialect == Dialect::Postgres {
+            let standbys = sqlx::raw_sql(POSTGRES_STANDBYS);
+            for row in connection.fetch_all(standbys).await? {
+                settings.standbys.push(text(&row, "application_name")?);
+            }
+        }
+    }
+    Ok(settings)
 }
 
 pub(super) async fn connect_redis(server: &Master) -> RedisResult<MultiplexedConnection> {

@@ -2,6 +2,7 @@
 
 use super::durability::Settings;
 use super::report::{Check, Report};
+use super::standby;
 
 /// A primary that waits at least this long for a replica leaves an operator time to react.
 const TIMEOUT_MIN_MS: u64 = 3_600_000;
@@ -44,21 +45,29 @@ impl<'a> SemiSync<'a> {
             .iter()
             .all(|name| self.variable(name) != Some("OFF"));
         let falls_back = timeout_ms < TIMEOUT_MIN_MS || !waits_alone;
-        let has_replica = self.status("clients") != Some("0");
+        // Only MySQL can wait for more than one replica.
+        let needed: u64 = ["wait_for_slave_count", "wait_for_replica_count"]
+            .iter()
+            .find_map(|name| self.variable(name)?.parse().ok())
+            .unwrap_or(1);
+        let connected: u64 = self
+            .status("clients")
+            .and_then(|count| count.parse().ok())
+            .unwrap_or(needed);
 
-        if self.status("status") != Some("ON") || (falls_back && !has_replica) {
+        if self.status("status") != Some("ON") || (falls_back && connected < needed) {
             return report.warn(
                 check,
                 "semi-synchronous replication has no replica that keeps up, so a failover can lose confirmed orders",
                 "restore a replica",
             );
         }
-        if !has_replica {
-            return report.fail(
-                check,
-                "commits wait for a replica, and none is connected",
-                "restore a replica",
-            );
+        if connected < needed {
+            let problem = match connected {
+                0 => "commits wait for a replica, and none is connected".to_string(),
+                _ => format!("commits wait for {needed} replicas, but the server has {connected}"),
+            };
+            return report.fail(check, problem, "restore a replica");
         }
 
         let is_visible_early = self.variable("wait_point") != Some("AFTER_SYNC");
@@ -71,8 +80,8 @@ impl<'a> SemiSync<'a> {
                 "an order is visible before a replica has it, so a retry can confirm it too early";
             report.warn(check, problem, REMEDY);
         }
-        if !falls_back && !is_visible_early {
-            report.pass(check, "commits wait for a replica");
+        if self.settings.has_blocked_commits || (!falls_back && !is_visible_early) {
+            standby::check_progress(self.settings, report);
         }
     }
 }

@@ -182,7 +182,7 @@ impl Dialect {
     }
 
     /// Returns a query for this user's commits that have been waiting for a replica for seconds.
-    pub(super) fn blocked_commits(self) -> &'static str {
+    pub(crate) fn blocked_commits(self) -> &'static str {
         match self {
             Self::Sqlite => "SELECT 1 WHERE FALSE",
             Self::Postgres => {
