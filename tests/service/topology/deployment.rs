@@ -8,7 +8,7 @@ use flashlock::server::{ServerKind, flashlock::FLASHLOCK};
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
+use tokio::net::{TcpStream, UnixStream};
 
 use crate::service::shop::{Shop, eventually};
 
@@ -126,6 +126,73 @@ async fn clients_behind_haproxy_lose_nothing_to_a_drain_or_a_kill() {
     let confirmed = load.confirmed.into_inner() as i64;
     assert_eq!(shop.live_orders(activity).await, confirmed);
     assert_eq!(shop.check_books(activity).await, [1_000_000 - confirmed]);
+}
+
+/// Sends a request for exactly this target, which an HTTP client would normalize, and returns the
+/// status and the rest of the response.
+async fn request_verbatim(node: &Node, method: &str, target: &str) -> (u16, String) {
+    let mut stream = TcpStream::connect((node.ip, 8080)).await.unwrap();
+    let request =
+        format!("{method} {target} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    let status = response.split(' ').nth(1).expect(target).parse().unwrap();
+    (status, response)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn haproxy_denies_the_private_routes_under_any_base_path_and_in_any_spelling() {
+    for prefix in ["", "/sale", "/shop/metrics"] {
+        let options = format!("--base-path {prefix}/ --operator-token operator-token");
+        let shop = Shop::open("sqlite", 1, &options).await;
+        let service = &shop.services[0];
+        let env = ["BACKEND_1", "BACKEND_2"].map(|name| (name, format!("{}:8080", service.ip)));
+        let proxy = &Lab::of_process().start(&HAPROXY, &env).await.unwrap()[0];
+
+        for route in ["metrics", "readyz"] {
+            let direct = request_verbatim(service, "GET", &format!("{prefix}/{route}")).await;
+            assert_eq!(direct.0, 200);
+            let (first, rest) = route.split_at(1);
+            for target in [
+                format!("/{route}"),
+                format!("{prefix}/{route}"),
+                format!("{prefix}/{route}?"),
+                format!("{prefix}/{route}?a=/b"),
+                format!("{prefix}/{route}#a"),
+                format!("{prefix}/{route}/"),
+                format!("{prefix}/{route}/."),
+                format!("{prefix}/{route};a"),
+                format!("{prefix}/{route}%00"),
+                format!("{prefix}//{route}"),
+                format!("{prefix}/./{route}"),
+                format!("{prefix}/v1/../{route}"),
+                format!("{prefix}%2f{route}"),
+                format!("{prefix}/%{:x}{rest}", first.as_bytes()[0]),
+                format!("{prefix}/{}", route.to_uppercase()),
+                format!("{prefix}{prefix}/{route}"),
+                format!("http://localhost{prefix}/{route}"),
+                format!("http://localhost{prefix}/{route}?a"),
+            ] {
+                for method in ["GET", "HEAD"] {
+                    let (status, response) = request_verbatim(proxy, method, &target).await;
+                    assert!(matches!(status, 400 | 404), "{method} {target}: {response}");
+                }
+            }
+        }
+
+        // Whatever else is reachable without a token is the same for every deployment.
+        let description = shop.get(0, "/openapi.json").await.body;
+        let routes = description["paths"].as_object().unwrap().keys();
+        let mut open = Vec::new();
+        for route in routes.map(String::as_str).chain(["/", "/docs"]) {
+            let target = format!("{prefix}{}", route.replace("{id}", "1"));
+            if request_verbatim(proxy, "GET", &target).await.0 < 400 {
+                open.push(route);
+            }
+        }
+        assert_eq!(open, ["/healthz", "/openapi.json", "/", "/docs"]);
+    }
 }
 
 #[test]
