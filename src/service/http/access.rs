@@ -13,6 +13,7 @@ use axum::response::Response;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use uuid::Uuid;
 
+use super::extract::require_json;
 use super::problem::forbidden;
 use crate::domain::error::Refusal;
 use crate::service::auth::{Scope, Tokens};
@@ -66,8 +67,8 @@ impl Access {
         if scope != required && scope != Scope::Operator {
             return Err(Refusal::Forbidden);
         }
-        if has_body && !is_json(request) {
-            return Err(Refusal::UnsupportedMediaType);
+        if has_body {
+            require_json(request.headers())?;
         }
 
         Ok(Admitted {
@@ -137,13 +138,6 @@ fn is_loopback(name: &str) -> bool {
 /// Returns the activity in `/v1/activities/{id}/…` or in `/v1/orders/{activity}.{purchase}/…`.
 fn activity_of(path: &str) -> Option<Uuid> {
     path.split(['/', '.']).nth(3)?.parse().ok()
-}
-
-fn is_json<B>(request: &Request<B>) -> bool {
-    let media_type = header_text(request, header::CONTENT_TYPE)
-        .and_then(|value| value.split(';').next())
-        .unwrap_or_default();
-    media_type.trim().eq_ignore_ascii_case("application/json")
 }
 
 /// Runs the handler if the request passes all checks and its token grants the required scope. The

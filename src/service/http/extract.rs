@@ -5,10 +5,10 @@ use std::iter::successors;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::body::HttpBody;
+use axum::body::{Bytes, HttpBody};
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts, Request, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, header};
 use serde::de::DeserializeOwned;
 use serde_path_to_error::Segment;
 use utoipa::IntoParams;
@@ -20,9 +20,42 @@ use crate::service::app::App;
 
 pub(super) type AppState = State<Arc<App>>;
 
-#[derive(FromRequest)]
-#[from_request(via(Json), rejection(Refusal))]
+/// A JSON body.
 pub(crate) struct Body<T>(pub T);
+
+impl<T: DeserializeOwned> Body<T> {
+    /// Checks the media type and decodes the body, for the router and for the shortcut.
+    pub(super) fn parse(headers: &HeaderMap, body: &[u8]) -> Result<T, Refusal> {
+        require_json(headers)?;
+        // The second parser is slower, because it tracks the field that an error refers to.
+        serde_json::from_slice(body).or_else(|_invalid| Ok(Json::from_bytes(body)?.0))
+    }
+}
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
+    type Rejection = Refusal;
+
+    async fn from_request(mut request: Request, state: &S) -> Result<Self, Refusal> {
+        let headers = std::mem::take(request.headers_mut());
+        let body = Bytes::from_request(request, state)
+            .await
+            .map_err(JsonRejection::from)?;
+        Self::parse(&headers, &body).map(Self)
+    }
+}
+
+/// Fails unless the media type is `application/json`. Its parameters are ignored, because JSON has
+/// none and is always UTF-8.
+pub(super) fn require_json(headers: &HeaderMap) -> Result<(), Refusal> {
+    let media_type = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok()?.split(';').next())
+        .unwrap_or_default();
+    if !media_type.trim().eq_ignore_ascii_case("application/json") {
+        return Err(Refusal::UnsupportedMediaType);
+    }
+    Ok(())
+}
 
 #[derive(FromRequestParts)]
 #[from_request(via(axum::extract::Path), rejection(Refusal))]
@@ -44,7 +77,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for OptionalBody<T> {
             return Ok(Self(None));
         }
         Ok(Self(
-            Json::<Option<T>>::from_request(request, state).await?.0,
+            Body::<Option<T>>::from_request(request, state).await?.0,
         ))
     }
 }

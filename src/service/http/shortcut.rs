@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use uuid::Uuid;
 
 use super::access::Access;
+use super::extract::Body;
 use super::metrics::RouteLatency;
 use super::order::{self, PurchaseRequest};
 use crate::service::app::App;
@@ -44,7 +45,7 @@ impl Shortcut {
         let activity = activity_of_purchase(request)?;
         let started = Instant::now();
         let _admitted = self.access.admit(request, true, Scope::Caller).ok()?;
-        let order = serde_json::from_slice::<PurchaseRequest>(request.body())
+        let order = Body::<PurchaseRequest>::parse(request.headers(), request.body())
             .ok()?
             .into_order(activity, &self.order_ids, request.headers())
             .ok()?;
