@@ -32,6 +32,7 @@ mod retention;
 mod sale;
 mod server_defaults;
 mod shop;
+mod shortcut;
 mod soak;
 mod stall;
 mod tls;

@@ -107,6 +107,7 @@ pub(crate) async fn run_with(
             Role::Worker => Handlers {
                 router: http::monitoring_router(Arc::clone(&app)),
                 shortcut: None,
+                app: Some(Arc::clone(&app)),
             },
         };
         if let Some(base_path) = options.proxy.base_path.clone() {
@@ -132,6 +133,7 @@ fn api(app: &Arc<App>, access: Access, extra: Router<Arc<App>>, order_ids: Order
     Handlers {
         router: order_ids.clone().attach(router),
         shortcut: Some(Shortcut::new(Arc::clone(app), access, order_ids)),
+        app: Some(Arc::clone(app)),
     }
 }
 
@@ -177,7 +179,8 @@ impl Signals {
     }
 }
 
-/// After SIGTERM, gives load balancers `delay` to notice. Ctrl-C or a second signal skips the delay.
+/// After SIGTERM, gives load balancers and connection pools `delay` to move to other processes. Ctrl-C
+/// or a second signal skips the delay.
 async fn drain_and_stop(
     mut signals: Signals,
     app: Arc<App>,

@@ -110,7 +110,7 @@ impl Service {
     }
 
     /// Sends `bytes` on a new connection and reads until the service closes it.
-    async fn exchange(&self, bytes: &[u8]) -> String {
+    pub async fn exchange(&self, bytes: &[u8]) -> String {
         let mut stream = self.connect().await;
         stream.write_all(bytes).await.expect("the write succeeds");
         read(stream).await

@@ -63,6 +63,61 @@ async fn a_process_keeps_selling_while_it_reports_its_shutdown() {
     .await;
 }
 
+/// Sends a request on an open connection, and returns the head of the response in lower case.
+async fn response_head(stream: &mut TcpStream, request: &str) -> String {
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        head.push(stream.read_u8().await.unwrap().to_ascii_lowercase().into());
+    }
+    let mut lines = head.lines();
+    let length = lines.find_map(|line| line.strip_prefix("content-length: "));
+    let mut body = vec![0; length.unwrap().parse().unwrap()];
+    stream.read_exact(&mut body).await.unwrap();
+    head
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_response_closes_its_connection_during_the_shutdown_delay() {
+    for base_path in ["/", "/sale"] {
+        let options = ["--shutdown-delay-s", "600", "--base-path", base_path];
+        let service = Service::start("", &options).await;
+        let activity = service.open_sale(1).await;
+        let order = json!({"user_id": "ann", "lines": [{"sku": "tea", "quantity": 1}]}).to_string();
+        let purchase = format!(
+            "POST /v1/activities/{activity}/orders HTTP/1.1\r\nhost: localhost\r\n\
+             idempotency-key: k\r\ncontent-type: application/json\r\n\
+             content-length: {}\r\n\r\n{order}",
+            order.len()
+        );
+
+        let mut pool = Vec::new();
+        for request in [
+            purchase.as_str(),
+            "GET /v1/activities HTTP/1.1\r\nhost: localhost\r\n\r\n",
+            "GET /missing HTTP/1.1\r\n\r\n",
+            "GET /healthz HTTP/1.0\r\nconnection: keep-alive\r\n\r\n",
+        ] {
+            let mut stream = service.connect().await;
+            let head = response_head(&mut stream, request).await;
+            assert!(!head.contains("connection: close"), "{head}");
+            pool.push((stream, request));
+        }
+
+        service.signal(Signal::TERM);
+        eventually("it is not ready", async || {
+            let (status, _) = service.send(Method::GET, "/readyz", "", Value::Null).await;
+            status == 503
+        })
+        .await;
+        for (mut stream, request) in pool {
+            let head = response_head(&mut stream, request).await;
+            assert!(head.contains("connection: close\r\n"), "{request}{head}");
+            assert!(!responds(&mut stream).await, "{request}");
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_base_path_appears_in_links_whether_or_not_the_proxy_strips_it() {
     let shop = Shop::open("sqlite", 1, "--base-path /shop/sale/").await;

@@ -21,6 +21,7 @@ impl BasePath {
         Handlers {
             router: Router::new().fallback(forward),
             shortcut: None,
+            app: handlers.app,
         }
     }
 
@@ -35,7 +36,10 @@ impl BasePath {
                 return Redirect::permanent(&format!("{}/{rest}", self.0)).into_response();
             }
             Some(rest) if rest.starts_with('/') => {
-                if let Ok(uri) = Uri::builder().path_and_query(rest).build() {
+                // An absolute URI keeps its host, which the access rules may need.
+                let mut parts = request.uri().clone().into_parts();
+                parts.path_and_query = rest.parse().ok();
+                if let Ok(uri) = Uri::from_parts(parts) {
                     *request.uri_mut() = uri;
                 }
             }

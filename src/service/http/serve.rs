@@ -37,6 +37,7 @@ pub async fn serve(
     let handlers = Handlers {
         router,
         shortcut: None,
+        app: None,
     };
     serve_with(listener, handlers, limit, keep_alive, stop).await;
 }

@@ -6,13 +6,13 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::{Pin, pin};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Request};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, header};
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use hyper::body::Incoming;
@@ -22,6 +22,7 @@ use uuid::Uuid;
 
 use super::progress::{Phase, Progress};
 use crate::domain::error::{ProblemType, Refusal};
+use crate::service::app::App;
 use crate::service::http::shortcut::Shortcut;
 use crate::service::request_log::RequestContext;
 
@@ -40,6 +41,8 @@ const DRAIN_BYTES_MAX: usize = 1 << 20;
 pub(crate) struct Handlers {
     pub router: Router,
     pub shortcut: Option<Shortcut>,
+    /// While this is draining, each response closes its connection.
+    pub app: Option<Arc<App>>,
 }
 
 impl Handlers {
@@ -62,6 +65,7 @@ pub(super) async fn handle(
 ) -> Result<Response, Infallible> {
     progress.enter(Phase::Body);
     let id = request_id(request.headers());
+    let version = request.version();
     let context = RequestContext::new(id.clone(), &request);
 
     let mut response = context
@@ -69,6 +73,14 @@ pub(super) async fn handle(
         .await;
     progress.enter(Phase::Waiting);
     response.headers_mut().extend(id.map(|id| (REQUEST_ID, id)));
+
+    // A load balancer can only redirect new connections, so pooled clients have to reconnect.
+    if handlers.app.as_ref().is_some_and(|app| app.is_draining()) {
+        let close = HeaderValue::from_static("close");
+        response.headers_mut().insert(header::CONNECTION, close);
+        // hyper would replace the header when it adapts the response to an HTTP/1.0 client.
+        *response.version_mut() = version;
+    }
     Ok(response)
 }
 
