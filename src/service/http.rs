@@ -114,6 +114,8 @@ fn operator_routes() -> Routes {
         .routes(routes!(payment::refund))
         .routes(routes!(dead_letter::list))
         .routes(routes!(dead_letter::replay))
+        .routes(routes!(dead_letter::replay_all))
+        .routes(routes!(dead_letter::discard))
         .routes(routes!(payment::list_refunds))
         .routes(routes!(payment::finish_refund))
         .merge(deprecated::operator_routes())

@@ -202,6 +202,34 @@ test("markup in a SKU and a user id stays text", async (t) => {
   });
 });
 
+test("an operator discards one dead letter and replays the others together", async (t) => {
+  const service = await serve(t, "--without-jobs");
+  const id = await service.createSale("tea", { skus: [{ sku: "tea", stock: 30 }] });
+  for (let n = 0; n < 30; n++) {
+    await service.buy(id, `u${n}`, "tea");
+  }
+
+  for (const [locale, count, words] of [
+    ["en", 29, ["Dead letters", "Discard", "Replay all", "Events queued: 29", "No dead letters"]],
+    ["zh", 28, ["死信", "丢弃", "全部重新投递", "已将 28 个事件加入队列", "没有死信"]],
+  ]) {
+    const [title, discard, replayAll, replayed, empty] = words;
+    executeSql(service, "UPDATE outbox SET next_at = NULL, last_error = 'HTTP 400'");
+    await visit(service.url, { locale }, async (page) => {
+      await follow(page, title);
+      await see(page, "HTTP 400");
+      await audit(page, `dead-letters-${locale}`);
+      await confirm(page, discard);
+      assert.equal((await service.call("v1/outbox/dead")).items.length, count);
+
+      await confirm(page, replayAll);
+      await see(page, replayed);
+      await see(page, empty);
+    });
+    assert.deepEqual((await service.call("v1/outbox/dead")).items, []);
+  }
+});
+
 test("long lists have pages, and an unreadable activity raises an alarm", async (t) => {
   const service = await serve(t);
   const broken = await service.createSale("broken");

@@ -39,6 +39,8 @@ const OPERATIONS: &[&str] = &[
     "post /v1/orders/{id}/payments pay-order",
     "post /v1/orders/{id}/refund refund-order",
     "get /v1/outbox/dead list-dead-letters",
+    "post /v1/outbox/dead/replay replay-dead-letters",
+    "post /v1/outbox/dead/{id}/discard discard-dead-letter",
     "post /v1/outbox/dead/{id}/replay replay-dead-letter",
     "get /v1/overview read-overview",
     "get /v1/refunds list-refunds",
@@ -334,18 +336,19 @@ async fn requests_and_responses_match_the_document() {
     )
     .await;
     shop.execute("UPDATE outbox SET next_at = NULL").await;
-    let letters = api
-        .call("GET /v1/outbox/dead?limit=1", "", Value::Null)
+    for action in ["replay", "discard"] {
+        let letters = api
+            .call("GET /v1/outbox/dead?limit=1", "", Value::Null)
+            .await;
+        let letter = text(&letters["items"][0]["id"]);
+        let request = format!("POST /v1/outbox/dead/{letter}/{action}");
+        // The second request finds no dead letter.
+        for _ in 0..2 {
+            api.call(&request, "", Value::Null).await;
+        }
+    }
+    api.call("POST /v1/outbox/dead/replay", "", Value::Null)
         .await;
-    api.call(
-        &format!(
-            "POST /v1/outbox/dead/{}/replay",
-            text(&letters["items"][0]["id"])
-        ),
-        "",
-        Value::Null,
-    )
-    .await;
 
     api.call(
         &format!("PATCH /v1/activities/{id}"),

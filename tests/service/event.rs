@@ -8,9 +8,11 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use futures::{StreamExt, stream};
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::{Value, json};
 use sha2::Sha256;
+use sqlx::Row;
 
 use super::shop::{DATABASES, Shop, eventually, text};
 use flashlock::lab::{self, Lab};
@@ -190,6 +192,96 @@ async fn a_webhook_event_is_retried_until_it_is_accepted() {
             shop.number(refused).await == 1
         })
         .await;
+    }
+}
+
+/// Starts a service that delivers events, and waits until it has postponed those behind dead letters.
+async fn start_relay(shop: &mut Shop, options: &str) {
+    shop.start_service(&[("OPTIONS", options.to_string())])
+        .await;
+    let in_five_minutes = jiff::Timestamp::now().as_millisecond() + 300_000;
+    let due_soon = format!("SELECT COUNT(*) FROM outbox WHERE next_at < {in_five_minutes}");
+    eventually("later events wait", async || {
+        shop.number(&due_soon).await == 0
+    })
+    .await;
+}
+
+const KILL_FIRST_EVENTS: &str =
+    "UPDATE outbox SET next_at = NULL, refusals = 10 WHERE payload LIKE '%order.created%'";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_request_replays_thousands_of_dead_letters_and_the_events_behind_them() {
+    const ORDERS: usize = 2_100;
+    for database in DATABASES {
+        let (receiver, options) = Receiver::start().await;
+        let mut shop = Shop::open(database, 1, "--without-jobs").await;
+        let activity = &shop
+            .create("db-conditional-update", &[("tea", 9_999)], json!({}))
+            .await;
+        let purchases = stream::iter(0..ORDERS).for_each_concurrent(64, async |n| {
+            let user = format!("u{n}");
+            let order = shop.buy(0, activity, &user, "1", "tea").await.id();
+            if n % 100 == 0 {
+                shop.pay(0, &order, &user, &user).await;
+            }
+        });
+        purchases.await;
+        shop.execute(KILL_FIRST_EVENTS).await;
+        start_relay(&mut shop, &options).await;
+
+        for count in [ORDERS, 0] {
+            let response = shop
+                .post(0, "/v1/outbox/dead/replay", "", &Value::Null)
+                .await;
+            assert_eq!(response.body, json!({"replayed": count}), "{database}");
+        }
+        eventually("all are delivered", async || {
+            shop.number("SELECT COUNT(*) FROM outbox").await == 0
+        })
+        .await;
+        let delivered = receiver.taken.lock().unwrap().len();
+        assert_eq!(delivered, ORDERS + ORDERS / 100, "{database}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn discarding_a_dead_letter_releases_the_event_behind_it_and_deletes_no_other() {
+    for database in DATABASES {
+        let (receiver, options) = Receiver::start().await;
+        let mut shop = Shop::open(database, 1, "--without-jobs").await;
+        let activity = &shop
+            .create("db-conditional-update", &[("tea", 9)], json!({}))
+            .await;
+        for user in ["ann", "bob"] {
+            let order = shop.buy(0, activity, user, "1", "tea").await.id();
+            shop.pay(0, &order, user, user).await;
+        }
+        shop.execute(KILL_FIRST_EVENTS).await;
+        start_relay(&mut shop, &options).await;
+
+        let discard = async |id: &str| {
+            let path = format!("/v1/outbox/dead/{id}/discard");
+            shop.post(0, &path, "", &Value::Null).await
+        };
+        let select = sqlx::query("SELECT id FROM outbox WHERE next_at IS NOT NULL");
+        let row = select.fetch_one(&shop.pool).await.unwrap();
+        // MySQL returns text with a binary collation as bytes.
+        let waiting: String = row
+            .try_get(0)
+            .unwrap_or_else(|_| String::from_utf8(row.get(0)).unwrap());
+        assert_eq!(discard(&waiting).await, "404 not-found");
+        assert_eq!(discard("all").await, "400 invalid-request");
+
+        let letter = &shop.get(0, "/v1/outbox/dead").await.body["items"][0];
+        assert_eq!(discard(&text(&letter["id"])).await, "204", "{database}");
+        assert_eq!(discard(&text(&letter["id"])).await, "404 not-found");
+        eventually("only the other order's events are left", async || {
+            shop.number("SELECT COUNT(*) FROM outbox").await == 2
+        })
+        .await;
+        let user = text(&letter["payload"]["data"]["user_id"]);
+        assert_eq!(receiver.types(&user), ["order.paid 1"], "{database}");
     }
 }
 

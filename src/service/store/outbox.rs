@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::activity::DELETE_MAX;
 use super::claim::{ClaimOrder, Queue};
 use super::event::{EventIds, EventRow};
-use super::{Decoder, Store, Template, Tx, bind_all, parse, placeholders, to_json};
+use super::{Decoder, Store, Template, Tx, bind_all, parse, placeholders, text, to_json};
 use crate::domain::error::Refusal;
 use crate::domain::order::Order;
 
@@ -36,9 +36,18 @@ const QUEUE: Queue = Queue {
 };
 /// An event waits this long past its predecessor's next attempt before it is checked again.
 const PREDECESSOR_WAIT_MS: i64 = 500;
-/// An event behind a dead letter is checked this often. Replaying the dead letter also makes it
-/// due.
+/// An event behind a dead letter is checked this often. Replaying or discarding the dead letter
+/// also makes it due.
 const DEAD_PREDECESSOR_WAIT_MS: i64 = 600_000;
+/// The most dead letters that one transaction replays.
+const REPLAY_BATCH_SIZE: i64 = 500;
+
+/// What an operator does with a dead letter.
+#[derive(Debug, Clone, Copy)]
+enum Resolution {
+    Replay,
+    Discard,
+}
 
 /// The result of leasing due events.
 #[derive(Debug)]
@@ -230,34 +239,76 @@ impl Store {
     /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is
     /// not a dead letter.
     pub async fn replay_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
-        let mut tx = self.begin().await?;
-        let update = "UPDATE outbox SET next_at = {now}, attempts = 0, refusals = 0 WHERE id = ? \
-            AND next_at IS NULL";
-        if tx
-            .execute(self.dialect.sql(update).bind(id.to_string()))
-            .await?
-            == 0
-        {
-            return Err(Refusal::NotFound {
-                what: "dead letter",
-            });
-        }
+        self.resolve_dead_letter(id, Resolution::Replay).await
+    }
 
-        let select = self
-            .dialect
-            .sql("SELECT order_id, payload FROM outbox WHERE id = ?")
-            .bind(id.to_string());
-        if let Some(row) = tx.rows(select).await?.first()
-            && let Ok(order) = parse(row, "order_id")
-        {
-            let ids = EventIds::of_stored(order, &super::text(row, "payload")?).successors();
-            let marks = placeholders(ids.len());
-            let wake = format!(
-                "UPDATE outbox SET next_at = {{now}} WHERE id IN ({marks}) AND next_at IS NOT NULL"
-            );
-            tx.execute(bind_all(self.dialect.sql(&wake), &ids)).await?;
+    /// Deletes a dead letter, so that the later events of its order are sent without it. Returns
+    /// `NotFound` if `id` is not a dead letter.
+    pub(crate) async fn discard_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
+        self.resolve_dead_letter(id, Resolution::Discard).await
+    }
+
+    /// Queues all dead letters again, in one transaction per batch, and returns their number.
+    pub(crate) async fn replay_dead_letters(&self) -> Result<u64, Refusal> {
+        let select = "SELECT id, order_id, payload FROM outbox WHERE next_at IS NULL LIMIT ?";
+        let mut total = 0;
+        loop {
+            let letters = self
+                .rows(self.dialect.sql(select).bind(REPLAY_BATCH_SIZE))
+                .await?;
+            match self.resolve(&letters, Resolution::Replay).await? {
+                // None is left, or a concurrent call is ahead and will replay the rest.
+                0 => return Ok(total),
+                replayed => total += replayed,
+            }
         }
-        tx.commit().await
+    }
+
+    async fn resolve_dead_letter(&self, id: Uuid, resolution: Resolution) -> Result<(), Refusal> {
+        let select = "SELECT id, order_id, payload FROM outbox WHERE id = ? AND next_at IS NULL";
+        let letters = self
+            .rows(self.dialect.sql(select).bind(id.to_string()))
+            .await?;
+        match self.resolve(&letters, resolution).await? {
+            0 => Err(Refusal::NotFound {
+                what: "dead letter",
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Resolves those of the rows that are still dead letters, makes the events that wait for them
+    /// due, and returns how many it resolved.
+    async fn resolve(&self, letters: &[AnyRow], resolution: Resolution) -> Result<u64, Refusal> {
+        if letters.is_empty() {
+            return Ok(0);
+        }
+        let ids = letters
+            .iter()
+            .map(|row| text(row, "id"))
+            .collect::<Result<Vec<_>, _>>()?;
+        let mut successors = Vec::new();
+        for row in letters {
+            if let (Ok(order), Ok(payload)) = (parse(row, "order_id"), text(row, "payload")) {
+                successors.extend(EventIds::of_stored(order, &payload).successors());
+            }
+        }
+        let change = match resolution {
+            Resolution::Replay => "UPDATE outbox SET next_at = {now}, attempts = 0, refusals = 0",
+            Resolution::Discard => "DELETE FROM outbox",
+        };
+
+        let mut tx = self.begin().await?;
+        let change = format!("{change} WHERE id {{in_ids}} AND next_at IS NULL");
+        let resolved = tx.execute(self.dialect.sql_with_ids(&change, &ids)).await?;
+        if resolved > 0 && !successors.is_empty() {
+            let wake =
+                "UPDATE outbox SET next_at = {now} WHERE id {in_ids} AND next_at IS NOT NULL";
+            tx.execute(self.dialect.sql_with_ids(wake, &successors))
+                .await?;
+        }
+        tx.commit().await?;
+        Ok(resolved)
     }
 }
 

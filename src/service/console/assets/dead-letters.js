@@ -2,7 +2,7 @@
 
 import { request } from "./api.js";
 import { confirmAction } from "./dialog.js";
-import { h } from "./dom.js";
+import { fill, h } from "./dom.js";
 import { MISSING, t } from "./text.js";
 import { button, card, codeBlock, emptyState, idLink, pagedTable, pageHeader } from "./widgets.js";
 
@@ -10,13 +10,16 @@ import { button, card, codeBlock, emptyState, idLink, pagedTable, pageHeader } f
 export const deadLettersPage = {
   name: "dead-letters",
   render() {
-    const empty = emptyState(t("dead-letters-empty"), t("dead-letters-empty-hint"));
-    const list = pagedTable({ path: "v1/outbox/dead", columns, empty });
-    return {
-      content: [pageHeader(t("page-dead-letters"), t("dead-letters-hint")), card("", list)],
-    };
+    const list = card("", firstPage());
+    const action = button(t("replay-all"), () => replayAll(() => fill(list, firstPage())));
+    return { content: [pageHeader(t("page-dead-letters"), t("dead-letters-hint"), action), list] };
   },
 };
+
+function firstPage() {
+  const empty = emptyState(t("dead-letters-empty"), t("dead-letters-empty-hint"));
+  return pagedTable({ path: "v1/outbox/dead", columns, empty });
+}
 
 /**
  * @param {() => void} reload
@@ -30,7 +33,10 @@ function columns(reload) {
     {
       heading: t("actions"),
       class: "actions",
-      cell: (letter) => button(t("replay"), () => replay(letter, reload)),
+      cell: (letter) => [
+        button(t("replay"), () => replay(letter, reload)),
+        button(t("discard"), () => discard(letter, reload)),
+      ],
     },
   ];
 }
@@ -56,6 +62,37 @@ function replay({ id }, onDone) {
     async run() {
       await request("POST", `v1/outbox/dead/${id}/replay`);
       return t("replay-done");
+    },
+    onDone,
+  });
+}
+
+/** @param {() => void} onDone */
+function replayAll(onDone) {
+  confirmAction({
+    title: t("replay-all"),
+    explanation: t("replay-all-hint"),
+    async run() {
+      /** @type {{ replayed: number }} */
+      const { replayed } = await request("POST", "v1/outbox/dead/replay");
+      return t("replay-all-done", { count: replayed });
+    },
+    onDone,
+  });
+}
+
+/**
+ * @param {DeadLetter} letter
+ * @param {() => void} onDone
+ */
+function discard({ id }, onDone) {
+  confirmAction({
+    title: t("discard"),
+    explanation: t("discard-hint"),
+    kind: "danger",
+    async run() {
+      await request("POST", `v1/outbox/dead/${id}/discard`);
+      return t("discard-done");
     },
     onDone,
   });

@@ -243,6 +243,12 @@ last-error = Last error
 replay = Replay
 replay-hint = This sends the event to the receiver again.
 replay-done = The event is queued.
+replay-all = Replay all
+replay-all-hint = This sends every dead letter to the receiver again, including those on other pages. Fix the receiver first.
+replay-all-done = Events queued: { $count }
+discard = Discard
+discard-hint = This deletes the event permanently. The later events of its order are then sent without it.
+discard-done = The event is discarded.
 
 ## API documentation
 

@@ -243,6 +243,12 @@ last-error = 最后的错误
 replay = 重新投递
 replay-hint = 这将再次向接收方发送该事件。
 replay-done = 事件已加入队列。
+replay-all = 全部重新投递
+replay-all-hint = 这将再次向接收方发送所有死信，包括其他页中的死信。请先修复接收方。
+replay-all-done = 已将 { $count } 个事件加入队列。
+discard = 丢弃
+discard-hint = 这将永久删除该事件。同一订单的后续事件将跳过它继续发送。
+discard-done = 事件已丢弃。
 
 ## API documentation
 
