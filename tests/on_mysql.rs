@@ -17,8 +17,7 @@ const MARIADB_ONLY: [&str; 5] = [
     // These use its SQL modes, its replication and Galera.
     "service::server_defaults::",
     "service::topology::mysql::",
-    // MySQL has no timeout for idle transactions.
-    "a_frozen_process_does_not_block_the_others",
+    "galera",
 ];
 
 /// Returns a test filter for each file of service tests that uses MariaDB.
