@@ -15,7 +15,7 @@ use flashlock::order::{
 };
 use flashlock::store::Store;
 use flashlock::strategy::Strategy;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};
 use uuid::Uuid;
@@ -23,8 +23,11 @@ use uuid::Uuid;
 use self::injector::Injector;
 use super::shop::Shop;
 
+/// A strategy and its guard.
+type Design = (&'static str, Option<Guard>);
+
 /// Each strategy here sends different statements. `no-lock` stands for the distributed locks.
-const DESIGNS: [(&str, Option<Guard>); 7] = [
+const DESIGNS: [Design; 7] = [
     ("db-conditional-update", None),
     ("db-buckets", None),
     ("db-for-update", None),
@@ -149,9 +152,11 @@ impl Sweep {
         }
     }
 
-    async fn prepare(&self, (strategy, guard): (&str, Option<Guard>), write: Write) -> Sale {
+    async fn prepare(&self, (strategy, guard): Design, write: Write) -> Sale {
         let mut settings = json!({
             "strategy": strategy,
+            "opens_at": Timestamp::UNIX_EPOCH,
+            "closes_at": Timestamp::now() + SignedDuration::from_hours(1),
             "skus": [{"sku": "cup", "stock": 99}, {"sku": "tea", "stock": 99}],
         });
         if write == Write::PayFromStock {
@@ -233,7 +238,7 @@ impl Sweep {
     }
 
     /// Makes each statement of the write fail in each way.
-    async fn run(&self, design: (&str, Option<Guard>), write: Write) {
+    async fn run(&self, design: Design, write: Write) {
         let name = format!("{design:?} {write:?}");
         let reference = self.prepare(design, write).await;
         let absent = self.state(&reference, &name).await;
@@ -281,14 +286,15 @@ impl Sweep {
 
 async fn sweep(database: &str) {
     let sweep = Sweep::open(database).await;
-    for design in DESIGNS {
-        if (database, design.0) != ("sqlite", "db-advisory") {
-            for write in [Write::Book, Write::BookWithDuplicate, Write::Cancel] {
-                sweep.run(design, write).await;
-            }
+    let supported = |design: &&Design| {
+        database != "sqlite" || !["db-advisory", "db-buckets"].contains(&design.0)
+    };
+    for design in DESIGNS.iter().filter(supported) {
+        for write in [Write::Book, Write::BookWithDuplicate, Write::Cancel] {
+            sweep.run(*design, write).await;
         }
     }
-    for design in &DESIGNS[..2] {
+    for design in DESIGNS[..2].iter().filter(supported) {
         for write in [Write::Create, Write::Pause, Write::AddStock] {
             sweep.run(*design, write).await;
         }

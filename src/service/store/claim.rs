@@ -75,9 +75,9 @@ impl Store {
             "FOR UPDATE SKIP LOCKED"
         };
         let select = format!("SELECT {columns} {first_due} {lock}");
-        let started = Instant::now();
         let mut limit = limit;
         loop {
+            let started = Instant::now();
             match self.lease_rows(&select, &lease, limit).await {
                 Err(refusal) if limit > 1 && may_be_limit(&refusal, started.elapsed()) => {
                     limit /= 2

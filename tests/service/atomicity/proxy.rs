@@ -55,9 +55,9 @@ impl Plan {
         self.statements += statements.len();
         let index = self.position?.checked_sub(first)?;
         let statement = *statements.get(index)?;
-        // A rollback undoes any other statement, so running that first would change nothing.
-        let is_setting = statement.starts_with("SET autocommit");
-        if self.only_in_scripts && (statements.len() == 1 || is_setting) {
+        // A rollback undoes a write, so it can take the write's place. It does not undo these.
+        let must_run = statement.starts_with("SET autocommit") || statement.contains(" FROM ");
+        if self.only_in_scripts && (statements.len() == 1 || must_run) {
             return None;
         }
         self.replaced = Some(statement.to_string());

@@ -43,7 +43,7 @@ async fn assert_sells_and_expires(kind: &'static ServerKind, limit: &str) {
 
         for _ in 0..BUYERS / 100 {
             shop.execute(
-                "UPDATE orders SET due_at = 1, pay_deadline = 1 WHERE due_at > 1 LIMIT 100",
+                "UPDATE orders SET due_at = 1, pay_deadline = 1 WHERE pay_deadline > 1 LIMIT 100",
             )
             .await;
         }
