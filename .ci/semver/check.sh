@@ -16,9 +16,9 @@ tool=$tool_root/bin/cargo-semver-checks
 status=0
 
 install_tool() {
-  # An optimized build would take longer than it ever saves.
+  # An optimized build would take longer than it ever saves, and the tool's own debug profile optimizes its dependencies.
   CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 "$cargo" install "cargo-semver-checks@$TOOL_VERSION" \
-    --locked --debug --root "$tool_root" --target-dir "$work/tool-build"
+    --locked --debug --config 'profile.dev.package."*".opt-level=0' --root "$tool_root" --target-dir "$work/tool-build"
   rm -rf "$work/tool-build"
 }
 
