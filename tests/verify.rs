@@ -32,6 +32,8 @@ fn command(dir: &TempDir, options: &str, adapter: &[&str]) -> Command {
     command
         .env("PYTHONPATH", "examples/adapters")
         .env("SCRATCH", dir.path());
+    // The backend `mysql` is MariaDB unless MySQL is in PATH, as it is for the ignored tests.
+    command.env("TOPOLOGY_TOOLS", "/nonexistent");
     command
 }
 
@@ -133,22 +135,18 @@ fn a_librarys_tokens_fence_a_sale_and_the_stored_run_can_be_checked() {
 
 #[test]
 fn our_own_locks_pass_on_the_other_backends() {
-    std::thread::scope(|threads| {
-        for backend in [
-            "redis-replica",
-            "redlock",
-            "zookeeper",
-            "etcd",
-            "postgres",
-            "mysql",
-        ] {
-            threads.spawn(move || {
-                let options = format!("--backend {backend} --only contention");
-                let run = verify(&options, &[FLASHLOCK, "adapter"], 0);
-                assert_eq!(run.column("checks", "verdict"), ["pass"; 2]);
-            });
-        }
-    });
+    for backend in [
+        "redis-replica",
+        "redlock",
+        "zookeeper",
+        "etcd",
+        "postgres",
+        "mysql",
+    ] {
+        let options = format!("--backend {backend} --only contention");
+        let run = verify(&options, &[FLASHLOCK, "adapter"], 0);
+        assert_eq!(run.column("checks", "verdict"), ["pass"; 2]);
+    }
 }
 
 #[test]
@@ -198,9 +196,8 @@ fn our_lock_passes_every_check_on_postgres() {
     assert_our_lock_passes_every_check("postgres");
 }
 
-/// This backend uses MySQL if that is installed, and MariaDB otherwise.
 #[test]
-fn our_lock_passes_every_check_on_mariadb_or_mysql() {
+fn our_lock_passes_every_check_on_mariadb() {
     assert_our_lock_passes_every_check("mysql");
 }
 

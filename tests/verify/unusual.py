@@ -201,7 +201,13 @@ class FallsBackToGetThenDel(Hashed):
 
 
 class ForgetsLateGrant(Hashed):
+    """Spares the brief attempts that prepare a check, which a busy machine makes late too."""
+
+    PREPARATION_WAIT_S = 0.1
+
     def acquire(self, attempt: Attempt) -> Hold | None:
+        if attempt.wait_s <= self.PREPARATION_WAIT_S:
+            return super().acquire(attempt)
         deadline = time.monotonic() + attempt.wait_s
         hold = super().acquire(attempt)
         return None if time.monotonic() > deadline else hold

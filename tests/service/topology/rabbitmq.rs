@@ -1,5 +1,7 @@
 //! The RabbitMQ sink.
 
+use std::iter::once;
+
 use flashlock::lab::Node;
 use flashlock::server::rabbitmq::RABBITMQ;
 use lapin::options::{BasicGetOptions, QueueDeclareOptions};
@@ -31,9 +33,12 @@ impl Broker {
         broker
     }
 
+    /// Runs one command per line. Each starts an Erlang VM, which takes many seconds on a busy
+    /// machine, so they must not share a time limit.
     async fn administer(&self, commands: &str) {
-        let script = format!("set -e; . ./env; rabbitmqctl await_startup\n{commands}");
-        self.node.sh(&script).await.unwrap();
+        for command in once("rabbitmqctl await_startup").chain(commands.lines()) {
+            self.node.sh(&format!(". ./env; {command}")).await.unwrap();
+        }
     }
 
     async fn channel(&self) -> Channel {
@@ -101,7 +106,7 @@ impl Destination for Broker {
 #[tokio::test(flavor = "multi_thread")]
 async fn rabbitmq_conforms_over_mutual_tls() {
     let mut broker = Broker::start().await;
-    let enable_tls = "printf '%s\n' listeners.ssl.1=$IP:5671 ssl_options.{cacertfile=$PWD/ca.pem,\
+    let enable_tls = "printf '%s\\n' listeners.ssl.1=$IP:5671 ssl_options.{cacertfile=$PWD/ca.pem,\
         certfile=$PWD/server.pem,keyfile=$PWD/server.key,verify=verify_peer,\
         fail_if_no_peer_cert=true} >>conf";
     broker.administer(enable_tls).await;
@@ -181,8 +186,7 @@ async fn a_broker_that_refuses_messages_is_reported_and_loses_none() {
     buy_all(&shop, activity, "u", 2).await;
     wait_for_outbox(&shop, "last_error LIKE '%alarm'", 2).await;
 
-    let room_for_one = r#"rabbitmqctl set_policy full orders \
-        '{"max-length": 1, "overflow": "reject-publish"}'
+    let room_for_one = r#"rabbitmqctl set_policy full orders '{"max-length": 1, "overflow": "reject-publish"}'
         rabbitmqctl set_vm_memory_high_watermark 0.4"#;
     broker.administer(room_for_one).await;
     wait_for_outbox(&shop, "last_error LIKE '%full' AND refusals = 0", 1).await;
