@@ -49,6 +49,7 @@ pub(crate) trait Sink: Debug + Send + Sync {
 #[derive(Debug, Clone)]
 pub(crate) struct SendError {
     pub kind: Failure,
+    pub scope: Scope,
     pub message: String,
     /// The delay that the destination requested.
     pub retry_after: Option<Duration>,
@@ -64,6 +65,14 @@ pub(crate) enum Failure {
     RateLimited,
     /// The destination rejected this event. Only rejections lead to a dead letter.
     Rejected,
+}
+
+/// The events that a failure says something about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Destination,
+    /// Only those of one partition. The others may still be delivered at full speed.
+    Partition,
 }
 
 /// The configured destination of events.
@@ -84,6 +93,7 @@ impl SendError {
     fn new(kind: Failure, message: impl ToString) -> Self {
         Self {
             kind,
+            scope: Scope::Destination,
             message: message.to_string(),
             retry_after: None,
         }

@@ -17,6 +17,7 @@ mod correction;
 mod dialect;
 mod error;
 mod event;
+mod failed_events;
 mod fence;
 mod gate;
 mod isolation;

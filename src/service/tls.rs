@@ -14,7 +14,7 @@ pub(crate) use self::amqp::AmqpBroker;
 pub use self::database::check_database_url;
 pub(crate) use self::database::{DatabaseHost, DatabaseUrl};
 pub(crate) use self::etcd::EtcdCluster;
-pub(crate) use self::kafka::KafkaCluster;
+pub(crate) use self::kafka::{KafkaCluster, KafkaLogin};
 pub use self::redis::{redis_cluster, redis_servers};
 
 /// Returns a builder for an HTTP client that supports HTTPS.

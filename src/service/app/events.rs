@@ -4,6 +4,7 @@
 mod pacer;
 mod retry;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use uuid::Uuid;
 use super::App;
 use super::stalls::Work;
 use crate::domain::error::Refusal;
-use crate::service::sink::{Failure, SendError, Sink, SinkOptions};
+use crate::service::sink::{Failure, Scope, SendError, Sink, SinkOptions};
 use crate::service::store::{ClaimOrder, ClaimedEvent, Store};
 use pacer::{Allowance, Pacer, Ticket};
 
@@ -37,6 +38,15 @@ pub(super) struct Relay {
     /// The result of the attempts that have finished in this step. One delivery is progress.
     progress: Option<Result<(), String>>,
     next_log_at: Instant,
+}
+
+/// The events of failed partitions, by cause and number of attempts. The relay does not slow down for them, so
+/// they can be too many to update one by one.
+type Postponed = BTreeMap<(String, i64), Retry>;
+
+struct Retry {
+    ids: Vec<Uuid>,
+    delay: Duration,
 }
 
 #[derive(Debug)]
@@ -150,6 +160,7 @@ impl Relay {
         let mut finished = timeout(POLL_INTERVAL, self.in_flight.join_next())
             .await
             .unwrap_or_default();
+        let mut postponed = Postponed::new();
         while let Some(attempt) = finished {
             let Ok(attempt) = attempt else {
                 // The sink panicked and its ticket is lost. The events become due again when their
@@ -157,10 +168,13 @@ impl Relay {
                 *self = Self::new(Arc::clone(&self.sink));
                 return Err(Refusal::Internal);
             };
-            self.record(store, attempt).await?;
+            self.record(store, attempt, &mut postponed).await?;
             finished = self.in_flight.try_join_next();
         }
 
+        for ((cause, _attempts), retry) in postponed {
+            store.events_failed(&retry.ids, cause, retry.delay).await?;
+        }
         self.delete_delivered(store).await?;
         Ok(was_sending)
     }
@@ -171,7 +185,12 @@ impl Relay {
         Ok(())
     }
 
-    async fn record(&mut self, store: &Store, attempt: Attempt) -> Result<(), Refusal> {
+    async fn record(
+        &mut self,
+        store: &Store,
+        attempt: Attempt,
+        postponed: &mut Postponed,
+    ) -> Result<(), Refusal> {
         let Attempt {
             claimed,
             ticket,
@@ -198,6 +217,13 @@ impl Relay {
             tracing::warn!(event = %claimed.event.id, error = error.message, "an event was not delivered");
         }
         let delay = retry::delay(&claimed, &error);
+        if error.scope == Scope::Partition {
+            let entry = postponed.entry((error.message, claimed.event.attempts));
+            let ids = Vec::new();
+            let retry = entry.or_insert(Retry { ids, delay });
+            retry.ids.push(claimed.event.id);
+            return Ok(());
+        }
         store
             .event_failed(
                 claimed.event.id,

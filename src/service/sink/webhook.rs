@@ -137,9 +137,8 @@ fn check_response(response: &Response) -> Result<(), SendError> {
         .and_then(|value| value.to_str().ok());
     let retry_after = retry_after.and_then(|value| parse_retry_after(value, Timestamp::now()));
     Err(SendError {
-        kind,
-        message: format!("the receiver responded with {status}"),
         retry_after,
+        ..SendError::new(kind, format!("the receiver responded with {status}"))
     })
 }
 

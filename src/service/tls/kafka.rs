@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use reqwest::Url;
-use rskafka::client::{Credentials, SaslConfig};
 use rustls::ClientConfig;
 
 use super::certificates::{self, Certificates};
@@ -13,6 +12,7 @@ use super::query::{check_options, credentials, option};
 const EXPECTED: &str = "write HOST:9092,HOST:9092, or for TLS and SASL \
     kafkas://USER:PASSWORD@HOST:9093,HOST:9093?sasl=scram-sha-512";
 const SASL: &str = "sasl";
+const MECHANISMS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
 
 /// How to reach a cluster.
 #[derive(Clone)]
@@ -20,7 +20,15 @@ pub(crate) struct KafkaCluster {
     /// The bootstrap servers, as `HOST:PORT`.
     pub brokers: Vec<String>,
     pub tls: Option<Arc<ClientConfig>>,
-    pub sasl: Option<SaslConfig>,
+    pub sasl: Option<KafkaLogin>,
+}
+
+#[derive(Clone)]
+pub(crate) struct KafkaLogin {
+    /// The registered name of the SASL mechanism.
+    pub mechanism: &'static str,
+    pub user: String,
+    pub password: String,
 }
 
 impl KafkaCluster {
@@ -58,14 +66,18 @@ fn is_broker(address: &str) -> bool {
     })
 }
 
-fn sasl(url: &Url) -> Result<Option<SaslConfig>, String> {
-    let login = credentials(url).map(|login| Credentials::new(login.user, login.password));
-    let mechanism = option(url, SASL).map(|name| name.to_lowercase());
-    match (mechanism.as_deref(), login) {
-        (None, None) => Ok(None),
-        (Some("plain"), Some(login)) => Ok(Some(SaslConfig::Plain(login))),
-        (Some("scram-sha-256"), Some(login)) => Ok(Some(SaslConfig::ScramSha256(login))),
-        (Some("scram-sha-512"), Some(login)) => Ok(Some(SaslConfig::ScramSha512(login))),
+fn sasl(url: &Url) -> Result<Option<KafkaLogin>, String> {
+    let requested = option(url, SASL).map(|name| name.to_uppercase());
+    let mechanism = MECHANISMS
+        .into_iter()
+        .find(|name| requested.as_deref() == Some(*name));
+    match (mechanism, credentials(url)) {
+        (None, None) if requested.is_none() => Ok(None),
+        (Some(mechanism), Some(login)) => Ok(Some(KafkaLogin {
+            mechanism,
+            user: login.user,
+            password: login.password,
+        })),
         _ => Err("SASL needs both USER:PASSWORD@ and the option sasl, \
             which is plain, scram-sha-256 or scram-sha-512"
             .to_string()),
@@ -84,7 +96,8 @@ mod tests {
 
         let cluster = KafkaCluster::parse("kafka://shop:a,b%2F@a:1,b:2?sasl=PLAIN").unwrap();
         assert_eq!(cluster.brokers, ["a:1", "b:2"]);
-        assert!(matches!(cluster.sasl, Some(SaslConfig::Plain(it)) if it.password == "a,b/"));
+        let login = cluster.sasl.unwrap();
+        assert_eq!((login.mechanism, &*login.password), ("PLAIN", "a,b/"));
     }
 
     #[test]
@@ -96,6 +109,7 @@ mod tests {
             "http://a:1",
             "shop:hunter2@a:1",
             "a:1?sasl=plain",
+            "a:1?sasl=gssapi",
             "shop:hunter2@a:1?sasl=gssapi",
             "shop:x?hunter2@a:1",
             "shop:1/hunter2@a:1?sasl=plain",

@@ -1,5 +1,7 @@
 //! The Kafka sink. Kafka's own tools create the topics and read them back.
 
+mod operations;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use flashlock::lab::{Lab, Node};
@@ -15,6 +17,7 @@ use crate::service::tls::write_certificates;
 const TOPIC: &str = "flashlock.events";
 const PARTITIONS: usize = 5;
 const PASSWORD: &str = "scram-secret";
+const CLUSTER: ServerKind = ServerKind { nodes: 3, ..KAFKA };
 
 struct Broker {
     node: Node,
@@ -46,8 +49,13 @@ impl Broker {
     }
 
     async fn tool(&self, class: &str, arguments: &str) -> String {
+        let class = format!("org.apache.kafka.tools.{class}");
+        self.java(&class, arguments).await
+    }
+
+    async fn java(&self, class: &str, arguments: &str) -> String {
         let command = format!(
-            "java -XX:TieredStopAtLevel=1 -cp \"$KAFKA_LIBS/*\" org.apache.kafka.tools.{class} \
+            "java -XX:TieredStopAtLevel=1 -cp \"$KAFKA_LIBS/*\" {class} \
              --bootstrap-server $IP:9092 {arguments}"
         );
         self.node.sh(&command).await.unwrap()
@@ -136,9 +144,8 @@ impl Destination for Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Kafka; make test-topologies runs it"]
+#[ignore = "needs Kafka"]
 async fn kafka_conforms_when_its_leader_fails_over() {
-    const CLUSTER: ServerKind = ServerKind { nodes: 3, ..KAFKA };
     let cluster = Cluster(Broker::start_all(&CLUSTER).await);
     let create = format!(
         "--create --topic {TOPIC} --replica-assignment 1:2:3,1:3:2 --config min.insync.replicas=2"
@@ -150,7 +157,7 @@ async fn kafka_conforms_when_its_leader_fails_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Kafka; make test-topologies runs it"]
+#[ignore = "needs Kafka"]
 async fn kafka_conforms_and_partitions_like_its_own_producer() {
     let broker = Broker::start().await;
     assert_unhealthy(&broker.options(), "does not exist").await;
@@ -176,16 +183,23 @@ async fn kafka_conforms_and_partitions_like_its_own_producer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Kafka; make test-topologies runs it"]
+#[ignore = "needs Kafka"]
 async fn kafka_works_with_tls_and_sasl_and_reports_a_missing_permission() {
     let mut broker = Broker::start().await;
     broker.create_topic(TOPIC).await;
+    let scram_256 = format!(
+        "--alter --entity-type users --entity-name shop \
+         --add-config 'SCRAM-SHA-256=[password={PASSWORD}]'"
+    );
+    broker.java("kafka.admin.ConfigCommand", &scram_256).await;
     write_certificates(&broker.node);
     let secure = r#"cat server.key server.pem >keystore.pem; cat >extra <<END
 listeners=PLAINTEXT://$IP:9092,CONTROLLER://$IP:9093,SASL_SSL://$IP:9094
 ssl.keystore.type=PEM
 ssl.keystore.location=keystore.pem
-sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN
+sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,PLAIN
+connections.max.reauth.ms=3000
+listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
 listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
 listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_shop="a,b";
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
@@ -207,6 +221,8 @@ END"#;
     assert_unhealthy(&broker.options(), "may not describe").await;
     broker.tool("AclCommand", &allow("Describe")).await;
     assert_healthy(&option(address("a,b", "plain", "ca"))).await;
+    assert_healthy(&option(address(PASSWORD, "scram-sha-256", "ca"))).await;
+    assert_unhealthy(&option(format!("{ip}:9094")), "whether it needs TLS").await;
     assert_unhealthy(&option(address(SECRET, "scram-sha-512", "ca")), "Sasl").await;
     assert_unhealthy(&option(address("a,b", "plain", "other")), "UnknownIssuer").await;
 
@@ -220,4 +236,14 @@ END"#;
     wait_for_outbox(&shop, "TRUE", 0).await;
     assert_eq!(broker.messages().await.len(), 5);
     eventually("no warning", async || warnings(&shop).await == "{}").await;
+
+    // Reading took longer than a SASL session lasts, so the broker closes the producer's connection.
+    let unreachable = r#"flashlock_event_deliveries_total{result="unreachable"}"#;
+    let before = shop.metric(0, unreachable).await;
+    buy_all(&shop, activity, "v", 4).await;
+    wait_for_outbox(&shop, "TRUE", 0).await;
+    assert_eq!(
+        shop.metric(0, unreachable).await.to_bits(),
+        before.to_bits()
+    );
 }

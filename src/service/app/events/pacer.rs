@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::service::sink::{Failure, SendError};
+use crate::service::sink::{Failure, Scope, SendError};
 
 const INITIAL_WINDOW: f64 = 2.0;
 /// Below this latency the window doubles with each round trip. Above it, the window grows by one.
@@ -107,6 +107,12 @@ impl Pacer {
                 kind: Failure::Rejected,
                 ..
             }) => self.on_response(ticket, now),
+            // The events of a failed partition must not slow the others, or fill a small window.
+            Err(error) if error.scope == Scope::Partition => {
+                self.consecutive_failures = 0;
+                self.probe_interval = PROBE_INTERVAL_MIN;
+                self.increase(ticket, 1.0);
+            }
             Err(error) => {
                 self.decrease(ticket, now);
                 self.consecutive_failures = self.consecutive_failures.saturating_add(1);
@@ -139,15 +145,19 @@ impl Pacer {
             return;
         }
 
-        // The window grows only as far as it has been tested, so a trickle of events does not open
-        // it for a burst.
-        let ceiling = (2 * ticket.concurrency).min(self.window_max) as f64;
-        let increase = match latency <= tolerated.clamp(LOW_LATENCY, HIGH_LATENCY / 2) {
-            true if ticket.is_probe => ceiling,
+        let step = match latency <= tolerated.clamp(LOW_LATENCY, HIGH_LATENCY / 2) {
+            true if ticket.is_probe => f64::INFINITY,
             true => 1.0,
             false => 1.0 / self.window,
         };
-        self.window = (self.window + increase).min(ceiling).max(self.window);
+        self.increase(ticket, step);
+    }
+
+    fn increase(&mut self, ticket: &Ticket, step: f64) {
+        // The window grows only as far as it has been tested, so a trickle of events does not open
+        // it for a burst.
+        let ceiling = (2 * ticket.concurrency).min(self.window_max) as f64;
+        self.window = (self.window + step).min(ceiling).max(self.window);
     }
 
     fn decrease(&mut self, ticket: &Ticket, now: Instant) {
@@ -198,6 +208,7 @@ mod tests {
             for (process, ticket, done_at) in requests.extract_if(.., is_over) {
                 let timed_out = SendError {
                     kind: Failure::Unreachable,
+                    scope: Scope::Destination,
                     message: String::new(),
                     retry_after: None,
                 };
@@ -224,6 +235,7 @@ mod tests {
             let mut pacer = Pacer::new(64, now);
             let failure = Err(SendError {
                 kind,
+                scope: Scope::Destination,
                 message: String::new(),
                 retry_after: Some(Duration::from_secs(20)),
             });
@@ -237,6 +249,23 @@ mod tests {
                 Allowance::Events(1)
             );
         }
+    }
+
+    #[test]
+    fn a_failed_partition_neither_pauses_delivery_nor_shrinks_the_window() {
+        let now = Instant::now();
+        let mut pacer = Pacer::new(64, now);
+        let failure = Err(SendError {
+            kind: Failure::Unreachable,
+            scope: Scope::Partition,
+            message: String::new(),
+            retry_after: None,
+        });
+        for _ in 0..100 {
+            let ticket = pacer.start(now);
+            pacer.finish(&ticket, &failure, now);
+        }
+        assert_eq!(pacer.allowance(now), Allowance::Events(2));
     }
 
     #[test]
