@@ -1,5 +1,6 @@
 //! Background work makes progress, or raises an alarm.
 
+use axum::http::{StatusCode, Uri};
 use flashlock::lab::{self, Lab};
 use flashlock::server::redis::REDIS;
 use futures::{StreamExt, stream};
@@ -161,6 +162,40 @@ async fn jobs_that_lose_their_servers_are_named_and_the_others_are_not() {
     redis[0].restart().await.unwrap();
     wait_for_state(shop, &order, "200 CLOSED").await;
     wait_for_no_alarm(shop).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_delivery_alarm_clears_when_another_process_empties_the_outbox() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let receiver = axum::Router::new().fallback(async |uri: Uri| match uri.path() {
+        "/up" => StatusCode::OK,
+        _ => StatusCode::BAD_GATEWAY,
+    });
+    tokio::spawn(async { axum::serve(listener, receiver).await });
+    let webhook = |path| format!("--webhook-url http://{address}/{path} --webhook-secret secret");
+
+    let check = async |database| {
+        let mut shop = Shop::open(database, 1, &webhook("down")).await;
+        let activity = shop.create("db-version", &[("tea", 9)], json!({})).await;
+        shop.buy(0, &activity, "ann", "1", "tea").await.id();
+        // The test, not the backoff, sets the pace of the attempts.
+        let retry_now = "UPDATE outbox SET next_at = 0";
+        eventually("the alarm", async || {
+            shop.execute(retry_now).await;
+            shop.alarms(0).await.contains("event delivery")
+        })
+        .await;
+
+        shop.start_service(&[("OPTIONS", webhook("up"))]).await;
+        eventually("the other process delivers", async || {
+            shop.execute(retry_now).await;
+            shop.number("SELECT COUNT(*) FROM outbox").await == 0
+        })
+        .await;
+        wait_for_no_alarm(&shop).await;
+    };
+    tokio::join!(check("sqlite"), check("postgres"), check("mariadb"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

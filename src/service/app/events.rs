@@ -14,17 +14,20 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::App;
-use super::stalls::Work;
+use super::stalls::{Stalls, Work};
 use crate::domain::error::Refusal;
 use crate::service::sink::{Failure, Scope, SendError, Sink, SinkOptions};
 use crate::service::store::{ClaimOrder, ClaimedEvent, Store};
 use pacer::{Allowance, Pacer, Ticket};
 
 pub(super) const JOB: &str = "event delivery";
+const DELIVERY: Work = Work::For(JOB, Uuid::nil());
 /// How often the outbox is polled for new events.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Failures are logged at most this often, because an outage fails every event.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// While delivery fails, this is how often to check whether another process has delivered the events.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of delivery in this process. It survives database errors, so that they cause no
 /// duplicates.
@@ -38,6 +41,7 @@ pub(super) struct Relay {
     /// The result of the attempts that have finished in this step. One delivery is progress.
     progress: Option<Result<(), String>>,
     next_log_at: Instant,
+    next_stall_check_at: Instant,
 }
 
 /// The events of failed partitions, by cause and number of attempts. The relay does not slow down for them, so
@@ -92,9 +96,7 @@ impl App {
         relay.delete_delivered(&self.store).await?;
         let found_events = relay.dispatch(&self.store).await?;
         let was_sending = relay.collect(&self.store).await?;
-        if let Some(progress) = relay.progress.take() {
-            self.stalls.record(Work::For(JOB, Uuid::nil()), &progress);
-        }
+        relay.report_progress(&self.store, &self.stalls).await?;
         Ok(found_events || was_sending)
     }
 
@@ -116,6 +118,7 @@ impl Relay {
             delivered: Vec::new(),
             progress: None,
             next_log_at: now,
+            next_stall_check_at: now,
         }
     }
 
@@ -177,6 +180,21 @@ impl Relay {
         }
         self.delete_delivered(store).await?;
         Ok(was_sending)
+    }
+
+    /// Reports the result of this step. Delivery is no longer stalled once no failed event remains,
+    /// whichever process delivered them.
+    async fn report_progress(&mut self, store: &Store, stalls: &Stalls) -> Result<(), Refusal> {
+        let now = Instant::now();
+        if let Some(progress) = self.progress.take() {
+            stalls.record(DELIVERY, &progress);
+        } else if now >= self.next_stall_check_at && stalls.is_failing(DELIVERY) {
+            self.next_stall_check_at = now + STALL_CHECK_INTERVAL;
+            if !store.has_failed_events().await? {
+                stalls.forget(DELIVERY);
+            }
+        }
+        Ok(())
     }
 
     async fn delete_delivered(&mut self, store: &Store) -> Result<(), Refusal> {

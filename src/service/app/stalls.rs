@@ -86,6 +86,16 @@ impl Stalls {
         }
     }
 
+    /// Returns whether `work` has been attempted since it last succeeded.
+    pub fn is_failing(&self, work: Work) -> bool {
+        self.recent().contains_key(&work)
+    }
+
+    /// Forgets `work`, because it has been done elsewhere.
+    pub fn forget(&self, work: Work) {
+        lock(&self.0).remove(&work);
+    }
+
     /// Forgets the work of `job` for the activities that are not `is_current`.
     pub fn retain(&self, job: &'static str, is_current: impl Fn(Uuid) -> bool) {
         lock(&self.0).retain(|work, _| match *work {

@@ -24,4 +24,12 @@ impl Store {
         let update = bind_all(update.bind(pause_ms).bind(why), ids);
         self.execute(update).await.map(drop)
     }
+
+    /// Returns whether any event has failed and will be retried.
+    pub(crate) async fn has_failed_events(&self) -> Result<bool, Refusal> {
+        // Failed events are due last, so this order finds one without reading the backlog.
+        let select = "SELECT 1 FROM outbox WHERE next_at IS NOT NULL AND attempts > 0 \
+                      ORDER BY next_at DESC LIMIT 1";
+        Ok(!self.rows(self.dialect.sql(select)).await?.is_empty())
+    }
 }
