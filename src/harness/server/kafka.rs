@@ -22,7 +22,8 @@ offsets.topic.num.partitions=1
 group.initial.rebalance.delay.ms=0
 ",
     run: include_str!("conf/kafka.sh"),
-    ask: "grep -q 'Kafka Server started' kafka.log &&
+    // Without the pause, polling takes the processor from the starting JVM.
+    ask: "grep -q 'Kafka Server started' kafka.log || { sleep 1; exit 1; }
           sed -n 's/.*Kafka version: /version:/p' kafka.log",
     join: "",
     create: "",
