@@ -28,6 +28,20 @@ async fn a_refusal_reports_the_units_that_the_gate_has_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_purchase_that_a_constraint_refuses_loses_its_reservation() {
+    let (shop, _redis) = &with_own_redis("").await;
+    shop.execute("ALTER TABLE orders ADD CHECK (user_id <> 'ann')")
+        .await;
+    let activity = &shop.create("redis-lua", &[("tea", 1)], json!({})).await;
+    assert_eq!(shop.rest(activity).await, [1]);
+
+    let refused = shop.click(0, activity, "ann", "1", "tea").await;
+    assert_eq!(refused, "503 outcome-unknown");
+    assert_eq!(shop.rest(activity).await, [1]);
+    assert_eq!(shop.buy(0, activity, "bob", "1", "tea").await.status, 201);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_purchase_that_is_refused_for_another_order_loses_its_reservation() {
     let (shop, _redis) = &with_own_redis("--without-jobs").await;
     let activity = &shop

@@ -27,6 +27,8 @@ pub enum Outcome {
 pub(super) enum Reservation {
     /// Redis has made one for a sync booking.
     Held,
+    /// Like `Held`, but its request has ended without booking it.
+    Abandoned,
     /// Redis did not confirm one, but may have made one in a call that timed out.
     Unconfirmed,
 }
@@ -62,7 +64,13 @@ impl OpenSale {
         };
 
         let settlement = match reservation {
-            Reservation::Held => settle_held(&order, &result),
+            // The database keeps refusing the order, which would otherwise keep its units for ever.
+            Reservation::Abandoned
+                if matches!(result, Err(Refusal::Internal | Refusal::Conflict)) =>
+            {
+                Settlement::Release(NewOrder::clone(&order))
+            }
+            Reservation::Held | Reservation::Abandoned => settle_held(&order, &result),
             Reservation::Unconfirmed => settle_unconfirmed(&order, &result, self.activity.booking),
         };
         match settlement {

@@ -141,7 +141,7 @@ async fn book_orphans(sale: Arc<OpenSale>, gate: Gate, orphans: Vec<NewOrder>) {
     };
     let orphans = orphans.into_iter().map(Arc::new);
     if sale.backlog().is_none() {
-        join_all(orphans.map(|order| sale.book(order, Reservation::Held))).await;
+        join_all(orphans.map(|order| sale.book(order, Reservation::Abandoned))).await;
         return;
     }
 
