@@ -12,8 +12,8 @@ use super::process::Process;
 use super::{DATABASE, LabError, Variable, platform, shell};
 use crate::harness::server::{Durability, Facts, ServerKind, facts};
 
-/// The startup limit. Even a cold JVM on a busy machine needs only seconds.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The startup limit. MySQL, RabbitMQ and Kafka can need more than a minute on a busy machine.
+const READY_TIMEOUT: Duration = Duration::from_secs(180);
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// Bounds a status query. During startup, ZooKeeper can accept a request and never respond.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -201,7 +201,9 @@ impl Node {
                 let output = self.log();
                 return Err(self.failed(self.kind.run, output));
             }
-            tokio::time::sleep(PROBE_INTERVAL).await;
+            tokio::time::// Each probe starts processes, which would slow down a server that is already slow.
+            sleep(PROBE_INTERVAL.max(started_at.elapsed() / 20))
+            .await;
         }
         Ok(())
     }
