@@ -1,7 +1,7 @@
 //! Checks the service against its OpenAPI document, its metrics and the README's example.
 
 use std::collections::BTreeSet;
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::process::{Command, Stdio};
 
 use flashlock::error::Refusal;
@@ -577,19 +577,7 @@ async fn linters_find_nothing() {
             .env("REDOCLY_SUPPRESS_UPDATE_NOTICE", "true")
             .current_dir(dir.path())
             .output();
-        if output
-            .as_ref()
-            .is_err_and(|error| error.kind() == ErrorKind::NotFound)
-        {
-            // Writing to stderr directly bypasses the test runner's output capture.
-            writeln!(
-                std::io::stderr(),
-                "SKIPPED: {program} is not installed, so it did not check the OpenAPI document"
-            )
-            .expect("the write succeeds");
-            continue;
-        }
-        let output = output.expect("it runs");
+        let output = output.expect("`make openapi-linters` installs it");
         let content =
             String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{content}");

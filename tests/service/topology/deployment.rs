@@ -196,7 +196,7 @@ async fn haproxy_denies_the_private_routes_under_any_base_path_and_in_any_spelli
 }
 
 #[test]
-#[ignore = "needs Compose v2; make test-topologies runs it"]
+#[ignore = "needs Compose v2"]
 fn every_compose_profile_has_the_servers_that_its_variable_names() {
     let example = crate::docs::read("compose/example.env");
     let variables = example
