@@ -35,7 +35,7 @@ help:
 	@echo 'make test      Run the linters and every test that needs only servers from Debian, as CI does (40 minutes cold)'
 	@echo 'make test-topologies'
 	@echo '               Run the tests that need Maven, Go, conda-forge or the last release: MySQL, Kafka, k6, Compose,'
-	@echo '               generated clients and the rolling upgrade. Lint the Java and Go code (35 minutes cold)'
+	@echo '               generated clients and the rolling upgrade (35 minutes cold)'
 	@echo 'make test-browser'
 	@echo '               Run only the tests of the console, the demo and the HTML report in Chromium'
 	@echo 'make test-install'
@@ -174,7 +174,7 @@ TESTS = $(IN_MEMORY) $(CARGO) test --locked
 # `#[ignore]` selects the tier: this runs the tests that are not ignored. See tests/all.rs.
 test: test-deps
 	@# The linters run, and the browser is installed, while the compiler runs.
-	$(MAKE) browser openapi-linters lint-python lint-js & others=$$!; $(MAKE) build && wait $$others
+	$(MAKE) browser openapi-linters lint-python lint-js lint-java lint-go & others=$$!; $(MAKE) build && wait $$others
 	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
 	$(TESTS) --test all -- --test-threads 1 ::alone::
 	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
@@ -226,18 +226,20 @@ lint-js:
 
 JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
 
+# Status 3 means that Maven, or a library, is unavailable.
 .PHONY: lint-java lint-go
 lint-java:
-	for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || exit; done
-	$(BUILD_REDISSON_WORKER)
+	@for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || \
+		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
+	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)
 
 # `go vet` compiles every dependency, and optimizing them would be wasted.
 lint-go: export GOFLAGS += '-gcflags=all=-N -l'
 lint-go: export GOGC := 400
 lint-go:
-	go -C examples/adapters/go vet ./...
-	go -C examples/adapters/go vet $(GO_WORKER)
-	! gofmt -l examples $(GO_WORKER) | grep .
+	@if timeout 120 go -C examples/adapters/go mod download; then \
+		go -C examples/adapters/go vet ./... && go -C examples/adapters/go vet $(GO_WORKER) && \
+		! gofmt -l examples $(GO_WORKER) | grep .; else echo 'SKIPPED: the Go adapters cannot be checked'; fi
 
 semver:
 	CARGO=$(CARGO) bash .ci/semver/check.sh $(RELEASED)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the ignored tests, which need Maven, Go, conda-forge or the last release.
 #
-#   compose/topologies.sh             install what is missing, lint the Java and Go code, and run the tests
+#   compose/topologies.sh             install what is missing, and run the tests
 #   compose/topologies.sh FILTER...   install what is missing, and run the matching tests one at a time
 #   compose/topologies.sh --install   only install the servers
 #   compose/topologies.sh --released  only build the last release, and print the path of its binary
@@ -107,8 +107,6 @@ case $* in
     '')
         install_servers
         step "Build release $released" provide_released_binary
-        step 'Lint the Java code' make lint-java
-        step 'Lint the Go code' make lint-go
         step 'Run the tests' run_ignored_tests --skip ::alone::
         step 'Run the tests that need the whole machine' run_ignored_tests --test-threads 1 ::alone::
         ;;
