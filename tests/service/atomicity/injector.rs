@@ -1,5 +1,6 @@
 //! Makes the database itself raise an error at a chosen statement.
 
+use sqlx::any::AnyPoolOptions;
 use sqlx::{AnyPool, AssertSqlSafe};
 
 use super::proxy::{Plan, Protocol, Proxy};
@@ -97,11 +98,17 @@ impl Injector {
             "postgres" => (POSTGRES_SETUP, &POSTGRES_FAILURES, Some(Protocol::Postgres)),
             _ => (SQLITE_SETUP, &SQLITE_FAILURES, None),
         };
+        let url = shop.database_url();
         let mut injector = Self {
-            url: shop.database_url(),
+            // A second connection to SQLite could have a stale copy of the schema.
+            pool: AnyPoolOptions::new()
+                .max_connections(1)
+                .connect(&url)
+                .await
+                .unwrap(),
+            url,
             failures,
             proxy: None,
-            pool: shop.pool.clone(),
         };
         injector.execute(setup.to_string()).await;
         if let Some(protocol) = protocol {
