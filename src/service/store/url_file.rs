@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::connector::within;
+use tokio::time::timeout;
+
 use crate::service::tls::DatabaseUrl;
 
 /// The file may be on a network file system.
@@ -31,13 +32,12 @@ impl UrlFile {
     /// Returns the file's URL if only its credentials have changed. Otherwise it raises the alarm
     /// and returns the last such URL, because two databases would each sell the same stock.
     pub(super) async fn reread(&self) -> Arc<DatabaseUrl> {
-        let read = async { Ok(tokio::fs::read_to_string(&self.path).await?) };
-        let contents = within(READ_TIMEOUT, read).await;
+        let read = timeout(READ_TIMEOUT, tokio::fs::read_to_string(&self.path)).await;
+        let contents = read.map_err(std::io::Error::from).flatten();
 
         let mut state = self.lock();
         let url = match contents {
             Ok(contents) => accept(&state.url, contents.trim()),
-            Err(sqlx::Error::Io(error)) => Err(format!("cannot be read ({error})")),
             Err(error) => Err(format!("cannot be read ({error})")),
         };
         let alarm = url.as_ref().err().map(|problem| {
