@@ -48,7 +48,8 @@ async fn start_group() -> Vec<Node> {
         nodes[0].sh(online).await.unwrap().trim() == "2"
     })
     .await;
-    nodes[0].sh(MYSQL.create).await.unwrap();
+    let database = [("DATABASE", "flashlock".to_string())];
+    nodes[0].sh_with(MYSQL.create, &database).await.unwrap();
     nodes
 }
 
