@@ -88,6 +88,27 @@ async fn orders_without_a_deduction_raise_the_alarm_of_the_audit() {
     join_all(cases.map(check)).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_query_in_the_changelog_finds_only_the_sale_without_its_deduction() {
+    let changelog = crate::docs::read("CHANGELOG.md");
+    let (_, block) = changelog.split_once("```sql").unwrap();
+    let (query, _) = block.split_once(';').unwrap();
+    let found = format!("SELECT COUNT(*) FROM ({query}) AS found");
+
+    for database in ["postgres", "mariadb"] {
+        let shop = Shop::open(database, 1, "--without-jobs").await;
+        for (strategy, sku) in [("db-buckets", "cup"), ("db-version", "tea")] {
+            let activity = shop.create(strategy, &[(sku, 2)], json!({})).await;
+            assert_eq!(shop.buy(0, &activity, "ann", "1", sku).await.status, 201);
+        }
+        assert_eq!(shop.number(&found).await, 0, "{database}");
+
+        shop.execute("UPDATE activity_sku SET available = 2 WHERE sku = 'tea'")
+            .await;
+        assert_eq!(shop.number(&found).await, 1, "{database}");
+    }
+}
+
 /// Its tokens begin anew, below those that the database knows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_server_that_lost_its_data_blocks_nothing() {

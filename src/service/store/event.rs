@@ -104,3 +104,43 @@ impl EventRow {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn row(status: &str, created_at: &str) -> EventRow {
+        let order = json!({
+            "id": format!("{}.{}", Uuid::nil(), Uuid::max()),
+            "activity_id": Uuid::nil(),
+            "user_id": "ann",
+            "status": status,
+            "lines": [],
+            "created_at": created_at,
+        });
+        EventRow::new(&serde_json::from_value(order).unwrap(), None)
+    }
+
+    #[test]
+    fn events_keep_their_sequence_across_both_forms_of_ids() {
+        let [created, paid, closed] =
+            ["PENDING_PAYMENT", "PAID", "CLOSED"].map(|status| row(status, "2027-01-01T00:00:00Z"));
+        let released = |kind: &str| Uuid::new_v5(&Uuid::max(), kind.as_bytes());
+        let ids = EventIds::of_stored(closed.order_id, &closed.payload);
+
+        for first in [created.id, released(CREATED)] {
+            assert!(ids.predecessors(first).is_empty());
+        }
+        for second in [paid.id, released(PAID)] {
+            assert_eq!(ids.predecessors(second), [created.id, released(CREATED)]);
+        }
+        assert_eq!(ids.predecessors(closed.id).len(), 4);
+        assert_eq!(
+            ids.successors(),
+            [paid.id, released(PAID), closed.id, released(CLOSED)]
+        );
+        assert_ne!(paid.id, row("PAID", "2027-01-01T00:00:00.001Z").id);
+    }
+}
