@@ -3,7 +3,8 @@
 //! Results are worded like PostgreSQL's command tags, such as `UPDATE 1`. The client must wait for
 //! each response before it sends its next statement. Rows are counted only if it sets
 //! `CLIENT_DEPRECATE_EOF`, as sqlx does. A query with several statements has the result of its last
-//! `UPDATE`, unless it fails although that has matched a row.
+//! `UPDATE`, unless it fails although that has matched a row. Without an `UPDATE`, it has the result of
+//! its `COMMIT`, or else of its last statement.
 
 use std::collections::HashMap;
 use std::io;
@@ -45,9 +46,10 @@ pub(super) struct Session {
     statements: HashMap<u32, String>,
     /// The SQL of the latest command.
     sql: String,
-    /// The number of that command's statements that have completed, and their last `UPDATE`.
+    /// The number of that command's statements that have completed, and the result that stands for
+    /// all of them.
     completed: usize,
-    last_update: Option<String>,
+    main_result: Option<String>,
     expects: Expects,
 }
 
@@ -101,7 +103,7 @@ impl Session {
             _ => return None,
         }
         self.completed = 0;
-        self.last_update = None;
+        self.main_result = None;
         self.expects = Expects::Result;
         Some(self.sql.clone())
     }
@@ -120,7 +122,7 @@ impl Session {
             (Expects::Anything | Expects::StatementId, _) => {}
             (_, ERROR) => {
                 let error = format!("ERROR {}", little_endian(payload.get(1..3)?));
-                let rejected = self.last_update.take().filter(|tag| tag == NO_ROW_UPDATED);
+                let rejected = self.main_result.take().filter(|tag| tag == NO_ROW_UPDATED);
                 return Some(rejected.unwrap_or(error));
             }
             (Expects::Result, OK) => {
@@ -148,12 +150,12 @@ impl Session {
             verb @ ("SELECT" | "INSERT" | "UPDATE" | "DELETE") => format!("{verb} {rows}"),
             verb => verb.to_string(),
         };
-        if verb == Some("UPDATE") {
-            self.last_update = Some(tag.clone());
+        if verb == Some("UPDATE") || (verb == Some("COMMIT") && self.main_result.is_none()) {
+            self.main_result = Some(tag.clone());
         }
 
         if !has_more_results(payload) {
-            return Some(self.last_update.take().unwrap_or(tag));
+            return Some(self.main_result.take().unwrap_or(tag));
         }
         self.completed += 1;
         self.expects = Expects::Result;
@@ -282,6 +284,11 @@ mod tests {
             let responses: [&[u8]; 3] = [&more(0), &more(updated), last];
             assert_eq!(result_of(&mut session, &responses), [result]);
         }
+
+        let mut session = Session::default();
+        session.request(&packet(0, b"\x03COMMIT; SET autocommit = 1"));
+        let responses: [&[u8]; 2] = [&more(0), &[OK, 0, 0, 0, 0]];
+        assert_eq!(result_of(&mut session, &responses), ["COMMIT"]);
     }
 
     #[test]
