@@ -14,7 +14,6 @@ use flashlock::order::{
     RefundedUnits,
 };
 use flashlock::store::Store;
-use flashlock::strategy::Strategy;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};
@@ -64,13 +63,13 @@ struct Sweep {
     store: Store,
     /// Bypasses the injector.
     observer: Store,
-    servers: Servers,
+    servers: Arc<Servers>,
 }
 
 /// An activity that is ready for one write.
 struct Sale {
     activity: Activity,
-    strategy: Arc<dyn Strategy>,
+    servers: Arc<Servers>,
     /// Ann's order, unless the activity has yet to be created.
     order: Option<Order>,
 }
@@ -86,11 +85,19 @@ impl Sale {
         Arc::new(NewOrder::new(id, user, lines.collect()).unwrap())
     }
 
+    /// Opens the strategy anew. `db-buckets` would otherwise reuse a recent read, so that the
+    /// statement at a position would depend on the machine's speed.
+    async fn apply(
+        &self,
+        store: &Store,
+        change: Change<'_>,
+    ) -> Result<Vec<Option<Order>>, Refusal> {
+        let strategy = self.activity.strategy.open(&self.servers).unwrap();
+        strategy.apply(store, &self.activity, &change).await
+    }
+
     async fn write(&self, store: &Store, write: Write) -> Result<(), Refusal> {
-        let apply = async |change: Change<'_>| {
-            let applied = self.strategy.apply(store, &self.activity, &change).await;
-            applied.map(drop)
-        };
+        let apply = async |change: Change<'_>| self.apply(store, change).await.map(drop);
         let id = self.activity.id;
         let order = || self.order.clone().unwrap();
         let payment = Payment {
@@ -141,11 +148,10 @@ impl Sweep {
         let observer = Store::open(&url, 1).await.unwrap();
         let injector = Injector::start(database, &shop).await;
         let arguments = ["serve", "--allow-control", "--database-url", &url];
+        let servers = Servers::new(&Arguments::parse_from(arguments).config).await;
         Self {
             store: Store::open(injector.url(), 1).await.unwrap(),
-            servers: Servers::new(&Arguments::parse_from(arguments).config)
-                .await
-                .unwrap(),
+            servers: Arc::new(servers.unwrap()),
             shop,
             injector,
             observer,
@@ -166,7 +172,7 @@ impl Sweep {
         let mut activity = activity.complete().unwrap();
         activity.guard = guard;
         let mut sale = Sale {
-            strategy: activity.strategy.open(&self.servers).unwrap(),
+            servers: Arc::clone(&self.servers),
             activity,
             order: None,
         };
@@ -176,8 +182,7 @@ impl Sweep {
 
         sale.write(&self.observer, Write::Create).await.unwrap();
         let first = [sale.purchase("ann", &["cup", "tea"])];
-        let change = Change::Book(&first);
-        let booking = sale.strategy.apply(&self.observer, &sale.activity, &change);
+        let booking = sale.apply(&self.observer, Change::Book(&first));
         sale.order = booking.await.unwrap().remove(0);
         if write == Write::Refund {
             sale.write(&self.observer, Write::Pay).await.unwrap();
