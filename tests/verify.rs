@@ -177,11 +177,6 @@ fn our_lock_passes_every_check_on_redis_cluster() {
 }
 
 #[test]
-fn our_lock_passes_every_check_on_redlock() {
-    assert_our_lock_passes_every_check("redlock");
-}
-
-#[test]
 fn our_lock_passes_every_check_on_zookeeper() {
     assert_our_lock_passes_every_check("zookeeper");
 }
@@ -228,4 +223,14 @@ fn the_service_runs_an_adapter_only_with_allow_control() {
         .output()
         .unwrap();
     assert!(String::from_utf8_lossy(&result.stderr).contains("needs --allow-control"));
+}
+
+/// RedLock gives each of its servers only 250 ms to respond, and this run starts 25 of them at a time.
+mod alone {
+    use super::*;
+
+    #[test]
+    fn our_lock_passes_every_check_on_redlock() {
+        assert_our_lock_passes_every_check("redlock");
+    }
 }
