@@ -28,7 +28,7 @@ help:
 	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, round-trips, generator, designs, refuse, book, grow, locks, backlog or console)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, round-trips, generator, designs, refuse, book, grow, locks, backlog, console or shop)'
 	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'
@@ -174,14 +174,17 @@ TESTS = $(IN_MEMORY) $(CARGO) test --locked
 # `#[ignore]` selects the tier: this runs the tests that are not ignored. See tests/all.rs.
 test: test-deps
 	@# The linters run, and the browser is installed, while the compiler runs.
-	$(MAKE) browser openapi-linters lint-python lint-js lint-java lint-go & others=$$!; $(MAKE) build && wait $$others
+	$(MAKE) browser openapi-linters shop-drivers lint-python lint-js lint-java lint-go & others=$$!; $(MAKE) build && wait $$others
 	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
 	$(TESTS) --test all -- --test-threads 1 ::alone::
 	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
 
-.PHONY: test-deps test-units openapi-linters
+.PHONY: test-deps test-units openapi-linters shop-drivers
 test-deps:
 	@bash compose/deps.sh --tests
+
+shop-drivers:
+	examples/shops/python/install.sh
 
 test-units:
 	$(TESTS) --lib
@@ -209,18 +212,19 @@ test test-quick: export PATH := $(CURDIR)/target/npm/node_modules/.bin:$(PATH)
 openapi-linters:
 	@[ -x target/npm/node_modules/.bin/spectral ] || $(NPM_INSTALL) target/npm @redocly/cli@2 @stoplight/spectral-cli@6
 
+MYPY := PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports --no-site-packages --cache-dir target/mypy/cache
 lint-python:
 	@[ -x target/ruff/bin/ruff ] || $(PIP_INSTALL) target/ruff 'ruff==0.17.*'
 	@[ -d target/mypy/mypy ] || $(PIP_INSTALL) target/mypy 'mypy==2.5.*'
-	target/ruff/bin/ruff check --no-cache examples/adapters tests
-	PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports --no-site-packages --cache-dir target/mypy/cache \
-		examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py
+	target/ruff/bin/ruff check --no-cache --exclude packages examples/adapters examples/shops tests
+	$(MYPY) examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py
+	for shop in examples/shops/*/; do set -- $$shop*.py; [ ! -e $$1 ] || $(MYPY) "$$@" || exit; done
 
 JS_TOOLS := target/eslint/node_modules/.bin
 lint-js:
 	@[ -x $(JS_TOOLS)/eslint ] || $(NPM_INSTALL) target/eslint eslint@9 @eslint/js@9 globals@14 typescript@5
 	@npm install --silent --no-package-lock --prefer-offline --prefix examples/adapters
-	$(JS_TOOLS)/eslint --config .ci/eslint.config.cjs src tests/browser examples/k6 examples/adapters
+	$(JS_TOOLS)/eslint --config .ci/eslint.config.cjs src tests/browser examples/k6 examples/adapters examples/shops
 	$(JS_TOOLS)/tsc --project .ci
 	$(JS_TOOLS)/tsc --project examples/adapters
 
@@ -231,6 +235,7 @@ JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock
 lint-java:
 	@for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || \
 		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
+	@examples/shops/java/build.sh >/dev/null || { [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide the Java shop"; }
 	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)
 
 # `go vet` compiles every dependency, and optimizing them would be wasted.

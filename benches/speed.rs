@@ -31,6 +31,8 @@ mod refuse;
 mod round_trips;
 #[path = "speed/sale.rs"]
 mod sale;
+#[path = "speed/shop.rs"]
+mod shop;
 #[path = "speed/testbed.rs"]
 mod testbed;
 
@@ -60,6 +62,7 @@ enum Benchmark {
     Locks,
     Backlog,
     Console,
+    Shop,
 }
 
 #[derive(Parser)]
@@ -127,6 +130,7 @@ async fn main() -> Outcome<()> {
             Benchmark::Grow => grow::grow(&testbed().await?).await?,
             Benchmark::Locks => locks::locks(&options.locks, rounds(5)).await?,
             Benchmark::Console => console::console(rounds(33)).await?,
+            Benchmark::Shop => shop::shop(rounds(5)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });
     }

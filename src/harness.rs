@@ -8,6 +8,7 @@ pub(crate) mod demo;
 mod document;
 pub(crate) mod incident;
 pub mod lab;
+pub(crate) mod live_check;
 pub(crate) mod program;
 pub mod report;
 pub(crate) mod run;

@@ -3,6 +3,7 @@
 //! `make test` runs the tests that are not ignored, and `make test-topologies` those that are. Both
 //! run the tests in modules named `alone` last and one at a time.
 
+mod audit;
 mod compare;
 mod docs;
 mod layers;

@@ -10,12 +10,13 @@ use clap::builder::PossibleValuesParser;
 use super::compare::Compare;
 use super::doctor::Doctor;
 use crate::harness::advise::SaleRequirements;
-use crate::harness::audit::audit;
+use crate::harness::audit;
 use crate::harness::bench;
 use crate::harness::bench::run_directory::record_in;
 use crate::harness::demo::Demo;
 use crate::harness::incident;
 use crate::harness::lab;
+use crate::harness::live_check;
 use crate::harness::report;
 use crate::harness::run::load_run_or_report;
 use crate::harness::server;
@@ -99,6 +100,20 @@ enum Command {
         #[command(flatten)]
         presentation: report::Presentation,
     },
+    /// Test your own shop for oversells, in any language and without changing its code
+    ///
+    /// FILE describes how to start the shop, buy from it and read its books; see docs/audit.md.
+    /// Exits with status 0 without defects, 1 with a defect, 2 if the file or the shop does not
+    /// work, and 3 if the result is inconclusive.
+    Audit {
+        #[command(flatten)]
+        plan: audit::AuditPlan,
+        /// A new directory for the history and the report
+        #[arg(long, default_value_os_t = report::new_folder("audit"))]
+        out: PathBuf,
+        #[command(flatten)]
+        presentation: report::Presentation,
+    },
     /// Act as the adapter of flashlock's own locks for `flashlock verify`
     #[command(hide = true)]
     Adapter,
@@ -145,7 +160,7 @@ enum Command {
     },
     /// Check a stored run's invariants and show the events that violate them
     ///
-    /// With --target and --activity, audits a sale on a running deployment instead, with GET
+    /// With --target and --activity, checks a sale on a running deployment instead, with GET
     /// requests only. Exits with status 1 on a violation, and 3 if the sale is still changing.
     Check {
         /// The directory of the run, or a single journal
@@ -153,7 +168,7 @@ enum Command {
         dir: Option<PathBuf>,
         #[command(flatten)]
         target: bench::plan::TargetOptions,
-        /// The id of the activity to audit
+        /// The id of the activity to check
         #[arg(long, value_name = "ID", requires = "target")]
         activity: Option<uuid::Uuid>,
     },
@@ -221,6 +236,14 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             record_in(&out, verify::run(&plan, &out)).await?;
             report::present(&out, &presentation)?.exit();
         }
+        Command::Audit {
+            plan,
+            out,
+            presentation,
+        } => match audit::run(&plan, &out).await? {
+            audit::End::Recorded => report::present(&out, &presentation)?.exit(),
+            audit::End::Printed(outcome) => outcome.exit(),
+        },
         Command::Adapter => verify::builtin::serve().await?,
         Command::Lab { only, command } => lab::serve(&only, &command).await?,
         Command::Report {
@@ -258,7 +281,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             activity,
         } => match (dir, target.into_target().zip(activity)) {
             (Some(dir), _) => report::check(&dir)?.exit(),
-            (None, Some((target, activity))) => audit(&target, activity).await?.exit(),
+            (None, Some((target, activity))) => live_check::run(&target, activity).await?.exit(),
             (None, None) => return Err("name a run, or --target and --activity".into()),
         },
         Command::Reconcile(command) => command.run().await?,

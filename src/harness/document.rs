@@ -129,6 +129,22 @@ pub(crate) struct Series {
     pub marks: Vec<Point>,
 }
 
+/// The results of a run as tests, for a CI server.
+pub(crate) struct TestSuite {
+    pub name: Text,
+    pub seconds: f64,
+    pub cases: Vec<TestCase>,
+}
+
+pub(crate) struct TestCase {
+    /// The same in every language, so that a CI server can follow the test across runs.
+    pub id: &'static str,
+    /// `None` if the test did not run.
+    pub status: Option<Status>,
+    pub message: Text,
+    pub details: Vec<Text>,
+}
+
 impl Document {
     /// Returns the charts that Markdown embeds.
     pub(crate) fn charts(&self) -> impl Iterator<Item = &Chart> {

@@ -18,8 +18,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 pub use self::check::check;
-use self::export::{csv, html, json, markdown, svg, terminal};
+use self::export::{csv, html, json, junit, markdown, svg, terminal};
 pub use self::limit::Limit;
+use crate::harness::audit::{self, Audit};
 use crate::harness::document::{CHARTS_DIRECTORY, Document};
 use crate::harness::incident::Results;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
@@ -70,6 +71,14 @@ pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
         write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
         evidence = verify::report::evidence(&results);
         (verify::report::document(&results), results.outcome)
+    } else if let Some(results) = Audit::load(dir)? {
+        write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
+        let suite = audit::report::test_suite(&results, dir);
+        write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
+        for (name, trial) in results.replay_files() {
+            write(dir, name, &serde_json::to_vec_pretty(trial)?)?;
+        }
+        (audit::report::document(&results, dir), results.outcome)
     } else if let Some(results) = Results::load(dir)? {
         write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
         is_detailed = true;

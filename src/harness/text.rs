@@ -35,6 +35,7 @@ const FILES: &[Messages] = &[
     USE_CASES,
     translations!("ids.ftl"),
     // The code names every message of the remaining files.
+    translations!("audit.ftl"),
     translations!("designs.ftl"),
     translations!("incident.ftl"),
     translations!("report.ftl"),

@@ -26,7 +26,7 @@ pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions};
 pub(crate) use self::options::{CompareOptions, DEFAULT_BUDGET_FIELD, OwnSale, PROCESSES};
 pub(crate) use self::product::Product;
 pub(crate) use self::stages::UNLIMITED_STOCK;
-pub(crate) use self::target::{Target, TargetOptions};
+pub(crate) use self::target::{Target, TargetOptions, parse_url};
 pub(crate) use self::trial::SATURATION_PERCENT;
 pub use self::trial::Trial;
 pub use self::variant::Variant;

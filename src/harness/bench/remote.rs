@@ -27,6 +27,8 @@ pub(super) const IDLE_MAX: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// This keeps the buyers of a comparison apart from real users, in orders and in events.
 const USER_PREFIX: &str = "flashlock-compare-";
+const OTHER_SHOP: &str = "To test your own shop, use `flashlock audit shop.toml --target URL`; \
+    `flashlock audit --init` writes that file";
 const PAGE_ITEMS: &str = "1000";
 const PAGES_MAX: usize = 10_000;
 const ATTEMPTS_MAX: usize = 3;
@@ -54,8 +56,10 @@ struct Offer {
     available: bool,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Deserialize)]
 struct Problem {
+    #[serde(rename = "type")]
+    kind: String,
     detail: String,
 }
 
@@ -204,14 +208,20 @@ impl Remote {
         let status = response.status();
         if status.is_success() {
             let body = response.json().await;
-            return body
-                .map_err(|error| failure(format!("not flashlock's API: {}", root_cause(&error))));
+            return body.map_err(|error| {
+                let cause = root_cause(&error);
+                failure(format!("not flashlock's API: {cause}. {OTHER_SHOP}"))
+            });
         }
         let detail = match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                 "set FLASHLOCK_OPERATOR_TOKEN to the operator's token".to_string()
             }
-            _ => response.json::<Problem>().await.unwrap_or_default().detail,
+            _ => match response.json::<Problem>().await {
+                Ok(problem) if problem.kind.contains("/problems/") => problem.detail,
+                _ if status.is_server_error() => String::new(),
+                _ => format!("This is not a flashlock service. {OTHER_SHOP}"),
+            },
         };
         Err(failure(format!(
             "{status}. {}",
@@ -228,6 +238,6 @@ fn url(base: &str, path: &str) -> Result<Url, LabError> {
     Url::parse(&format!("{base}{path}")).map_err(LabError::other)
 }
 
-fn root_cause(error: &dyn Error) -> String {
+pub(crate) fn root_cause(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }

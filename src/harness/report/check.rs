@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::export::terminal;
 use super::{incident, section};
+use crate::harness::audit::{self, Audit};
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::explain::explain;
 use crate::harness::incident::Results;
@@ -19,6 +20,12 @@ use crate::harness::verify::results::Verification;
 /// scenarios are expected to oversell. If it is a single journal, any violation in it gives
 /// [`Outcome::Violated`].
 pub fn check(dir: &Path) -> io::Result<Outcome> {
+    if let Some(results) = Audit::load(dir)? {
+        let summary = audit::report::summary(&results, dir);
+        print!("{}", terminal::summary(&summary, Language::En));
+        return Ok(results.outcome);
+    }
+
     let mut journals = 0_usize;
     let mut events = 0_usize;
     let rows = Row::read_all(dir, |journal| {

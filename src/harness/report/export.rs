@@ -3,6 +3,7 @@
 pub(super) mod csv;
 pub(super) mod html;
 pub(super) mod json;
+pub(super) mod junit;
 pub(super) mod markdown;
 pub(super) mod svg;
 pub(super) mod terminal;

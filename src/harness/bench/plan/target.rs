@@ -45,7 +45,7 @@ impl fmt::Debug for Target {
 }
 
 /// Reports name the URLs, so they must not contain credentials.
-fn parse_url(text: &str) -> Result<String, &'static str> {
+pub(crate) fn parse_url(text: &str) -> Result<String, &'static str> {
     let is_base = |url: &Url| {
         ["http", "https"].contains(&url.scheme())
             && url.username().is_empty()

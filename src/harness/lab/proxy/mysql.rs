@@ -1,10 +1,9 @@
 //! Follows the protocol of MariaDB and MySQL, to find the SQL and the result of each statement.
 //!
 //! Results are worded like PostgreSQL's command tags, such as `UPDATE 1`. The client must wait for
-//! each response before it sends its next statement. Rows are counted only if it sets
-//! `CLIENT_DEPRECATE_EOF`, as sqlx does. A query with several statements has the result of its last
-//! `UPDATE`, unless it fails although that has matched a row. Without an `UPDATE`, it has the result of
-//! its `COMMIT`, or else of its last statement.
+//! each response before it sends its next statement. A query with several statements has the result
+//! of its last `UPDATE`, unless it fails although that has matched a row. Without an `UPDATE`, it has the
+//! result of its `COMMIT`, or else of its last statement.
 
 use std::collections::HashMap;
 use std::io;
@@ -38,6 +37,12 @@ const HOUSEKEEPING: [&str; 3] = ["SET ", "SHOW ", "SELECT @@"];
 /// The distance in a greeting from the end of the version to the byte with the flag `CLIENT_SSL`.
 const TLS_FLAG_OFFSET: usize = 15;
 const TLS_FLAG: u8 = 0x08;
+/// The flag `CLIENT_COMPRESS`, which is in the byte before that.
+const COMPRESSION_FLAG: u8 = 0x20;
+/// The same distance to MariaDB's own flags, which allow pipelining and results without columns.
+const MARIADB_FLAGS_OFFSET: usize = 28;
+/// The flag `CLIENT_DEPRECATE_EOF`, in the fourth byte of the client's handshake.
+const DEPRECATE_EOF_FLAG: u8 = 0x01;
 
 /// The state of one connection.
 #[derive(Default)]
@@ -51,6 +56,8 @@ pub(super) struct Session {
     completed: usize,
     main_result: Option<String>,
     expects: Expects,
+    /// Whether an `END` packet separates the columns of a result from its rows.
+    ends_columns: bool,
 }
 
 /// The next packet from the server.
@@ -58,6 +65,8 @@ pub(super) struct Session {
 enum Expects {
     #[default]
     Greeting,
+    /// The client's handshake comes first.
+    Authentication,
     /// The packet does not belong to a statement's result.
     Anything,
     StatementId,
@@ -65,6 +74,7 @@ enum Expects {
     Columns {
         left: u64,
     },
+    ColumnsEnd,
     Rows {
         count: u64,
     },
@@ -82,6 +92,10 @@ pub(super) async fn read_packet(from: &mut (impl AsyncRead + Unpin)) -> io::Resu
 impl Session {
     /// Returns the SQL that a client's packet executes, if any.
     pub(super) fn request(&mut self, packet: &[u8]) -> Option<String> {
+        if let (Expects::Authentication, [_, _, _, 1, _, _, _, flags, ..]) = (self.expects, packet)
+        {
+            self.ends_columns = flags & DEPRECATE_EOF_FLAG == 0;
+        }
         let [_, _, _, 0, command, body @ ..] = packet else {
             return None;
         };
@@ -114,12 +128,15 @@ impl Session {
         let first = *payload.first()?;
         let expected = std::mem::replace(&mut self.expects, Expects::Anything);
         match (expected, first) {
-            (Expects::Greeting, _) => decline_tls(payload),
+            (Expects::Greeting, _) => {
+                decline_extensions(payload);
+                self.expects = Expects::Authentication;
+            }
             (Expects::StatementId, OK) => {
                 let id = statement_id(&payload[1..])?;
                 self.statements.insert(id, self.sql.clone());
             }
-            (Expects::Anything | Expects::StatementId, _) => {}
+            (Expects::Anything | Expects::Authentication | Expects::StatementId, _) => {}
             (_, ERROR) => {
                 let error = format!("ERROR {}", little_endian(payload.get(1..3)?));
                 let rejected = self.main_result.take().filter(|tag| tag == NO_ROW_UPDATED);
@@ -133,7 +150,12 @@ impl Session {
                 let (left, _) = length_encoded(payload)?;
                 self.expects = Expects::Columns { left };
             }
-            (Expects::Columns { left: ..=1 }, _) => self.expects = Expects::Rows { count: 0 },
+            (Expects::Columns { left: ..=1 }, _) if self.ends_columns => {
+                self.expects = Expects::ColumnsEnd;
+            }
+            (Expects::Columns { left: ..=1 } | Expects::ColumnsEnd, _) => {
+                self.expects = Expects::Rows { count: 0 };
+            }
             (Expects::Columns { left }, _) => self.expects = Expects::Columns { left: left - 1 },
             (Expects::Rows { count }, END) => return self.complete(count, payload),
             (Expects::Rows { count }, _) => self.expects = Expects::Rows { count: count + 1 },
@@ -146,11 +168,12 @@ impl Session {
     fn complete(&mut self, rows: u64, payload: &[u8]) -> Option<String> {
         let statement = self.sql.split(';').nth(self.completed).unwrap_or_default();
         let verb = without_comments(statement).split_whitespace().next();
-        let tag = match verb.unwrap_or_default() {
+        let verb = verb.unwrap_or_default().to_uppercase();
+        let tag = match verb.as_str() {
             verb @ ("SELECT" | "INSERT" | "UPDATE" | "DELETE") => format!("{verb} {rows}"),
             verb => verb.to_string(),
         };
-        if verb == Some("UPDATE") || (verb == Some("COMMIT") && self.main_result.is_none()) {
+        if verb == "UPDATE" || (verb == "COMMIT" && self.main_result.is_none()) {
             self.main_result = Some(tag.clone());
         }
 
@@ -197,11 +220,19 @@ fn without_comments(sql: &str) -> &str {
     sql
 }
 
-/// Clears the capability flag with which the server offers TLS.
-fn decline_tls(greeting: &mut [u8]) {
-    let version_end = greeting.iter().position(|byte| *byte == 0);
-    if let Some(flags) = version_end.and_then(|end| greeting.get_mut(end + TLS_FLAG_OFFSET)) {
-        *flags &= !TLS_FLAG;
+/// Clears the capability flags of the extensions that would hide the traffic, such as TLS.
+fn decline_extensions(greeting: &mut [u8]) {
+    let Some(version_end) = greeting.iter().position(|byte| *byte == 0) else {
+        return;
+    };
+    for (offset, flags) in [
+        (TLS_FLAG_OFFSET, TLS_FLAG),
+        (TLS_FLAG_OFFSET - 1, COMPRESSION_FLAG),
+        (MARIADB_FLAGS_OFFSET, u8::MAX),
+    ] {
+        if let Some(byte) = greeting.get_mut(version_end + offset) {
+            *byte &= !flags;
+        }
     }
 }
 
@@ -271,6 +302,17 @@ mod tests {
     }
 
     #[test]
+    fn an_older_client_receives_an_end_packet_before_the_rows() {
+        let mut session = Session::default();
+        session.response(&mut packet(0, b"\x0a8.4.0\0"));
+        session.request(&packet(1, &[0x0d, 0xa2, 0x3a, 0]));
+        session.request(&packet(0, b"\x03select a from t"));
+        let end: &[u8] = &[END, 0, 0, 2, 0];
+        let responses: [&[u8]; 5] = [&[1], b"\x03def", end, b"\x011", end];
+        assert_eq!(result_of(&mut session, &responses), ["SELECT 1"]);
+    }
+
+    #[test]
     fn several_statements_have_one_result() {
         let more = |rows| [OK, rows, 0, MORE_RESULTS, 0];
         let error: &[u8] = &[ERROR, 0x9a, 6];
@@ -302,10 +344,10 @@ mod tests {
     }
 
     #[test]
-    fn the_greeting_offers_no_tls() {
+    fn the_greeting_offers_neither_tls_nor_compression() {
         let payload = [&b"\x0a8.4.0\0"[..], &[1; 12], &[0, 0xff, 0xff]].concat();
         let mut greeting = packet(0, &payload);
         Session::default().response(&mut greeting);
-        assert_eq!(greeting.last_chunk(), Some(&[0xff, 0xf7]));
+        assert_eq!(greeting.last_chunk(), Some(&[0xdf, 0xf7]));
     }
 }

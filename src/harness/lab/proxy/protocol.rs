@@ -25,8 +25,8 @@ const ENCRYPTION_REQUEST_BYTES: usize = 8;
 
 // PostgreSQL message types.
 const PARSE: u8 = b'P';
-const BIND: u8 = b'B';
-const QUERY: u8 = b'Q';
+pub(super) const BIND: u8 = b'B';
+pub(super) const QUERY: u8 = b'Q';
 const COMMAND_COMPLETE: u8 = b'C';
 const ERROR_RESPONSE: u8 = b'E';
 

@@ -123,15 +123,71 @@ async fn read_header(
         .and_then(|number| number.trim().parse().ok()))
 }
 
-/// Returns the words of a command for display, or `None` if it is housekeeping.
-pub(super) fn describe(command: &str) -> Option<String> {
+/// Reads one reply, or one message that the server pushes.
+pub(super) async fn read_reply(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
+    const BULK: [char; 3] = ['$', '=', '!'];
+    const AGGREGATES: [char; 5] = ['*', '~', '>', '%', '|'];
+
+    let mut reply = Vec::new();
+    let mut values_left = 1_u64;
+    while values_left > 0 {
+        values_left -= 1;
+        let start = reply.len();
+        let prefixes = [&BULK[..], &AGGREGATES].concat();
+        let Some(length) = read_header(from, &prefixes, &mut reply).await? else {
+            continue;
+        };
+        let length = u64::from(length);
+        match char::from(reply[start]) {
+            prefix if BULK.contains(&prefix) => {
+                let mut body = (&mut *from).take(length + LINE_END_BYTES as u64);
+                body.read_to_end(&mut reply).await?;
+            }
+            '%' => values_left += 2 * length,
+            // Attributes precede the value that they describe.
+            '|' => values_left += 2 * length + 1,
+            _ => values_left += length,
+        }
+    }
+    Ok(reply)
+}
+
+/// Returns whether a reply on a subscribed connection is a message or confirms a subscription.
+pub(super) fn is_published(reply: &[u8]) -> bool {
+    let kind = reply
+        .split(|byte| *byte == b'\n')
+        .nth(2)
+        .unwrap_or_default();
+    reply.starts_with(b"*") && (kind.ends_with(b"message\r") || kind.ends_with(b"subscribe\r"))
+}
+
+/// Returns a reply for display. Of an aggregate, that is only the number of its elements.
+pub(super) fn describe_reply(reply: &[u8]) -> String {
+    let reply = String::from_utf8_lossy(reply);
+    let (header, body) = reply.split_once("\r\n").unwrap_or_default();
+    match header.split_at_checked(1).unwrap_or_default() {
+        ("_", _) | ("$" | "*", "-1") => "nil".to_string(),
+        ("$" | "=", _) => body.trim_end().to_string(),
+        ("-" | "!", error) => format!("ERROR {}", error.split(' ').next().unwrap_or_default()),
+        ("*" | "~" | "%", count) => format!("[{count}]"),
+        (_, value) => value.to_string(),
+    }
+}
+
+/// Returns the name and the arguments of a command, or `None` if it is housekeeping.
+pub(super) fn words(command: &str) -> Option<Vec<&str>> {
     let words: Vec<&str> = if command.starts_with('*') {
         command.split("\r\n").skip(2).step_by(2).collect()
     } else {
         command.split_whitespace().collect()
     };
     let name = words.first()?.to_uppercase();
-    (!HOUSEKEEPING.contains(&name.as_str())).then(|| words.join(" "))
+    (!HOUSEKEEPING.contains(&name.as_str())).then_some(words)
+}
+
+/// Returns a command for display, or `None` if it is housekeeping.
+pub(super) fn describe(command: &str) -> Option<String> {
+    words(command).map(|words| words.join(" "))
 }
 
 /// Returns a command to send in place of `command`, which the server answers with an error.
@@ -154,6 +210,24 @@ mod tests {
             aliases.read_replies(&mut stream).await.unwrap(),
             b"*3\r\n$10\r\n127.0.0.10\r\n$10\r\n127.0.0.91\r\n$-1\r\n-MOVED 1 127.0.0.10:1\r\n"
         );
+    }
+
+    #[tokio::test]
+    async fn a_stream_is_split_into_replies() {
+        let replies = [
+            (":-1\r\n", "-1"),
+            ("$4\r\na\r\nb\r\n", "a\r\nb"),
+            ("$-1\r\n", "nil"),
+            ("*2\r\n*1\r\n+OK\r\n$0\r\n\r\n", "[2]"),
+            ("%1\r\n+a\r\n_\r\n", "[1]"),
+            ("-NOSCRIPT No such script\r\n", "ERROR NOSCRIPT"),
+        ];
+        let stream = replies.map(|(reply, _)| reply).concat();
+        let mut stream = stream.as_bytes();
+        for (reply, description) in replies {
+            assert_eq!(read_reply(&mut stream).await.unwrap(), reply.as_bytes());
+            assert_eq!(describe_reply(reply.as_bytes()), description);
+        }
     }
 
     #[tokio::test]

@@ -354,10 +354,10 @@ check-count = Journals checked: { $journals } ({ $events } events).
 check-ok = Passed: this journal satisfies every invariant that applies to it.
 check-unknown = Inconclusive: this journal lacks the data for some checks.
 check-violated = Failed: this journal violates { $invariants }.
-audit-setup = Activity { $activity }, with { $orders } orders:
-audit-violated = VIOLATED: { $findings }
-audit-changing = Inconclusive: the sale is still changing. Wait until its load has ended, and audit it again.
-audit-not-run = Not run, because they need the buyers' responses or the servers themselves: { $invariants }.
+live-check-setup = Activity { $activity }, with { $orders } orders:
+live-check-violated = VIOLATED: { $findings }
+live-check-changing = Inconclusive: the sale is still changing. Wait until its load has ended, and check it again.
+live-check-not-run = Not run, because they need the buyers' responses or the servers themselves: { $invariants }.
 
 ## Violations of invariants
 

@@ -354,10 +354,10 @@ check-count = 已检查 { $journals } 份日志（{ $events } 个事件）。
 check-ok = 通过：该日志满足所有适用的不变量。
 check-unknown = 无法判定：该日志缺少部分检查所需的数据。
 check-violated = 失败：该日志违反了{ $invariants }。
-audit-setup = 活动 { $activity }，共 { $orders } 个订单：
-audit-violated = 违反：{ $findings }
-audit-changing = 无法判定：该活动仍在变化。请等负载结束后重新审计。
-audit-not-run = 以下各项需要买家收到的响应或直接访问服务器，因此未运行：{ $invariants }。
+live-check-setup = 活动 { $activity }，共 { $orders } 个订单：
+live-check-violated = 违反：{ $findings }
+live-check-changing = 无法判定：该活动仍在变化。请等负载结束后重新检查。
+live-check-not-run = 以下各项需要买家收到的响应或直接访问服务器，因此未运行：{ $invariants }。
 
 ## Violations of invariants
 

@@ -1,0 +1,90 @@
+"""Connections to PostgreSQL or MySQL, and to Redis."""
+
+import os
+import queue
+import time
+import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+from urllib.parse import urlsplit
+
+import redis
+
+DATABASE_URL = os.environ["DATABASE_URL"]
+IS_POSTGRES = DATABASE_URL.startswith("postgres")
+LOCK_LEASE_MS = 10_000
+LOCK_WAIT_S = 5
+UNLOCK = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end"
+
+cache = redis.Redis.from_url(os.environ["REDIS_URL"])
+idle_connections: queue.LifoQueue[Any] = queue.LifoQueue()
+
+if IS_POSTGRES:
+    import psycopg as driver
+else:
+    import pymysql as driver  # type: ignore[no-redef, unused-ignore]
+
+DuplicateKey: type[Exception] = driver.IntegrityError
+
+
+class Refused(Exception):
+    """Ends a request with status 409, and rolls its transaction back."""
+
+
+class Transaction:
+    def __init__(self, cursor: Any) -> None:
+        self.cursor = cursor
+
+    def write(self, sql: str, *values: object) -> int:
+        """Returns the number of changed rows."""
+        self.cursor.execute(sql, values)
+        return int(self.cursor.rowcount)
+
+    def read(self, sql: str, *values: object) -> Any:
+        """Returns the first value of the first row, or None."""
+        self.cursor.execute(sql, values)
+        row = self.cursor.fetchone()
+        return row and row[0]
+
+
+def connect() -> Any:
+    if IS_POSTGRES:
+        return driver.connect(DATABASE_URL)
+    url = urlsplit(DATABASE_URL)
+    return driver.connect(host=url.hostname, port=url.port, user=url.username, database=url.path[1:])
+
+
+@contextmanager
+def transaction() -> Iterator[Transaction]:
+    """Commits at the end of the block, and rolls back after an exception."""
+    try:
+        connection = idle_connections.get_nowait()
+    except queue.Empty:
+        connection = connect()
+
+    try:
+        yield Transaction(connection.cursor())
+        connection.commit()
+    except Refused:
+        connection.rollback()
+        idle_connections.put(connection)
+        raise
+    except Exception:
+        connection.close()
+        raise
+    idle_connections.put(connection)
+
+
+@contextmanager
+def redis_lock() -> Iterator[None]:
+    owner = str(uuid.uuid4())
+    deadline = time.monotonic() + LOCK_WAIT_S
+    while not cache.set("lock:product", owner, nx=True, px=LOCK_LEASE_MS):
+        if time.monotonic() > deadline:
+            raise Refused("busy")
+        time.sleep(0.02)
+    try:
+        yield
+    finally:
+        cache.eval(UNLOCK, 1, "lock:product", owner)

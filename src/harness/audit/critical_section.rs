@@ -1,0 +1,90 @@
+//! Estimates how fast one product can sell, from the positions at which a purchase blocks another.
+
+use serde::Serialize;
+
+use super::history::{Answer, History, Observation, Rival, Role, Site};
+use super::trial::{Experiment, Flow, Trial};
+
+/// The longest stretch of a purchase during which another one cannot finish.
+#[derive(Debug, Serialize)]
+pub(super) struct CriticalSection {
+    /// Zero if no position has blocked the other buyer.
+    pub round_trips: u32,
+    /// The command that takes the lock, and the last one that is sent under it.
+    pub starts_with: Option<String>,
+    pub ends_with: Option<String>,
+    /// The ceiling for one product if each round trip takes 1 ms, and the servers no time at all.
+    pub orders_per_s_at_1_ms: Option<u32>,
+    /// Whether every position was tried. Otherwise the section may be longer.
+    pub is_complete: bool,
+}
+
+/// Returns whether A kept B from buying, although the stock was ample.
+pub(super) fn blocks_rival(observation: &Observation) -> Option<bool> {
+    if observation.trial.experiment != Experiment::CriticalSection {
+        return None;
+    }
+    match observation.rival? {
+        Rival::Finished(Answer::Succeeded) => Some(false),
+        // A shop that does not wait for its lock turns the buyer away.
+        Rival::Blocked | Rival::Finished(Answer::Refused | Answer::Failed) => Some(true),
+        Rival::Stalled | Rival::Finished(Answer::TimedOut) => None,
+    }
+}
+
+/// Returns `None` if the history shows neither a blocked buyer nor every position.
+pub(super) fn of(history: &History) -> Option<CriticalSection> {
+    let sites = history.header.behavior.sites_of(Flow::Purchase);
+    let states: Vec<_> = sites
+        .iter()
+        .map(|site| is_blocking(history, site))
+        .collect();
+    // The last site is the end of the purchase.
+    let is_complete = states.split_last()?.1.iter().all(Option::is_some);
+
+    let indexes = Vec::from_iter(0..sites.len());
+    let stretches = indexes
+        .split(|index| states[*index] == Some(false))
+        .filter_map(|stretch| {
+            let mut blocking = stretch.iter().filter(|index| states[**index] == Some(true));
+            let first = *blocking.next()?;
+            let last = blocking.next_back().map_or(first, |last| *last);
+            let lock = sites[..first]
+                .iter()
+                .rfind(|site| site.role != Role::Boundary);
+            // A database hands a lock to the next waiter. With Redis, that has to ask again.
+            let handover = u32::from(lock.is_some_and(|site| site.role == Role::Redis));
+            let round_trips = sites[first..=last]
+                .iter()
+                .map(|site| site.round_trips)
+                .sum::<u32>()
+                + handover;
+            Some(CriticalSection {
+                round_trips,
+                starts_with: lock.map(|site| site.text.clone()),
+                ends_with: Some(sites[last].text.clone()),
+                orders_per_s_at_1_ms: 1000_u32.checked_div(round_trips),
+                is_complete,
+            })
+        });
+    let longest = stretches
+        .max_by_key(|section| section.round_trips)
+        .filter(|it| it.round_trips > 0);
+    longest.or(is_complete.then_some(CriticalSection {
+        round_trips: 0,
+        starts_with: None,
+        ends_with: None,
+        orders_per_s_at_1_ms: None,
+        is_complete,
+    }))
+}
+
+/// With segmented stock, two buyers meet only by chance, so every run must have blocked.
+fn is_blocking(history: &History, site: &Site) -> Option<bool> {
+    let trial = Trial {
+        experiment: Experiment::CriticalSection,
+        flow: Flow::Purchase,
+        position: Some(site.position.clone()),
+    };
+    history.runs_of(&trial).filter_map(blocks_rival).min()
+}

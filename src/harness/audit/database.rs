@@ -1,0 +1,138 @@
+//! The audit's own connection to the shop's database, which bypasses the proxies.
+
+pub(super) mod snapshot;
+
+use std::time::Duration;
+
+use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection, PgConnection, Row as _};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use crate::harness::bench::plan::Product;
+
+const STATEMENT_MAX: Duration = Duration::from_secs(60);
+
+pub(super) struct Database {
+    product: Product,
+    /// Whether only queries may run, each in a read-only transaction.
+    is_read_only: bool,
+    connection: Mutex<Connection>,
+}
+
+enum Connection {
+    Postgres(PgConnection),
+    Mysql(MySqlConnection),
+}
+
+/// The values of a row, as text.
+type Row = Vec<Option<String>>;
+
+impl Database {
+    /// Connects to a server that the audit has started.
+    pub(super) async fn connect(product: Product, url: &str) -> Result<Self, String> {
+        let database = Self::open(product, url, false).await?;
+        // A transaction that the shop has left open must not stop the audit.
+        let limit = match product {
+            Product::Postgres => "SET lock_timeout = '5s'",
+            _ => "SET innodb_lock_wait_timeout = 5, lock_wait_timeout = 5",
+        };
+        database.rows(limit).await?;
+        Ok(database)
+    }
+
+    /// Connects to somebody's server.
+    pub(super) async fn connect_read_only(url: &str) -> Result<Self, String> {
+        let product = match url.split_once("://") {
+            Some(("postgres" | "postgresql", _)) => Product::Postgres,
+            Some(("mysql" | "mariadb", _)) => Product::Mysql,
+            _ => return Err("expected a URL that starts with postgres:// or mysql://".to_string()),
+        };
+        Self::open(product, url, true).await
+    }
+
+    async fn open(product: Product, url: &str, is_read_only: bool) -> Result<Self, String> {
+        let connection = match product {
+            Product::Postgres => within_limit(PgConnection::connect(url))
+                .await
+                .map(Connection::Postgres),
+            _ => within_limit(MySqlConnection::connect(url))
+                .await
+                .map(Connection::Mysql),
+        };
+        Ok(Self {
+            product,
+            is_read_only,
+            connection: Mutex::new(connection?),
+        })
+    }
+
+    /// Runs SQL from the shop file, and returns the first value of its result.
+    pub(super) async fn run(&self, sql: &str) -> Result<Option<String>, String> {
+        let rows = if self.is_read_only {
+            self.rows_read_only(sql).await?
+        } else {
+            self.rows(sql).await?
+        };
+        Ok(rows.into_iter().flatten().next().flatten())
+    }
+
+    /// As a subquery, and alone in its request, `sql` can neither end the transaction nor change a table.
+    async fn rows_read_only(&self, sql: &str) -> Result<Vec<Row>, String> {
+        let sql = sql.trim().trim_end_matches(';');
+        if sql.contains(';') {
+            return Err("a query for --target must be a single SELECT".to_string());
+        }
+        self.rows("START TRANSACTION READ ONLY").await?;
+        let rows = self.rows(&format!("SELECT ({sql}\n)")).await;
+        self.rows("ROLLBACK").await?;
+        rows
+    }
+
+    /// Returns whether any session waits for a lock.
+    pub(super) async fn has_lock_waits(&self) -> Result<bool, String> {
+        // `innodb_trx` would be the same on both, but it is not refreshed while it is polled.
+        let named_locks = "SELECT 1 FROM information_schema.processlist \
+            WHERE state = 'User lock' OR state LIKE 'Waiting for%lock'";
+        let query = match self.product {
+            Product::Postgres => "SELECT 1 FROM pg_locks WHERE NOT granted".to_string(),
+            Product::Mysql => {
+                format!("SELECT 1 FROM performance_schema.data_lock_waits UNION ALL {named_locks}")
+            }
+            Product::Mariadb | Product::Sqlite => format!(
+                "SHOW GLOBAL STATUS WHERE variable_name = 'Innodb_row_lock_current_waits' AND value > 0; {named_locks}"
+            ),
+        };
+        Ok(!self.rows(&query).await?.is_empty())
+    }
+
+    /// Uses the text protocol, in which every type can be read as a string.
+    async fn rows(&self, sql: &str) -> Result<Vec<Row>, String> {
+        let query = sqlx::raw_sql(AssertSqlSafe(sql.to_string()));
+        let rows: sqlx::Result<Vec<Row>> = match &mut *self.connection.lock().await {
+            Connection::Postgres(connection) => {
+                let rows = within_limit(query.fetch_all(connection)).await?;
+                rows.iter()
+                    .map(|row| (0..row.len()).map(|it| row.try_get_unchecked(it)).collect())
+                    .collect()
+            }
+            Connection::Mysql(connection) => {
+                let rows = within_limit(query.fetch_all(connection)).await?;
+                rows.iter()
+                    .map(|row| (0..row.len()).map(|it| row.try_get_unchecked(it)).collect())
+                    .collect()
+            }
+        };
+        rows.map_err(|error| error.to_string())
+    }
+}
+
+async fn within_limit<T>(request: impl Future<Output = sqlx::Result<T>>) -> Result<T, String> {
+    match timeout(STATEMENT_MAX, request).await {
+        Ok(Ok(output)) => Ok(output),
+        Ok(Err(sqlx::Error::Database(error))) => Err(error.message().to_string()),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_elapsed) => Err(format!(
+            "the database did not respond within {STATEMENT_MAX:?}"
+        )),
+    }
+}

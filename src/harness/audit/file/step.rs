@@ -1,0 +1,212 @@
+//! One step of a flow, and one query of the books.
+
+use std::collections::BTreeMap;
+
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::response::{Capture, Pattern};
+use super::template;
+
+/// The name under which the step of a [`Query`] captures its number.
+pub(in crate::harness::audit) const QUERY_VALUE: &str = "value";
+const POLL_S_MAX: u64 = 600;
+
+#[derive(Debug)]
+pub(in crate::harness::audit) struct Step {
+    pub line: usize,
+    pub action: Action,
+}
+
+#[derive(Debug)]
+pub(in crate::harness::audit) enum Action {
+    Http(Box<Request>),
+    Sql(String),
+    Redis(String),
+}
+
+#[derive(Debug)]
+pub(in crate::harness::audit) struct Request {
+    pub method: Method,
+    pub url: String,
+    pub headers: BTreeMap<String, String>,
+    pub body: Body,
+    pub expect: Option<Pattern>,
+    pub refused: Option<Pattern>,
+    pub capture: BTreeMap<String, Capture>,
+    pub poll_s: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(in crate::harness::audit) enum Body {
+    None,
+    Json(Value),
+    JsonText(String),
+    Form(BTreeMap<String, String>),
+    Text(String),
+}
+
+/// A step that returns one number.
+#[derive(Debug)]
+pub(in crate::harness::audit) struct Query(pub Step);
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct RawStep {
+    get: Option<String>,
+    post: Option<String>,
+    put: Option<String>,
+    patch: Option<String>,
+    delete: Option<String>,
+    sql: Option<String>,
+    redis: Option<String>,
+    headers: BTreeMap<String, Value>,
+    json: Option<Value>,
+    form: Option<BTreeMap<String, Value>>,
+    body: Option<String>,
+    expect: Option<Pattern>,
+    refused: Option<Pattern>,
+    capture: BTreeMap<String, Capture>,
+    poll_s: Option<u64>,
+}
+
+impl Step {
+    pub(super) fn new(mut raw: RawStep, line: usize) -> Result<Self, String> {
+        let mut targets: Vec<_> = [
+            (Method::GET, raw.get.take()),
+            (Method::POST, raw.post.take()),
+            (Method::PUT, raw.put.take()),
+            (Method::PATCH, raw.patch.take()),
+            (Method::DELETE, raw.delete.take()),
+        ]
+        .into_iter()
+        .filter_map(|(method, url)| Some((method, url?)))
+        .collect();
+
+        let action =
+            match (targets.pop(), raw.sql.take(), raw.redis.take()) {
+                (Some((method, url)), None, None) if targets.is_empty() => {
+                    Action::Http(Box::new(Request::new(method, url, raw)?))
+                }
+                (None, Some(_), None) | (None, None, Some(_)) if raw.has_http_keys() => {
+                    return Err("a step with `sql` or `redis` takes no other key".to_string());
+                }
+                (None, Some(sql), None) => Action::Sql(sql),
+                (None, None, Some(command)) => Action::Redis(command),
+                _ => return Err(
+                    "give this step exactly one of get, post, put, patch, delete, sql and redis"
+                        .to_string(),
+                ),
+            };
+        Ok(Self { line, action })
+    }
+
+    pub(in crate::harness::audit) fn request(&self) -> Option<&Request> {
+        match &self.action {
+            Action::Http(request) => Some(request),
+            Action::Sql(_) | Action::Redis(_) => None,
+        }
+    }
+
+    /// Returns the names of the step's placeholders.
+    pub(in crate::harness::audit) fn placeholders(&self) -> Vec<String> {
+        let templates = match &self.action {
+            Action::Sql(text) | Action::Redis(text) => vec![text.clone()],
+            Action::Http(request) => {
+                let mut templates = vec![request.url.clone()];
+                templates.extend(request.headers.values().cloned());
+                match &request.body {
+                    Body::None => {}
+                    Body::Json(json) => templates.push(json.to_string()),
+                    Body::JsonText(text) | Body::Text(text) => templates.push(text.clone()),
+                    Body::Form(fields) => {
+                        templates.extend(fields.keys().chain(fields.values()).cloned())
+                    }
+                }
+                templates
+            }
+        };
+        let names = templates.iter().flat_map(|text| template::names(text));
+        names.map(str::to_string).collect()
+    }
+
+    pub(in crate::harness::audit) fn uses(&self, placeholder: &str) -> bool {
+        self.placeholders().iter().any(|name| name == placeholder)
+    }
+}
+
+impl RawStep {
+    fn has_http_keys(&self) -> bool {
+        let has_body = self.json.is_some() || self.form.is_some() || self.body.is_some();
+        let has_pattern = self.expect.is_some() || self.refused.is_some() || self.poll_s.is_some();
+        has_body || has_pattern || !self.headers.is_empty() || !self.capture.is_empty()
+    }
+}
+
+impl Request {
+    fn new(method: Method, url: String, raw: RawStep) -> Result<Self, String> {
+        if !url.starts_with('/') && !url.starts_with("{{") {
+            return Err(
+                "write a path that starts with /, because flashlock chooses the host and port"
+                    .to_string(),
+            );
+        }
+        match raw.poll_s {
+            Some(_) if raw.expect.is_none() => {
+                return Err(
+                    "`poll_s` needs `expect`, to tell a finished order from a queued one"
+                        .to_string(),
+                );
+            }
+            Some(0 | POLL_S_MAX..) => {
+                return Err(format!("`poll_s` must be above 0 and below {POLL_S_MAX}"));
+            }
+            _ => {}
+        }
+        let body = match (raw.json, raw.form, raw.body) {
+            (None, None, None) => Body::None,
+            (Some(Value::String(text)), None, None) => Body::JsonText(text),
+            (Some(json), None, None) => Body::Json(json),
+            (None, Some(form), None) => Body::Form(template::texts(form)),
+            (None, None, Some(text)) => Body::Text(text),
+            _ => return Err("give this step only one of json, form and body".to_string()),
+        };
+        Ok(Self {
+            method,
+            url,
+            headers: template::texts(raw.headers),
+            body,
+            expect: raw.expect,
+            refused: raw.refused,
+            capture: raw.capture,
+            poll_s: raw.poll_s,
+        })
+    }
+}
+
+impl Query {
+    pub(super) fn new(query: Value, line: usize) -> Result<Self, String> {
+        const USAGE: &str =
+            r#"write an SQL query, { get = "/path", value = "/pointer" } or { redis = "GET key" }"#;
+
+        let mut fields = match query {
+            Value::String(sql) => serde_json::Map::from_iter([("sql".to_string(), sql.into())]),
+            Value::Object(fields) => fields,
+            _ => return Err(USAGE.to_string()),
+        };
+        let capture = fields
+            .remove(QUERY_VALUE)
+            .map(Capture::try_from)
+            .transpose()?;
+        let raw =
+            serde_json::from_value(fields.into()).map_err(|error| format!("{error}; {USAGE}"))?;
+        let mut step = Step::new(raw, line)?;
+        if let Action::Http(request) = &mut step.action {
+            // Without `value`, the whole body is the number.
+            let capture = capture.unwrap_or(Capture::Pointer(String::new()));
+            request.capture.insert(QUERY_VALUE.to_string(), capture);
+        }
+        Ok(Self(step))
+    }
+}

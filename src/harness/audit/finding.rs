@@ -1,0 +1,155 @@
+//! Groups the violations of all trials by their cause.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::history::{History, Observation};
+use super::invariant::{self, Severity, Violation};
+use super::trial::{Experiment, Flow, Position, Trial};
+
+/// A violation is reported once one trial has shown it this many times.
+const OCCURRENCES_MIN: usize = 2;
+
+#[derive(Debug)]
+pub(super) struct Finding<'a> {
+    pub violation: Violation,
+    /// A run of the trial that has shown the violation most often.
+    pub example: &'a Observation,
+    /// The runs of that trial, and how many of them have shown it.
+    pub runs: usize,
+    pub occurrences: usize,
+    /// The positions of the example's flow at which it was seen.
+    pub window: BTreeSet<&'a Position>,
+    /// Every experiment in which it was seen.
+    pub experiments: BTreeSet<Experiment>,
+}
+
+impl Finding<'_> {
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.occurrences >= OCCURRENCES_MIN
+    }
+
+    pub(super) fn trial(&self) -> &Trial {
+        &self.example.trial
+    }
+
+    /// Returns whether `other`, which is no more serious, is another sign of the same cause.
+    fn explains(&self, other: &Self) -> bool {
+        let ours = self.violation.symptom;
+        let theirs = other.violation.symptom;
+        if !(ours.concerns_stock() && theirs.concerns_stock()) {
+            return ours == theirs;
+        }
+
+        let our_experiment = self.trial().experiment;
+        let their_experiment = other.trial().experiment;
+        let is_same_flow = self.trial().flow == other.trial().flow;
+        match (our_experiment.is_failure(), their_experiment.is_failure()) {
+            (true, true) => {
+                is_same_flow && (ours == theirs || !self.window.is_disjoint(&other.window))
+            }
+            (false, false) if our_experiment == their_experiment => true,
+            (false, false) => {
+                let are_purchases = is_same_flow && self.trial().flow == Flow::Purchase;
+                are_purchases
+                    && (their_experiment == Experiment::Rush
+                        || !self.window.is_disjoint(&other.window))
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Returns one finding for each cause, with the most serious first.
+pub(super) fn all(history: &History) -> Vec<Finding<'_>> {
+    let mut candidates = by_experiment(history);
+    // A held buyer shows more than a rush does.
+    candidates.sort_by_key(|it| {
+        let experiment = it.trial().experiment;
+        (
+            !it.is_confirmed(),
+            it.violation.severity,
+            experiment == Experiment::Rush,
+            it.violation.symptom,
+            experiment,
+        )
+    });
+
+    let mut findings: Vec<Finding> = Vec::new();
+    for candidate in candidates {
+        let mut causes = findings
+            .iter_mut()
+            .filter(|it| it.violation.severity <= candidate.violation.severity);
+        match causes.find(|finding| finding.explains(&candidate)) {
+            Some(finding) => finding.experiments.extend(candidate.experiments),
+            None => findings.push(candidate),
+        }
+    }
+    findings
+}
+
+/// Returns whether `trial` should run again, because it has shown something that is not confirmed.
+pub(super) fn needs_repeat(history: &History, trial: &Trial) -> bool {
+    let runs = history.runs_of(trial).count();
+    let violations: BTreeSet<_> = history
+        .runs_of(trial)
+        .flat_map(|it| invariant::violations(&history.header, it))
+        .collect();
+    if violations.is_empty() {
+        return false;
+    }
+
+    let findings = all(history);
+    violations.into_iter().any(|violation| {
+        let runs_max = match (violation.severity, &trial.position) {
+            (Severity::Warning, _) => 2,
+            (_, Some(_)) => 4,
+            // Simultaneous requests meet only by chance.
+            (_, None) => 12,
+        };
+        let is_confirmed = findings.iter().any(|it| {
+            let is_same_symptom = it.violation.symptom == violation.symptom
+                || (it.violation.symptom.concerns_stock() && violation.symptom.concerns_stock());
+            it.is_confirmed()
+                && is_same_symptom
+                && it.violation.severity <= violation.severity
+                && it.experiments.contains(&trial.experiment)
+                && (it.trial().flow == trial.flow || !violation.symptom.concerns_stock())
+        });
+        !is_confirmed && runs < runs_max
+    })
+}
+
+/// Returns one finding for each violation of each experiment and flow.
+fn by_experiment(history: &History) -> Vec<Finding<'_>> {
+    let mut groups: BTreeMap<_, Vec<&Observation>> = BTreeMap::new();
+    for observation in &history.observations {
+        let Trial {
+            experiment, flow, ..
+        } = observation.trial;
+        for violation in invariant::violations(&history.header, observation) {
+            groups
+                .entry((violation, experiment, flow))
+                .or_default()
+                .push(observation);
+        }
+    }
+
+    let findings = groups
+        .into_iter()
+        .filter_map(|((violation, experiment, _), seen)| {
+            let occurrences = |trial: &Trial| seen.iter().filter(|it| it.trial == *trial).count();
+            let example = *seen.iter().rev().max_by_key(|it| occurrences(&it.trial))?;
+            Some(Finding {
+                violation,
+                example,
+                runs: history.runs_of(&example.trial).count(),
+                occurrences: occurrences(&example.trial),
+                window: seen
+                    .iter()
+                    .filter_map(|it| it.trial.position.as_ref())
+                    .collect(),
+                experiments: [experiment].into(),
+            })
+        });
+    findings.collect()
+}

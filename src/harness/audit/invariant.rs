@@ -1,0 +1,204 @@
+//! Checks one observation against the invariants of a sale and the promises of the shop file.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::history::{Answer, Books, EventKind, Header, Observation};
+use super::trial::{Experiment, Flow};
+
+/// The errors with which PostgreSQL and MySQL break a deadlock.
+const DEADLOCKS: [&str; 2] = ["ERROR 40P01", "ERROR 1213"];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Symptom {
+    Oversold,
+    /// An order was confirmed, and is not in the books.
+    MissingOrder,
+    /// The counter offers more units than the orders leave.
+    BooksDisagree,
+    /// Units remain, and nobody can buy them.
+    Stranded,
+    MissingPayment,
+    DuplicateOrder,
+    DuplicatePayment,
+    Deadlock,
+    /// A 5xx response without an injected failure.
+    ServerError,
+    Crash,
+}
+
+/// The most serious comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Severity {
+    Defect,
+    /// It needs a pause beyond a lease.
+    Limit,
+    Warning,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Violation {
+    pub severity: Severity,
+    pub symptom: Symptom,
+}
+
+impl Symptom {
+    /// Returns the id of the invariant, as in `docs/faults.md`.
+    pub(super) fn invariant(self) -> Option<&'static str> {
+        match self {
+            Self::Oversold => Some("S1"),
+            Self::BooksDisagree => Some("S2"),
+            Self::DuplicateOrder => Some("S3"),
+            Self::MissingOrder => Some("S4"),
+            Self::Stranded => Some("S7"),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this is one of the ways in which a wrong stock count shows.
+    pub(super) fn concerns_stock(self) -> bool {
+        self <= Self::Stranded
+    }
+}
+
+pub(super) fn violations(header: &Header, observation: &Observation) -> Vec<Violation> {
+    let mut symptoms = Vec::new();
+    if let Some(books) = &observation.final_books {
+        // Further work of the shop can explain everything but an order too many.
+        let is_certain =
+            |symptom: &Symptom| observation.doubt.is_none() || *symptom == Symptom::Oversold;
+        symptoms.extend(of_stock(observation, books).filter(is_certain));
+        symptoms.extend(of_payments(observation, books).filter(is_certain));
+    }
+    symptoms.extend(
+        observation
+            .books
+            .and_then(|books| of_duplicates(observation, &books)),
+    );
+    symptoms.extend(of_events(observation));
+
+    let classify = |symptom| Violation {
+        severity: severity(header, observation, symptom),
+        symptom,
+    };
+    symptoms.into_iter().map(classify).collect()
+}
+
+/// Returns the most serious way in which `books` contradict the stock and the buyers' responses.
+pub(super) fn of_stock(observation: &Observation, books: &Books) -> Option<Symptom> {
+    let stock = observation.stock;
+    let winners = buyers(observation, Flow::Purchase, |answer| {
+        answer == Answer::Succeeded
+    });
+    let may_have_cancelled = buyers(observation, Flow::Cancel, |answer| {
+        answer != Answer::Refused
+    });
+    let has_late_buyers = observation.attempts.iter().any(|attempt| attempt.is_late);
+
+    if books.sold > stock {
+        Some(Symptom::Oversold)
+    } else if books.sold < winners.difference(&may_have_cancelled).count() as i64 {
+        Some(Symptom::MissingOrder)
+    } else if books.left.is_some_and(|left| books.sold + left > stock) {
+        Some(Symptom::BooksDisagree)
+    } else {
+        (has_late_buyers && books.sold < stock).then_some(Symptom::Stranded)
+    }
+}
+
+/// A cancellation may have refunded the payment.
+fn of_payments(observation: &Observation, books: &Books) -> Option<Symptom> {
+    let payers = buyers(observation, Flow::Pay, |answer| answer == Answer::Succeeded);
+    let may_have_cancelled = buyers(observation, Flow::Cancel, |answer| {
+        answer != Answer::Refused
+    });
+    (books.payments? < payers.difference(&may_have_cancelled).count() as i64)
+        .then_some(Symptom::MissingPayment)
+}
+
+/// Checks the books from before the late buyers.
+fn of_duplicates(observation: &Observation, books: &Books) -> Option<Symptom> {
+    let early = observation
+        .attempts
+        .iter()
+        .filter(|attempt| !attempt.is_late);
+    let buyers = BTreeSet::from_iter(early.map(|attempt| attempt.buyer)).len() as i64;
+    if books.sold > buyers {
+        Some(Symptom::DuplicateOrder)
+    } else {
+        (books.payments? > buyers).then_some(Symptom::DuplicatePayment)
+    }
+}
+
+/// A crash or a deadlock explains the 5xx response that follows it.
+fn of_events(observation: &Observation) -> Option<Symptom> {
+    let experiment = observation.trial.experiment;
+    let expects_errors = experiment.is_failure() || experiment == Experiment::Lease;
+    let symptoms = observation
+        .events
+        .iter()
+        .filter_map(|event| match &event.kind {
+            EventKind::Exited => Some((0, Symptom::Crash)),
+            EventKind::Command {
+                result: Some(result),
+                ..
+            } if DEADLOCKS.contains(&result.as_str()) => Some((1, Symptom::Deadlock)),
+            EventKind::Response {
+                status: Some(500..),
+                answer: Answer::Failed,
+                ..
+            } if !expects_errors => Some((2, Symptom::ServerError)),
+            _ => None,
+        });
+    symptoms.min().map(|(_, symptom)| symptom)
+}
+
+fn buyers(observation: &Observation, flow: Flow, condition: fn(Answer) -> bool) -> BTreeSet<u64> {
+    let attempts = observation
+        .attempts
+        .iter()
+        .filter(|it| it.flow == flow && condition(it.answer));
+    attempts.map(|attempt| attempt.buyer).collect()
+}
+
+fn severity(header: &Header, observation: &Observation, symptom: Symptom) -> Severity {
+    let promises = header.promises;
+    let trial = &observation.trial;
+    let repeats_key = promises.idempotency_keys
+        && header.keyed_flows.contains(&trial.flow)
+        && trial.experiment != Experiment::SecondOrder;
+    // Nothing says how long a queue may take to recover from a failure.
+    let may_catch_up =
+        header.behavior.is_queued && trial.experiment.is_failure() && promises.recover_s.is_none();
+
+    let is_promised = match symptom {
+        Symptom::Oversold => true,
+        Symptom::MissingOrder | Symptom::BooksDisagree | Symptom::MissingPayment => !may_catch_up,
+        Symptom::Stranded => promises.recover_s.is_some(),
+        Symptom::DuplicateOrder => promises.one_order_per_user || repeats_key,
+        Symptom::DuplicatePayment => repeats_key,
+        Symptom::Deadlock | Symptom::ServerError | Symptom::Crash => false,
+    };
+    if !is_promised {
+        Severity::Warning
+    } else if may_have_outlasted_lease(header, observation) {
+        Severity::Limit
+    } else {
+        Severity::Defect
+    }
+}
+
+/// On a busy machine, a request can outlast a lease in any experiment.
+fn may_have_outlasted_lease(header: &Header, observation: &Observation) -> bool {
+    let shortest_lease_ms = header.behavior.leases.values().min();
+    let early = observation
+        .attempts
+        .iter()
+        .filter(|attempt| !attempt.is_late);
+    let longest_request_ms = early.map(|attempt| attempt.longest_request_ms).max();
+    observation.trial.experiment == Experiment::Lease
+        || shortest_lease_ms.is_some_and(|lease| longest_request_ms >= Some(*lease))
+}

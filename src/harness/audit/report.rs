@@ -1,0 +1,133 @@
+//! The report of `flashlock audit`.
+
+mod label;
+mod summary;
+mod timeline;
+
+use std::path::Path;
+
+pub(crate) use self::summary::summary;
+use super::results::{Audit, ExperimentResult, FindingResult, Verdict};
+use crate::harness::document::{
+    Cell, Chapter, Document, Section, Status, Table, TestCase, TestSuite,
+};
+use crate::harness::text::{Text, text};
+
+pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
+    let chapter = |anchor, title, sections| Chapter {
+        anchor,
+        title,
+        sections,
+    };
+    let findings = audit
+        .findings
+        .iter()
+        .map(|it| finding_section(audit, it, dir));
+    let method = Section::new(Text::EMPTY, label::method(audit), Table::default());
+
+    let mut chapters = vec![
+        chapter("findings", text!("verify-findings"), findings.collect()),
+        chapter(
+            "experiments",
+            text!("audit-experiments"),
+            vec![experiments(audit)],
+        ),
+        chapter("method", text!("chapter-method"), vec![method]),
+    ];
+    chapters.retain(|chapter| !chapter.sections.is_empty());
+    Document {
+        title: text!("audit-title", name = audit.shop.as_str()),
+        summary: summary(audit, dir),
+        chapters,
+    }
+}
+
+/// Returns one test for each experiment. Only a defect fails it.
+pub(crate) fn test_suite(audit: &Audit, dir: &Path) -> TestSuite {
+    let case = |experiment: &ExperimentResult| {
+        let findings = audit
+            .findings
+            .iter()
+            .filter(|it| it.experiments.contains(&experiment.name));
+        let details = findings.flat_map(|finding| {
+            let mut lines = vec![label::headline(finding)];
+            lines.extend(timeline::lines(finding));
+            lines.extend(label::explanation(finding));
+            lines.push(replay_command(audit, finding, dir).into());
+            lines
+        });
+        TestCase {
+            id: experiment.name.name(),
+            status: match experiment.verdict {
+                Verdict::Pass | Verdict::Limit | Verdict::Warning => Some(Status::Good),
+                Verdict::Defect => Some(Status::Bad),
+                Verdict::Inconclusive => Some(Status::Unknown),
+                Verdict::NotApplicable => None,
+            },
+            message: label::verdict(audit, experiment),
+            details: details.collect(),
+        }
+    };
+    TestSuite {
+        name: audit.shop.as_str().into(),
+        seconds: audit.seconds,
+        cases: audit.experiments.iter().map(case).collect(),
+    }
+}
+
+/// Returns `flashlock audit` with `arguments`, quoted for a shell.
+pub(super) fn command(arguments: &[String]) -> String {
+    let quote = |argument: &String| {
+        if argument
+            .chars()
+            .all(|c| c.is_alphanumeric() || "-_./:,=@+".contains(c))
+        {
+            argument.clone()
+        } else {
+            format!("'{}'", argument.replace('\'', r"'\''"))
+        }
+    };
+    format!(
+        "flashlock audit {}",
+        Vec::from_iter(arguments.iter().map(quote)).join(" ")
+    )
+}
+
+fn replay_command(audit: &Audit, finding: &FindingResult, dir: &Path) -> String {
+    let file = dir.join(&finding.replay_file).display().to_string();
+    command(&[&audit.arguments[..], &["--replay".to_string(), file]].concat())
+}
+
+fn finding_section(audit: &Audit, finding: &FindingResult, dir: &Path) -> Section {
+    let note = Text::Sentences(label::explanation(finding));
+    Section {
+        command: Some(replay_command(audit, finding, dir).into()),
+        ..Section::new(label::headline(finding), note, timeline::table(finding))
+    }
+}
+
+fn experiments(audit: &Audit) -> Section {
+    let rows = audit.experiments.iter().map(|it| {
+        let verdict = label::verdict(audit, it);
+        let mut row = vec![
+            Cell::Text(label::experiment(it.name)),
+            match it.verdict {
+                Verdict::Pass => Cell::status(Status::Good, verdict),
+                Verdict::Defect => Cell::status(Status::Bad, verdict),
+                Verdict::Inconclusive => Cell::status(Status::Unknown, verdict),
+                Verdict::Limit | Verdict::Warning | Verdict::NotApplicable => Cell::Text(verdict),
+            },
+        ];
+        let counts = [it.tested, it.untested, it.inconclusive, it.left_out];
+        row.extend(counts.map(|count| Cell::number((count > 0).then_some(count as f64))));
+        row
+    });
+    let headings = [
+        text!("verify-result"),
+        text!("audit-column-tested"),
+        text!("audit-column-untested"),
+        text!("audit-column-inconclusive"),
+        text!("audit-column-left-out"),
+    ];
+    Section::new(Text::EMPTY, Text::EMPTY, Table::new(headings, rows))
+}

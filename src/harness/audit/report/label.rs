@@ -1,0 +1,174 @@
+//! The words for an audit's experiments, findings and verdicts.
+
+use crate::harness::audit::invariant::{Severity, Symptom};
+use crate::harness::audit::remedy::Remedy;
+use crate::harness::audit::results::{Audit, ExperimentResult, FindingResult, Verdict};
+use crate::harness::audit::statement::shorten;
+use crate::harness::audit::trial::{Experiment, Flow};
+use crate::harness::text::{Text, text};
+
+const QUOTED_CHARS_MAX: usize = 70;
+
+pub(super) fn experiment(experiment: Experiment) -> Text {
+    match experiment {
+        Experiment::Rush => text!("audit-rush"),
+        Experiment::Interleaving => text!("audit-interleaving"),
+        Experiment::CriticalSection => text!("audit-critical-section"),
+        Experiment::DoubleClick => text!("audit-double-click"),
+        Experiment::SecondOrder => text!("audit-second-order"),
+        Experiment::DoubleCancel => text!("audit-double-cancel"),
+        Experiment::DoublePay => text!("audit-double-pay"),
+        Experiment::CancelPay => text!("audit-cancel-pay"),
+        Experiment::CancelBuy => text!("audit-cancel-buy"),
+        Experiment::LostReply => text!("audit-lost-reply"),
+        Experiment::FailedRequest => text!("audit-failed-request"),
+        Experiment::Kill => text!("audit-kill"),
+        Experiment::Lease => text!("audit-lease"),
+    }
+}
+
+pub(super) fn verdict(audit: &Audit, result: &ExperimentResult) -> Text {
+    match result.verdict {
+        Verdict::Pass if audit.database.is_none() || result.name == Experiment::Rush => {
+            text!("audit-verdict-not-found", tries = result.tested)
+        }
+        Verdict::Pass if result.left_out > 0 => text!("audit-verdict-partial"),
+        Verdict::Pass => text!("audit-verdict-pass"),
+        Verdict::Defect => text!("audit-verdict-defect"),
+        Verdict::Limit => text!("audit-verdict-limit"),
+        Verdict::Warning => text!("audit-verdict-warning"),
+        Verdict::Inconclusive => match &result.doubt {
+            Some(doubt) => text!("audit-verdict-doubt", reason = shorten(doubt, 200)),
+            None if result.tested > 0 => text!("audit-verdict-unconfirmed"),
+            None if result.left_out > 0 => text!("audit-verdict-not-run"),
+            None => text!("audit-verdict-unreached"),
+        },
+        Verdict::NotApplicable => match result.name {
+            name if audit.database.is_none() && name.group() != "pairs" => {
+                text!("audit-needs-proxies")
+            }
+            Experiment::SecondOrder => text!("audit-needs-promise"),
+            Experiment::Lease => text!("audit-needs-lease"),
+            name if name.group() == "pairs" => text!("audit-needs-steps"),
+            _ => text!("audit-needs-positions"),
+        },
+    }
+}
+
+pub(super) fn symbol(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Pass => "✓",
+        Verdict::Defect => "✗",
+        Verdict::Limit | Verdict::Warning => "!",
+        Verdict::Inconclusive => "?",
+        Verdict::NotApplicable => "–",
+    }
+}
+
+pub(super) fn headline(finding: &FindingResult) -> Text {
+    let sold = finding.books.sold;
+    let stock = finding.stock;
+    let symptom = match finding.symptom {
+        Symptom::Oversold => text!("audit-oversold", sold = sold, stock = stock),
+        Symptom::MissingOrder => text!("audit-missing-order"),
+        Symptom::BooksDisagree => {
+            text!(
+                "audit-books-disagree",
+                sold = sold,
+                left = finding.books.left.unwrap_or(0),
+                stock = stock
+            )
+        }
+        Symptom::Stranded => text!("audit-stranded", count = stock - sold, stock = stock),
+        Symptom::MissingPayment => text!("audit-missing-payment"),
+        Symptom::DuplicateOrder => text!("audit-duplicate-order"),
+        Symptom::DuplicatePayment => text!("audit-duplicate-payment"),
+        Symptom::Deadlock => text!("audit-deadlock"),
+        Symptom::ServerError => text!("audit-server-error"),
+        Symptom::Crash => text!("audit-crash"),
+    };
+    let name = experiment(finding.trial.experiment);
+    let occasion = match finding.trial.flow {
+        _ if !finding.trial.experiment.is_failure() => name,
+        Flow::Purchase => text!("audit-in-purchase", experiment = name),
+        Flow::Cancel => text!("audit-in-cancellation", experiment = name),
+        Flow::Pay => text!("audit-in-payment", experiment = name),
+    };
+    let described = text!(
+        "audit-finding",
+        symptom = symptom,
+        experiment = occasion,
+        occurrences = finding.occurrences,
+        runs = finding.runs
+    );
+    match finding.severity {
+        _ if !finding.is_confirmed => text!("audit-unconfirmed", finding = described),
+        Severity::Defect => text!("audit-defect", finding = described),
+        Severity::Limit => text!("audit-limit", finding = described),
+        Severity::Warning => text!("audit-warning", finding = described),
+    }
+}
+
+/// Returns the window, the remedy, and whatever else belongs below the timeline.
+pub(super) fn explanation(finding: &FindingResult) -> Vec<Text> {
+    let mut sentences = Vec::new();
+    if finding.sold_late > 0 && finding.symptom == Symptom::Oversold {
+        sentences.push(text!("audit-sold-late", count = finding.sold_late));
+    }
+    if let Some(window) = &finding.window {
+        let until = quote(&window.until);
+        sentences.push(match &window.after {
+            Some(after) => text!(
+                "audit-window",
+                after = quote(after),
+                until = until,
+                count = window.positions
+            ),
+            None => text!(
+                "audit-window-from-start",
+                until = until,
+                count = window.positions
+            ),
+        });
+    }
+    let others = finding
+        .experiments
+        .iter()
+        .filter(|it| **it != finding.trial.experiment);
+    let others: Vec<_> = others.copied().map(experiment).collect();
+    if !others.is_empty() {
+        sentences.push(text!("audit-also-in", experiments = Text::List(others)));
+    }
+    sentences.push(remedy(finding.remedy));
+    sentences
+}
+
+pub(super) fn remedy(remedy: Remedy) -> Text {
+    match remedy {
+        Remedy::ConditionalUpdate => text!("audit-remedy-conditional-update"),
+        Remedy::CheckRowCount => text!("audit-remedy-row-count"),
+        Remedy::CommitBeforeUnlock => text!("audit-remedy-commit-first"),
+        Remedy::AtomicScript => text!("audit-remedy-script"),
+        Remedy::CheckInLastRequest => text!("audit-remedy-last-request"),
+        Remedy::ConditionalTransition => text!("audit-remedy-transition"),
+        Remedy::RelativeRestock => text!("audit-remedy-relative"),
+        Remedy::UniqueKey => text!("audit-remedy-unique-key"),
+        Remedy::Reconcile => text!("audit-remedy-reconcile"),
+        Remedy::KeepUnknownOutcomes => text!("audit-remedy-unknown-outcome"),
+        Remedy::Fence => text!("audit-remedy-fence"),
+        Remedy::LockOrder => text!("audit-remedy-lock-order"),
+        Remedy::HandleError => text!("audit-remedy-error"),
+    }
+}
+
+pub(super) fn method(audit: &Audit) -> Text {
+    match audit.database {
+        Some(_) => text!("audit-method"),
+        None => text!("audit-method-target"),
+    }
+}
+
+/// Shortens a command for use inside a sentence.
+pub(super) fn quote(command: &str) -> String {
+    shorten(command, QUOTED_CHARS_MAX)
+}

@@ -1,0 +1,168 @@
+//! The first screen of the report of `flashlock audit`.
+
+use std::path::Path;
+
+use super::{label, replay_command, timeline};
+use crate::harness::audit::critical_section::CriticalSection;
+use crate::harness::audit::invariant::Severity;
+use crate::harness::audit::results::{Audit, ExperimentResult, Verdict};
+use crate::harness::audit::trial::Experiment;
+use crate::harness::document::{Conclusion, Summary, Table};
+use crate::harness::run::Outcome;
+use crate::harness::text::{Text, text};
+
+/// The summary explains the first finding, gives the remedy of these many, and only names the others.
+const REMEDIES_MAX: usize = 3;
+const HEADLINES_MAX: usize = 6;
+
+pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
+    let total =
+        |count: fn(&ExperimentResult) -> usize| audit.experiments.iter().map(count).sum::<usize>();
+    let place = match &audit.database {
+        Some(database) => text!("audit-on-database", database = database.as_str()),
+        None => text!("audit-on-target", count = audit.processes),
+    };
+    let setup = text!(
+        "audit-setup",
+        name = audit.shop.as_str(),
+        place = place,
+        ran = total(|it| it.planned - it.left_out),
+        planned = total(|it| it.planned),
+        seconds = format!("{:.0}", audit.seconds)
+    );
+
+    let mut notes = verdicts(audit);
+    let untested = total(|it| it.untested);
+    notes.extend((untested > 0).then(|| text!("audit-untested", count = untested)));
+    notes.extend(left_out(audit));
+    notes.extend(audit.ignores_redis.then(|| text!("audit-ignores-redis")));
+    let is_measured =
+        |it: &ExperimentResult| it.name == Experiment::CriticalSection && it.tested > 0;
+    match &audit.critical_section {
+        Some(section) => notes.push(critical_section(section)),
+        None if audit.experiments.iter().any(is_measured) => {
+            notes.push(text!("audit-section-unknown"))
+        }
+        None => {}
+    }
+    let replay = audit
+        .findings
+        .first()
+        .map(|finding| replay_command(audit, finding, dir));
+    Summary {
+        setup,
+        conclusions: conclusions(audit),
+        warnings: Vec::new(),
+        table: Table::default(),
+        notes,
+        next: replay.map(|command| text!("audit-replay", command = command)),
+    }
+}
+
+fn conclusions(audit: &Audit) -> Vec<Conclusion> {
+    let conclusion = |headline, reasons| Conclusion {
+        headline,
+        reasons,
+        chart: None,
+    };
+    let mut conclusions = match audit.outcome {
+        Outcome::Violated => Vec::new(),
+        Outcome::Held => vec![conclusion(text!("audit-no-defect"), Vec::new())],
+        _ => vec![conclusion(text!("audit-inconclusive"), Vec::new())],
+    };
+    for (index, finding) in audit.findings.iter().enumerate().take(HEADLINES_MAX) {
+        let reasons = match index {
+            0 if finding.severity == Severity::Warning => label::explanation(finding),
+            0 => [timeline::lines(finding), label::explanation(finding)].concat(),
+            _ if index < REMEDIES_MAX => vec![label::remedy(finding.remedy)],
+            _ => Vec::new(),
+        };
+        conclusions.push(conclusion(label::headline(finding), reasons));
+    }
+    if let Some(count @ 1..) = audit.findings.len().checked_sub(HEADLINES_MAX) {
+        conclusions.push(conclusion(
+            text!("audit-more-findings", count = count),
+            Vec::new(),
+        ));
+    }
+    conclusions
+}
+
+/// Returns one line for each verdict, with the experiments that have it.
+fn verdicts(audit: &Audit) -> Vec<Text> {
+    let order = [
+        Verdict::Defect,
+        Verdict::Inconclusive,
+        Verdict::Limit,
+        Verdict::Warning,
+        Verdict::Pass,
+        Verdict::NotApplicable,
+    ];
+    let mut groups: Vec<(Verdict, Text, Vec<Text>)> = Vec::new();
+    for verdict in order {
+        for result in audit.experiments.iter().filter(|it| it.verdict == verdict) {
+            // The double click already covers most shops to which this does not apply.
+            if (result.name, verdict) == (Experiment::SecondOrder, Verdict::NotApplicable) {
+                continue;
+            }
+            let words = label::verdict(audit, result);
+            let name = label::experiment(result.name);
+            match groups.iter_mut().find(|(_, other, _)| *other == words) {
+                Some((_, _, names)) => names.push(name),
+                None => groups.push((verdict, words, vec![name])),
+            }
+        }
+    }
+    let line = |(verdict, words, names): (Verdict, Text, Vec<Text>)| {
+        text!(
+            "audit-verdict-line",
+            symbol = label::symbol(verdict),
+            verdict = words,
+            experiments = Text::List(names)
+        )
+    };
+    groups.into_iter().map(line).collect()
+}
+
+fn left_out(audit: &Audit) -> Option<Text> {
+    let incomplete = audit.experiments.iter().filter(|it| it.left_out > 0);
+    let counts = incomplete.map(|it| {
+        text!(
+            "qualified",
+            name = label::experiment(it.name),
+            qualifier = it.left_out
+        )
+    });
+    let counts: Vec<_> = counts.collect();
+    if !audit.is_finished {
+        return Some(text!("audit-unfinished"));
+    }
+    (!counts.is_empty()).then(|| {
+        text!(
+            "audit-left-out",
+            seconds = audit.time_max_s,
+            counts = Text::List(counts)
+        )
+    })
+}
+
+fn critical_section(section: &CriticalSection) -> Text {
+    let (Some(end), Some(rate)) = (&section.ends_with, section.orders_per_s_at_1_ms) else {
+        return text!("audit-no-critical-section");
+    };
+    let start = section
+        .starts_with
+        .as_ref()
+        .map_or(text!("audit-first-request"), |it| label::quote(it).into());
+    let mut sentences = vec![
+        text!(
+            "audit-blocks",
+            count = u64::from(section.round_trips),
+            start = start,
+            end = label::quote(end)
+        ),
+        text!("audit-ceiling", rate = u64::from(rate)),
+    ];
+    sentences.extend((!section.is_complete).then(|| text!("audit-section-incomplete")));
+    Text::Sentences(sentences)
+}

@@ -1,0 +1,255 @@
+//! The verdicts of a stored audit, which are also the contents of its `report.json`.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::critical_section::{self, CriticalSection};
+use super::finding::{self, Finding};
+use super::history::{Books, Event, History, Observation, Role};
+use super::invariant::{Severity, Symptom};
+use super::remedy::{self, Remedy};
+use super::trial::{Experiment, Flow, Trial};
+use crate::harness::run::Outcome;
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Audit {
+    pub outcome: Outcome,
+    pub(super) shop: String,
+    pub(super) database: Option<String>,
+    pub(super) processes: usize,
+    pub(super) seconds: f64,
+    pub(super) time_max_s: u64,
+    pub(super) is_finished: bool,
+    pub(super) findings: Vec<FindingResult>,
+    pub(super) experiments: Vec<ExperimentResult>,
+    pub(super) critical_section: Option<CriticalSection>,
+    pub(super) ignores_redis: bool,
+    #[serde(skip)]
+    pub(super) arguments: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct FindingResult {
+    pub symptom: Symptom,
+    pub invariant: Option<&'static str>,
+    pub severity: Severity,
+    /// False if it was seen only once, which makes the run inconclusive.
+    pub is_confirmed: bool,
+    pub experiments: BTreeSet<Experiment>,
+    pub trial: Trial,
+    pub runs: usize,
+    pub occurrences: usize,
+    pub stock: i64,
+    pub books: Books,
+    /// The units that buyers took after the race.
+    pub sold_late: i64,
+    pub window: Option<Window>,
+    pub remedy: Remedy,
+    pub replay_file: String,
+    pub timeline: Vec<Event>,
+}
+
+/// The stretch of A's flow in which the violation occurs.
+#[derive(Debug, Serialize)]
+pub(super) struct Window {
+    /// The last command before it, unless it begins with the flow.
+    pub after: Option<String>,
+    /// The last position in it.
+    pub until: String,
+    pub positions: usize,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct ExperimentResult {
+    pub name: Experiment,
+    pub verdict: Verdict,
+    pub planned: usize,
+    /// The trials that ran to a result.
+    pub tested: usize,
+    /// The trials whose position buyer A never reached.
+    pub untested: usize,
+    pub inconclusive: usize,
+    pub left_out: usize,
+    /// Why the first inconclusive trial was that.
+    pub doubt: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Verdict {
+    Pass,
+    Defect,
+    Limit,
+    Warning,
+    Inconclusive,
+    /// The file, or the shop, lacks what the experiment needs.
+    NotApplicable,
+}
+
+impl Audit {
+    /// Checks the run in `dir`. Returns `None` if it is not a run of `flashlock audit`.
+    pub(crate) fn load(dir: &Path) -> io::Result<Option<Self>> {
+        Ok(History::read(dir)?.as_ref().map(Self::new))
+    }
+
+    pub(super) fn new(history: &History) -> Self {
+        let header = &history.header;
+        let mut findings = finding::all(history);
+        findings.retain(|it| it.is_confirmed() || it.violation.severity == Severity::Defect);
+        let findings: Vec<_> = findings
+            .iter()
+            .zip(1..)
+            .map(|(it, number)| FindingResult::new(history, it, number))
+            .collect();
+        let experiments: Vec<_> = header
+            .experiments
+            .iter()
+            .map(|it| ExperimentResult::new(history, *it, &findings))
+            .collect();
+
+        let has = |verdict| experiments.iter().any(|it| it.verdict == verdict);
+        let has_tested = experiments.iter().any(|it| it.tested > 0);
+        let outcome = if has(Verdict::Defect) {
+            Outcome::Violated
+        } else if has(Verdict::Inconclusive) || !history.is_finished || !has_tested {
+            Outcome::Unknown
+        } else {
+            Outcome::Held
+        };
+        Self {
+            outcome,
+            shop: header.name.clone(),
+            database: header.database.clone(),
+            processes: header.processes,
+            seconds: history.observations.last().map_or(0.0, |it| it.ended_s),
+            time_max_s: header.time_max_s,
+            is_finished: history.is_finished,
+            findings,
+            experiments,
+            critical_section: critical_section::of(history),
+            ignores_redis: header.behavior.ignores_redis,
+            arguments: header.arguments.clone(),
+        }
+    }
+
+    /// Returns the name and the contents of each finding's file for `--replay`.
+    pub(crate) fn replay_files(&self) -> impl Iterator<Item = (&str, &Trial)> {
+        self.findings
+            .iter()
+            .map(|it| (it.replay_file.as_str(), &it.trial))
+    }
+}
+
+impl FindingResult {
+    fn new(history: &History, finding: &Finding, number: usize) -> Self {
+        let example = finding.example;
+        let symptom = finding.violation.symptom;
+        let early = example.books.unwrap_or_default();
+        let books = example
+            .final_books
+            .filter(|_| symptom.concerns_stock())
+            .unwrap_or(early);
+        Self {
+            symptom,
+            invariant: symptom.invariant(),
+            severity: finding.violation.severity,
+            is_confirmed: finding.is_confirmed(),
+            experiments: finding.experiments.clone(),
+            trial: example.trial.clone(),
+            runs: finding.runs,
+            occurrences: finding.occurrences,
+            stock: example.stock,
+            books,
+            sold_late: books.sold - early.sold,
+            window: Window::new(history, finding, example.trial.flow),
+            remedy: remedy::of(
+                finding,
+                history.header.behavior.sites_of(example.trial.flow),
+            ),
+            replay_file: format!("replay-{number}.json"),
+            timeline: example.events.clone(),
+        }
+    }
+}
+
+impl Window {
+    fn new(history: &History, finding: &Finding, flow: Flow) -> Option<Self> {
+        let sites = history.header.behavior.sites_of(flow);
+        let first = sites
+            .iter()
+            .position(|site| finding.window.contains(&site.position))?;
+        let last = sites
+            .iter()
+            .rfind(|site| finding.window.contains(&site.position))?;
+        let before = sites[..first]
+            .iter()
+            .rfind(|site| site.role != Role::Boundary && site.touches_books);
+        Some(Self {
+            after: before
+                .or(sites[..first].last())
+                .map(|site| site.text.clone()),
+            until: last.text.clone(),
+            positions: finding.window.len(),
+        })
+    }
+}
+
+impl ExperimentResult {
+    fn new(history: &History, name: Experiment, findings: &[FindingResult]) -> Self {
+        let planned: Vec<_> = history
+            .header
+            .planned
+            .iter()
+            .filter(|it| it.experiment == name)
+            .collect();
+        let mut result = Self {
+            name,
+            verdict: Verdict::Pass,
+            planned: planned.len(),
+            tested: 0,
+            untested: 0,
+            inconclusive: 0,
+            left_out: 0,
+            doubt: None,
+        };
+        for (index, trial) in planned.iter().enumerate() {
+            // A trial without a position is planned several times.
+            let round = planned[..index].iter().filter(|it| *it == trial).count();
+            result.count(&Vec::from_iter(history.runs_of(trial)), round);
+        }
+
+        let seen = || findings.iter().filter(|it| it.experiments.contains(&name));
+        let severity = seen()
+            .filter(|it| it.is_confirmed)
+            .map(|it| it.severity)
+            .min();
+        let is_undecided =
+            result.tested == 0 || result.inconclusive > 0 || seen().any(|it| !it.is_confirmed);
+        result.verdict = match severity {
+            Some(Severity::Defect) => Verdict::Defect,
+            _ if planned.is_empty() => Verdict::NotApplicable,
+            _ if is_undecided => Verdict::Inconclusive,
+            Some(Severity::Limit) => Verdict::Limit,
+            Some(Severity::Warning) => Verdict::Warning,
+            None => Verdict::Pass,
+        };
+        result
+    }
+
+    fn count(&mut self, runs: &[&Observation], round: usize) {
+        let doubt = runs.iter().find_map(|it| it.doubt.clone());
+        if runs.iter().filter(|it| it.is_decided()).count() > round {
+            self.tested += 1;
+        } else if runs.len() <= round {
+            self.left_out += 1;
+        } else if doubt.is_some() {
+            self.inconclusive += 1;
+            self.doubt = self.doubt.take().or(doubt);
+        } else {
+            self.untested += 1;
+        }
+    }
+}

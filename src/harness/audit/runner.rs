@@ -1,0 +1,118 @@
+//! Runs the planned trials within the time limit, and repeats those that need it.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+use super::buyer::ORDER_LIMIT_REACHED;
+use super::history::{EventKind, History, Lane, Observation, Writer};
+use super::testbed::Testbed;
+use super::trial::Trial;
+use super::{critical_section, experiment, finding, invariant};
+use crate::harness::bench::progress::Progress;
+use crate::service::logging::print_notice;
+
+/// The run ends after this many inconclusive runs in a row, because the shop no longer works.
+const DOUBTS_IN_A_ROW_MAX: usize = 6;
+/// A trial starts only if there is time for this many of average length, to confirm what it finds.
+const RESERVED_TRIALS: u32 = 3;
+
+struct Runner<'a> {
+    testbed: &'a Testbed,
+    writer: Writer,
+    started: Instant,
+    deadline: Instant,
+}
+
+/// Runs the trials of the writer's header. `started` is when the shop became ready.
+pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> io::Result<()> {
+    let header = &writer.history.header;
+    let planned = header.planned.clone();
+    let time_max = Duration::from_secs(header.time_max_s);
+    let mut runner = Runner {
+        testbed,
+        writer,
+        started,
+        deadline: started + time_max,
+    };
+
+    let progress = Progress::start("Trials", planned.len());
+    let first_trial = Instant::now();
+    for trial in &planned {
+        let runs = runner.writer.history.observations.len().max(1) as u32;
+        let reserve = (first_trial.elapsed() / runs * RESERVED_TRIALS).min(time_max / 4);
+        if Instant::now() + reserve >= runner.deadline {
+            break;
+        }
+        if let Err(problem) = runner.run_and_repeat(trial).await? {
+            progress.abandon("stopped");
+            print_notice(format_args!("The audit cannot continue: {problem}"));
+            return Ok(());
+        }
+        progress.advance_within(runner.deadline.saturating_duration_since(Instant::now()), 0);
+    }
+    progress.finish();
+    runner.writer.finish()
+}
+
+impl Runner<'_> {
+    /// The inner error is the reason that no further trial can run.
+    async fn run_and_repeat(&mut self, trial: &Trial) -> io::Result<Result<(), String>> {
+        for run in 1.. {
+            let history = &self.writer.history;
+            let running = experiment::run(self.testbed, &history.header.behavior, trial);
+            let Ok(mut observation) = timeout_at(self.deadline, running).await else {
+                break;
+            };
+            self.prepare_for_storage(&mut observation);
+            let doubt = observation.doubt.clone();
+            let deserves_second_run = !observation.is_decided()
+                || critical_section::blocks_rival(&observation) == Some(true);
+            self.writer.add(observation)?;
+
+            if let Some(doubt) = doubt {
+                if doubt == ORDER_LIMIT_REACHED || keeps_failing(&self.writer.history) {
+                    return Ok(Err(doubt));
+                }
+                // A request that is still running, or an open transaction, would spoil the next trial.
+                if let Ok(Err(problem)) =
+                    timeout_at(self.deadline, self.testbed.restart(&Lane::BOTH)).await
+                {
+                    return Ok(Err(self.testbed.secrets.mask(&problem)));
+                }
+            }
+            if !(run == 1 && deserves_second_run
+                || finding::needs_repeat(&self.writer.history, trial))
+            {
+                break;
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Masks the timeline. Only a trial with a violation keeps its commands, which can be thousands.
+    fn prepare_for_storage(&self, observation: &mut Observation) {
+        observation.ended_s = self.started.elapsed().as_secs_f64();
+        if invariant::violations(&self.writer.history.header, observation).is_empty() {
+            observation
+                .events
+                .retain(|event| !matches!(event.kind, EventKind::Command { .. }));
+        }
+        for event in &mut observation.events {
+            let texts = match &mut event.kind {
+                EventKind::Command { text, result, .. } => [Some(text), result.as_mut()],
+                EventKind::Response { request, .. } => [Some(request), None],
+                _ => continue,
+            };
+            for text in texts.into_iter().flatten() {
+                *text = self.testbed.secrets.mask(text);
+            }
+        }
+    }
+}
+
+fn keeps_failing(history: &History) -> bool {
+    let latest = history.observations.iter().rev();
+    latest.take_while(|it| it.doubt.is_some()).count() >= DOUBTS_IN_A_ROW_MAX
+}

@@ -1,0 +1,211 @@
+//! The verdicts on small histories. `tests/audit.rs` produces them with real shops.
+
+use super::file::{EXAMPLE, ShopFile};
+use super::history::{Answer, Attempt, Books, Header, History, Observation};
+use super::invariant::{Severity, Symptom};
+use super::results::{Audit, Verdict};
+use super::trial::{Experiment, Flow, Position, Trial};
+use crate::harness::run::Outcome;
+
+/// Returns a run at `step` in which `winners` have succeeded, and the books count `sold`.
+fn run(experiment: Experiment, step: usize, winners: &[u64], sold: i64) -> Observation {
+    let position = Position {
+        step,
+        command: None,
+        occurrence: 0,
+    };
+    let trial = Trial {
+        experiment,
+        flow: Flow::Purchase,
+        position: Some(position),
+    };
+    let attempt = |buyer, answer, is_late| Attempt {
+        buyer,
+        flow: Flow::Purchase,
+        answer,
+        is_late,
+        longest_request_ms: 100,
+    };
+    let mut attempts: Vec<_> = winners
+        .iter()
+        .map(|buyer| attempt(*buyer, Answer::Succeeded, false))
+        .collect();
+    attempts.push(attempt(99, Answer::Refused, true));
+    let books = Some(Books {
+        sold,
+        ..Books::default()
+    });
+    Observation {
+        is_reached: true,
+        attempts,
+        books,
+        final_books: books,
+        ..Observation::new(trial)
+    }
+}
+
+fn audit(observations: Vec<Observation>, configure: fn(&mut Header)) -> Audit {
+    let mut header = Header::default();
+    for Observation { trial, .. } in &observations {
+        if !header.planned.contains(trial) {
+            header.planned.push(trial.clone());
+            header.experiments.push(trial.experiment);
+        }
+    }
+    header.experiments.dedup();
+    configure(&mut header);
+    Audit::new(&History {
+        header,
+        observations,
+        is_finished: true,
+    })
+}
+
+fn findings(audit: &Audit) -> Vec<(Symptom, Severity)> {
+    audit
+        .findings
+        .iter()
+        .map(|it| (it.symptom, it.severity))
+        .collect()
+}
+
+#[test]
+fn a_violation_counts_once_it_is_repeated() {
+    let oversold = run(Experiment::Interleaving, 0, &[1, 2], 2);
+    let safe = run(Experiment::Interleaving, 0, &[1], 1);
+    assert_eq!(audit(vec![safe.clone()], |_| ()).outcome, Outcome::Held);
+    assert_eq!(
+        audit(vec![oversold.clone(), safe], |_| ()).outcome,
+        Outcome::Unknown
+    );
+    assert_eq!(audit(vec![oversold; 2], |_| ()).outcome, Outcome::Violated);
+}
+
+#[test]
+fn duplicates_and_stranded_units_are_defects_only_against_a_promise() {
+    let duplicate = vec![run(Experiment::DoubleClick, 0, &[1, 1], 2); 2];
+    let stranded = vec![run(Experiment::LostReply, 0, &[1], 1); 2];
+    let both = [duplicate, stranded].concat();
+
+    let silent = audit(both.clone(), |header| {
+        header.promises.idempotency_keys = true
+    });
+    assert_eq!(silent.outcome, Outcome::Held);
+    assert_eq!(
+        findings(&silent),
+        [
+            (Symptom::Stranded, Severity::Warning),
+            (Symptom::DuplicateOrder, Severity::Warning)
+        ]
+    );
+
+    let promised = audit(both, |header| {
+        header.promises.idempotency_keys = true;
+        header.keyed_flows = vec![Flow::Purchase];
+        header.promises.recover_s = Some(1);
+    });
+    assert_eq!(
+        findings(&promised),
+        [
+            (Symptom::Stranded, Severity::Defect),
+            (Symptom::DuplicateOrder, Severity::Defect)
+        ]
+    );
+}
+
+#[test]
+fn an_oversell_during_a_request_that_outlasted_a_lease_is_a_limit() {
+    let oversold = vec![run(Experiment::Interleaving, 0, &[1, 2], 2); 2];
+    let short = audit(oversold.clone(), |header| {
+        header.behavior.leases = [("lock".into(), 100)].into()
+    });
+    assert_eq!(findings(&short), [(Symptom::Oversold, Severity::Limit)]);
+    assert_eq!(short.outcome, Outcome::Held);
+
+    let long = audit(oversold, |header| {
+        header.behavior.leases = [("lock".into(), 101)].into()
+    });
+    assert_eq!(long.outcome, Outcome::Violated);
+}
+
+#[test]
+fn a_missing_order_is_no_defect_while_the_shop_may_be_at_work() {
+    let mut missing = run(Experiment::Interleaving, 0, &[1], 0);
+    assert_eq!(
+        findings(&audit(vec![missing.clone(); 2], |_| ())),
+        [(Symptom::MissingOrder, Severity::Defect)]
+    );
+
+    missing.doubt = Some("a request timed out".to_string());
+    let slow = audit(vec![missing; 2], |_| ());
+    assert_eq!(
+        (slow.outcome, findings(&slow)),
+        (Outcome::Unknown, Vec::new())
+    );
+}
+
+#[test]
+fn overlapping_windows_have_one_cause() {
+    let oversold = |experiment, step| vec![run(experiment, step, &[1, 2, 3], 3); 2];
+    let runs = [
+        oversold(Experiment::Interleaving, 0),
+        oversold(Experiment::Interleaving, 1),
+        oversold(Experiment::DoubleClick, 1),
+        oversold(Experiment::Lease, 0),
+        oversold(Experiment::LostReply, 0),
+    ];
+    let audit = audit(runs.concat(), |_| ());
+    let experiments: Vec<_> = audit
+        .findings
+        .iter()
+        .map(|it| it.experiments.len())
+        .collect();
+    assert_eq!(experiments, [3, 1]);
+}
+
+#[test]
+fn a_position_that_was_never_reached_is_untested() {
+    let mut unreached = run(Experiment::Interleaving, 0, &[1], 1);
+    unreached.is_reached = false;
+    assert_eq!(
+        audit(vec![unreached.clone()], |_| ()).outcome,
+        Outcome::Unknown
+    );
+
+    let partial = audit(
+        vec![unreached, run(Experiment::Interleaving, 1, &[1], 1)],
+        |_| (),
+    );
+    let result = &partial.experiments[0];
+    assert_eq!(
+        (result.verdict, result.tested, result.untested),
+        (Verdict::Pass, 1, 1)
+    );
+}
+
+#[test]
+fn the_example_file_is_valid_with_all_of_its_options() {
+    let is_option = |line: &str| {
+        line.starts_with("[[")
+            || line
+                .split_once(" = ")
+                .is_some_and(|(key, _)| !key.contains(' '))
+    };
+    let uncommented = EXAMPLE.lines().map(|line| {
+        line.strip_prefix("# ")
+            .filter(|it| is_option(it) && !it.starts_with("schema"))
+            .unwrap_or(line)
+    });
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("shop.toml");
+    for (text, purchase_steps) in [
+        (EXAMPLE.to_string(), 1),
+        (Vec::from_iter(uncommented).join("\r\n"), 2),
+    ] {
+        std::fs::write(&path, format!("\u{feff}{text}")).unwrap();
+        assert_eq!(
+            ShopFile::read(&path).unwrap().purchase.len(),
+            purchase_steps
+        );
+    }
+}

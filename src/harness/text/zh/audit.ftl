@@ -1,0 +1,126 @@
+# `flashlock audit` 的报告。
+
+audit-title = { $name } 的审计
+audit-setup = flashlock audit：{ $name }，{ $place }。计划 { $planned } 次试验，{ $seconds } 秒内运行了 { $ran } 次。
+audit-on-database = { $database }，2 个进程
+audit-on-target = 运行中的部署（{ $count } 个 URL）
+audit-no-defect = ✓ 未发现缺陷
+audit-inconclusive = ? 无法判定
+audit-more-findings = 完整报告中还有 { $count } 项发现
+audit-replay = 重现第一项发现：{ $command }
+audit-experiments = 实验
+
+## 实验
+
+audit-rush = 抢购
+audit-interleaving = 交错执行
+audit-critical-section = 临界区
+audit-double-click = 重复点击
+audit-second-order = 同一用户再次下单
+audit-double-cancel = 重复取消
+audit-double-pay = 重复支付
+audit-cancel-pay = 取消与支付并发
+audit-cancel-buy = 取消与购买并发
+audit-lost-reply = 响应丢失
+audit-failed-request = 命令失败
+audit-kill = 进程被杀
+audit-lease = 租约过期
+
+## 结论
+
+audit-verdict-line = { $symbol } { $verdict }：{ $experiments }
+audit-verdict-pass = 通过
+audit-verdict-partial = 在已尝试的位置未发现
+audit-verdict-not-found = 尝试 { $tries } 次未发现
+audit-verdict-defect = 缺陷
+audit-verdict-limit = 租约的固有局限
+audit-verdict-warning = 警告
+audit-verdict-doubt = 无法判定（{ $reason }）
+audit-verdict-unconfirmed = 只出现一次
+audit-verdict-not-run = 未运行
+audit-verdict-unreached = 未测试，买家 A 没有到达任何位置
+audit-needs-proxies = 使用 --target 时无法进行
+audit-needs-promise = 需要 one_order_per_user，以及幂等键或多个步骤
+audit-needs-lease = 未观察到 Redis 租约
+audit-needs-steps = 未知，文件中没有相应的步骤或账目
+audit-needs-positions = 购买流程中没有可暂停的位置
+audit-column-tested = 已测试
+audit-column-untested = 未到达
+audit-column-inconclusive = 无法判定
+audit-column-left-out = 未运行
+audit-untested = 有 { $count } 次试验未测试，因为买家 A 没有到达其位置。
+audit-left-out = 受 { $seconds } 秒时限所限，以下可能性较低的试验未运行：{ $counts }。可用 --time-max-s 提高时限。
+audit-unfinished = 运行未完成，部分试验缺失。
+audit-ignores-redis = 商店没有向提供给它的 Redis 发送任何命令。
+
+## 发现
+
+audit-finding = { $symptom }（{ $experiment }，{ $runs } 次运行中出现 { $occurrences } 次）
+audit-in-purchase = 购买时{ $experiment }
+audit-in-cancellation = 取消时{ $experiment }
+audit-in-payment = 支付时{ $experiment }
+audit-defect = ✗ { $finding }
+audit-limit = ! 租约的固有局限。{ $finding }
+audit-warning = ! 警告。{ $finding }
+audit-unconfirmed = ? 未能重现。{ $finding }
+audit-oversold = 超卖：库存 { $stock } 件，售出 { $sold } 件
+audit-missing-order = 丢单：已确认的订单不在账目中
+audit-books-disagree = 库存与订单不一致：库存 { $stock } 件，售出 { $sold } 件，剩余 { $left } 件
+audit-stranded = 误报售罄：{ $stock } 件中有 { $count } 件无人能买到
+audit-missing-payment = 支付丢失：已确认的支付不在账目中
+audit-duplicate-order = 重复下单：一个买家有两个订单
+audit-duplicate-payment = 重复支付：一个订单有两笔支付
+audit-deadlock = 数据库死锁
+audit-server-error = 未注入故障却返回 5xx
+audit-crash = 商店的一个进程退出
+audit-sold-late = 随后的买家又买到 { $count } 件。
+audit-window = 窗口从“{ $after }”之后开始，持续到“{ $until }”（观察到 { $count } 个位置）。
+audit-window-from-start = 窗口从流程开始持续到“{ $until }”（观察到 { $count } 个位置）。
+audit-also-in = 也出现在：{ $experiments }。
+
+## 修复方法
+
+audit-remedy-conditional-update = 库存的检查和写入分两步进行，且没有所有进程共享的锁。请把检查放进写入语句（UPDATE … SET stock = stock - 1 WHERE stock >= 1），仅在影响行数不为 0 时创建订单。
+audit-remedy-row-count = UPDATE 没有影响任何行，购买却继续进行。请检查影响行数，为 0 时回滚。
+audit-remedy-commit-first = 锁在事务提交之前就释放了。请在持锁期间提交；使用 Spring 时，应在 @Transactional 方法之外加锁。
+audit-remedy-script = 对 Redis 的读取和修改是两条命令。请在一个 Lua 脚本中检查并扣减，或者根据 DECR 的返回值判断。
+audit-remedy-last-request = 检查库存的请求早于扣减库存的请求。请在扣减时用条件 UPDATE 或在行锁下再次检查。
+audit-remedy-transition = 两个请求都修改了同一个订单。请给每次状态变更加上条件（UPDATE … WHERE state = 'pending'），仅在影响行数不为 0 时回补库存或记录支付。
+audit-remedy-relative = 回补和扣减互相覆盖。请使用相对修改（stock = stock + 1），或让两者持有同一把锁。
+audit-remedy-unique-key = 请在用户或幂等键上建立唯一键，冲突时返回已有的记录。
+audit-remedy-reconcile = 库存被扣减却没有订单。请在确定下单失败后回补，并定期用订单核对计数器。
+audit-remedy-unknown-outcome = 故障使库存与订单不再一致。请在同一个事务中写入两者，把 COMMIT 的错误视为结果未知，并使重试幂等。
+audit-remedy-fence = 任何租约都无法避免这一点。请用条件 UPDATE 或防护令牌，让数据库拒绝迟到的写入。
+audit-remedy-lock-order = 请按固定顺序（例如按 id）锁定行，并重试被数据库中止的事务。
+audit-remedy-error = 运行目录中的商店日志记录了该错误。竞争失败时应返回拒绝，连接断开时进程不应退出。
+
+## 时间线
+
+audit-lane-a = 进程 A
+audit-line = { $lane }  { $event }
+audit-succeeded = 成功
+audit-refused = 被拒绝
+audit-failed = 失败
+audit-timed-out = 超时
+audit-event-held = 被暂停
+audit-event-released = 继续
+audit-event-blocked = 等待
+audit-event-lease = 租约过期
+audit-event-reply-lost = 下一条命令的响应丢失
+audit-event-request-failed = 下一条命令未执行并收到错误
+audit-event-killed = 在下一条命令之前被杀
+audit-event-exited = 退出
+
+## 速度
+
+audit-blocks = 一次购买从“{ $start }”到“{ $end }”会阻塞其他购买，其间有 { $count } 次往返。
+audit-first-request = 第一个请求
+audit-ceiling = 往返时间为 1 ms 时，单个商品每秒最多约售出 { $rate } 单（估算值）。
+audit-section-incomplete = 部分位置未尝试，临界区可能更长。
+audit-section-unknown = 临界区未知：A 没有阻塞 B，但部分位置未尝试或未到达。
+audit-no-critical-section = A 在任何位置都没有阻塞 B。如果库存被分桶，它仍可能阻塞其他买家。
+
+## 方法
+
+audit-method = 商店的两个进程运行在代理之后。买家 A 在某条 SQL 或 Redis 命令之前、或在两个请求之间被暂停，同时买家 B 使用另一个进程。随后的买家买走剩余库存，再将账目与库存和响应比对。每项发现都在同一位置至少出现两次。通过仅涵盖两个买家在已尝试位置上的一次暂停或故障，不涵盖故障切换、其他商品或没有代理的服务器。速度上限只计算往返，服务器自身的耗时会使实际速率更低。
+audit-method-target = 买家同时向运行中的部署发送请求，随后的买家买走剩余库存。没有任何请求被暂停，因此只有请求恰好相遇时竞争才会显现。通过表示在这些尝试中未发现问题。

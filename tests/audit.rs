@@ -1,0 +1,146 @@
+//! `flashlock audit` finds the classic bugs of shops, and passes their correct twins.
+
+mod classic;
+mod file;
+mod java;
+mod lifecycle;
+mod own_service;
+mod report;
+mod target;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::docs::read;
+
+const FLASHLOCK: &str = env!("CARGO_BIN_EXE_flashlock");
+const PYTHON_SHOP: &str = "examples/shops/python/shop.toml";
+const QUEUED_SHOP: &str = "tests/audit/queued/shop.toml";
+const INCONCLUSIVE: i32 = 3;
+const ATTEMPTS_MAX: usize = 3;
+
+/// A finished command.
+struct Run {
+    dir: TempDir,
+    /// Its stdout and stderr.
+    output: String,
+}
+
+/// The generous time limit keeps a busy machine from leaving trials out.
+fn command(dir: &TempDir, file: &Path, options: &str) -> Command {
+    let mut command = Command::new(FLASHLOCK);
+    command
+        .arg("audit")
+        .arg(file)
+        .args(options.split_whitespace());
+    command.arg("--out").arg(dir.path().join("run"));
+    if !options.contains("--time-max-s") {
+        command.args(["--time-max-s", "900"]);
+    }
+    command
+        .env("FLASHLOCK_BIN", FLASHLOCK)
+        .env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+}
+
+/// Repeats an inconclusive run, because that is how a machine that is too busy shows. Any other
+/// unexpected status fails immediately.
+#[track_caller]
+fn audit(file: impl AsRef<Path>, env: &[(&str, &str)], options: &str, status: i32) -> Run {
+    let mut attempts = 1;
+    loop {
+        let dir = tempfile::tempdir().unwrap();
+        let result = command(&dir, file.as_ref(), options)
+            .envs(env.iter().copied())
+            .output()
+            .unwrap();
+        let output = String::from_utf8([result.stdout, result.stderr].concat()).unwrap();
+        let actual = result.status.code();
+        if actual == Some(status) || actual != Some(INCONCLUSIVE) || attempts == ATTEMPTS_MAX {
+            assert_eq!(actual, Some(status), "{env:?} {options}: {output}");
+            return Run { dir, output };
+        }
+        eprintln!("Attempt {attempts} was inconclusive: {output}");
+        attempts += 1;
+    }
+}
+
+#[track_caller]
+fn audit_design(design: &str, options: &str, status: i32) -> Run {
+    audit(PYTHON_SHOP, &[("DESIGN", design)], options, status)
+}
+
+fn install_drivers() {
+    let status = Command::new("examples/shops/python/install.sh").status();
+    assert!(status.unwrap().success());
+}
+
+/// A changed copy of a shop file, beside links to the other files of its directory.
+struct Variant(TempDir);
+
+impl Variant {
+    #[track_caller]
+    fn of(file: &str, replacements: &[(&str, &str)]) -> Self {
+        let mut text = read(file);
+        for (old, new) in replacements {
+            assert!(text.contains(old), "{old}");
+            text = text.replacen(old, new, 1);
+        }
+        // The copy links to the original's drivers.
+        install_drivers();
+        let dir = tempfile::tempdir().unwrap();
+        for entry in Path::new(file)
+            .canonicalize()
+            .unwrap()
+            .parent()
+            .unwrap()
+            .read_dir()
+            .unwrap()
+        {
+            let entry = entry.unwrap();
+            std::os::unix::fs::symlink(entry.path(), dir.path().join(entry.file_name())).unwrap();
+        }
+        std::fs::write(dir.path().join("variant.toml"), text).unwrap();
+        Self(dir)
+    }
+
+    fn path(&self) -> PathBuf {
+        self.0.path().join("variant.toml")
+    }
+}
+
+impl Run {
+    fn file(&self, name: &str) -> PathBuf {
+        self.dir.path().join("run").join(name)
+    }
+
+    fn report(&self) -> Value {
+        serde_json::from_str(&read(self.file("report.json"))).unwrap()
+    }
+
+    /// Returns each finding as `severity symptom remedy`.
+    fn findings(&self) -> Vec<String> {
+        let report = self.report();
+        let describe = |it: &Value| {
+            ["severity", "symptom", "remedy"]
+                .map(|field| it[field].as_str().unwrap())
+                .join(" ")
+        };
+        report["findings"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(describe)
+            .collect()
+    }
+
+    /// Ignores how the output is wrapped.
+    #[track_caller]
+    fn assert_prints(&self, text: &str) {
+        let output = Vec::from_iter(self.output.split_whitespace()).join(" ");
+        assert!(output.contains(text), "{text:?} is not in {}", self.output);
+    }
+}
