@@ -1,0 +1,4 @@
+// Serves Vendure's shop API and admin API.
+const { bootstrap } = require("@vendure/core");
+
+bootstrap(require("./config"));
