@@ -32,7 +32,7 @@ help:
 	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'
-	@echo 'make test      Run the linters and every test that needs only servers from Debian, as CI does (40 minutes cold)'
+	@echo 'make test      Run the linters and every test that needs only servers from Debian, as CI does (45 minutes cold)'
 	@echo 'make test-topologies'
 	@echo '               Run the tests that need Maven, Go, conda-forge or the last release: MySQL, Kafka, k6, Compose,'
 	@echo '               generated clients and the rolling upgrade (35 minutes after the builds)'
