@@ -137,6 +137,7 @@ fn the_critical_section_runs_from_the_row_lock_to_the_commit() {
         assert_eq!(section["ends_with"], "COMMIT");
         // The update, the insert and the commit. psycopg prepares a statement once, in another.
         assert_eq!(section["round_trips"], 3, "{}", run.output);
+        assert_eq!(section["has_retries"], false);
         run.assert_prints("at most about 333 orders/s");
     }
 }

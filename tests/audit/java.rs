@@ -28,9 +28,15 @@ fn every_design_of_the_reference_shop_passes() {
         let run = audit(
             "examples/shops/java/shop.toml",
             &[("DESIGN", design)],
-            "--only interleaving,double-click,cancel-buy,lost-reply",
+            "--only interleaving,critical-section,double-click,cancel-buy,lost-reply",
             0,
         );
         assert!(run.findings().is_empty(), "{design}: {}", run.output);
+        assert_eq!(
+            run.report()["critical_section"]["has_retries"] == true,
+            design == "version",
+            "{design}: {}",
+            run.output
+        );
     }
 }

@@ -15,7 +15,7 @@ fn a_finding_has_a_timeline_a_window_and_a_replay_in_every_format() {
         1,
     );
     assert_eq!(run.findings()[0], "defect oversold conditional-update");
-    run.assert_prints("A SELECT stock FROM product → SELECT 1 A is held B POST /orders → 201 (success) A UPDATE product");
+    run.assert_prints("A SELECT stock FROM product → SELECT 1 A is held B UPDATE product SET stock = $1 → UPDATE 1 B POST /orders → 201 (success) A UPDATE product");
     run.assert_prints(
         "The window opens after “SELECT stock FROM product” and lasts until “COMMIT”",
     );

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::client::{Exchange, Session};
-use super::file::step::Step;
+use super::file::step::{self, Step};
 use super::history::{Answer, Attempt, EventKind, Lane};
 use super::testbed::Testbed;
 use super::trial::Flow;
@@ -93,12 +93,7 @@ impl<'a> Buyer<'a> {
 
     /// Returns whether only the last step is left, apart from those that poll for its result.
     pub(super) fn is_at_last_request(&self) -> bool {
-        let mut later = self
-            .steps
-            .iter()
-            .skip(self.position + 1)
-            .filter_map(Step::request);
-        later.all(|request| request.poll_s.is_some())
+        self.position >= step::last_request(self.steps)
     }
 
     /// Sends the next step, and returns its request if it has succeeded. Does nothing after the flow
@@ -130,9 +125,13 @@ impl<'a> Buyer<'a> {
 
     fn advance(&mut self, step: &Step, exchange: Exchange) -> Option<String> {
         let Exchange { answer, status, .. } = exchange;
-        let request = exchange.request.clone();
+        // All steps of a GraphQL shop have the same method and path.
+        let request = match self.steps.len() {
+            1 => exchange.request.clone(),
+            steps => format!("[{}/{steps}] {}", self.position + 1, exchange.request),
+        };
         let event = EventKind::Response {
-            request,
+            request: request.clone(),
             status,
             answer,
         };
@@ -148,7 +147,7 @@ impl<'a> Buyer<'a> {
         }
         self.position += 1;
         self.answer = (self.position == self.steps.len()).then_some(answer);
-        Some(exchange.request)
+        Some(request)
     }
 
     /// Sends the remaining steps.

@@ -17,6 +17,9 @@ pub(super) struct CriticalSection {
     pub orders_per_s_at_1_ms: Option<u32>,
     /// Whether every position was tried. Otherwise the section may be longer.
     pub is_complete: bool,
+    /// Whether A repeated a write after B's purchase. Under load, such retries cost far more than
+    /// the round trips under the lock.
+    pub has_retries: bool,
 }
 
 /// Returns whether A kept B from buying, although the stock was ample.
@@ -41,6 +44,10 @@ pub(super) fn of(history: &History) -> Option<CriticalSection> {
         .collect();
     // The last site is the end of the purchase.
     let is_complete = states.split_last()?.1.iter().all(Option::is_some);
+    let has_retries = history
+        .observations
+        .iter()
+        .any(|it| it.has_retried && blocks_rival(it) == Some(false));
 
     let indexes = Vec::from_iter(0..sites.len());
     let stretches = indexes
@@ -49,9 +56,9 @@ pub(super) fn of(history: &History) -> Option<CriticalSection> {
             let mut blocking = stretch.iter().filter(|index| states[**index] == Some(true));
             let first = *blocking.next()?;
             let last = blocking.next_back().map_or(first, |last| *last);
-            let lock = sites[..first]
-                .iter()
-                .rfind(|site| site.role != Role::Boundary);
+            let lock = lock_index(&sites[..first], stretch[0]);
+            let first = lock.map_or(first, |lock| lock + 1);
+            let lock = lock.map(|lock| &sites[lock]);
             // A database hands a lock to the next waiter. With Redis, that has to ask again.
             let handover = u32::from(lock.is_some_and(|site| site.role == Role::Redis));
             let round_trips = sites[first..=last]
@@ -65,6 +72,7 @@ pub(super) fn of(history: &History) -> Option<CriticalSection> {
                 ends_with: Some(sites[last].text.clone()),
                 orders_per_s_at_1_ms: 1000_u32.checked_div(round_trips),
                 is_complete,
+                has_retries,
             })
         });
     let longest = stretches
@@ -76,7 +84,17 @@ pub(super) fn of(history: &History) -> Option<CriticalSection> {
         ends_with: None,
         orders_per_s_at_1_ms: None,
         is_complete,
+        has_retries,
     }))
+}
+
+/// Returns the site among `before` whose command takes the lock. B was not blocked at the site
+/// before `stretch_start`, and the later ones were not tried.
+fn lock_index(before: &[Site], stretch_start: usize) -> Option<usize> {
+    let mut candidates = stretch_start.saturating_sub(1)..before.len();
+    candidates
+        .rfind(|index| matches!(before[*index].role, Role::Write | Role::Redis))
+        .or_else(|| before.iter().rposition(|site| site.role != Role::Boundary))
 }
 
 /// With segmented stock, two buyers meet only by chance, so every run must have blocked.

@@ -6,9 +6,10 @@ mod blocking;
 use std::cell::{Cell, RefCell};
 
 use futures::future::try_join_all;
+use tokio::time::Instant;
 
 use super::buyer::Buyer;
-use super::history::{Answer, Behavior, EventKind, Lane, Observation, Rival};
+use super::history::{Answer, Behavior, EventKind, Lane, Observation, Rival, Role};
 use super::testbed::Testbed;
 use super::traffic::Hold;
 use super::trial::{Experiment, Flow, Position, RUSH_BUYERS, Trial};
@@ -203,7 +204,27 @@ impl<'a> Run<'a> {
             observation.is_reached = !rival.is_unauthorized;
             Ok(())
         };
-        self.hold(&mut victim, position, interfere).await
+        let started = Instant::now();
+        self.hold(&mut victim, position, interfere).await?;
+        self.observation.borrow_mut().has_retried = self.has_retried(started);
+        Ok(())
+    }
+
+    /// Returns whether A has sent a write to the books more often than its undisturbed flow does.
+    fn has_retried(&self, since: Instant) -> bool {
+        let sent = self.testbed.traffic.sent_since(since);
+        let sites = self.behavior.sites_of(self.trial.flow);
+        let writes = sites
+            .iter()
+            .filter(|site| site.role == Role::Write && site.touches_books);
+        let mut shapes = writes.filter_map(|site| site.position.command.as_ref());
+        let usual = shapes.clone();
+        shapes.any(|shape| {
+            let copies = sent
+                .iter()
+                .filter(|it| it.lane == Lane::A && it.shape == *shape);
+            copies.count() > usual.clone().filter(|it| *it == shape).count()
+        })
     }
 
     /// Makes A fail at `position`. Unless it has a definite answer, it retries through the other process.

@@ -32,12 +32,22 @@ impl Finding<'_> {
         &self.example.trial
     }
 
+    /// Returns whether it occurs while A is between two requests.
+    pub(super) fn spans_requests(&self) -> bool {
+        self.window.iter().any(|it| it.command.is_none())
+    }
+
     /// Returns whether `other`, which is no more serious, is another sign of the same cause.
     fn explains(&self, other: &Self) -> bool {
         let ours = self.violation.symptom;
         let theirs = other.violation.symptom;
         if !(ours.concerns_stock() && theirs.concerns_stock()) {
             return ours == theirs;
+        }
+        // A check in an earlier request does not explain a counter that a race within one request corrupts.
+        let is_within_request = !other.window.is_empty() && !other.spans_requests();
+        if ours != theirs && self.spans_requests() && is_within_request {
+            return false;
         }
 
         let our_experiment = self.trial().experiment;
@@ -108,7 +118,9 @@ pub(super) fn needs_repeat(history: &History, trial: &Trial) -> bool {
         };
         let is_confirmed = findings.iter().any(|it| {
             let is_same_symptom = it.violation.symptom == violation.symptom
-                || (it.violation.symptom.concerns_stock() && violation.symptom.concerns_stock());
+                || (it.violation.symptom.concerns_stock()
+                    && violation.symptom.concerns_stock()
+                    && !it.spans_requests());
             it.is_confirmed()
                 && is_same_symptom
                 && it.violation.severity <= violation.severity

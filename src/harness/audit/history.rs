@@ -106,6 +106,9 @@ pub(super) struct Observation {
     pub is_reached: bool,
     /// What B did while A was held.
     pub rival: Option<Rival>,
+    /// Whether A sent a write to the books more often than it does when undisturbed.
+    #[serde(default)]
+    pub has_retried: bool,
     pub attempts: Vec<Attempt>,
     /// The books before the late buyers, and at the end.
     pub books: Option<Books>,
@@ -286,6 +289,7 @@ impl Observation {
             is_reached: trial.position.is_none(),
             trial,
             rival: None,
+            has_retried: false,
             attempts: Vec::new(),
             books: None,
             final_books: None,

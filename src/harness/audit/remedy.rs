@@ -75,7 +75,7 @@ fn of_race(finding: &Finding, sites: &[Site]) -> Remedy {
         Remedy::CheckRowCount
     } else if follows_unlock && window().any(|site| site.role == Role::Commit) {
         Remedy::CommitBeforeUnlock
-    } else if window().any(|site| site.role == Role::Boundary) {
+    } else if finding.spans_requests() {
         Remedy::CheckInLastRequest
     } else if is_within_redis {
         Remedy::AtomicScript

@@ -1,6 +1,6 @@
 //! Lists the trials, with the likeliest first, because the time limit may end the run.
 
-use super::file::ShopFile;
+use super::file::{ShopFile, step};
 use super::history::{Behavior, Role, Site};
 use super::setup;
 use super::trial::{Experiment, Flow, RUSH_BUYERS, Trial};
@@ -45,9 +45,11 @@ pub(super) fn with_holds(
 ) -> Vec<Trial> {
     let mut trials = Vec::new();
     for &experiment in experiments.iter().filter(|it| applies(**it, file)) {
-        let ranked = ranked_trials(experiment, behavior).into_iter().enumerate();
+        let ranked = ranked_trials(experiment, file, behavior).into_iter();
         trials.extend(
-            ranked.map(|(rank, (tier, trial))| (rank * (1 + tier) * spacing(experiment), trial)),
+            ranked
+                .enumerate()
+                .map(|(rank, (tier, trial))| ((1 + tier) * turn(experiment, rank), trial)),
         );
     }
     trials.sort_by_key(|(turn, _)| *turn);
@@ -83,18 +85,24 @@ pub(super) fn orders_max(trials: &[Trial]) -> usize {
     setup::ORDERS_MAX + trials.iter().map(orders).sum::<usize>()
 }
 
-/// Returns how many trials of an interleaving run for each trial of `experiment`.
-fn spacing(experiment: Experiment) -> usize {
+/// Returns how many trials of the interleaving run before the trial of `experiment` that has `rank`.
+fn turn(experiment: Experiment, rank: usize) -> usize {
     match experiment {
-        Experiment::Interleaving => 1,
-        Experiment::CriticalSection => 2,
-        Experiment::Rush | Experiment::Kill => 10,
-        _ => 4,
+        Experiment::Interleaving => rank,
+        Experiment::CriticalSection => 2 * rank,
+        Experiment::Rush => 10 * rank,
+        // Restarting a JVM takes as long as twenty other trials.
+        Experiment::Kill => 10 * rank * rank,
+        _ => 4 * rank,
     }
 }
 
 /// Returns the trials of one experiment with their tiers, in order.
-fn ranked_trials(experiment: Experiment, behavior: &Behavior) -> Vec<(usize, Trial)> {
+fn ranked_trials(
+    experiment: Experiment,
+    file: &ShopFile,
+    behavior: &Behavior,
+) -> Vec<(usize, Trial)> {
     let trial = |flow, position| Trial {
         experiment,
         flow,
@@ -108,10 +116,14 @@ fn ranked_trials(experiment: Experiment, behavior: &Behavior) -> Vec<(usize, Tri
     for &flow in experiment.flows() {
         let sites = behavior.sites_of(flow);
         let mut indexes: Vec<_> = (0..sites.len())
-            .filter(|it| is_useful(experiment, sites, *it))
+            .filter(|it| is_useful(experiment, file, sites, *it))
             .collect();
-        // The last request places the order. Its first failing position has the simplest timeline.
-        indexes.sort_by_key(|index| std::cmp::Reverse(sites[*index].position.step));
+        // The last request places the order. The position before it has the simplest timeline.
+        indexes.sort_by_key(|index| {
+            let Site { position, role, .. } = &sites[*index];
+            let is_between_requests = *role == Role::Boundary && index + 1 < sites.len();
+            std::cmp::Reverse(position.step + usize::from(is_between_requests))
+        });
         for (rank, index) in indexes.into_iter().enumerate() {
             let position = Some(sites[index].position.clone());
             trials.push((tier(experiment, sites, index), rank, trial(flow, position)));
@@ -124,9 +136,12 @@ fn ranked_trials(experiment: Experiment, behavior: &Behavior) -> Vec<(usize, Tri
         .collect()
 }
 
-fn is_useful(experiment: Experiment, sites: &[Site], index: usize) -> bool {
+fn is_useful(experiment: Experiment, file: &ShopFile, sites: &[Site], index: usize) -> bool {
     let site = &sites[index];
+    let precedes_order = site.position.step < step::last_request(&file.purchase);
     match experiment {
+        // Repeating an earlier step fills a second cart, which is a purchase of its own.
+        Experiment::DoubleClick if precedes_order && !file.sends_key(Flow::Purchase) => false,
         Experiment::Lease => site.holds_lease,
         _ if site.role != Role::Boundary => true,
         Experiment::Interleaving | Experiment::CriticalSection => index + 1 < sites.len(),

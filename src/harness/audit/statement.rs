@@ -12,6 +12,7 @@ const TEXT_CHARS_MAX: usize = 240;
 /// A longer value may be a token or a hash that no response has shown.
 const VALUE_CHARS_MAX: usize = 19;
 const SCRIPT_CHARS_MAX: usize = 40;
+const HASH_CHARS: usize = 8;
 const HOUSEKEEPING: [&str; 9] = [
     "BEGIN",
     "START",
@@ -115,13 +116,18 @@ impl Statement {
     fn of_redis(words: &[String]) -> Self {
         let name = words[0].to_uppercase();
         let is_script = name.starts_with("EVAL") || name.starts_with("FCALL");
+        let has_hash = name.starts_with("EVALSHA");
         let mut text = vec![name.clone()];
         let mut shape = vec![name];
         let mut arguments = words[1..].iter();
 
         if let Some(script) = is_script.then(|| arguments.next()).flatten() {
             let script = Vec::from_iter(script.split_whitespace()).join(" ");
-            text.push(format!("\"{}\"", shorten(&script, SCRIPT_CHARS_MAX)));
+            text.push(if has_hash {
+                script.chars().take(HASH_CHARS).collect()
+            } else {
+                format!("\"{}\"", shorten(&script, SCRIPT_CHARS_MAX))
+            });
             shape.push(shorten(&script, TEXT_CHARS_MAX / 2));
             text.extend(arguments.next().cloned());
         }
@@ -348,6 +354,14 @@ mod tests {
         }
         let join = postgres(r#"SELECT 1 FROM "public"."Order" o JOIN line ON TRUE"#);
         assert_eq!(Vec::from_iter(join.tables), ["line", "order"]);
+    }
+
+    #[test]
+    fn the_hash_of_a_script_leaves_room_for_its_key() {
+        assert_eq!(
+            redis("evalsha 149c5a8bf18676fd99e9e6e24923bd64d9b62a01 1 lock:5 5000").text,
+            "EVALSHA 149c5a8b 1 lock:5 5000"
+        );
     }
 
     #[test]

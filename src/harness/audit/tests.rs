@@ -1,7 +1,7 @@
 //! The verdicts on small histories. `tests/audit.rs` produces them with real shops.
 
 use super::file::{EXAMPLE, ShopFile};
-use super::history::{Answer, Attempt, Books, Header, History, Observation};
+use super::history::{Answer, Attempt, Books, Header, History, Observation, Rival, Role, Site};
 use super::invariant::{Severity, Symptom};
 use super::results::{Audit, Verdict};
 use super::trial::{Experiment, Flow, Position, Trial};
@@ -161,6 +161,71 @@ fn overlapping_windows_have_one_cause() {
         .map(|it| it.experiments.len())
         .collect();
     assert_eq!(experiments, [3, 1]);
+}
+
+/// Moves the position of `observation` before `command`.
+fn before(command: &str, mut observation: Observation) -> Observation {
+    observation.trial.position.as_mut().unwrap().command = Some(command.to_string());
+    observation
+}
+
+#[test]
+fn a_lost_update_is_not_hidden_by_a_check_in_an_earlier_request() {
+    let oversold = run(Experiment::Interleaving, 1, &[1, 2], 2);
+    let mut lost_update = before("UPDATE", run(Experiment::CriticalSection, 1, &[1, 2], 2));
+    lost_update.final_books.as_mut().unwrap().left = Some(99);
+    let within_request = [before("UPDATE", oversold.clone()), lost_update];
+    let runs = [within_request.clone(), within_request].concat();
+    assert_eq!(
+        findings(&audit(runs.clone(), |_| ())),
+        [(Symptom::Oversold, Severity::Defect)]
+    );
+
+    assert_eq!(
+        findings(&audit([vec![oversold; 2], runs].concat(), |_| ())),
+        [
+            (Symptom::Oversold, Severity::Defect),
+            (Symptom::BooksDisagree, Severity::Defect)
+        ]
+    );
+}
+
+#[test]
+fn a_partial_sweep_starts_the_critical_section_at_a_write() {
+    let probe = |command, rival| {
+        let mut observation = before(command, run(Experiment::CriticalSection, 0, &[1, 2], 2));
+        observation.attempts.pop();
+        observation.rival = Some(rival);
+        observation
+    };
+    let runs = vec![
+        probe("UPDATE", Rival::Finished(Answer::Succeeded)),
+        probe("COMMIT", Rival::Blocked),
+    ];
+    let audit = audit(runs, |header| {
+        let commands = [
+            ("UPDATE", Role::Write),
+            ("SELECT", Role::Read),
+            ("COMMIT", Role::Commit),
+            ("POST", Role::Boundary),
+        ];
+        let sites = commands.map(|(command, role)| Site {
+            position: Position {
+                step: 0,
+                command: Some(command.to_string()),
+                occurrence: 0,
+            },
+            text: command.to_string(),
+            role,
+            touches_books: true,
+            round_trips: 1,
+            holds_lease: false,
+        });
+        header.behavior.sites = [(Flow::Purchase, sites.to_vec())].into();
+    });
+    let section = audit.critical_section.unwrap();
+    assert_eq!(section.starts_with.unwrap(), "UPDATE");
+    assert_eq!((section.round_trips, section.is_complete), (2, false));
 }
 
 #[test]

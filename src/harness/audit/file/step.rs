@@ -210,3 +210,9 @@ impl Query {
         Ok(Self(step))
     }
 }
+
+/// Returns the index of the last request, apart from those that poll for its result.
+pub(in crate::harness::audit) fn last_request(steps: &[Step]) -> usize {
+    let has_effect = |step: &Step| step.request().is_some_and(|it| it.poll_s.is_none());
+    steps.iter().rposition(has_effect).unwrap_or(0)
+}

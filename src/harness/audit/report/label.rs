@@ -1,5 +1,6 @@
 //! The words for an audit's experiments, findings and verdicts.
 
+use crate::harness::audit::history::{Answer, EventKind};
 use crate::harness::audit::invariant::{Severity, Symptom};
 use crate::harness::audit::remedy::Remedy;
 use crate::harness::audit::results::{Audit, ExperimentResult, FindingResult, Verdict};
@@ -84,7 +85,7 @@ pub(super) fn headline(finding: &FindingResult) -> Text {
         Symptom::DuplicateOrder => text!("audit-duplicate-order"),
         Symptom::DuplicatePayment => text!("audit-duplicate-payment"),
         Symptom::Deadlock => text!("audit-deadlock"),
-        Symptom::ServerError => text!("audit-server-error"),
+        Symptom::ServerError => server_error(finding),
         Symptom::Crash => text!("audit-crash"),
     };
     let name = experiment(finding.trial.experiment);
@@ -107,6 +108,18 @@ pub(super) fn headline(finding: &FindingResult) -> Text {
         Severity::Limit => text!("audit-limit", finding = described),
         Severity::Warning => text!("audit-warning", finding = described),
     }
+}
+
+fn server_error(finding: &FindingResult) -> Text {
+    let named = finding.timeline.iter().find_map(|event| match &event.kind {
+        EventKind::Response {
+            request,
+            status: Some(status @ 500..),
+            answer: Answer::Failed,
+        } => Some(format!("{} → {status}", quote(request))),
+        _ => None,
+    });
+    text!("audit-server-error", response = named.unwrap_or_default())
 }
 
 /// Returns the window, the remedy, and whatever else belongs below the timeline.

@@ -163,6 +163,7 @@ fn critical_section(section: &CriticalSection) -> Text {
         ),
         text!("audit-ceiling", rate = u64::from(rate)),
     ];
+    sentences.extend(section.has_retries.then(|| text!("audit-section-retries")));
     sentences.extend((!section.is_complete).then(|| text!("audit-section-incomplete")));
     Text::Sentences(sentences)
 }

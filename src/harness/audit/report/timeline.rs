@@ -11,7 +11,7 @@ const COMPLETE_EVENTS_MAX: usize = 40;
 const ROWS_MAX: usize = 120;
 /// The summary shows this many events on each side of the interference.
 const BEFORE_MAX: usize = 3;
-const AFTER_MAX: usize = 6;
+const AFTER_MAX: usize = 7;
 const LINE_CHARS_MAX: usize = 72;
 
 pub(super) fn table(finding: &FindingResult) -> Table {
@@ -36,43 +36,44 @@ pub(super) fn table(finding: &FindingResult) -> Table {
     table
 }
 
-/// Returns a few lines around the point at which A was held or failed. B shows only its responses
-/// and failures.
+/// Returns a few lines around the point at which A was held or failed.
 pub(super) fn lines(finding: &FindingResult) -> Vec<Text> {
     let events: Vec<_> = finding
         .timeline
         .iter()
-        .filter(|event| is_relevant(event) && event.kind != EventKind::Released)
-        .filter(|event| {
-            event.lane == Lane::A
-                || !matches!(event.kind, EventKind::Command { .. })
-                || has_failed(event)
-        })
+        .filter(|it| is_relevant(it))
         .collect();
-    let is_interference = |event: &&Event| {
-        !matches!(
-            event.kind,
-            EventKind::Command { .. } | EventKind::Response { .. }
-        )
-    };
+    let is_interference = |event: &&Event| role(event).is_none() && !is_response(event);
     let Some(at) = events.iter().position(is_interference) else {
         return Vec::new();
     };
 
-    // Of B's consecutive responses, the last is the one that matters.
+    let mut before = events[..at].to_vec();
+    before.retain(|event| event.lane == Lane::A);
+    keep_last_of_each_run(&mut before, |event| role(event) == Some(Role::Read));
+
+    let rival_command = rival_command(&events[at..]);
     let mut after = events[at..].to_vec();
-    after.reverse();
-    after.dedup_by(|earlier, later| {
-        [earlier, later]
-            .iter()
-            .all(|it| it.lane == Lane::B && is_response(it))
+    after.retain(|event| match (role(event), event.lane) {
+        (None, _) => event.kind != EventKind::Released,
+        _ if has_failed(event) => true,
+        (Some(role), Lane::A) => role != Role::Read,
+        (Some(_), Lane::B) => rival_command.is_some_and(|it| std::ptr::eq(it, *event)),
     });
-    after.reverse();
+    // B's earlier steps only prepare its purchase.
+    let last_response = after
+        .iter()
+        .rposition(|it| it.lane == Lane::B && is_response(it));
+    let last_response = last_response.map(|index| after[index]);
+    after.retain(|event| {
+        !(event.lane == Lane::B && is_response(event))
+            || last_response.is_some_and(|it| std::ptr::eq(it, *event))
+    });
     if after.len() > AFTER_MAX + 1 {
         after.drain(AFTER_MAX..after.len() - 1);
     }
 
-    let shown = events[at.saturating_sub(BEFORE_MAX)..at]
+    let shown = before[before.len().saturating_sub(BEFORE_MAX)..]
         .iter()
         .chain(&after);
     shown
@@ -84,6 +85,38 @@ pub(super) fn lines(finding: &FindingResult) -> Vec<Text> {
             )
         })
         .collect()
+}
+
+/// Returns the one command of B that the summary shows: the one on which it waits, or else its
+/// first update.
+fn rival_command<'a>(events: &[&'a Event]) -> Option<&'a Event> {
+    let is_command = |event: &&Event| event.lane == Lane::B && role(event).is_some();
+    if let Some(at) = events.iter().position(|it| it.kind == EventKind::Blocked) {
+        return events[..at].iter().copied().rfind(is_command);
+    }
+    let commands = events.iter().copied().filter(is_command);
+    commands.min_by_key(|event| match &event.kind {
+        EventKind::Command {
+            result: Some(result),
+            ..
+        } if result.starts_with("UPDATE") => 0,
+        _ if role(event) == Some(Role::Read) => 2,
+        _ => 1,
+    })
+}
+
+fn keep_last_of_each_run(events: &mut Vec<&Event>, is_in_run: fn(&Event) -> bool) {
+    events.reverse();
+    events.dedup_by(|earlier, later| is_in_run(earlier) && is_in_run(later));
+    events.reverse();
+}
+
+/// Returns `None` unless the event is a command.
+fn role(event: &Event) -> Option<Role> {
+    match event.kind {
+        EventKind::Command { role, .. } => Some(role),
+        _ => None,
+    }
 }
 
 fn is_response(event: &Event) -> bool {

@@ -71,7 +71,7 @@ audit-missing-payment = Lost payment: a confirmed payment is not in the books
 audit-duplicate-order = Duplicate order: one buyer has two
 audit-duplicate-payment = Duplicate payment: one order has two
 audit-deadlock = Deadlock in the database
-audit-server-error = A 5xx response without any fault
+audit-server-error = Server error without any fault: { $response }
 audit-crash = A process of the shop exited
 audit-sold-late = Late buyers then bought { $count } more.
 audit-window = The window opens after “{ $after }” and lasts until “{ $until }” (positions seen: { $count }).
@@ -92,7 +92,7 @@ audit-remedy-reconcile = A unit was taken without an order. Return it once the o
 audit-remedy-unknown-outcome = A failure left the stock and the orders out of step. Write both in one transaction, treat an error of COMMIT as an unknown outcome, and make a retry idempotent.
 audit-remedy-fence = No lease prevents this. Let the database reject the late write, with a conditional UPDATE or a fencing token.
 audit-remedy-lock-order = Lock rows in one fixed order, such as by id, and retry a transaction that the database has aborted.
-audit-remedy-error = The shop's log in the run directory shows the error. Answer a lost race with a refusal, and survive a closed connection.
+audit-remedy-error = Look for the error in shop-A.log and shop-B.log in the run directory. A lost race should end in a refusal, and a failed command should not end the process.
 
 ## Timelines
 
@@ -116,6 +116,7 @@ audit-event-exited = exits
 audit-blocks = A purchase blocks others from “{ $start }” to “{ $end }”. Round trips meanwhile: { $count }.
 audit-first-request = the first request
 audit-ceiling = At 1 ms, one product sells at most about { $rate } orders/s (an estimate).
+audit-section-retries = A purchase starts again when another has come between, so under load the rate is far lower.
 audit-section-incomplete = Some positions were not tried, so the section may be longer.
 audit-section-unknown = The critical section is unknown: A did not block B, but some positions were not tried or not reached.
 audit-no-critical-section = A did not block B at any position. If the stock is split into buckets, it may still block other buyers.

@@ -71,7 +71,7 @@ audit-missing-payment = 支付丢失：已确认的支付不在账目中
 audit-duplicate-order = 重复下单：一个买家有两个订单
 audit-duplicate-payment = 重复支付：一个订单有两笔支付
 audit-deadlock = 数据库死锁
-audit-server-error = 未注入故障却返回 5xx
+audit-server-error = 未注入故障却出现服务器错误：{ $response }
 audit-crash = 商店的一个进程退出
 audit-sold-late = 随后的买家又买到 { $count } 件。
 audit-window = 窗口从“{ $after }”之后开始，持续到“{ $until }”（观察到 { $count } 个位置）。
@@ -92,7 +92,7 @@ audit-remedy-reconcile = 库存被扣减却没有订单。请在确定下单失�
 audit-remedy-unknown-outcome = 故障使库存与订单不再一致。请在同一个事务中写入两者，把 COMMIT 的错误视为结果未知，并使重试幂等。
 audit-remedy-fence = 任何租约都无法避免这一点。请用条件 UPDATE 或防护令牌，让数据库拒绝迟到的写入。
 audit-remedy-lock-order = 请按固定顺序（例如按 id）锁定行，并重试被数据库中止的事务。
-audit-remedy-error = 运行目录中的商店日志记录了该错误。竞争失败时应返回拒绝，连接断开时进程不应退出。
+audit-remedy-error = 请在运行目录的 shop-A.log 和 shop-B.log 中查找该错误。竞争失败时应返回拒绝，命令失败时进程不应退出。
 
 ## 时间线
 
@@ -116,6 +116,7 @@ audit-event-exited = 退出
 audit-blocks = 一次购买从“{ $start }”到“{ $end }”会阻塞其他购买，其间有 { $count } 次往返。
 audit-first-request = 第一个请求
 audit-ceiling = 往返时间为 1 ms 时，单个商品每秒最多约售出 { $rate } 单（估算值）。
+audit-section-retries = 购买在被其他购买抢先后会重试，因此高并发下的实际速率会低得多。
 audit-section-incomplete = 部分位置未尝试，临界区可能更长。
 audit-section-unknown = 临界区未知：A 没有阻塞 B，但部分位置未尝试或未到达。
 audit-no-critical-section = A 在任何位置都没有阻塞 B。如果库存被分桶，它仍可能阻塞其他买家。
