@@ -219,8 +219,9 @@ pub(crate) async fn lease_expired_in_transit_is_not_returned(bed: Testbed) {
         ..SHORT
     };
     for delay_ms in [150, 195, 205, 400] {
+        // On a busy machine, connecting can take longer than this test's lease.
         let client = bed.remote_client(options);
-        bed.warm(&client).await;
+        bed.warm(&client.with(SHORT)).await;
         bed.set_link(Link::ResponsesBlocked);
         let heal = async {
             sleep(Duration::from_millis(delay_ms)).await;

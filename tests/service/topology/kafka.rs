@@ -54,11 +54,18 @@ impl Broker {
     }
 
     async fn java(&self, class: &str, arguments: &str) -> String {
+        // The lab's limit for a command is too short for a JVM on a busy machine.
         let command = format!(
-            "java -XX:TieredStopAtLevel=1 -cp \"$KAFKA_LIBS/*\" {class} \
+            "timeout 180 java -XX:TieredStopAtLevel=1 -cp \"$KAFKA_LIBS/*\" {class} \
              --bootstrap-server $IP:9092 {arguments}"
         );
-        self.node.sh(&command).await.unwrap()
+        let mut bash = tokio::process::Command::new("bash");
+        bash.args(["-c", &command])
+            .env("IP", self.node.ip.to_string());
+        let output = bash.current_dir(&self.node.dir).output().await.unwrap();
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{command}: {errors}");
+        String::from_utf8(output.stdout).unwrap()
     }
 
     async fn create_topic(&self, topic: &str) {
@@ -233,7 +240,11 @@ END"#;
     assert_eq!(shop.number("SELECT MAX(refusals) FROM outbox").await, 0);
 
     broker.tool("AclCommand", &allow("Write")).await;
-    wait_for_outbox(&shop, "TRUE", 0).await;
+    // While the tool ran, the delay between retries may have grown to a minute.
+    shop.execute("UPDATE outbox SET next_at = 0, attempts = 0")
+        .await;
+    let is_delivered = async || shop.number("SELECT COUNT(*) FROM outbox").await == 0;
+    eventually("the permitted events are delivered", is_delivered).await;
     assert_eq!(broker.messages().await.len(), 5);
     eventually("no warning", async || warnings(&shop).await == "{}").await;
 
