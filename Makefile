@@ -78,6 +78,7 @@ results:
 
 # Usage: $(call publish,NAME,RUN,COMMAND). A run replaces the previous one only in the default directory.
 define publish
+	bash docs/results/publish.sh --check
 	$(RM) -r $(filter run/results/$1,$2)
 	./target/release/flashlock $3 --out $2 $(ARGS)
 	bash docs/results/publish.sh target/release/flashlock $1=$2

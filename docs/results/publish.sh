@@ -1,7 +1,15 @@
 #!/usr/bin/env bash
 # Publishes the reports of runs in the directory of this script, without their journals.
 # Usage: publish.sh FLASHLOCK NAME=RUN...
+#        publish.sh --check    only check that nothing but generated results has changed
 set -euo pipefail
+
+changes=$(git -C "$(dirname "$0")" status --porcelain -uno -- :/ ':/!docs/results' ':/!docs/incidents.md')
+if [ -n "$changes" ]; then
+  printf 'A published result names its commit, so commit these changes first:\n%s\n' "$changes" >&2
+  exit 1
+fi
+[ "$*" != --check ] || exit 0
 
 if [ $# -lt 2 ]; then
   echo "usage: $0 FLASHLOCK NAME=RUN..." >&2
@@ -35,6 +43,11 @@ prepare() {
     ! jq -e '(.validity.is_partial or .environment.skipped or .environment.mariadb.stands_in_for) | not' \
       "$run/report.json" >/dev/null; then
     echo "$2 failed, is partial or lacked a server, so nothing was published." >&2
+    exit 1
+  fi
+
+  if jq -e '.environment.machine.commit // "" | test("dirty")' "$run/report.json" >/dev/null; then
+    echo "$2 was measured with uncommitted changes, so nothing was published." >&2
     exit 1
   fi
 
