@@ -12,6 +12,7 @@ use super::doctor::Doctor;
 use crate::harness::advise::SaleRequirements;
 use crate::harness::audit;
 use crate::harness::bench;
+use crate::harness::bench::ordinary::Ordinary;
 use crate::harness::bench::run_directory::record_in;
 use crate::harness::demo::Demo;
 use crate::harness::incident;
@@ -70,6 +71,11 @@ enum Command {
         /// A new directory for the journals and the report
         #[arg(long, default_value_os_t = report::new_folder("faults"))]
         out: PathBuf,
+        /// Run only the scenarios that could not be run in this earlier run of compare or faults,
+        /// and complete its report
+        #[arg(long, value_name = "DIR")]
+        #[arg(conflicts_with_all = ["out", "only", "strategies", "profile", "database"])]
+        repeat: Option<PathBuf>,
         #[command(flatten)]
         presentation: report::Presentation,
     },
@@ -213,9 +219,18 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Compare(compare) => compare.run().await?,
         Command::Faults {
+            repeat: Some(dir),
+            presentation,
+            ..
+        } => {
+            bench::fault::repeat(&dir).await?;
+            report::present(&dir, &presentation)?.exit();
+        }
+        Command::Faults {
             options,
             out,
             presentation,
+            repeat: None,
         } => {
             record_in(
                 &out,
@@ -297,6 +312,13 @@ async fn run_service(options: Options, role: Role) -> Result<(), Box<dyn std::er
         }
         let lock = AdapterLock::start(launch, instruments.journal.clone()).await?;
         instruments.lock = Some(Arc::new(lock));
+    }
+    if let Some(extra_statements) = options.ordinary_statements {
+        if !options.config.allow_control {
+            return Err("--ordinary-statements needs --allow-control".into());
+        }
+        let ordinary = Ordinary::new(&options.config.database_url, extra_statements)?;
+        instruments.substitute = Some(Arc::new(ordinary));
     }
     serve::run_with(options, role, instruments).await
 }

@@ -1,6 +1,7 @@
 //! Recommends a configuration for a sale's requirements, from the measurements of a run.
 
 mod candidate;
+mod lenient;
 mod own_sale;
 mod prompt;
 mod ranking;
@@ -12,11 +13,14 @@ use strum::IntoEnumIterator;
 pub(crate) use self::candidate::{Basis, Candidate, Rate};
 pub(crate) use self::own_sale::plan_own_sale;
 pub(crate) use self::ranking::{Field, Ranking, unmeasured};
-pub(crate) use self::requirements::SaleRequirements;
 pub use self::requirements::{Loss, Requirements};
+pub(crate) use self::requirements::{SaleRequirements, Transactions};
 use crate::domain::strategy::Server;
 use crate::harness::run::{Outcome, Row, Run};
 use crate::harness::text::{Text, text};
+
+/// The most tied configurations that a sentence names.
+const TIED_MAX: usize = 3;
 
 /// A run's configurations, ranked for a set of requirements.
 #[derive(Debug, Serialize)]
@@ -111,19 +115,22 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
 
 /// Names the configurations with which the first choice is tied, if there are any.
 pub(crate) fn tie(ranking: &Ranking) -> Option<Text> {
-    let best = ranking.ranked.first()?;
     let tied = ranking.tied();
-    let is_simplest = tied
-        .iter()
-        .all(|other| best.complexity() < other.complexity());
-    let rows = Text::list(tied.iter().map(|other| other.row.short_label()));
-    (!tied.is_empty()).then(|| {
-        if is_simplest {
-            text!("reason-tied", rows = rows)
-        } else {
-            text!("reason-narrow-lead", rows = rows)
-        }
-    })
+    let rows = tied.iter().map(|other| other.row.design_label());
+    (!tied.is_empty()).then(|| text!("reason-tied", rows = Text::abbreviated(rows, TIED_MAX)))
+}
+
+/// Says what the advice takes for granted about the reader's transactions.
+pub(crate) fn assumption(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
+    match requirements.transactions {
+        _ if run.is_remote() => None,
+        None => Some(text!("assumption-default")),
+        Some(Transactions::Flashlock) => None,
+        Some(Transactions::Ordinary) => Some(text!(
+            "assumption-ordinary",
+            count = u64::from(requirements.extra_statements)
+        )),
+    }
 }
 
 /// Returns each change to one requirement that gives another first choice, with that choice.
@@ -183,6 +190,7 @@ impl Variation {
     fn is_measured(self, run: &Run) -> bool {
         match self {
             Self::LessStock | Self::MoreStock => !run.is_own_sale(),
+            Self::AllowBatching => run.choices().any(Row::is_batched),
             Self::ForbidBatching => run.choices().any(|row| !row.is_batched()),
             _ => true,
         }
@@ -202,7 +210,10 @@ impl Variation {
                 requirements.zones = 1;
                 requirements.rtt_ms = None;
             }
-            Self::AllowBatching => requirements.batching = Some(true),
+            Self::AllowBatching => {
+                requirements.batching = Some(true);
+                requirements.transactions = None;
+            }
             Self::ForbidBatching => requirements.batching = Some(false),
         }
         requirements

@@ -23,6 +23,7 @@ pub mod holds;
 pub mod impact;
 pub mod journal;
 pub mod metrics;
+pub(crate) mod ordinary;
 pub mod plan;
 pub mod services;
 pub mod stats;

@@ -21,7 +21,8 @@ pub(crate) struct Summary {
     pub conclusions: Vec<Conclusion>,
     /// What went wrong or was left out, which the reader must see before the table.
     pub warnings: Vec<Text>,
-    pub table: Table,
+    /// The terminal omits rows of the last table if they do not fit.
+    pub tables: Vec<Table>,
     pub notes: Vec<Text>,
     /// A command to run next, with its purpose.
     pub next: Option<Text>,
@@ -76,6 +77,8 @@ pub(crate) enum Cell {
     Number(Value),
     /// A throughput with its margin of error.
     Rate(Value),
+    /// A number that a note under the table qualifies.
+    Starred(Value),
     Text(Text),
     /// A verdict. `link` is the id of the chart that explains it.
     Status {
@@ -168,7 +171,7 @@ impl Summary {
                 chart: None,
             }],
             warnings: Vec::new(),
-            table: Table::default(),
+            tables: Vec::new(),
             notes: Vec::new(),
             next: None,
         }
@@ -289,6 +292,7 @@ impl Cell {
             Self::Missing => MISSING.to_string(),
             Self::Number(value) => value.to_string(),
             Self::Rate(value) => value.with_margin(),
+            Self::Starred(value) => format!("{value}*"),
             Self::Text(text) => text.render(language),
             Self::Status { status, text, .. } => {
                 format!("{} {}", status.symbol(), text.render(language))

@@ -97,7 +97,10 @@ pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
             println!("{}", terminal::section(section, language));
         }
     }
-    println!("{}", terminal::summary(&document.summary, language));
+    print!("{}", terminal::summary(&document.summary, language));
+    if document.summary.next.is_none() {
+        println!();
+    }
     let path = dir.join("report.html").display().to_string();
     println!("{}", text!("summary-path", path = path).render(language));
     Ok(outcome)

@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use serde::Deserialize;
 use serde_json::Value as Json;
 
 pub(crate) use self::condition::Condition;
@@ -38,7 +39,7 @@ pub use self::outcome::Outcome;
 pub(crate) use self::published::load_run_or_report;
 pub use self::row::Row;
 pub(crate) use self::row::{NO_OVERSELLING, Point};
-pub(crate) use self::significance::{Incomparable, SPEED_UP_MIN};
+pub(crate) use self::significance::{Incomparable, Standing};
 pub(crate) use self::stall::Stall;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
@@ -47,8 +48,12 @@ pub(crate) use crate::harness::bench::DURABILITY_FIELD;
 use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
 pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
-use crate::harness::bench::plan::{Database, Product};
+use crate::harness::bench::plan::{Database, Product, Variant};
 use crate::harness::server::{Durability, Facts};
+
+/// Above this share of the cores, work waits for a processor. The kernel and the proxies that add
+/// latency use much of the rest.
+const BUSY_SHARE_MIN: f64 = 0.7;
 
 /// The checked and aggregated results of one `compare` or `faults` command.
 #[derive(Debug)]
@@ -62,7 +67,8 @@ pub struct Run {
     /// The sell-out trials of every configuration, including the control and the A/A run.
     pub results: Vec<Row>,
     /// The steps towards saturation, the capacity ramps, and the latency, whole-flow and order
-    /// expiry trials. The variants are here too, because they are not ranked.
+    /// expiry trials. The variants and the ordinary transactions are here too, and so are the slices
+    /// that only serve to fit the round trips.
     pub loads: Vec<Row>,
     /// The trials of the parameter sweep (`--vary`), or those with added latency in a default run.
     pub curves: Vec<Row>,
@@ -104,13 +110,17 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
 
     let version = run.database_fact("version");
     let in_mysql_family = version.map(Product::of_mysql_family);
+    let has_sweep = run.plan["vary"].is_object();
     for mut row in rows {
+        let only_fits = !has_sweep && Condition::of(&row) == Condition::FITTED;
         if row.trial.database == Database::Mariadb {
             row.product = in_mysql_family.unwrap_or(row.product);
         }
         if row.trial.fault.is_some() {
             run.faults.push(row);
-        } else if row.is_load_test() {
+        } else if row.trial.is_ordinary() && row.trial.is_own_sale() {
+            run.results.push(row);
+        } else if row.is_load_test() || row.trial.is_ordinary() || only_fits {
             run.loads.push(row);
         } else if row.trial.varied.is_some() {
             run.curves.push(row);
@@ -132,6 +142,29 @@ impl Run {
     /// Returns the candidate configurations: the results without the control and the A/A run.
     pub fn choices(&self) -> impl Iterator<Item = &Row> {
         self.results.iter().filter(|row| row.is_candidate())
+    }
+
+    /// Returns the ordinary transactions that ran beside the results, starting with the simplest.
+    pub(crate) fn ordinary(&self) -> impl Iterator<Item = &Row> {
+        Variant::ordinary().filter_map(|design| {
+            let mut rows = self.loads.iter();
+            rows.find(|row| row.trial.variant == Some(design) && row.trial.varied.is_none())
+        })
+    }
+
+    /// Returns the number of statements that were added to each ordinary transaction.
+    pub(crate) fn extra_statements(&self) -> u8 {
+        u8::deserialize(&self.plan["extra_statements"]).unwrap_or_default()
+    }
+
+    /// Returns whether `row` kept so much of the machine busy that a faster one would raise its rate.
+    pub(crate) fn is_processor_bound(&self, row: &Row) -> bool {
+        let machine = self.environment.get("machine");
+        let cores = machine.and_then(|facts| facts.get("cores")?.parse::<f64>().ok());
+        let per_order = row.figure("cpu_us").zip(row.throughput());
+        let used = per_order.map(|(cpu_us, rate)| cpu_us * rate.value / 1e6);
+        let used = used.unwrap_or_default() + row.figure("buyers_cores").unwrap_or_default();
+        cores.is_some_and(|cores| used >= cores * BUSY_SHARE_MIN) && !self.is_remote()
     }
 
     /// Returns the A/A comparison: the configuration that ran twice in each block, and the ratio

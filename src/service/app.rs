@@ -9,7 +9,6 @@ mod close;
 mod consumer;
 mod deadline;
 mod events;
-mod flawed;
 mod jobs;
 mod limit;
 mod open_sale;
@@ -23,6 +22,7 @@ mod reconcile;
 mod refund;
 mod sale_cache;
 mod stalls;
+mod substitute;
 mod traffic;
 
 use std::collections::{BTreeMap, HashMap};
@@ -100,8 +100,8 @@ impl App {
         Self {
             reads: reads::Reads::new(store.clone()),
             payments: payments::Payments::new(store.clone()),
-            handler: match servers.instruments.flaw {
-                Some(flaw) => Box::new(flaw),
+            handler: match servers.instruments.substitute.clone() {
+                Some(substitute) => Box::new(substitute),
                 None => Box::new(purchase::Checkout),
             },
             store,

@@ -64,6 +64,11 @@ pub(crate) struct Options {
     /// Handle purchases with the design flaw behind an incident. Requires --allow-control.
     #[arg(long, env = "FLASHLOCK_FLAW", hide = true, value_enum)]
     pub flaw: Option<Flaw>,
+
+    /// Sell the activities of `flashlock compare` that ask for it with ordinary transactions, which
+    /// run this many extra statements. Requires --allow-control.
+    #[arg(long, env = "FLASHLOCK_ORDINARY_STATEMENTS", hide = true)]
+    pub ordinary_statements: Option<u8>,
     #[command(flatten)]
     pub queue: QueueOptions,
     #[command(flatten)]
@@ -80,6 +85,7 @@ impl From<Config> for Options {
             amqp_url: None,
             lock_adapter: None,
             flaw: None,
+            ordinary_statements: None,
             amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
             kafka_brokers: None,
             kafka_topic: DEFAULT_KAFKA_TOPIC.to_string(),

@@ -9,6 +9,7 @@ mod version_retry;
 use std::slice::from_ref;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use uuid::Uuid;
 
 pub(crate) use self::redis_counter::stock_key;
@@ -21,12 +22,12 @@ use crate::service::store::Store;
 use crate::service::strategy::db_conditional_update::ConditionalUpdate;
 use crate::service::strategy::db_for_update::ForUpdate;
 use crate::service::strategy::redis_lua::Lua;
-use crate::service::strategy::{Applied, Flaw, Servers, Strategy};
+use crate::service::strategy::{Applied, Flaw, Servers, Strategy, Substitute};
 
-impl Flaw {
-    /// Books one order. `store` must not be isolated to a workload.
-    pub(crate) async fn book(
-        self,
+#[async_trait]
+impl Substitute for Flaw {
+    async fn book(
+        &self,
         store: &Store,
         servers: &Servers,
         activity: &Activity,

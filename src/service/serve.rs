@@ -57,7 +57,7 @@ pub(crate) async fn run_with(
     if let Some(bug) = instruments.seeded_bug {
         tracing::warn!(?bug, "running with a seeded locking bug");
     }
-    if let Some(flaw) = instruments.flaw {
+    if let Some(flaw) = options.flaw {
         tracing::warn!(%flaw, "handling purchases with a deliberate design flaw");
     }
 

@@ -59,7 +59,7 @@ pub(crate) use connector::Connector;
 pub(crate) use dialect::{Dialect, Statement, bind_all, placeholders};
 use dialect::{Repeatable, Template, to_json};
 pub(crate) use error::may_be_limit;
-pub(crate) use event::EVENT_TYPES;
+pub(crate) use event::{EVENT_TYPES, EventRow};
 pub(crate) use fence::{FencedRows, StockRead};
 pub use gate::GateView;
 pub(crate) use isolation::Workload;

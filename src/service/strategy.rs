@@ -12,6 +12,7 @@ pub mod redis_lua;
 pub mod redis_watch;
 pub mod rslock;
 mod servers;
+mod substitute;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use crate::service::gate::{Admit, Enqueue};
 use crate::service::store::Store;
 pub(crate) use instruments::{Flaw, Instruments};
 pub use servers::Servers;
+pub(crate) use substitute::Substitute;
 
 /// The orders that a critical section wrote, with `None` for each purchase that it left out.
 /// `Conflict` means that it lost a race and wrote nothing.

@@ -43,6 +43,17 @@ async function checkPage(page, width) {
   await checkSorting(page);
   await page.locator("details").evaluateAll((all) => all.forEach((one) => (one.open = true)));
   await assertFits(page);
+  if (width >= 1280) {
+    await checkLastColumns(page);
+  }
+}
+
+async function checkLastColumns(page) {
+  const hidden = await page
+    .locator(":is(#designs, #decision) .scroll")
+    .evaluateAll((all) => all.map((one) => one.scrollWidth - one.clientWidth));
+  assert(hidden.length > 0, "the report has no decision table");
+  assert.equal(Math.max(...hidden), 0, "a table is clipped");
 }
 
 test("the HTML report fits the screen, opens timelines and sorts tables", async () => {

@@ -3,6 +3,7 @@
 mod conditions;
 mod faults;
 mod incident;
+mod ordinary;
 mod recorded;
 mod stages;
 mod synthetic;
@@ -131,7 +132,7 @@ fn only_the_control_and_unguarded_locks_oversell() {
     assert!(results.iter().all(|row| row["trial"]["rtt_ms"] == 0.0));
     assert!(results[0]["model"]["round_trips_per_order"].is_number());
     assert!(
-        output.contains("loopback") && output.contains("fsync "),
+        output.contains("1 ms added") && output.contains("fsync "),
         "{output}"
     );
 

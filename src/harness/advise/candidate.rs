@@ -1,18 +1,18 @@
 //! Evaluates one configuration against the requirements.
 
+mod rate;
 mod speed;
-
-use std::cmp::Reverse;
 
 use super::requirements::{Loss, SaleRequirements};
 use crate::domain::activity::Booking;
-use crate::domain::strategy::{Ordering, Server};
+use crate::domain::strategy::Ordering;
 use crate::harness::bench::check::Verdict;
+use crate::harness::bench::plan::{Complexity, Variant};
 use crate::harness::run::{Condition, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::server::Durability;
 use crate::harness::text::{Text, by_id, text};
 
-pub(crate) use self::speed::{Basis, Rate};
+pub(crate) use self::rate::{Basis, Rate};
 
 /// The largest share of the concurrent clients that a fair configuration lets later buyers
 /// overtake. It is not zero, because each service process has a queue of its own.
@@ -29,19 +29,6 @@ pub(crate) struct Candidate<'a> {
     pub requirements: &'a SaleRequirements,
     /// The condition whose measurements count.
     pub condition: Condition,
-}
-
-/// The fixed order that breaks ties. Fields are compared from top to bottom, and less is simpler.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Complexity {
-    extra_servers: usize,
-    /// The number of nodes in a typical production deployment, apart from the database.
-    nodes: usize,
-    /// The position in the list of strategies, which starts with the simplest.
-    strategy: usize,
-    is_async: bool,
-    /// Batching is the service's default, so it needs no configuration.
-    batch_max: Reverse<u16>,
 }
 
 impl<'a> Candidate<'a> {
@@ -73,7 +60,9 @@ impl<'a> Candidate<'a> {
             .survived_faults(self.row)
             .filter_map(Row::fault_label)
             .collect();
-        if survived.is_empty() {
+        if self.row.trial.is_ordinary() {
+            reasons.push(text!("reason-audit"));
+        } else if survived.is_empty() {
             reasons.push(text!("reason-no-fault"));
         } else {
             reasons.push(text!("reason-survived", faults = Text::List(survived)));
@@ -100,26 +89,16 @@ impl<'a> Candidate<'a> {
         }
 
         let options = self.run.designs().filter(|design| {
-            design.row.trial.variant.is_some() && design.row.kind() == self.row.kind()
+            let is_option = design.row.trial.variant.is_some() && self.row.trial.variant.is_none();
+            is_option && design.row.kind() == self.row.kind()
         });
         reasons.extend(options.filter_map(|design| design.advice()));
         reasons
     }
 
-    pub(crate) fn complexity(&self) -> Complexity {
-        let nodes = match self.row.kind().spec().server {
-            None => 0,
-            Some(Server::Redis) => 1,
-            Some(Server::Zookeeper | Server::Etcd) => 3,
-            Some(Server::Redlock) => 5,
-        };
-        Complexity {
-            extra_servers: self.extra_servers().len(),
-            nodes,
-            strategy: self.row.kind() as usize,
-            is_async: self.row.trial.booking == Booking::Async,
-            batch_max: Reverse(self.row.trial.batch_max),
-        }
+    /// Returns a key that orders candidates by their extra servers, and then from the simplest.
+    pub(crate) fn complexity(&self) -> (usize, Complexity) {
+        (self.extra_servers().len(), self.row.trial.complexity())
     }
 
     /// Returns whether this is significantly faster than `other` without needing more servers.
@@ -147,6 +126,9 @@ impl<'a> Candidate<'a> {
                 .faults_of(self.row)
                 .chain([self.row, self.measured()])
                 .find_map(first_violation);
+        }
+        if self.row.trial.trusts_redis() {
+            return Some(text!("objection-trusts-redis"));
         }
         if let Some(scenario) = self.row.known_oversell() {
             return Some(text!("objection-known-oversell", scenario = scenario));
@@ -198,12 +180,13 @@ impl<'a> Candidate<'a> {
             ));
         }
         // A strategy that does not queue its buyers can keep their order in a few sales by chance.
-        (self.row.kind().spec().ordering != Ordering::Fifo).then(|| text!("objection-unfair"))
+        let is_queued = self.row.kind().spec().ordering == Ordering::Fifo
+            && self.row.trial.variant != Some(Variant::RedisLock);
+        (!is_queued).then(|| text!("objection-unfair"))
     }
 
     fn failover_objection(&self) -> Option<Text> {
-        let spec = self.row.kind().spec();
-        if !self.requirements.failover || spec.server.is_none() {
+        if !self.requirements.failover || self.row.trial.server().is_none() {
             return None;
         }
 

@@ -10,7 +10,7 @@ use super::requirements::SaleRequirements;
 use crate::domain::activity::{DEFAULT_BATCH_MAX, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{
-    CROSS_ZONE_RTT_MS, CompareOptions, Conditions, OwnSale, Servers,
+    CROSS_ZONE_RTT_MS, CompareOptions, Conditions, OwnSale, Servers, Variant,
 };
 use crate::harness::bench::spike::SALE_LIMIT;
 use crate::harness::run::{Run, file_error};
@@ -20,6 +20,9 @@ const BUYERS_MAX: u32 = 1_000_000;
 const STOCK_MAX: f64 = 1_000_000.0;
 /// The buyers per unit if the requirements do not say.
 const DEFAULT_DEMAND: f64 = 5.0;
+/// The safe designs that could win. The others hold the same row for longer than the first does.
+const ORDINARY_CANDIDATES: [Variant; 3] =
+    [Variant::UpdateFirst, Variant::UpdateLast, Variant::Buckets];
 
 /// Makes `options` run the sale that `file` describes.
 pub(crate) fn plan_own_sale(options: &mut CompareOptions, file: &Path) -> io::Result<()> {
@@ -66,6 +69,8 @@ fn configure(
     let named = options.is_product_named.then_some(options.product);
     options.product = agree("database", named, requirements.database)?.unwrap_or_default();
 
+    choose_ordinary(options, requirements)?;
+
     let plan = &mut options.plan;
     plan.database = options.product.family();
     plan.stock = stock as u32;
@@ -73,6 +78,7 @@ fn configure(
     plan.blocks = 1;
     plan.guards = vec![Guard::Fence.to_string()];
     plan.batch_max = match requirements.batching {
+        _ if requirements.is_ordinary() => vec![1],
         Some(false) => vec![1],
         Some(true) | None => vec![DEFAULT_BATCH_MAX],
     };
@@ -87,6 +93,24 @@ fn configure(
     Ok(())
 }
 
+fn choose_ordinary(
+    options: &mut CompareOptions,
+    requirements: &SaleRequirements,
+) -> Result<(), String> {
+    if !options.is_ordinary_named {
+        let designs = requirements.is_ordinary().then_some(ORDINARY_CANDIDATES);
+        options.ordinary = designs.into_iter().flatten().collect();
+        options.is_ordinary_named = requirements.is_ordinary();
+    }
+    if options.ordinary.is_empty() == requirements.is_ordinary() {
+        return Err("transactions differs from --ordinary".to_string());
+    }
+    let named = |count: u8| Some(count).filter(|count| *count > 0);
+    let counts = [options.extra_statements, requirements.extra_statements].map(named);
+    options.extra_statements = agree("extra_statements", counts[0], counts[1])?.unwrap_or(0);
+    Ok(())
+}
+
 fn conditions(
     options: &CompareOptions,
     requirements: &SaleRequirements,
@@ -94,6 +118,7 @@ fn conditions(
     let flags = options.conditions;
     let mut conditions = Conditions {
         processes: agree("processes", flags.processes, requirements.processes)?,
+        skus: agree("skus", flags.skus, requirements.skus)?,
         ..flags
     };
     if options.plan.servers == Servers::Lab {
@@ -146,6 +171,10 @@ impl SaleRequirements {
     /// Returns one strategy for each design that could win: the simplest, the fastest in the
     /// database alone, a gate, and a lock on a server that is already in operation.
     pub(crate) fn candidates(&self) -> Vec<StrategyKind> {
+        // A comparison needs a strategy, although only the ordinary transactions run the sale.
+        if self.is_ordinary() {
+            return vec![StrategyKind::DbConditionalUpdate];
+        }
         let operates = |server: &str| self.servers.iter().any(|name| name == server);
         let locks = [
             ("redis", StrategyKind::RedisSetNx),

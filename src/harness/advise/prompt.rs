@@ -15,12 +15,12 @@ const QUESTIONS: &[Question] = &[
     Question {
         field: "peak_rate_per_s",
         prompt: "How many buyers arrive per second when the sale opens?",
-        to_toml: number,
+        to_toml: |answer| Ok(number(answer)?.to_string()),
     },
     Question {
         field: "stock",
         prompt: "How many units are on sale?",
-        to_toml: number,
+        to_toml: |answer| Ok(number(answer)?.to_string()),
     },
     Question {
         field: "tolerated_loss",
@@ -31,22 +31,35 @@ const QUESTIONS: &[Question] = &[
     Question {
         field: "servers",
         prompt: "Which servers do you already operate: redis, redlock, zookeeper, etcd, or none?",
-        to_toml: words,
+        to_toml: |answer| Ok(json!(words(answer).collect::<Vec<_>>()).to_string()),
     },
     Question {
         field: "fairness",
         prompt: "Must buyers be served in order of arrival (y/n)?",
-        to_toml: flag,
+        to_toml: |answer| Ok(flag(answer)?.to_string()),
     },
     Question {
         field: "failover",
         prompt: "Must sales continue while a server other than the database is unavailable (y/n)?",
-        to_toml: flag,
+        to_toml: |answer| Ok(flag(answer)?.to_string()),
     },
     Question {
         field: "zones",
         prompt: "How many availability zones do the servers span?",
-        to_toml: number,
+        to_toml: |answer| Ok(number(answer)?.to_string()),
+    },
+    Question {
+        field: "transactions",
+        prompt: "Does your code send one statement per round trip, as JDBC, MyBatis and GORM do \
+            (y/n)?",
+        to_toml: |answer| {
+            Ok(json!(if flag(answer)? {
+                "ordinary"
+            } else {
+                "flashlock"
+            })
+            .to_string())
+        },
     },
 ];
 
@@ -91,7 +104,7 @@ pub(super) fn ask(
 }
 
 /// Accepts thousands separators, but only between groups of three digits.
-fn number(answer: &str) -> Result<String, &'static str> {
+pub(super) fn number(answer: &str) -> Result<f64, &'static str> {
     let (whole, _) = answer.split_once('.').unwrap_or((answer, ""));
     let is_separator = |c| matches!(c, ',' | '_' | ' ');
     let is_grouped = whole
@@ -100,15 +113,13 @@ fn number(answer: &str) -> Result<String, &'static str> {
         .all(|group| group.len() == 3);
     let number = answer.replace(is_separator, "").parse::<f64>().ok();
     let number = number.filter(|number| is_grouped && number.is_finite());
-    number
-        .map(|it| it.to_string())
-        .ok_or("expected a number, such as 5,000")
+    number.ok_or("expected a number, such as 5,000")
 }
 
-fn flag(answer: &str) -> Result<String, &'static str> {
+pub(super) fn flag(answer: &str) -> Result<bool, &'static str> {
     match answer {
-        "y" | "yes" | "true" => Ok("true".to_string()),
-        "n" | "no" | "false" => Ok("false".to_string()),
+        "y" | "yes" | "true" => Ok(true),
+        "n" | "no" | "false" => Ok(false),
         _ => Err("expected y or n"),
     }
 }
@@ -120,8 +131,7 @@ fn word(answer: &str) -> Result<String, &'static str> {
     }
 }
 
-fn words(answer: &str) -> Result<String, &'static str> {
+pub(super) fn words(answer: &str) -> impl Iterator<Item = &str> {
     let words = answer.split([',', ' ', '[', ']', '"', '\'']);
-    let words = words.filter(|word| !["", "and", "none", "n", "no"].contains(word));
-    Ok(json!(words.collect::<Vec<_>>()).to_string())
+    words.filter(|word| !["", "and", "none", "n", "no"].contains(word))
 }

@@ -16,7 +16,9 @@ pub(crate) struct Ranking<'a> {
 /// The configurations that one recommendation chooses among.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Field {
+    /// All of flashlock's own strategies.
     All,
+    Ordinary,
     Unbatched,
     Batched,
     /// The locks on a server of their own, unbatched unless the run has no such results.
@@ -24,8 +26,19 @@ pub(crate) enum Field {
 }
 
 impl Field {
+    /// Returns the field that is open to a team with these requirements.
+    pub(crate) fn of(requirements: &SaleRequirements) -> Self {
+        if requirements.is_ordinary() {
+            Self::Ordinary
+        } else {
+            Self::All
+        }
+    }
+
     pub(crate) fn contains(self, run: &Run, row: &Row) -> bool {
         match self {
+            Self::Ordinary => row.trial.is_ordinary(),
+            _ if row.trial.is_ordinary() => false,
             Self::All => true,
             Self::Unbatched => !row.is_batched(),
             Self::Batched => row.is_batched(),
@@ -45,7 +58,7 @@ impl<'a> Ranking<'a> {
         Self::of(
             run,
             requirements,
-            Field::All,
+            Field::of(requirements),
             matching_condition(run, requirements),
         )
     }
@@ -58,6 +71,7 @@ impl<'a> Ranking<'a> {
     ) -> Self {
         let (qualified, ruled_out) = run
             .choices()
+            .chain(run.ordinary())
             .filter(|row| field.contains(run, row))
             .map(|row| Candidate {
                 run,
@@ -79,7 +93,14 @@ impl<'a> Ranking<'a> {
         best.filter(|best| best.run.outcome == Outcome::Held && best.is_shown_fast_enough())
     }
 
-    /// Returns the candidates that another run could have put first.
+    /// Returns the fastest of the candidates that only their speed rules out.
+    pub(crate) fn closest(&self) -> Option<Candidate<'a>> {
+        let is_only_slow = |it: &Candidate| it.objections() == Vec::from_iter(it.shortfall());
+        let slow = self.ruled_out.iter().copied().filter(is_only_slow);
+        slow.min_by(Candidate::by_speed)
+    }
+
+    /// Returns the candidates that lost to the first only because it is simpler.
     pub(crate) fn tied(&self) -> Vec<Candidate<'a>> {
         let Some((best, others)) = self.ranked.split_first() else {
             return Vec::new();
@@ -184,15 +205,26 @@ pub(crate) fn unmeasured(
         let measured = match parameter {
             Parameter::RttMs => run.added_rtt_ms(condition),
             Parameter::HoldMs => trial.hold_ms,
+            Parameter::Skus => trial.skus.max(1).into(),
             _ => processes as f64,
         };
-        if wanted != measured && !run.is_remote() {
+        let is_fitted = Condition(Some((parameter, wanted))) == Condition::FITTED
+            && run.measured_conditions().contains(&Condition::FITTED);
+        if wanted != measured && !is_fitted && !run.is_remote() {
             missing.push(format!("{parameter}={wanted}").into());
         }
     }
     let is_local = run.added_rtt_ms(condition) == 0.0 && !run.is_remote();
     if requirements.zones > 1 && requirements.rtt_ms.is_none() && is_local {
         missing.push(format!("zones={}", requirements.zones).into());
+    }
+    let mut rows = run.choices().chain(run.ordinary());
+    if !rows.any(|row| Field::of(requirements).contains(run, row)) {
+        missing.extend(
+            requirements
+                .transactions
+                .map(|it| format!("transactions={it}").into()),
+        );
     }
     if let Some(p99_ms) = requirements.p99_ms.filter(|_| !run.is_own_sale()) {
         missing.push(format!("p99_ms={p99_ms}").into());

@@ -7,9 +7,9 @@ use std::path::Path;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use strum::IntoEnumIterator;
 
-use super::prompt;
+use super::{lenient, prompt};
 use crate::domain::strategy::Server;
-use crate::harness::bench::plan::{Conditions, Product};
+use crate::harness::bench::plan::{Conditions, EXTRA_STATEMENTS_MAX, Product};
 use crate::harness::run::file_error;
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -91,6 +91,30 @@ pub(crate) struct SaleRequirements {
     pub batching: Option<bool>,
     /// The time within which 99% of winners, and of losers, must know their outcome.
     pub p99_ms: Option<f64>,
+    /// The number of products that share the stock and the buyers evenly.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skus: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<Transactions>,
+    /// The statements of an ordinary transaction, apart from the update and the two inserts, that
+    /// run while the stock is locked.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub extra_statements: u8,
+}
+
+/// How a team writes the transaction of a purchase.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum Transactions {
+    /// One statement per round trip, and one order per transaction.
+    Ordinary,
+    /// As flashlock's service does, with as few requests as possible.
+    Flashlock,
+}
+
+fn is_zero(count: &u8) -> bool {
+    *count == 0
 }
 
 impl SaleRequirements {
@@ -126,7 +150,14 @@ impl SaleRequirements {
     }
 
     fn parse(source: &str) -> Result<Self, String> {
-        let requirements: Self = toml::from_str(source).map_err(|error| error.to_string())?;
+        // Only the errors of this first attempt can quote their line.
+        let strict = toml::from_str::<Self>(source).map_err(|error| error.to_string());
+        let requirements = strict.or_else(|error| {
+            let mut fields = toml::from_str(source).or(Err(error))?;
+            lenient::normalize(&mut fields)?;
+            let requirements = fields.try_into::<Self>();
+            requirements.map_err(|error| error.to_string().trim().replace('\n', " "))
+        })?;
         let amounts = [
             ("peak_rate_per_s", requirements.peak_rate_per_s),
             ("stock", requirements.stock),
@@ -141,7 +172,26 @@ impl SaleRequirements {
         for (parameter, value) in requirements.conditions().fixed() {
             parameter.validate(value)?;
         }
+        requirements.check_transactions()?;
         Ok(requirements)
+    }
+
+    fn check_transactions(&self) -> Result<(), String> {
+        if self.extra_statements > EXTRA_STATEMENTS_MAX {
+            Err(format!(
+                "extra_statements must be at most {EXTRA_STATEMENTS_MAX}"
+            ))
+        } else if self.extra_statements > 0 && !self.is_ordinary() {
+            Err(r#"extra_statements needs transactions = "ordinary""#.to_string())
+        } else if self.batching == Some(true) && self.is_ordinary() {
+            Err("batching cannot be true: an ordinary transaction has one order".to_string())
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn is_ordinary(&self) -> bool {
+        self.transactions == Some(Transactions::Ordinary)
     }
 
     /// Returns the conditions that the requirements name.
@@ -150,7 +200,7 @@ impl SaleRequirements {
             rtt_ms: self.rtt_ms,
             hold_ms: self.hold_ms,
             processes: self.processes,
-            skus: None,
+            skus: self.skus,
         }
     }
 
@@ -246,8 +296,29 @@ mod tests {
     }
 
     #[test]
+    fn a_file_may_be_written_as_people_type_it() {
+        let parse = |source: &str| serde_json::json!(SaleRequirements::parse(source).unwrap());
+        let strict = parse("database = 'mysql'\nstock = 10000\nservers = ['redis']");
+        for typed in [
+            "database = 'MySQL'\nstock = '10000'\nservers = ['mysql', 'redis']",
+            "stock = '10,000'\nservers = ['MySQL', 'Redis']",
+            "database = 'mysql'\nstock = 1e4\nservers = 'PostgreSQL, redis'\nfairness = 'no'",
+        ] {
+            assert_eq!(parse(typed), strict, "{typed}");
+        }
+    }
+
+    #[test]
     fn impossible_values_are_named() {
         for line in [
+            "stock = 'many'",
+            "zones = 1.5",
+            "skus = 0",
+            "database = 'oracle'",
+            "servers = ['mysql', 'postgres']",
+            "transactions = 'fast'",
+            "extra_statements = 2",
+            "batching = true\ntransactions = 'ordinary'",
             "stock = -1",
             "rtt_ms = nan",
             "processes = 9",

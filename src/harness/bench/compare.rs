@@ -11,12 +11,15 @@ mod external;
 mod finalists;
 mod flow;
 mod latency;
+mod leg;
 mod pause;
 mod probe;
 mod saturation;
+mod selection;
 mod slice;
 mod stages;
 mod tables;
+mod throughput;
 
 use std::path::Path;
 
@@ -25,7 +28,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio_util::sync::CancellationToken;
 
 use self::deployment::{Deployment, journal_file};
-use self::stages::{Comparison, unless_interrupted};
+use self::leg::unless_interrupted;
+use self::stages::Comparison;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, StrategyKind};
 use crate::harness::bench::fault::{self, FaultPlan};
@@ -118,8 +122,9 @@ fn select_installed(options: &mut CompareOptions) -> Result<Environment, LabErro
     // Without PostgreSQL, the default plan has fallen back to another family.
     if options.product.family() != options.plan.database {
         options.product = options.plan.database.into();
-        options.validate().map_err(LabError::other)?;
     }
+    options.retain_default_ordinary();
+    options.validate().map_err(LabError::other)?;
     Ok(selection.environment())
 }
 

@@ -8,6 +8,7 @@
 pub(crate) mod catalogue;
 mod place;
 mod plan;
+mod repeat;
 mod runner;
 pub(super) mod scenario;
 mod strategies;
@@ -32,6 +33,7 @@ pub use self::place::CLOSE;
 pub(crate) use self::place::WRITE;
 pub(crate) use self::plan::FaultOptions;
 pub use self::plan::FaultPlan;
+pub(crate) use self::repeat::repeat;
 pub use self::runner::{play, run};
 pub(crate) use self::runner::{play_on, run_on};
 pub use self::strategies::{GATES, LOCKS};

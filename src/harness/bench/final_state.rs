@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use redis::AsyncCommands;
 use sqlx::any::AnyRow;
-use sqlx::{AnyConnection, AnyPool, AssertSqlSafe, Row, ValueRef};
+use sqlx::{AnyConnection, AnyPool, AssertSqlSafe, Connection, Row, ValueRef};
 
 use crate::harness::bench::journal::{Change, Event, EventKind, Journal, then};
 use crate::harness::bench::services::Sale;
@@ -80,7 +80,7 @@ pub(super) async fn read_counter(url: &str, sale: &Sale<'_>) -> Result<(), LabEr
     Ok(())
 }
 
-fn connect(url: &str) -> io::Result<Redis> {
+pub(super) fn connect(url: &str) -> io::Result<Redis> {
     let urls: Vec<String> = url.split(',').map(String::from).collect();
     let nodes = tls::redis_servers(&urls).map_err(io::Error::other)?;
     let server = match nodes.as_slice() {
@@ -101,6 +101,19 @@ pub(super) fn driver_url(url: &str) -> io::Result<String> {
             "a comparison needs a database URL with one host, the primary",
         )),
     }
+}
+
+/// Runs statements on a connection of their own.
+pub(super) async fn execute(url: &str, sql: String) -> Result<(), LabError> {
+    sqlx::any::install_default_drivers();
+    let statements = async {
+        let mut connection = AnyConnection::connect(&driver_url(url)?).await?;
+        sqlx::raw_sql(AssertSqlSafe(sql))
+            .execute(&mut connection)
+            .await?;
+        connection.close().await
+    };
+    statements.await.map_err(LabError::other)
 }
 
 async fn read_database(url: &str, sales: &[Sale<'_>]) -> Result<(), sqlx::Error> {

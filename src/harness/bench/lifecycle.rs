@@ -19,6 +19,8 @@ use crate::harness::lab::LabError;
 
 /// The observer of what the harness itself does. Stored journals contain this name.
 pub(crate) const HARNESS: &str = "stage";
+/// The start of the note in the journal of a scenario that could not be run.
+pub(crate) const FAILURE_PREFIX: &str = "could not run: ";
 /// The time limit for starting or repairing a testbed.
 const START_TIMEOUT: Duration = Duration::from_secs(150);
 
@@ -183,7 +185,7 @@ impl Ending {
 }
 
 fn record_failure(journal: &Journal, error: &LabError) {
-    let note = format!("could not run: {error}");
+    let note = format!("{FAILURE_PREFIX}{error}");
     journal.add(HARNESS, EventKind::Fault(note.into()));
 }
 

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod options;
+mod ordinary;
 mod product;
 mod stages;
 mod target;
@@ -22,13 +23,16 @@ use crate::harness::server::etcd::ETCD;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
-pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions};
-pub(crate) use self::options::{CompareOptions, DEFAULT_BUDGET_FIELD, OwnSale, PROCESSES};
+pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS};
+pub(crate) use self::options::{
+    ALPHA_FIELD, CompareOptions, DEFAULT_BUDGET_FIELD, OwnSale, PROCESSES,
+};
+pub(crate) use self::ordinary::EXTRA_STATEMENTS_MAX;
 pub(crate) use self::product::Product;
 pub(crate) use self::stages::UNLIMITED_STOCK;
 pub(crate) use self::target::{Target, TargetOptions, parse_url};
-pub(crate) use self::trial::SATURATION_PERCENT;
 pub use self::trial::Trial;
+pub(crate) use self::trial::{Complexity, SATURATION_PERCENT};
 pub use self::variant::Variant;
 pub(crate) use self::vary::Parameter;
 pub use self::vary::Vary;
@@ -166,9 +170,10 @@ pub struct Plan {
     /// processes
     #[arg(long, value_name = "NAME=VALUE,…")]
     pub vary: Option<Vary>,
-    /// Number of repetitions. Each block measures every configuration in a new random order
+    /// Number of repetitions. Each block measures every configuration in a new random order. Without
+    /// this option, the quick profile measures five, and then only the closest rivals
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    #[arg(default_value = "25")]
+    #[arg(default_value = "25", hide_default_value = true)]
     #[arg(default_value_if("profile", "standard", "75"))]
     #[arg(default_value_if("profile", "thorough", "300"))]
     pub blocks: u16,
@@ -180,7 +185,7 @@ pub struct Plan {
     pub capacity_blocks: u16,
     /// Time budget in seconds. Blocks that would exceed it are skipped, but the first always runs,
     /// or the first five if this option is not given
-    #[arg(long, default_value = "225")]
+    #[arg(long, default_value = "240")]
     #[arg(default_value_if("profile", "standard", "720"))]
     #[arg(default_value_if("profile", "thorough", "3500"))]
     pub time_max_s: u64,
@@ -307,24 +312,32 @@ impl Plan {
                 }
                 for guard in self.guards_of(strategy, block) {
                     trials.push(Trial {
-                        block,
                         strategy: strategy.to_string(),
                         guard: guard.to_string(),
-                        database: self.database,
                         booking,
                         batch_max,
                         stock,
-                        skus: 1,
-                        crowd: self.crowd,
-                        rate: self.rate,
-                        arrivals: self.arrivals,
-                        seed: self.seed_of(block),
-                        ..Trial::default()
+                        ..self.workload(block)
                     });
                 }
             }
         }
         trials
+    }
+
+    /// Returns the fields that all trials of a block share.
+    fn workload(&self, block: u16) -> Trial {
+        Trial {
+            block,
+            database: self.database,
+            stock: self.stock,
+            skus: 1,
+            crowd: self.crowd,
+            rate: self.rate,
+            arrivals: self.arrivals,
+            seed: self.seed_of(block),
+            ..Trial::default()
+        }
     }
 
     /// Returns whether async booking also runs with a larger batch size, which behaves the same.

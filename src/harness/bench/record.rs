@@ -20,8 +20,8 @@ impl Record {
     /// Chooses the id of the trial's activity, without creating it.
     pub(crate) fn new(trial: Trial) -> Self {
         Self {
+            activity: marked_id(trial.variant),
             trial,
-            activity: marked_id(),
             journal: Journal::default(),
         }
     }

@@ -23,7 +23,7 @@ use self::response::{
 use self::terms::activity_terms;
 pub(super) use self::terms::sku_name;
 use crate::harness::bench::journal::{Answer, Call, Change, Event, EventKind, Journal, now, then};
-use crate::harness::bench::plan::Trial;
+use crate::harness::bench::plan::{Trial, Variant};
 use crate::harness::bench::remote::Remote;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::flashlock::FLASHLOCK;
@@ -142,7 +142,7 @@ impl Services {
     ///
     /// If the strategy has a gate, waits until it is loaded, as it would be for a scheduled sale.
     pub async fn open(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
-        let id = marked_id();
+        let id = marked_id(trial.variant);
         self.create(id, trial).await?;
         if trial.has_gate() {
             self.settle(id, usize::MAX).await;
@@ -476,11 +476,20 @@ fn http_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
         .build()
 }
 
-/// Returns a random activity id that contains [`ID_MARKER`].
-pub(super) fn marked_id() -> Uuid {
+/// Returns a random activity id that contains [`ID_MARKER`], and then the design of an ordinary
+/// transaction, which every process thereby learns.
+pub(super) fn marked_id(variant: Option<Variant>) -> Uuid {
     let mut bytes = Uuid::new_v4().into_bytes();
     bytes[10..14].copy_from_slice(&ID_MARKER.to_be_bytes());
+    bytes[14] = variant.map_or(0, |variant| variant as u8);
     Uuid::from_bytes(bytes)
+}
+
+/// Returns the design of the ordinary transaction that [`marked_id`] put into `activity`.
+pub(super) fn design_of(activity: Uuid) -> Option<Variant> {
+    let bytes = activity.as_bytes();
+    let is_marked = bytes[10..14] == ID_MARKER.to_be_bytes();
+    Variant::ordinary().find(|design| is_marked && *design as u8 == bytes[14])
 }
 
 fn has_timed_out(since: u64) -> bool {

@@ -11,13 +11,13 @@ use futures::future::{join_all, try_join_all};
 use self::recorder::Recorder;
 pub use self::servers::replace_ip;
 pub(crate) use self::servers::{DATABASE_URL, Servers};
-use crate::harness::bench::final_state;
 use crate::harness::bench::journal::Evidence;
 use crate::harness::bench::plan::Target;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::remote::Remote;
 use crate::harness::bench::services::{Limits, Services};
 use crate::harness::bench::topology::{Role, Service, Topology};
+use crate::harness::bench::{final_state, ordinary};
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::flashlock::FLASHLOCK;
@@ -162,6 +162,9 @@ impl Testbed {
                 recorder.collect(record).await?;
             }
         }
+        for record in records {
+            self.write_stock_back(record).await?;
+        }
         let sales: Vec<_> = records.iter().map(Record::sale).collect();
         final_state::read(&self.servers.database_url(), &sales).await?;
 
@@ -179,6 +182,15 @@ impl Testbed {
         Ok(())
     }
 
+    /// Brings the stock in the database up to date, if the trial keeps it only in Redis.
+    pub(crate) async fn write_stock_back(&self, record: &Record) -> Result<(), LabError> {
+        if !record.trial.trusts_redis() {
+            return Ok(());
+        }
+        let redis_url = self.servers.address(REDIS.option);
+        ordinary::write_stock_back(record, &redis_url, &self.servers.database_url()).await
+    }
+
     /// Stops all service processes.
     pub(crate) async fn stop(&self) {
         join_all(self.processes.iter().map(|node| node.process.stop())).await;
@@ -194,6 +206,8 @@ fn service_env(topology: &Topology, service: &Service) -> Vec<Variable> {
             .flaw
             .map(|flaw| ("FLASHLOCK_FLAW", flaw.to_string())),
     );
+    let statements = topology.ordinary_statements;
+    env.extend(statements.map(|count| ("FLASHLOCK_ORDINARY_STATEMENTS", count.to_string())));
     if !service.has_jobs {
         env.push(("FLASHLOCK_WITHOUT_JOBS", "true".to_string()));
     }

@@ -28,6 +28,8 @@ pub(crate) struct Topology {
     pub limits: Limits,
     /// The flawed handler of all services. It replaces the gate with a counter of its own.
     pub flaw: Option<Flaw>,
+    /// The extra statements of each ordinary transaction, if the services offer any.
+    pub ordinary_statements: Option<u8>,
 }
 
 /// A standalone server or a cluster.

@@ -14,6 +14,8 @@ use crate::harness::server::{Durability, Facts, ServerKind, facts};
 
 /// The startup limit. MySQL, RabbitMQ and Kafka can need more than a minute on a busy machine.
 const READY_TIMEOUT: Duration = Duration::from_secs(180);
+/// The lines of its log that explain why a server did not start.
+const LOG_LINES_MAX: usize = 20;
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// Bounds a status query. During startup, ZooKeeper can accept a request and never respond.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -197,15 +199,26 @@ impl Node {
             if ended == Some(COMMAND_NOT_FOUND) {
                 return Err(LabError::NotInstalled(self.kind));
             }
-            if ended.is_some() || started_at.elapsed() > READY_TIMEOUT {
-                let output = self.log();
-                return Err(self.failed(self.kind.run, output));
+            if ended.is_some() {
+                return Err(self.failed_to_start("it exited"));
             }
-            tokio::time::// Each probe starts processes, which would slow down a server that is already slow.
-            sleep(PROBE_INTERVAL.max(started_at.elapsed() / 20))
-            .await;
+            if started_at.elapsed() > READY_TIMEOUT {
+                return Err(self.failed_to_start(&format!(
+                    "it was not ready after {} s, so the machine may be overloaded",
+                    READY_TIMEOUT.as_secs()
+                )));
+            }
+            // Each probe starts processes, which would slow down a server that is already slow.
+            tokio::time::sleep(PROBE_INTERVAL.max(started_at.elapsed() / 20)).await;
         }
         Ok(())
+    }
+
+    fn failed_to_start(&self, cause: &str) -> LabError {
+        let log = self.log();
+        let lines: Vec<_> = log.lines().collect();
+        let end = lines[lines.len().saturating_sub(LOG_LINES_MAX)..].join("\n");
+        self.failed("startup", format!("{cause}.\nIts log ends:\n{end}"))
     }
 
     fn failed(&self, line: &str, output: String) -> LabError {

@@ -4,9 +4,10 @@ use serde_json::{Value as Json, json};
 
 use super::Presentation;
 use super::export::terminal;
-use super::section::{servers_cell, setup, shortlist};
+use super::section::{closest, java_reference, servers_cell, setup, shortlist};
 use crate::harness::advise::{
-    Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, tie, unmeasured, variations,
+    Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, tie, unmeasured,
+    variations,
 };
 use crate::harness::document::{Cell, Status, Summary, Table};
 use crate::harness::run::{Outcome, Run, format_number};
@@ -33,6 +34,7 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
     let mut json = json!(advise_on_sale(run, requirements));
     let ranking = Ranking::new(run, requirements);
     json["requirements"] = json!(requirements);
+    json["assumption"] = json!(assumption(run, requirements).map(|it| it.to_string()));
     json["measured_on"] = provenance(run, &ranking).to_string().into();
 
     for (group, candidates) in [
@@ -65,10 +67,11 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
             text!("advice-unproven-choice", row = best.row.label()),
             reasons(&ranking, best),
         ),
-        None => (text!("own-sale-none"), Vec::new()),
+        None => (text!("own-sale-none"), Vec::from_iter(closest(&ranking))),
     };
 
-    let mut warnings = Vec::from_iter(unmeasured(run, requirements, ranking.condition));
+    let mut warnings = Vec::from_iter(assumption(run, requirements));
+    warnings.extend(unmeasured(run, requirements, ranking.condition));
     if run.outcome != Outcome::Held {
         warnings.push(run.outcome.summary());
     }
@@ -83,7 +86,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
     }
     Summary {
         warnings,
-        table: table(&ranking),
+        tables: vec![table(&ranking)],
         notes,
         next: Some(text!("advice-more")),
         ..Summary::new(provenance(run, &ranking), headline, reasons)
@@ -106,6 +109,7 @@ fn provenance(run: &Run, ranking: &Ranking) -> Text {
 fn reasons(ranking: &Ranking, best: &Candidate) -> Vec<Text> {
     let mut reasons = best.reasons();
     reasons.extend(tie(ranking));
+    reasons.extend(java_reference(best.row));
     vec![Text::Sentences(reasons)]
 }
 
@@ -118,6 +122,8 @@ fn table(ranking: &Ranking) -> Table {
     let rows = ranking.ranked.iter().take(RANKED_MAX).map(|candidate| {
         let verdict = if candidate.is_shown_fast_enough() {
             Cell::status(Status::Good, text!("advice-meets"))
+        } else if candidate.shortfall().is_none() && !candidate.is_latency_shown() {
+            Cell::status(Status::Unknown, text!("advice-p99-unknown"))
         } else {
             Cell::status(Status::Unknown, text!("advice-not-shown"))
         };
@@ -140,7 +146,9 @@ fn table(ranking: &Ranking) -> Table {
 
 /// Says why the simplest few of the configurations that are ruled out fail.
 fn objections(run: &Run, ranking: &Ranking) -> Vec<Text> {
-    let is_shortlisted = |it: &&Candidate| shortlist(run).any(|row| row.name == it.row.name);
+    let is_shortlisted = |it: &&Candidate| {
+        it.row.trial.is_ordinary() || shortlist(run).any(|row| row.name == it.row.name)
+    };
     let mut ruled_out: Vec<_> = ranking.ruled_out.iter().filter(is_shortlisted).collect();
     ruled_out.sort_by_key(|candidate| candidate.complexity());
 

@@ -63,7 +63,7 @@ pub(crate) fn of_incidents(dir: &Path) -> io::Result<Vec<Excerpt>> {
         .into_iter()
         .flat_map(|chapter| chapter.sections);
     let excerpts = sections
-        .zip(&document.summary.table.rows)
+        .zip(document.summary.tables.iter().flat_map(|it| &it.rows))
         .map(|(mut section, summary)| {
             section.command = Some(format!("flashlock incident {}", section.title).into());
             Excerpt::new(&section, summary.last())

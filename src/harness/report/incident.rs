@@ -39,7 +39,7 @@ pub(super) fn summary(results: &Results) -> Summary {
         total = incidents.len()
     );
     Summary {
-        table: Table::new(headings, incidents.iter().map(summary_row)),
+        tables: vec![Table::new(headings, incidents.iter().map(summary_row))],
         notes: incidents.iter().filter_map(problem).collect(),
         ..Summary::new(setup(results), headline, Vec::new())
     }

@@ -7,6 +7,7 @@ pub(super) mod faults;
 mod latency;
 mod method;
 mod notes;
+mod ordinary;
 mod overview;
 mod own_sale;
 mod performance;
@@ -19,6 +20,8 @@ use std::path::Path;
 
 pub(super) use self::decision::{servers_cell, shortlist};
 pub(super) use self::notes::unrecorded_gates;
+pub(super) use self::ordinary::java_reference;
+pub(super) use self::own_sale::closest;
 pub(super) use self::safety::finding_cell;
 use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::Run;
@@ -81,6 +84,7 @@ fn performance_sections(run: &Run) -> Vec<Section> {
         return own_sale::details(run).into_iter().collect();
     }
     let sections = [
+        ordinary::section(run),
         sweep::section(run),
         latency::saturation(run),
         latency::latency(run),

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::{Row, Run};
-use crate::harness::bench::plan::{Conditions, Parameter};
+use crate::harness::bench::plan::{Conditions, FITTED_RTT_MS, Parameter};
 use crate::harness::text::{Text, text};
 
 /// One value of the parameter that a run varies, or the run's fixed conditions alone.
@@ -13,6 +13,8 @@ pub(crate) struct Condition(pub Option<(Parameter, f64)>);
 impl Condition {
     /// The condition of [`Run::results`].
     pub(crate) const BASE: Self = Self(None);
+    /// The delay that a default run adds to fit the round trips. No recommendation is made for it.
+    pub(crate) const FITTED: Self = Self(Some((Parameter::RttMs, FITTED_RTT_MS)));
 
     pub(crate) fn of(row: &Row) -> Self {
         let varied = row.trial.varied.as_ref();
@@ -23,6 +25,11 @@ impl Condition {
     pub(crate) fn value_of(self, parameter: Parameter) -> Option<f64> {
         self.0
             .and_then(|(varied, value)| (varied == parameter).then_some(value))
+    }
+
+    /// Returns the delay that the condition adds, if that is what is varied.
+    pub(crate) fn rtt_ms(self) -> Option<f64> {
+        self.value_of(Parameter::RttMs)
     }
 
     /// Names the condition among those of its run. Only a run that adds a delay shows its base
@@ -48,6 +55,25 @@ impl Run {
         conditions.sort_by(|a, b| value(a).total_cmp(&value(b)));
         conditions.dedup();
         conditions
+    }
+
+    /// Returns the [`Self::conditions`], followed by any delay that only fits the round trips.
+    pub(crate) fn measured_conditions(&self) -> Vec<Condition> {
+        let mut conditions = self.conditions();
+        let is_fitted = self.rows_at(Condition::FITTED).next().is_some();
+        if is_fitted && !conditions.contains(&Condition::FITTED) {
+            conditions.push(Condition::FITTED);
+        }
+        conditions
+    }
+
+    /// Returns the conditions that the summary shows, which leaves out loopback in a default run.
+    pub(crate) fn summary_conditions(&self) -> Vec<Condition> {
+        if self.plan["vary"].is_object() {
+            self.conditions()
+        } else {
+            vec![self.headline_condition()]
+        }
     }
 
     /// Returns the condition of the summary's recommendations, which is the last one.
@@ -81,9 +107,12 @@ impl Run {
             .unwrap_or_default()
     }
 
-    /// Returns the main rows under `condition`, including the A/A run.
+    /// Returns the main rows under `condition`, including the A/A run and ordinary transactions.
     pub(crate) fn rows_at(&self, condition: Condition) -> impl Iterator<Item = &Row> {
-        let rows = self.results.iter().chain(&self.curves);
+        let others = self.loads.iter().filter(|row| {
+            !row.is_load_test() && (row.trial.is_ordinary() || row.trial.varied.is_some())
+        });
+        let rows = self.results.iter().chain(&self.curves).chain(others);
         rows.filter(move |row| Condition::of(row) == condition)
     }
 

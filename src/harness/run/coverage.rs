@@ -113,10 +113,11 @@ impl Run {
 }
 
 impl Row {
-    /// Returns whether a paused holder can oversell. That is so for every lock without fencing,
+    /// Returns whether a fault can make it oversell. That is so for every lock without fencing,
     /// even if no scenario can show it reliably: a lease can expire after its last check.
     pub(crate) fn can_oversell(&self) -> bool {
-        (self.kind().has_lock() && !self.has_guard(Guard::Fence)) || self.known_oversell().is_some()
+        let is_unfenced = self.kind().has_lock() && !self.has_guard(Guard::Fence);
+        is_unfenced || self.trial.trusts_redis() || self.known_oversell().is_some()
     }
 
     /// Returns the name of a scenario in which this strategy and guard are known to oversell,

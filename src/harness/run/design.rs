@@ -21,7 +21,8 @@ impl Run {
     }
 
     fn design_rows(&self) -> impl Iterator<Item = &Row> {
-        let variants = self.loads.iter().filter(|row| row.trial.variant.is_some());
+        let is_design = |row: &&Row| row.trial.variant.is_some() && !row.trial.is_ordinary();
+        let variants = self.loads.iter().filter(is_design);
         self.choices().chain(variants)
     }
 
@@ -45,7 +46,7 @@ impl Run {
             }
             Some(Variant::Gate) => text!("design-gate"),
             Some(Variant::SharedLimits) => text!("design-shared-limits"),
-            None | Some(Variant::ActivityLock | Variant::DeductOnOrder) => return None,
+            _ => return None,
         };
         let name = baseline.name();
         let baseline = self.design_rows().find(|other| other.name == name)?;

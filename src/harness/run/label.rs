@@ -62,6 +62,14 @@ impl Row {
         }
     }
 
+    /// Names the design of an ordinary transaction, where the context says that it is one.
+    pub(crate) fn design_label(&self) -> Text {
+        match self.trial.variant.filter(|design| design.is_ordinary()) {
+            Some(design) => design.to_string().into(),
+            None => self.short_label(),
+        }
+    }
+
     /// Adds the booking mode to `label`, unless it is the default.
     pub(crate) fn with_booking(&self, label: Text) -> Text {
         match self.trial.booking {

@@ -1,12 +1,14 @@
 //! The time per order as a function of network latency: `fixed + round trips × RTT`.
 //!
-//! The line goes through the results on loopback and at the delay closest to 1 ms. Any other delay
-//! that the run measured tests it.
+//! The line goes through the results at the delay closest to 1 ms, and at 3 ms or else on loopback.
+//! Any other delay that the run measured tests it.
+
+use std::collections::HashMap;
 
 use super::{Condition, Row, Run, Value};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::metrics::ROUND_TRIP;
-use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
+use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Parameter};
 
 /// The name of the metric for the slope of the line.
 pub(crate) const ROUND_TRIPS: &str = "round_trips_per_order";
@@ -23,9 +25,11 @@ pub(crate) struct Model {
     pub round_trips: f64,
     /// Whether the line is known to hold beyond the delays that it was fitted to.
     pub gives_estimates: bool,
-    /// The added delay of the second point, and the time per order there.
+    /// The shorter added delay, and the time per order there.
     delay_ms: f64,
     order_ms: f64,
+    /// The longer added delay, if the slope was fitted between two.
+    far_ms: Option<f64>,
     /// The time per order on loopback.
     fixed_ms: f64,
 }
@@ -37,7 +41,7 @@ impl Model {
             let share = rtt_ms / self.delay_ms;
             return 1e3 / (self.fixed_ms + (self.order_ms - self.fixed_ms) * share);
         }
-        let slope = if self.round_trips < ROUND_TRIPS_MIN {
+        let slope = if self.round_trips < ROUND_TRIPS_MIN && self.far_ms.is_none() {
             0.0
         } else {
             self.round_trips
@@ -54,7 +58,7 @@ impl Model {
     /// fitted to it.
     pub(crate) fn error(self, row: &Row) -> Option<f64> {
         let rtt_ms = Condition::of(row).value_of(Parameter::RttMs)?;
-        let is_test = rtt_ms != self.delay_ms && rtt_ms > 0.0;
+        let is_test = rtt_ms != self.delay_ms && Some(rtt_ms) != self.far_ms && rtt_ms > 0.0;
         is_test.then_some(self.rate_at(rtt_ms) / row.throughput()?.value - 1.0)
     }
 }
@@ -66,41 +70,59 @@ impl Run {
         let delay_ms = self
             .conditions()
             .into_iter()
-            .filter_map(|condition| condition.value_of(Parameter::RttMs))
+            .filter_map(Condition::rtt_ms)
             .filter(|ms| *ms > 0.0)
             .min_by(|a, b| distance(a).total_cmp(&distance(b)))?;
-        let near = self
+        let at = |ms| self.at(row, Condition(Some((Parameter::RttMs, ms))));
+        let far_ms = Some(FITTED_RTT_MS).filter(|ms| *ms >= 2.0 * delay_ms && at(*ms).is_some());
+
+        let base = self
             .at(row, Condition::BASE)
             .filter(|row| !row.is_batched())?;
-        let far = self.at(row, Condition(Some((Parameter::RttMs, delay_ms))))?;
-
-        let order_ms = |row: &Row| Some(1e3 / row.throughput()?.value);
-        // The proxy may add somewhat more than it is asked to. Earlier releases did not measure that.
-        let measured = far
-            .figure(ROUND_TRIP.name)
-            .zip(near.figure(ROUND_TRIP.name));
-        let added_ms = measured.map_or(delay_ms, |(far, near)| (far - near).max(delay_ms));
-        let round_trips = (order_ms(far)? - order_ms(near)?) / added_ms;
+        let near = at(delay_ms)?;
+        let round_trips = match far_ms {
+            Some(far_ms) => slope(near, at(far_ms)?, far_ms - delay_ms)?,
+            None => slope(base, near, delay_ms)?,
+        };
         round_trips.is_finite().then_some(Model {
             round_trips: round_trips.max(0.0),
             // WATCH takes turns in Redis, which only becomes the limit at longer delays, and the
             // random backoff of rslock matters less as they grow.
-            gives_estimates: near.is_serial()
-                && !matches!(near.kind(), StrategyKind::RedisWatch | StrategyKind::Rslock),
+            gives_estimates: base.is_serial()
+                && !matches!(base.kind(), StrategyKind::RedisWatch | StrategyKind::Rslock),
             delay_ms,
-            order_ms: order_ms(far)?,
-            fixed_ms: order_ms(near)?,
+            order_ms: order_ms(near)?,
+            far_ms,
+            fixed_ms: order_ms(base)?,
         })
     }
 
-    /// Adds [`ROUND_TRIPS`] to the metrics of each result that has a model.
+    /// Adds [`ROUND_TRIPS`] to the metrics of each result and ordinary transaction that has a model.
     pub(super) fn add_round_trips(&mut self) {
-        let models: Vec<_> = self.results.iter().map(|row| self.model(row)).collect();
-        for (row, model) in self.results.iter_mut().zip(models) {
-            if let Some(model) = model.filter(|_| row.is_candidate()) {
+        let counts: HashMap<_, _> = self
+            .choices()
+            .chain(self.ordinary())
+            .filter_map(|row| Some((row.name.clone(), self.model(row)?.round_trips)))
+            .collect();
+        for row in self.results.iter_mut().chain(&mut self.loads) {
+            if let Some(count) = counts.get(&row.name) {
                 row.figures
-                    .insert(ROUND_TRIPS, Value::without_interval(model.round_trips));
+                    .insert(ROUND_TRIPS, Value::without_interval(*count));
             }
         }
     }
+}
+
+/// Returns the time per order that each millisecond adds, between two delays that are `added_ms` apart.
+fn slope(near: &Row, far: &Row, added_ms: f64) -> Option<f64> {
+    // The proxy may add somewhat more than it is asked to. Earlier releases did not measure that.
+    let measured = far
+        .figure(ROUND_TRIP.name)
+        .zip(near.figure(ROUND_TRIP.name));
+    let added_ms = measured.map_or(added_ms, |(far, near)| (far - near).max(added_ms));
+    Some((order_ms(far)? - order_ms(near)?) / added_ms)
+}
+
+fn order_ms(row: &Row) -> Option<f64> {
+    Some(1e3 / row.throughput()?.value)
 }

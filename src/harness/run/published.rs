@@ -21,6 +21,8 @@ struct Report {
     loads: Vec<StoredRow>,
     curves: Vec<StoredRow>,
     faults: Vec<StoredRow>,
+    #[serde(default)]
+    ordinary: Vec<StoredRow>,
 }
 
 #[derive(Deserialize)]
@@ -50,7 +52,13 @@ fn load_report(path: &Path) -> io::Result<Run> {
     let is_unvouched = a_a_run.is_none() && passes_a_a_check != Some(true);
 
     let is_remote = report.plan["target"].is_array();
-    let groups = [report.results, report.loads, report.curves, report.faults];
+    let groups = [
+        report.results,
+        report.loads,
+        report.ordinary,
+        report.curves,
+        report.faults,
+    ];
     let rows = groups.into_iter().flatten().chain(a_a_run);
     let rows: Result<Vec<_>, _> = rows.map(|row| row.restore(is_remote)).collect();
     let mut rows = rows.map_err(|error| file_error(path, io::Error::other(error)))?;

@@ -23,8 +23,10 @@ use crate::harness::bench::compare::PAUSE_UNDER_LOAD;
 use crate::harness::bench::fault::is_standalone;
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{self, Answer, Event, EventKind};
+use crate::harness::bench::lifecycle::FAILURE_PREFIX;
 use crate::harness::bench::metrics::{self, TYPICAL_LOAD_PERCENT};
 use crate::harness::bench::plan::{Arrivals, CONTROL, Product, Trial};
+use crate::harness::bench::stats;
 use crate::harness::text::Text;
 
 /// The id of the invariant that no more units are sold than were in stock.
@@ -204,7 +206,7 @@ impl Row {
             .map(|(id, worst)| ((id, worst.finding), (id, worst.description)))
             .unzip();
         let damaged_journals = std::iter::zip(&journals, &all)
-            .filter(|(_, history)| !history.is_whole())
+            .filter(|(_, history)| !history.is_whole() && failure_of(history.fault()).is_none())
             .filter_map(|(journal, _)| Some(journal.path.file_name()?.display().to_string()));
 
         Self {
@@ -284,14 +286,12 @@ impl Row {
 
     /// Returns the ratio of this row's throughput to `other`'s, paired by block.
     pub(crate) fn throughput_ratio(&self, other: &Self) -> Option<Value> {
-        Value::mean_of(&self.paired_ratios(other))
+        Value::mean_of(&stats::paired_ratios(self.rates()?, other.rates()?))
     }
 
-    /// Divides this row's throughput by that of `other`, in each block that has both.
-    pub(super) fn paired_ratios(&self, other: &Self) -> Vec<f64> {
-        let own = self.samples.get(THROUGHPUT).into_iter().flatten();
-        own.filter_map(|(block, value)| Some(value / other.samples.get(THROUGHPUT)?.get(block)?))
-            .collect()
+    /// Returns the throughput in each block that measured it.
+    pub(super) fn rates(&self) -> Option<&Samples> {
+        self.samples.get(THROUGHPUT)
     }
 
     /// Returns the value of the metric `name` in each block that measured it.
@@ -352,10 +352,19 @@ impl Row {
         self.is_control() && self.has_guard(Guard::None) && self.oversold_in == self.trials
     }
 
+    /// Returns why the row's fault scenario could not be run, if it could not.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        failure_of(self.fault_note.as_deref())
+    }
+
     /// Returns whether a journal of an earlier release lacks the final state of the gate.
     pub(crate) fn lacks_gate(&self) -> bool {
         self.checks.values().any(Finding::lacks_gate)
     }
+}
+
+fn failure_of(fault_note: Option<&str>) -> Option<&str> {
+    fault_note?.strip_prefix(FAILURE_PREFIX)
 }
 
 /// Returns whether the fault interrupted a known step of one request, as a timeline requires.

@@ -1,16 +1,48 @@
 //! Decides whether two configurations differ in throughput. Reports and advice share this test.
 //!
 //! It is a paired t-test on the logarithms of the throughputs in each block, with a Bonferroni
-//! correction for comparing one configuration with all the others. The A/A run checks the method:
-//! if two identical configurations differ, no difference is trusted.
+//! correction for comparing one configuration with all the others, and for any interim looks. The
+//! A/A run checks the method: if two identical configurations differ, no difference is trusted.
 
 use super::{Condition, Difference, Row, Run, THROUGHPUT, Value};
-use crate::harness::bench::stats::{self, LogMean, RANKED_BLOCKS_MIN};
+use crate::harness::bench::plan::ALPHA_FIELD;
+use crate::harness::bench::stats::{self, PairedRatio, RANKED_BLOCKS_MIN};
 
-/// A smaller speed-up does not justify a more complex strategy, however precisely it is measured.
-pub(crate) const SPEED_UP_MIN: f64 = 1.1;
+/// A tie must exclude a difference of this factor.
+const TIE_FACTOR_MAX: f64 = 1.5;
 /// The probability that a sound run fails the A/A check.
 const A_A_ALPHA: f64 = 0.01;
+
+/// How one throughput compares with another. Every sentence, table and ranking uses this rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// The difference is significant, and large enough to matter.
+    Faster,
+    Slower,
+    /// Neither is faster, and the run would have shown a large difference.
+    Tied,
+    /// The run is too short or too noisy to tell.
+    Undecided,
+}
+
+impl Standing {
+    /// Judges a ratio of two throughputs by its interval.
+    pub(crate) fn of(ratio: Value) -> Self {
+        let Some([low, high]) = ratio.interval else {
+            return Self::Undecided;
+        };
+        let is_speed_up = |value, interval| PairedRatio { value, interval }.is_speed_up();
+        if is_speed_up(ratio.value, [low, high]) {
+            Self::Faster
+        } else if is_speed_up(1.0 / ratio.value, [1.0 / high, 1.0 / low]) {
+            Self::Slower
+        } else if high < TIE_FACTOR_MAX && low > 1.0 / TIE_FACTOR_MAX {
+            Self::Tied
+        } else {
+            Self::Undecided
+        }
+    }
+}
 
 /// The reason why two throughputs cannot be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,17 +84,18 @@ impl Run {
         Ok(ratio)
     }
 
-    /// Returns whether the throughput of `row` is significantly higher than that of `other`, and by
-    /// enough to matter.
+    /// Returns how the throughput of `row` compares with that of `other`.
+    pub(crate) fn standing(&self, row: &Row, other: &Row) -> Standing {
+        self.tested_ratio(row, other)
+            .map_or(Standing::Undecided, Standing::of)
+    }
+
     pub(crate) fn is_faster(&self, row: &Row, other: &Row) -> bool {
         // Most pairs fail this first test, which is far cheaper than the second.
         let looks_faster = row
             .throughput_ratio(other)
-            .is_none_or(|ratio| ratio.value >= SPEED_UP_MIN);
-        looks_faster
-            && self.tested_ratio(row, other).is_ok_and(|ratio| {
-                ratio.difference() == Some(Difference::Higher) && ratio.value >= SPEED_UP_MIN
-            })
+            .is_none_or(|ratio| ratio.value >= stats::SPEED_UP_MIN);
+        looks_faster && self.standing(row, other) == Standing::Faster
     }
 
     /// Returns the configuration that ran twice under `condition`, and its repeat.
@@ -92,7 +125,10 @@ impl Run {
     }
 
     fn corrected_alpha(&self) -> f64 {
-        stats::bonferroni(self.choices().count().saturating_sub(1))
+        let of_fixed_blocks = || stats::bonferroni(self.choices().count().saturating_sub(1));
+        self.plan[ALPHA_FIELD]
+            .as_f64()
+            .unwrap_or_else(of_fixed_blocks)
     }
 }
 
@@ -104,14 +140,17 @@ impl Value {
 }
 
 fn paired_ratio(row: &Row, other: &Row, alpha: f64) -> Result<Value, Incomparable> {
-    let ratios = row.paired_ratios(other);
-    if ratios.len() < RANKED_BLOCKS_MIN {
+    let (rates, others) = row
+        .rates()
+        .zip(other.rates())
+        .ok_or(Incomparable::TooFewBlocks)?;
+    if stats::paired_ratios(rates, others).len() < RANKED_BLOCKS_MIN {
         return Err(Incomparable::TooFewBlocks);
     }
-    let interval = LogMean::of(&ratios).and_then(|ratio| ratio.interval(alpha));
+    let ratio = PairedRatio::of(rates, others, alpha).ok_or(Incomparable::NotMeasured)?;
     Ok(Value {
-        value: stats::mean(&ratios),
-        interval: Some(interval.ok_or(Incomparable::NotMeasured)?),
+        value: ratio.value,
+        interval: Some(ratio.interval),
     })
 }
 
@@ -123,4 +162,24 @@ fn unpaired_ratio(rate: Value, other: Value) -> Result<Value, Incomparable> {
         value: rate.value / other.value,
         interval: Some([low / other_high, high / other_low]),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tie_excludes_a_large_difference() {
+        for (value, interval, standing) in [
+            (1.55, [1.02, 2.36], Standing::Faster),
+            (1.55, [0.98, 2.45], Standing::Undecided),
+            (1.0, [0.6, 1.6], Standing::Undecided),
+            (1.2, [0.98, 1.47], Standing::Tied),
+            (1.05, [1.03, 1.07], Standing::Tied),
+            (0.8, [0.7, 0.9], Standing::Slower),
+        ] {
+            let interval = Some(interval);
+            assert_eq!(Standing::of(Value { value, interval }), standing);
+        }
+    }
 }

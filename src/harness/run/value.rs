@@ -7,6 +7,9 @@ use serde::Serialize;
 use crate::harness::bench::metrics::Part;
 use crate::harness::bench::stats::{self, LogMean};
 
+/// An interval whose ends differ by more than this factor says nothing, and is not shown.
+const INTERVAL_FACTOR_MAX: f64 = 20.0;
+
 /// The value of a metric, aggregated over blocks.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Value {
@@ -33,11 +36,16 @@ impl Value {
         })
     }
 
-    /// Formats the value with half the width of its interval, as in `1,250 ±4%`.
+    /// Formats the value with half the width of its interval, as in `1,250 ±4%`. If the interval is
+    /// too wide to say anything, the value is only marked as approximate.
     pub(crate) fn with_margin(self) -> String {
         let value = format_number(self.value);
-        match self.interval {
-            Some([low, high]) => format!("{value} ±{:.0}%", 50.0 * (high - low) / self.value),
+        match self
+            .interval
+            .map(|[low, high]| 50.0 * (high - low) / self.value)
+        {
+            Some(percent) if percent < 100.0 => format!("{value} ±{percent:.0}%"),
+            Some(_) => format!("≈{value}"),
             None => value,
         }
     }
@@ -109,11 +117,21 @@ impl Difference {
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&format_number(self.value))?;
-        if let Some([low, high]) = self.interval {
-            write!(f, " [{}–{}]", format_number(low), format_number(high))?;
+        let value = format_number(self.value);
+        match self.interval {
+            None => f.write_str(&value),
+            Some([low, high]) if high > low * INTERVAL_FACTOR_MAX && low > 0.0 => {
+                write!(f, "≈{value}")
+            }
+            Some([low, high]) => {
+                write!(
+                    f,
+                    "{value} [{}–{}]",
+                    format_number(low),
+                    format_number(high)
+                )
+            }
         }
-        Ok(())
     }
 }
 
@@ -140,6 +158,22 @@ fn group_thousands(mut digits: String) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_interval_that_says_nothing_is_not_shown() {
+        let shown = |interval| {
+            let value = Value {
+                value: 2783.0,
+                interval: Some(interval),
+            };
+            [value.with_margin(), value.to_string()]
+        };
+        assert_eq!(shown([47.0, 163_000.0]), ["≈2,783", "≈2,783"]);
+        assert_eq!(
+            shown([2500.0, 3100.0]),
+            ["2,783 ±11%", "2,783 [2,500–3,100]"]
+        );
+    }
 
     #[test]
     fn numbers_are_rounded_and_grouped() {

@@ -40,7 +40,12 @@ impl App {
                         Err(refusal) => return Err(refusal),
                     }
                 }
-                OrderState::Closed => return Ok(order),
+                OrderState::Closed => {
+                    if let Some(substitute) = &self.servers.instruments.substitute {
+                        substitute.cancelled(&self.servers, &order).await?;
+                    }
+                    return Ok(order);
+                }
                 OrderState::Rejected if order.reason.as_deref() == Some(STUCK.name()) => {
                     return Ok(order);
                 }

@@ -1,4 +1,4 @@
-//! The handler of purchases in a process that runs with a deliberate design flaw.
+//! The handler of purchases in a process whose strategies the harness has replaced.
 
 use std::sync::Arc;
 
@@ -7,13 +7,13 @@ use async_trait::async_trait;
 use super::App;
 use super::booking::Outcome;
 use super::open_sale::OpenSale;
-use super::purchase::{Handler, check_cart};
+use super::purchase::{Checkout, Handler, check_cart};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::service::strategy::Flaw;
+use crate::service::strategy::Substitute;
 
 #[async_trait]
-impl Handler for Flaw {
+impl Handler for Arc<dyn Substitute> {
     /// Like any purchase, this continues if its client disconnects.
     async fn buy(
         &self,
@@ -21,14 +21,17 @@ impl Handler for Flaw {
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
     ) -> Result<Outcome, Refusal> {
+        if !self.replaces(sale.activity.id) {
+            return Checkout.buy(app, sale, order).await;
+        }
         check_cart(&sale.activity, &order)?;
 
-        let flaw = *self;
+        let substitute = Arc::clone(self);
         let store = app.store.clone();
         let servers = app.servers.clone();
         let purchase = app.tasks.spawn(async move {
-            let mut booked = flaw.book(&store, &servers, &sale.activity, &order).await?;
-            if let Some(booked) = booked.pop().flatten() {
+            let booking = substitute.book(&store, &servers, &sale.activity, &order);
+            if let Some(booked) = booking.await?.pop().flatten() {
                 return Ok(Outcome::Booked(booked));
             }
             let original = sale.precheck.check(&order).await?;

@@ -213,7 +213,7 @@ impl Options {
             seeded_bug,
             journal: journal.transpose()?,
             lock: None,
-            flaw: self.flaw,
+            substitute: self.flaw.map(|flaw| std::sync::Arc::new(flaw) as _),
         })
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::Strategy;
 use super::locked::journal::{JOURNAL, Journaled, LockJournal};
 use super::locked::seeded_bug::{PLANTED, SeededBug, WithBug};
 use super::locked::{Lock, Locked};
+use super::{Strategy, Substitute};
 
 /// The test hooks of one service. The default has none, as in production.
 #[derive(Debug, Clone, Default)]
@@ -17,7 +17,7 @@ pub(crate) struct Instruments {
     /// Replaces the lock of every lock strategy.
     pub lock: Option<Arc<dyn Lock>>,
     /// Replaces the handler of purchases.
-    pub flaw: Option<Flaw>,
+    pub substitute: Option<Arc<dyn Substitute>>,
 }
 
 /// A flawed way to handle every purchase, whatever the activity's strategy.

@@ -318,3 +318,46 @@ mod alone {
         assert_eq!(assert_none_is_confirmed(&["--profile=full"]), faults.len());
     }
 }
+
+#[test]
+fn a_scenario_that_could_not_start_names_its_cause_and_is_repeated_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let out = dir.path().join("run");
+    let out = out.to_str().unwrap();
+    let broken = dir.path().join("etcd");
+    std::fs::write(&broken, "#!/bin/sh\necho no space left; exit 1").unwrap();
+    std::fs::set_permissions(&broken, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::set_permissions(&dir, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    let path = format!(
+        "{}:{}",
+        dir.path().display(),
+        std::env::var("PATH").unwrap()
+    );
+
+    let scenarios = ["holder_pause.etcd.fence", "holder_pause.db-version"];
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_flashlock"));
+    command.args(["faults", "--out", out]).args(scenarios);
+    let failed = super::finish(command.env("PATH", path));
+    let output = failed
+        .output
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    assert_eq!(failed.code, Some(3), "{output}");
+    assert!(
+        output.contains("The cause: startup failed on etcd: it exited."),
+        "{output}"
+    );
+    assert!(
+        output.contains("no space left") && output.contains("faults --repeat"),
+        "{output}"
+    );
+    assert!(
+        !output.contains("damaged") && !output.contains("$IP"),
+        "{output}"
+    );
+
+    let repeated = super::flashlock(&["faults", "--repeat", out]);
+    assert_eq!(repeated.code, Some(0), "{}", repeated.output);
+    assert_eq!(super::flashlock(&["faults", "--repeat", out]).code, Some(2));
+}

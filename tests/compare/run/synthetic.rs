@@ -472,7 +472,7 @@ fn a_missing_point_of_a_sweep_leaves_its_cell_empty() {
 #[test]
 fn the_summary_says_when_to_choose_a_faster_strategy() {
     let markdown = report_with(&[]).markdown;
-    assert!(markdown.contains("One order per transaction: db-conditional-update"));
+    assert!(markdown.contains("as few requests as possible: db-conditional-update"));
     assert!(
         markdown.contains("redis-lua is 2.0× as fast, but needs Redis"),
         "{markdown}"
@@ -551,7 +551,7 @@ fn report_with(replacements: &[(&str, &str)]) -> Report {
 fn unreliable_measurements_are_not_ranked() {
     let Report { markdown, .. } = report_with(&[]);
     assert!(
-        markdown.contains("| faster ") && !markdown.contains("no significant difference"),
+        markdown.contains("| faster ") && !markdown.contains("| tied "),
         "{markdown}"
     );
 

@@ -1,73 +1,22 @@
 //! Judges whether a configuration is fast enough, and how sure that is.
 
+use std::cmp::Ordering;
+
 use super::Candidate;
+use super::rate::{Basis, Rate};
 use crate::harness::bench::spike::SALE_LIMIT;
-use crate::harness::run::{Row, SPEED_UP_MIN, format_number};
+use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
+use crate::harness::run::{Row, Standing, TYPICAL_LOAD_PERCENT, format_number};
 use crate::harness::text::{Text, text};
 
-/// The longest acceptable wait for a unit. The service stops waiting for a lock after this time.
+/// The longest acceptable wait for a unit, unless the requirements set one. The service stops waiting
+/// for a lock after this time.
 const WAIT_MAX_S: f64 = 5.0;
-/// A reader's own sale runs once per candidate, so only this large a speed-up counts.
+/// An estimate has no interval, and neither has a reader's own sale, which runs once per candidate.
+/// Only this large a speed-up counts for them.
 const SINGLE_RUN_SPEED_UP_MIN: f64 = 1.25;
 
-/// The orders per second that a configuration can book.
-#[derive(Clone, Copy)]
-pub(crate) struct Rate {
-    pub per_s: f64,
-    pub basis: Basis,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Basis {
-    /// More clients would not raise it.
-    Limit,
-    LowerBound,
-    /// The model extrapolated it to this round-trip time.
-    Estimate {
-        rtt_ms: f64,
-    },
-    /// It was measured at another round-trip time, and the model does not apply.
-    OtherDelay {
-        measured_ms: f64,
-    },
-}
-
 impl Candidate<'_> {
-    /// Returns the rate that best matches the requirements.
-    pub(crate) fn rate(&self) -> Option<Rate> {
-        let measured = self.measured();
-        let measured_ms = self.run.added_rtt_ms(self.condition);
-        let rate = |per_s, basis| Some(Rate { per_s, basis });
-
-        let wanted_ms = self.requirements.rtt_ms.filter(|_| !self.run.is_remote());
-        if let Some(rtt_ms) = wanted_ms.filter(|ms| *ms != measured_ms) {
-            return match self
-                .run
-                .model(self.row)
-                .and_then(|model| model.estimate(rtt_ms))
-            {
-                Some(per_s) => rate(per_s, Basis::Estimate { rtt_ms }),
-                None => rate(
-                    measured.throughput()?.value,
-                    Basis::OtherDelay { measured_ms },
-                ),
-            };
-        }
-        if let Some(saturation) = self.run.saturation(measured) {
-            let is_limit = !saturation.is_lower_bound;
-            return rate(saturation.row.throughput()?.value, basis(is_limit));
-        }
-        // A run without slices has only sell-out trials, which are too short to show a limit.
-        if let Some(capacity) = self
-            .run
-            .capacity(measured)
-            .filter(|_| measured.slices == 0 && measured.trial.rate.is_none())
-        {
-            return rate(capacity.value, Basis::Limit);
-        }
-        rate(measured.throughput()?.value, basis(measured.is_serial()))
-    }
-
     /// Rules the configuration out only if a limit was reached, and not the load generator's.
     pub(super) fn speed_objection(&self) -> Option<Text> {
         let is_conclusive = if self.row.trial.is_own_sale() {
@@ -80,7 +29,32 @@ impl Candidate<'_> {
     }
 
     pub(crate) fn is_shown_fast_enough(&self) -> bool {
-        self.shortfall().is_none() && self.applies()
+        self.shortfall().is_none() && self.applies() && self.is_latency_shown()
+    }
+
+    /// Returns false if the requirements limit the p99, and no trial with their load measured it.
+    pub(crate) fn is_latency_shown(&self) -> bool {
+        let Some(limit_ms) = self.requirements.p99_ms else {
+            return true;
+        };
+        let peak = self.requirements.peak_rate_per_s;
+        let is_same_delay = self.requirements.rtt_ms <= Some(self.run.added_rtt_ms(self.condition));
+        let loaded = self.run.under_load(self.measured(), TYPICAL_LOAD_PERCENT);
+        let p99_ms = loaded
+            .filter(|row| is_same_delay && peak > 0.0 && row.trial.rate >= Some(peak))
+            .and_then(|row| row.figure("booked_p99_ms"));
+        self.row.trial.is_own_sale() || p99_ms.is_some_and(|p99_ms| p99_ms <= limit_ms)
+    }
+
+    /// Orders candidates from the fastest. In a reader's own sale, that is by most units sold, and
+    /// then by lowest p99.
+    pub(crate) fn by_speed(&self, other: &Self) -> Ordering {
+        let rate = |it: &Self| it.rate().map_or(0.0, |rate| rate.per_s);
+        let sold = |it: &Self| it.row.figure("units_sold").unwrap_or_default().round();
+        let p99_ms = |it: &Self| it.row.worst_p99_ms().unwrap_or(f64::INFINITY);
+        (sold(other).total_cmp(&sold(self)))
+            .then(p99_ms(self).total_cmp(&p99_ms(other)))
+            .then(rate(other).total_cmp(&rate(self)))
     }
 
     /// Returns false if the speed was measured for another sale, or at a shorter delay than the
@@ -111,16 +85,27 @@ impl Candidate<'_> {
         let peak = self.requirements.peak_rate_per_s;
         let arrival_s = if peak > 0.0 { stock / peak } else { 0.0 };
         let wait_s = stock / rate.per_s - arrival_s;
-        if wait_s <= WAIT_MAX_S {
+        let p99_ms = self.requirements.p99_ms;
+        let is_in_time = match p99_ms {
+            Some(limit_ms) => 0.99 * wait_s <= limit_ms / 1e3,
+            None => wait_s <= WAIT_MAX_S,
+        };
+        if is_in_time {
             return None;
         }
 
-        let mut sentences = vec![text!(
-            "objection-too-slow",
-            wait = format_number(wait_s),
-            rate = rate.label()
-        )];
-        if !self.run.choices().any(Row::is_batched) {
+        let mut sentences = vec![
+            text!(
+                "objection-too-slow",
+                wait = format_number(wait_s),
+                rate = rate.label()
+            ),
+            match p99_ms {
+                Some(limit_ms) => text!("objection-queue", limit = format_number(limit_ms)),
+                None => text!("objection-default-wait", seconds = WAIT_MAX_S),
+            },
+        ];
+        if !self.run.choices().any(Row::is_batched) && !self.row.trial.is_ordinary() {
             sentences.push(text!("objection-unbatched"));
         }
         Some(Text::Sentences(sentences))
@@ -145,27 +130,37 @@ impl Candidate<'_> {
     }
 
     pub(crate) fn is_faster(&self, other: &Self) -> bool {
-        if self.row.trial.is_own_sale() {
-            let times = sell_out_s(self.row).zip(sell_out_s(other.row));
-            return times.is_some_and(|(own, other)| own * SINGLE_RUN_SPEED_UP_MIN <= other);
+        match self.untested_ratio(other) {
+            Some(ratio) => ratio >= SINGLE_RUN_SPEED_UP_MIN,
+            None => self.run.is_faster(self.measured(), other.measured()),
         }
-        self.run.is_faster(self.measured(), other.measured())
     }
 
-    /// Returns whether another run could well have preferred `other` to this, the first choice.
-    ///
-    /// That is so unless this is significantly faster. Against a simpler strategy, even the low end
-    /// of its lead must be large enough to matter.
+    /// Returns the ratio of two speeds, if they are single runs or estimates, which have no interval.
+    fn untested_ratio(&self, other: &Self) -> Option<f64> {
+        if self.row.trial.is_own_sale() {
+            return Some(sell_out_s(other.row)? / sell_out_s(self.row)?);
+        }
+        if !self.row.trial.is_ordinary() || !other.row.trial.is_ordinary() {
+            return None;
+        }
+        // A run stops measuring a design after one slice if that shows it to be far behind.
+        let is_ranked = |it: &Self| it.measured().slices >= RANKED_BLOCKS_MIN;
+        let is_untested = is_ranked(self) != is_ranked(other);
+        let (own, other) = self.rate().zip(other.rate())?;
+        let is_estimate = |rate: Rate| matches!(rate.basis, Basis::Estimate { .. });
+        (is_untested || is_estimate(own) || is_estimate(other)).then_some(own.per_s / other.per_s)
+    }
+
+    /// Returns whether this, the first choice, precedes `other` only because it is simpler.
     pub(crate) fn is_tied_with(&self, other: &Self) -> bool {
-        let lead_min = if other.complexity() < self.complexity() {
-            SPEED_UP_MIN
-        } else {
-            1.0
+        let is_tied = match self.untested_ratio(other) {
+            Some(_) => !self.is_faster(other) && !other.is_faster(self),
+            None => self.run.standing(self.measured(), other.measured()) == Standing::Tied,
         };
-        let ratio = self.run.tested_ratio(self.measured(), other.measured());
-        let is_close =
-            ratio.is_ok_and(|ratio| ratio.interval.is_some_and(|[low, _]| low < lead_min));
-        is_close && self.extra_servers().len() == other.extra_servers().len()
+        is_tied
+            && self.complexity() < other.complexity()
+            && self.extra_servers().len() == other.extra_servers().len()
     }
 
     /// States the rate, and what limits the sale at the required peak.
@@ -180,6 +175,9 @@ impl Candidate<'_> {
         }
         if self.measured().is_client_bound() {
             reasons.push(text!("reason-client-bound"));
+        }
+        if self.run.is_processor_bound(self.measured()) {
+            reasons.push(text!("reason-processor-bound"));
         }
         if !self.is_shown_fast_enough() {
             reasons.push(text!("reason-not-shown"));
@@ -231,29 +229,6 @@ impl Candidate<'_> {
                 needed = format_number(needed)
             )
         })
-    }
-}
-
-impl Rate {
-    /// Formats the rate with its unit and its basis.
-    pub(crate) fn label(self) -> Text {
-        let rate = format_number(self.per_s);
-        match self.basis {
-            Basis::Limit => text!("rate-limit", rate = rate),
-            Basis::LowerBound => text!("rate-lower-bound", rate = rate),
-            Basis::Estimate { rtt_ms } => text!("rate-estimate", rate = rate, ms = rtt_ms),
-            Basis::OtherDelay { measured_ms } => {
-                text!("rate-other-delay", rate = rate, ms = measured_ms)
-            }
-        }
-    }
-}
-
-fn basis(is_limit: bool) -> Basis {
-    if is_limit {
-        Basis::Limit
-    } else {
-        Basis::LowerBound
     }
 }
 

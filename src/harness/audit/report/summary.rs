@@ -7,7 +7,7 @@ use crate::harness::audit::critical_section::CriticalSection;
 use crate::harness::audit::invariant::Severity;
 use crate::harness::audit::results::{Audit, ExperimentResult, Verdict};
 use crate::harness::audit::trial::Experiment;
-use crate::harness::document::{Conclusion, Summary, Table};
+use crate::harness::document::{Conclusion, Summary};
 use crate::harness::run::Outcome;
 use crate::harness::text::{Text, text};
 
@@ -53,7 +53,7 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
         setup,
         conclusions: conclusions(audit),
         warnings: Vec::new(),
-        table: Table::default(),
+        tables: Vec::new(),
         notes,
         next: replay.map(|command| text!("audit-replay", command = command)),
     }

@@ -20,6 +20,7 @@ use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
 use crate::harness::bench::topology::{Server, Service, Topology};
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::ServerKind;
+use crate::harness::server::redis::REDIS;
 
 /// The testbed of a comparison.
 pub(super) struct Deployment {
@@ -61,7 +62,7 @@ impl Deployment {
             let tables = Tables::new(plan.database, &url)?;
             tables.ensure_disposable().await?;
 
-            for kind in required_servers(plan, options.product) {
+            for kind in required_servers(options) {
                 let urls = value_of(&topology.external, kind.option);
                 environment.insert(section_of(kind), external::describe(kind, &urls).await);
             }
@@ -205,9 +206,10 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
         has_latency: options.conditions.rtt_ms > Some(0.0),
         has_hold: options.sets(Parameter::HoldMs),
         limits: limits(options),
+        ordinary_statements: (!options.ordinary.is_empty()).then_some(options.extra_statements),
         ..Topology::default()
     };
-    for kind in required_servers(plan, *product) {
+    for kind in required_servers(options) {
         match plan.servers {
             Servers::Config => topology.external.push(from_config(kind)?),
             Servers::Lab => topology.servers.push(with_durability(plan, kind)),
@@ -221,9 +223,11 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
     Ok(topology)
 }
 
-fn required_servers(plan: &Plan, product: Product) -> Vec<&'static ServerKind> {
-    let mut kinds = Vec::from_iter(product.server());
-    for kind in plan.subjects().into_iter().flat_map(servers_of) {
+fn required_servers(options: &CompareOptions) -> Vec<&'static ServerKind> {
+    let mut kinds = Vec::from_iter(options.product.server());
+    let strategies = options.plan.subjects().into_iter().flat_map(servers_of);
+    let needs_redis = options.ordinary.iter().any(|design| design.needs_redis());
+    for kind in strategies.copied().chain(needs_redis.then_some(&REDIS)) {
         if !kinds.iter().any(|known| known.name == kind.name) {
             kinds.push(kind);
         }

@@ -100,6 +100,7 @@ async fn drain(
 ) -> Result<EventKind, LabError> {
     let total = i64::from(record.trial.stock);
     let started = Instant::now();
+    deployment.testbed.write_stock_back(record).await?;
     loop {
         let available = deployment.available(record.activity).await?;
         if total - available >= sold as i64 || started.elapsed() > SALE_MAX {

@@ -3,17 +3,18 @@
 //! Trials without added latency run first, and then those with it. Each such *leg* has services of
 //! its own, and an equal share of the time that is left.
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::deployment::{Deployment, journal_file, write_block};
+use super::deployment::{Deployment, write_block};
 use super::finalists::Standings;
+use super::leg::{Leg, unless_interrupted};
+use super::throughput::Throughput;
 use super::{flow, latency, saturation, slice};
-use crate::harness::bench::plan::{CompareOptions, Parameter, Profile, Trial};
+use crate::harness::bench::plan::{CompareOptions, Parameter, Profile};
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
@@ -25,9 +26,6 @@ const THROUGHPUT_SHARE: f64 = 0.85;
 const THROUGHPUT_SHARE_WITH_LATENCY: f64 = 0.5;
 /// The part of that share after which sell-out trials give way to slices.
 const SELL_OUT_SHARE: f64 = 0.33;
-/// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
-/// larger database.
-const BLOCKS_PER_RESET: u16 = 25;
 
 /// A comparison in progress. Each stage starts the services if they have stopped.
 pub(super) struct Comparison<'a> {
@@ -35,35 +33,6 @@ pub(super) struct Comparison<'a> {
     pub out: &'a Path,
     pub deployment: Deployment,
     pub interrupt: &'a CancellationToken,
-}
-
-/// The trials with added latency, or those without.
-struct Leg {
-    has_latency: bool,
-    /// What sets this leg's journals apart from those of the first.
-    suffix: &'static str,
-    started: Instant,
-    budget: Duration,
-    standings: Standings,
-}
-
-impl Leg {
-    fn select(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
-        trials.retain(|trial| (trial.rtt_ms > 0.0) == self.has_latency);
-        trials
-    }
-
-    /// Returns the time until `share` of the budget is spent.
-    fn time_left(&self, share: f64) -> Duration {
-        self.budget
-            .mul_f64(share)
-            .saturating_sub(self.started.elapsed())
-    }
-
-    fn progress(&self, stage: &str, steps: usize) -> Progress {
-        let delayed = if self.has_latency { ", delayed" } else { "" };
-        Progress::start(format!("{stage}{delayed}"), steps)
-    }
 }
 
 impl Comparison<'_> {
@@ -84,6 +53,9 @@ impl Comparison<'_> {
             self.deployment.reroute(has_latency).await?;
             let mut leg = Leg {
                 has_latency,
+                is_brief: !has_latency
+                    && self.options.adds_cross_zone_rows()
+                    && self.options.selection_alpha().is_some(),
                 suffix: if index == 0 { "" } else { "-delayed" },
                 started: Instant::now(),
                 budget: budget.saturating_sub(started.elapsed()) / (legs.len() - index) as u32,
@@ -103,8 +75,15 @@ impl Comparison<'_> {
         };
         if plan.has_slices() {
             self.run_sell_outs(leg, share * SELL_OUT_SHARE).await?;
-            self.run_slices(leg, share).await?;
-            self.run_saturation(leg).await?;
+            let throughput = Throughput {
+                options: self.options,
+                out: self.out,
+                deployment: &self.deployment,
+            };
+            self.unless_interrupted(throughput.run(leg, share)).await?;
+            if !leg.is_brief {
+                self.run_saturation(leg).await?;
+            }
         } else {
             self.run_sell_outs(leg, share).await?;
             self.run_own_sales(leg).await?;
@@ -155,69 +134,6 @@ impl Comparison<'_> {
             }
         }
         progress.finish();
-        Ok(())
-    }
-
-    async fn run_slices(&self, leg: &mut Leg, share: f64) -> Result<(), LabError> {
-        let blocks: Vec<_> = (0..self.options.plan.blocks)
-            .map(|block| leg.select(self.options.slices(block)))
-            .collect();
-        let progress = leg.progress("Throughput", blocks.iter().map(Vec::len).sum());
-        let blocks_min = if self.options.is_budget_named {
-            1
-        } else {
-            RANKED_BLOCKS_MIN
-        };
-        let required = blocks.iter().take(blocks_min);
-        let mut unavoidable: usize = required.map(Vec::len).sum();
-        leg.standings = Standings::default();
-
-        for (block, slices) in (0_u16..).zip(blocks) {
-            if block.is_multiple_of(BLOCKS_PER_RESET) {
-                self.deployment.reset().await?;
-                self.unless_interrupted(self.warm_up(leg)).await?;
-            }
-
-            let started = Instant::now();
-            let name = format!("slice-{block:03}{}", leg.suffix);
-            unavoidable = unavoidable.max(slices.len());
-            for (index, trial) in slices.into_iter().enumerate() {
-                let record = self
-                    .unless_interrupted(slice::run(&self.deployment, trial))
-                    .await?;
-                if !self
-                    .options
-                    .plan
-                    .repeats_async(record.trial.booking, record.trial.batch_max)
-                {
-                    leg.standings.note(&record);
-                }
-                record.write(&journal_file(self.out, &name, index))?;
-                unavoidable -= 1;
-                progress.advance_within(leg.time_left(share), unavoidable);
-            }
-            if unavoidable == 0 && started.elapsed() > leg.time_left(share) {
-                break;
-            }
-        }
-        progress.finish();
-        Ok(())
-    }
-
-    /// Opens connections and fills caches with one slice per configuration, which is not recorded.
-    async fn warm_up(&self, leg: &Leg) -> Result<(), LabError> {
-        let mut warm = Vec::new();
-        for trial in leg.select(self.options.slices(1)) {
-            if !warm.contains(&trial.way()) {
-                warm.push(trial.way());
-                let undelayed = Trial {
-                    rtt_ms: 0.0,
-                    hold_ms: 0.0,
-                    ..trial
-                };
-                slice::run(&self.deployment, undelayed).await?;
-            }
-        }
         Ok(())
     }
 
@@ -331,13 +247,4 @@ impl Comparison<'_> {
     ) -> Result<T, LabError> {
         unless_interrupted(self.interrupt, step).await
     }
-}
-
-/// Awaits `step`, or abandons it with [`io::ErrorKind::Interrupted`].
-pub(super) async fn unless_interrupted<T>(
-    interrupt: &CancellationToken,
-    step: impl Future<Output = Result<T, LabError>>,
-) -> Result<T, LabError> {
-    let result = interrupt.run_until_cancelled(Box::pin(step)).await;
-    result.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::Interrupted).into()))
 }

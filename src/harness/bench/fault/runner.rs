@@ -29,9 +29,9 @@ struct StoredPlan<'a> {
     database: Option<Database>,
 }
 
-struct Job {
-    cell: Cell,
-    journal: PathBuf,
+pub(super) struct Job {
+    pub cell: Cell,
+    pub journal: PathBuf,
 }
 
 /// Runs the plan on PostgreSQL in a new lab, and writes the results to `out`, which must be empty or
@@ -114,11 +114,19 @@ fn injection(plan: &FaultPlan) -> Injection {
 }
 
 async fn run_cells(runner: &CellRunner<'_>, cells: &[Cell], out: &Path) -> Result<(), LabError> {
-    let mut groups = group_cells(cells, runner.injection, out);
+    let job = |(index, &cell): (usize, &Cell)| Job {
+        cell,
+        journal: out.join(format!("fault-{index:03}.jsonl")),
+    };
+    run_jobs(runner, cells.iter().enumerate().map(job).collect()).await
+}
+
+pub(super) async fn run_jobs(runner: &CellRunner<'_>, jobs: Vec<Job>) -> Result<(), LabError> {
+    let progress = Progress::start("Fault scenarios", jobs.len());
+    let mut groups = group_jobs(jobs, runner.injection);
     // Start the largest groups first, so that none of them runs alone at the end.
     groups.sort_by_key(|group| Reverse(group.len()));
 
-    let progress = Progress::start("Fault scenarios", cells.len());
     let (alone, together): (Vec<_>, Vec<_>) = groups
         .into_iter()
         .partition(|group| Definition::of(group[0].cell.fault).runs_alone);
@@ -134,17 +142,15 @@ async fn run_cells(runner: &CellRunner<'_>, cells: &[Cell], out: &Path) -> Resul
 }
 
 /// Groups the cells that can run one after another on the same testbed.
-fn group_cells(cells: &[Cell], injection: Injection, out: &Path) -> Vec<Vec<Job>> {
+fn group_jobs(jobs: Vec<Job>, injection: Injection) -> Vec<Vec<Job>> {
     let shared_topology = |cell: &Cell| {
         let is_shared = Definition::of(cell.fault).topology.is_none();
         is_shared.then(|| (cell.strategy, cell.variant(), setup(cell, injection)))
     };
 
     let mut groups: Vec<Vec<Job>> = Vec::new();
-    for (index, &cell) in cells.iter().enumerate() {
-        let journal = out.join(format!("fault-{index:03}.jsonl"));
-        let job = Job { cell, journal };
-        let topology = shared_topology(&cell);
+    for job in jobs {
+        let topology = shared_topology(&job.cell);
         let existing = groups
             .iter_mut()
             .find(|group| topology.is_some() && shared_topology(&group[0].cell) == topology);

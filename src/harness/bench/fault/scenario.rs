@@ -2,7 +2,10 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::catalogue::Definition;
 use super::place::PAY;
@@ -34,6 +37,10 @@ pub(super) struct CellRunner<'a> {
     testbed: Option<FaultTestbed>,
     /// The errors of the latest starts that failed in a row.
     failed_starts: Vec<String>,
+    /// Limits how many of the runners that share it start a testbed at the same time.
+    starts: Arc<Semaphore>,
+    /// This runner's turn to start one, until it has.
+    turn: Option<OwnedSemaphorePermit>,
 }
 
 /// One cell on the testbed of a [`CellRunner`].
@@ -70,7 +77,14 @@ impl<'a> CellRunner<'a> {
         conditions: Conditions,
         injection: Injection,
     ) -> Self {
+        // MySQL initializes its data directory for several seconds, on all cores.
+        let starts = match database {
+            Product::Mysql => 1,
+            _ => Semaphore::MAX_PERMITS,
+        };
         Self {
+            starts: Arc::new(Semaphore::new(starts)),
+            turn: None,
             lab,
             database,
             conditions,
@@ -82,7 +96,10 @@ impl<'a> CellRunner<'a> {
 
     /// Returns a runner with the same settings, which starts a testbed of its own.
     pub(super) fn sibling(&self) -> Self {
-        Self::new(self.lab, self.database, self.conditions, self.injection)
+        Self {
+            starts: Arc::clone(&self.starts),
+            ..Self::new(self.lab, self.database, self.conditions, self.injection)
+        }
     }
 
     /// Runs `cell` and writes its journal to `file`. If it fails, its outcome is unknown.
@@ -93,6 +110,10 @@ impl<'a> CellRunner<'a> {
         };
         let mut scenario = scenario(cell, self.database.family(), attempts_max, file);
         scenario.trial = self.trial(cell);
+        // The wait comes first, so that it does not count against the time limit of the start.
+        if self.testbed.is_none() {
+            self.turn = Arc::clone(&self.starts).acquire_owned().await.ok();
+        }
         let mut run = SharedRun { runner: self, cell };
         if let Ending::Failed(error) = scenario.run(&mut run).await? {
             print_failure(cell, &error);
@@ -132,6 +153,7 @@ impl<'a> CellRunner<'a> {
 impl Experiment for SharedRun<'_, '_> {
     async fn prepare(&mut self) -> Result<Testbed, LabError> {
         let runner = &mut *self.runner;
+        let _turn = runner.turn.take();
         let is_shared = Definition::of(self.cell.fault).topology.is_none();
         if let Some(used) = runner.testbed.take()
             && is_shared

@@ -6,6 +6,8 @@ use super::{Parameter, Trial};
 
 /// A typical round-trip time between two availability zones of one region.
 pub(crate) const CROSS_ZONE_RTT_MS: f64 = 1.0;
+/// At this delay, round trips outweigh the processor's time, so that their number can be fitted.
+pub(crate) const FITTED_RTT_MS: f64 = 3.0;
 
 /// The fixed values of parameters that a sweep could otherwise vary.
 #[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args, Serialize, Deserialize)]

@@ -7,16 +7,23 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use serde_json::{Value as Json, json};
 
+use super::ordinary::{NONE, OrdinaryOptions};
 use super::{
-    CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Plan, Product, Servers, Target,
-    TargetOptions, Trial,
+    CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Plan, Product, Profile,
+    Servers, Target, TargetOptions, Trial, Variant,
 };
 use crate::domain::activity::Guard;
+use crate::domain::strategy::Server;
+use crate::harness::bench::stats::{RANKED_BLOCKS_MIN, sequential_alpha};
 
 /// The id of [`Plan::database`] among the arguments.
 const DATABASE_ARGUMENT: &str = "database";
 /// The field of `plan.json` that is true if `--time-max-s` was not given.
 pub(crate) const DEFAULT_BUDGET_FIELD: &str = "has_default_budget";
+/// The field of `plan.json` with the error rate of each test, if the run selected its slices.
+pub(crate) const ALPHA_FIELD: &str = "significance_level";
+/// The most blocks of a run that selects its slices. The time budget usually ends it sooner.
+const SELECTED_BLOCKS_MAX: u16 = 60;
 /// The default number of service processes.
 pub(crate) const PROCESSES: usize = 2;
 /// The stock of the control that accompanies a reader's own sale.
@@ -31,7 +38,14 @@ pub(crate) struct CompareOptions {
     pub is_product_named: bool,
     /// Whether `--time-max-s` was given. The default budget yields to what a ranking and a p99 need.
     pub is_budget_named: bool,
+    /// Whether `--blocks` was given. Every configuration then gets that many.
+    pub is_blocks_named: bool,
     pub conditions: Conditions,
+    /// The designs of ordinary transactions.
+    pub ordinary: Vec<Variant>,
+    /// Whether `--ordinary` was given. The default yields to the servers that the run has.
+    pub is_ordinary_named: bool,
+    pub extra_statements: u8,
     pub own_sale: Option<OwnSale>,
     pub target: Option<Target>,
 }
@@ -53,7 +67,11 @@ impl CompareOptions {
             plan,
             is_product_named: false,
             is_budget_named: true,
+            is_blocks_named: true,
             conditions: Conditions::default(),
+            ordinary: Vec::new(),
+            is_ordinary_named: false,
+            extra_statements: 0,
             own_sale: None,
             target: None,
         }
@@ -78,10 +96,58 @@ impl CompareOptions {
         if self.sets(Parameter::Processes) && self.target.is_some() {
             return Err("with --target, list one URL per process instead of a number".to_string());
         }
+        if !self.ordinary.is_empty() && !self.can_run_ordinary() {
+            return Err(
+                "ordinary transactions need a database server, and no --target".to_string(),
+            );
+        }
+        if self.extra_statements > 0 && self.ordinary.is_empty() {
+            return Err("--extra-statements needs designs in --ordinary".to_string());
+        }
         if self.plan.stock < self.conditions.skus.map_or(0, u32::from) {
             return Err("the stock must have at least one unit per SKU".to_string());
         }
         Ok(())
+    }
+
+    fn can_run_ordinary(&self) -> bool {
+        self.product != Product::Sqlite && self.target.is_none()
+    }
+
+    /// Drops the ordinary transactions that would add a server to the run, unless they were named.
+    pub(crate) fn retain_default_ordinary(&mut self) {
+        if self.is_ordinary_named {
+            return;
+        }
+        let subjects = self.plan.subjects();
+        let mut servers = subjects.iter().map(|strategy| strategy.spec().server);
+        let has_redis = servers.any(|server| server == Some(Server::Redis));
+        let can_run = self.can_run_ordinary();
+        self.ordinary
+            .retain(|design| can_run && (has_redis || !design.needs_redis()));
+    }
+
+    /// Returns the error rate of each test, if slices go only where a decision is open.
+    pub(crate) fn selection_alpha(&self) -> Option<f64> {
+        let is_selective = self.is_selective();
+        is_selective.then(|| {
+            let trials = self.plan.trials(1).into_iter();
+            let candidates = trials.filter(|it| it.varied.is_none() && !it.is_twin);
+            sequential_alpha(candidates.filter(|it| it.strategy != CONTROL).count())
+        })
+    }
+
+    fn is_selective(&self) -> bool {
+        !self.is_blocks_named && self.plan.profile == Profile::Quick && self.plan.has_slices()
+    }
+
+    /// Returns the most blocks of slices.
+    pub(crate) fn slice_blocks(&self) -> u16 {
+        if self.is_selective() {
+            SELECTED_BLOCKS_MAX
+        } else {
+            self.plan.blocks
+        }
     }
 
     /// Returns whether `parameter` is varied, or fixed above zero.
@@ -107,6 +173,18 @@ impl CompareOptions {
         if !self.is_budget_named {
             json[DEFAULT_BUDGET_FIELD] = true.into();
         }
+        if let Some(alpha) = self.selection_alpha() {
+            json[ALPHA_FIELD] = alpha.into();
+            json["blocks"] = self.slice_blocks().into();
+        }
+        if !self.ordinary.is_empty() {
+            json["ordinary"] = json!(self.ordinary);
+        } else if self.is_ordinary_named {
+            json["ordinary"] = json!([NONE]);
+        }
+        if self.extra_statements > 0 {
+            json["extra_statements"] = self.extra_statements.into();
+        }
         if let Some(sale) = &self.own_sale {
             json["requirements"] = sale.requirements.clone();
         }
@@ -116,9 +194,18 @@ impl CompareOptions {
         json
     }
 
+    /// Returns the trials of the plan, followed by the ordinary transactions.
+    fn trials(&self, block: u16) -> Vec<Trial> {
+        let mut trials = self.plan.trials(block);
+        for design in &self.ordinary {
+            trials.extend(self.plan.ordinary_trials(*design, block));
+        }
+        trials
+    }
+
     /// Returns the sell-out trials of a block. A reader's own sale has only the control.
     pub(crate) fn sell_outs(&self, block: u16) -> Vec<Trial> {
-        let mut trials = self.plan.trials(block);
+        let mut trials = self.trials(block);
         if self.own_sale.is_some() {
             trials.retain(|trial| trial.strategy == CONTROL && trial.has_guard(Guard::None));
             for control in &mut trials {
@@ -135,20 +222,35 @@ impl CompareOptions {
         if !self.plan.has_slices() {
             return Vec::new();
         }
-        let mut slices = self.admit(self.plan.slices(block));
-        if self.adds_cross_zone_rows() {
-            let delayed: Vec<_> = slices
-                .iter()
-                .filter(|trial| trial.variant.is_none() && !self.plan.is_secondary(trial))
-                .map(|trial| Trial {
-                    rtt_ms: CROSS_ZONE_RTT_MS,
-                    varied: Some((Parameter::RttMs.to_string(), CROSS_ZONE_RTT_MS)),
-                    ..trial.clone()
-                })
-                .collect();
-            slices.extend(delayed);
+        let mut slices = self.admit(self.plan.slices(self.trials(0), block));
+        slices.retain(|trial| self.is_selective() || !self.plan.skips(trial, block));
+        let delayed = self.delayed(&slices, CROSS_ZONE_RTT_MS);
+        [slices, delayed].concat()
+    }
+
+    /// Returns the slices of a block that only serve to fit the round trips, and to advise on a
+    /// longer delay.
+    pub(crate) fn fitting_slices(&self, block: u16) -> Vec<Trial> {
+        if !self.plan.has_slices() || usize::from(self.slice_blocks()) < RANKED_BLOCKS_MIN {
+            return Vec::new();
         }
+        let mut slices = self.plan.slices(self.trials(0), block);
+        slices.retain(|trial| !trial.is_twin && (!trial.is_batched() || trial.server().is_none()));
+        self.delayed(&slices, FITTED_RTT_MS)
+    }
+
+    /// Repeats the main `slices` at `rtt_ms`, if the run adds delays of its own.
+    fn delayed(&self, slices: &[Trial], rtt_ms: f64) -> Vec<Trial> {
         slices
+            .iter()
+            .filter(|trial| trial.variant.is_none() || trial.is_ordinary())
+            .filter(|trial| self.adds_cross_zone_rows() && !self.plan.is_secondary(trial))
+            .map(|trial| Trial {
+                rtt_ms,
+                varied: Some((Parameter::RttMs.to_string(), rtt_ms)),
+                ..trial.clone()
+            })
+            .collect()
     }
 
     /// Returns one trial of the reader's own sale per candidate, in random order.
@@ -158,7 +260,8 @@ impl CompareOptions {
         };
         let buyers = f64::from(sale.buyers);
         let lasts_ms = (buyers / rate * 1e3).ceil();
-        let mut trials = self.admit(self.plan.trials(0));
+        let mut trials = self.admit(self.trials(0));
+        trials.retain(|trial| trial.is_ordinary() || self.ordinary.is_empty());
         trials.retain(|trial| trial.strategy != CONTROL && !trial.is_twin);
         for trial in &mut trials {
             trial.lasts_ms = Some(lasts_ms as u64);
@@ -177,7 +280,7 @@ impl CompareOptions {
     }
 
     /// A run that names no condition shows what a second availability zone would change.
-    fn adds_cross_zone_rows(&self) -> bool {
+    pub(crate) fn adds_cross_zone_rows(&self) -> bool {
         self.conditions == Conditions::default()
             && self.plan.vary.is_none()
             && self.plan.servers == Servers::Lab
@@ -205,7 +308,8 @@ impl Args for CompareOptions {
         let command = Plan::augment_args(command).mut_arg(DATABASE_ARGUMENT, |argument| {
             argument.value_parser(Product::parser(|_| true).map(Product::family))
         });
-        TargetOptions::augment_args(Conditions::augment_args(command))
+        let command = OrdinaryOptions::augment_args(Conditions::augment_args(command));
+        TargetOptions::augment_args(command)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -219,14 +323,23 @@ impl FromArgMatches for CompareOptions {
         let is_named = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         let mut names = matches.get_raw(DATABASE_ARGUMENT).into_iter().flatten();
         let named = names.find_map(|name| Product::from_str(name.to_str()?, false).ok());
-        Ok(Self {
+        let ordinary = OrdinaryOptions::from_arg_matches(matches)?;
+        let is_whole = defaults.plan.strategies.is_empty() && defaults.plan.rate.is_none();
+        let all = || Variant::ordinary().filter(|_| is_whole).collect();
+        let mut options = Self {
             product: named.unwrap_or(defaults.product),
             is_product_named: is_named(DATABASE_ARGUMENT),
             is_budget_named: is_named("time_max_s"),
+            is_blocks_named: is_named("blocks"),
             conditions: Conditions::from_arg_matches(matches)?,
+            ordinary: ordinary.designs().unwrap_or_else(all),
+            is_ordinary_named: is_named("ordinary"),
+            extra_statements: ordinary.extra_statements,
             target: TargetOptions::from_arg_matches(matches)?.into_target(),
             ..defaults
-        })
+        };
+        options.retain_default_ordinary();
+        Ok(options)
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -277,8 +390,33 @@ mod tests {
     }
 
     #[test]
+    fn ordinary_transactions_run_unless_the_options_narrow_the_run() {
+        let names: Vec<_> = Variant::ordinary().map(|it| it.to_string()).collect();
+        for (arguments, count) in [
+            ("", 7),
+            ("--database mysql --vary skus=1,4", 7),
+            ("--strategies etcd", 0),
+            (
+                &format!("--strategies etcd --ordinary {}", names.join(",")),
+                7,
+            ),
+            ("--ordinary none", 0),
+            ("--rate 100", 0),
+            ("--database sqlite", 0),
+            ("--target http://127.0.0.1:1", 0),
+        ] {
+            let options = options(arguments);
+            options.validate().unwrap();
+            assert_eq!(options.ordinary.len(), count, "{arguments}");
+        }
+    }
+
+    #[test]
     fn contradictions_are_refused() {
         for arguments in [
+            "--ordinary lua --database sqlite",
+            "--ordinary lua --target http://127.0.0.1:1",
+            "--ordinary none --extra-statements 2",
             "--rtt-ms 1 --vary rtt_ms=2",
             "--rtt-ms 1 --servers config",
             "--hold-ms 1 --database sqlite",

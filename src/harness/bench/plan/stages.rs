@@ -47,7 +47,7 @@ impl Plan {
             })
         };
         Variant::iter()
-            .filter(|variant| self.includes(*variant))
+            .filter(|variant| !variant.is_ordinary() && self.includes(*variant))
             .filter_map(trial)
             .collect()
     }
@@ -102,41 +102,41 @@ impl Plan {
     }
 
     /// Returns in one of how many blocks `trial` has a slice.
-    ///
-    /// An unbatched lock needs several slice lengths to serve each client once. Unless it is the
-    /// baseline or nothing is batched, that time is better spent on more blocks, once it has enough
-    /// for a ranking.
-    fn blocks_per_slice(&self, trial: &Trial, block: u16) -> u16 {
-        let is_slow = trial.kind().has_lock()
-            && trial.kind() != self.subjects()[0]
-            && trial.batch_max == 1
-            && self.batch_max.len() > 1
-            && usize::from(block) >= RANKED_BLOCKS_MIN;
+    fn blocks_per_slice(&self, trial: &Trial) -> u16 {
         if self.is_secondary(trial) || self.repeats_async(trial.booking, trial.batch_max) {
             SECONDARY_EVERY
-        } else if (is_slow || trial.variant.is_some()) && self.blocks >= MANY_BLOCKS {
-            2
         } else {
             1
         }
     }
 
-    /// Returns the slices of a block in random order.
-    pub(crate) fn slices(&self, block: u16) -> Vec<Trial> {
-        let mut slices: Vec<_> = self
-            .trials(0)
-            .into_iter()
-            .filter(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout())
-            .filter(|trial| block.is_multiple_of(self.blocks_per_slice(trial, block)))
-            .map(|trial| Trial {
-                block,
-                stock: UNLIMITED_STOCK,
-                lasts_ms: Some(SLICE_MS),
-                ..trial
-            })
-            .collect();
-        slices.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));
-        slices
+    /// Returns whether `trial` skips `block`, in a run whose blocks are fixed.
+    ///
+    /// An unbatched lock needs several slice lengths to serve each client once. Unless it is the
+    /// baseline or nothing is batched, that time is better spent on more blocks, once it has enough
+    /// for a ranking.
+    pub(super) fn skips(&self, trial: &Trial, block: u16) -> bool {
+        let is_slow = trial.kind().has_lock()
+            && trial.kind() != self.subjects()[0]
+            && trial.batch_max == 1
+            && self.batch_max.len() > 1
+            && usize::from(block) >= RANKED_BLOCKS_MIN;
+        (is_slow || trial.variant.is_some())
+            && self.blocks >= MANY_BLOCKS
+            && !block.is_multiple_of(2)
+    }
+
+    /// Returns the slices of a block in random order, for those of `trials` that have one in it.
+    pub(super) fn slices(&self, mut trials: Vec<Trial>, block: u16) -> Vec<Trial> {
+        trials.retain(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout());
+        trials.retain(|trial| block.is_multiple_of(self.blocks_per_slice(trial)));
+        for trial in &mut trials {
+            trial.block = block;
+            trial.stock = UNLIMITED_STOCK;
+            trial.lasts_ms = Some(SLICE_MS);
+        }
+        trials.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));
+        trials
     }
 
     /// Returns the whole-flow trials of all blocks. The quick profile has none.
@@ -164,7 +164,11 @@ mod tests {
     #[test]
     fn the_quick_profile_measures_batching_and_async_booking() {
         let plan = plan(&["--strategies=etcd,redis-lua"]).unwrap();
-        let mut names: Vec<_> = plan.slices(2).iter().map(Trial::name).collect();
+        let mut names: Vec<_> = plan
+            .slices(plan.trials(0), 2)
+            .iter()
+            .map(Trial::name)
+            .collect();
         names.sort();
         let expected = [
             "etcd + fence",
@@ -191,7 +195,7 @@ mod tests {
         assert!(variants(&["--profile=standard", "--strategies=db-version"]).is_empty());
         assert_eq!(
             variants(&["--profile=standard"]).len(),
-            Variant::iter().count()
+            Variant::iter().count() - Variant::ordinary().count()
         );
         assert_eq!(
             variants(&["--vary=skus=1,4"]),

@@ -1,5 +1,7 @@
 //! The parameters and labels of a single trial.
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Arrivals, Database, Variant, guard_name};
@@ -64,6 +66,19 @@ pub struct Trial {
     /// The optional design that is added to the strategy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub variant: Option<Variant>,
+}
+
+/// The fixed order that breaks ties. Fields are compared from top to bottom, and less is simpler.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Complexity {
+    /// The number of nodes in a typical production deployment, apart from the database.
+    nodes: usize,
+    /// The position in the list of strategies, which starts with the simplest.
+    strategy: usize,
+    variant: Option<Variant>,
+    is_async: bool,
+    /// Batching is the service's default, so it needs no configuration.
+    batch_max: Reverse<u16>,
 }
 
 impl Trial {
@@ -167,6 +182,31 @@ impl Trial {
             .is_some_and(Variant::needs_redis)
             .then_some(Server::Redis);
         self.kind().spec().server.or(redis)
+    }
+
+    /// Returns whether an ordinary transaction sells in place of the strategy.
+    pub(crate) fn is_ordinary(&self) -> bool {
+        self.variant.is_some_and(Variant::is_ordinary)
+    }
+
+    /// Returns whether Redis is the only stock check.
+    pub(crate) fn trusts_redis(&self) -> bool {
+        self.variant == Some(Variant::Lua)
+    }
+
+    pub(crate) fn complexity(&self) -> Complexity {
+        Complexity {
+            nodes: match self.server() {
+                None => 0,
+                Some(Server::Redis) => 1,
+                Some(Server::Zookeeper | Server::Etcd) => 3,
+                Some(Server::Redlock) => 5,
+            },
+            strategy: self.kind() as usize,
+            variant: self.variant,
+            is_async: self.booking == Booking::Async,
+            batch_max: Reverse(self.batch_max),
+        }
     }
 
     pub(crate) fn has_gate(&self) -> bool {

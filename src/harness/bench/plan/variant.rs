@@ -1,10 +1,12 @@
 //! The optional designs that a trial can add to its strategy.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoEnumIterator;
 
 use crate::domain::strategy::StrategyKind;
 
-/// A design with the load that shows its effect, or the default design under that same load.
+/// A design with the load that shows its effect, the default design under that same load, or an
+/// ordinary transaction in place of the strategy.
 #[derive(
     Debug,
     Clone,
@@ -34,22 +36,57 @@ pub enum Variant {
     DeductOnOrder,
     /// `deduct: on-payment`, and some buyers never pay.
     DeductOnPayment,
+    /// An ordinary transaction, which sends one statement per round trip, like all that follow. This
+    /// one has a conditional update before the inserts.
+    UpdateFirst,
+    /// A conditional update after the inserts.
+    UpdateLast,
+    /// `SELECT … FOR UPDATE`, the update and the inserts.
+    ForUpdate,
+    /// A read, an update that checks the version column, and the inserts.
+    Version,
+    /// [`Self::UpdateFirst`] on one of several rows.
+    Buckets,
+    /// A read and [`Self::UpdateFirst`], under a Redis lock.
+    RedisLock,
+    /// A Lua script deducts in Redis, and the database only inserts the order.
+    Lua,
 }
 
 impl Variant {
     /// Returns the strategy that the variant is tested with.
+    ///
+    /// Under an ordinary transaction, it only lays out the stock, and handles cancellations.
     pub(crate) fn strategy(self) -> StrategyKind {
         match self {
             Self::ActivityLock | Self::SkuLocks => StrategyKind::RedisSetNx,
-            Self::Gate => StrategyKind::DbVersion,
-            Self::SharedLimits | Self::DeductOnOrder | Self::DeductOnPayment => {
-                StrategyKind::DbConditionalUpdate
-            }
+            Self::Gate | Self::Version => StrategyKind::DbVersion,
+            Self::ForUpdate => StrategyKind::DbForUpdate,
+            Self::Buckets => StrategyKind::DbBuckets,
+            Self::SharedLimits
+            | Self::DeductOnOrder
+            | Self::DeductOnPayment
+            | Self::UpdateFirst
+            | Self::UpdateLast
+            | Self::RedisLock
+            | Self::Lua => StrategyKind::DbConditionalUpdate,
         }
     }
 
+    pub(crate) fn is_ordinary(self) -> bool {
+        self >= Self::UpdateFirst
+    }
+
+    /// Returns the designs of ordinary transactions, starting with the simplest.
+    pub(crate) fn ordinary() -> impl Iterator<Item = Self> {
+        Self::iter().filter(|variant| variant.is_ordinary())
+    }
+
     pub(crate) fn needs_redis(self) -> bool {
-        matches!(self, Self::Gate | Self::SharedLimits)
+        matches!(
+            self,
+            Self::Gate | Self::SharedLimits | Self::RedisLock | Self::Lua
+        )
     }
 
     pub(crate) fn has_several_skus(self) -> bool {
@@ -57,11 +94,12 @@ impl Variant {
     }
 
     /// Returns the name of `strategy` with `variant` in reports and scenarios, such as
-    /// `db-version+gate`.
+    /// `db-version+gate` or `ordinary update-last`.
     pub(crate) fn qualify(strategy: &str, variant: Option<Self>) -> String {
-        variant.map_or_else(
-            || strategy.to_string(),
-            |variant| format!("{strategy}+{variant}"),
-        )
+        match variant {
+            None => strategy.to_string(),
+            Some(design) if design.is_ordinary() => format!("ordinary {design}"),
+            Some(variant) => format!("{strategy}+{variant}"),
+        }
     }
 }

@@ -47,7 +47,6 @@ pub(super) fn activity_terms(id: Uuid, trial: &Trial, limits: Limits) -> Value {
     }
 
     match trial.variant {
-        None | Some(Variant::ActivityLock | Variant::DeductOnOrder) => {}
         Some(Variant::SkuLocks) => terms["lock"]["scope"] = json!("sku"),
         Some(Variant::Gate) => terms["gate"] = json!("redis-lua"),
         Some(Variant::DeductOnPayment) => terms["deduct"] = json!("on-payment"),
@@ -55,6 +54,7 @@ pub(super) fn activity_terms(id: Uuid, trial: &Trial, limits: Limits) -> Value {
             let rate = json!({"rate_per_s": RATE_MAX, "burst": RATE_MAX});
             terms["rate_limits"] = json!({"per_user": rate, "per_sku": rate, "shared": true});
         }
+        _ => {}
     }
     terms
 }

@@ -1,7 +1,6 @@
 //! Simulates work inside the critical section, with a trigger that sleeps while the stock is locked.
 
-use sqlx::{AnyConnection, AssertSqlSafe, Connection};
-
+use crate::harness::bench::final_state::execute;
 use crate::harness::bench::record::Record;
 use crate::harness::lab::LabError;
 
@@ -49,16 +48,4 @@ pub(super) async fn apply(url: &str, record: &Record) -> Result<(), LabError> {
     let seconds = record.trial.hold_ms / 1e3;
     let sql = format!("INSERT INTO comparison_delay VALUES ('{activity}', {seconds})");
     execute(url, sql).await
-}
-
-async fn execute(url: &str, sql: String) -> Result<(), LabError> {
-    sqlx::any::install_default_drivers();
-    let statements = async {
-        let mut connection = AnyConnection::connect(url).await?;
-        sqlx::raw_sql(AssertSqlSafe(sql))
-            .execute(&mut connection)
-            .await?;
-        connection.close().await
-    };
-    statements.await.map_err(LabError::other)
 }

@@ -51,7 +51,11 @@ pub(in crate::harness::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
         for row in rows {
             for (metric, value) in &row.figures {
                 writer.serialize(Record {
-                    group,
+                    group: if group == "loads" && row.trial.is_ordinary() {
+                        "ordinary"
+                    } else {
+                        group
+                    },
                     name: Inert(&row.name),
                     strategy: Inert(&row.trial.strategy),
                     guard: Inert(&row.trial.guard),

@@ -51,7 +51,7 @@ impl Page {
             conclusions => summary.conclusions.iter().map(|it| self.conclusion(it)).collect::<Value>(),
             warnings => self.texts(&summary.warnings),
             next => summary.next.as_ref().map(|next| self.text(next)),
-            table => self.table(&summary.table),
+            tables => summary.tables.iter().map(|it| self.table(it)).collect::<Value>(),
             notes => self.texts(&summary.notes),
         }
     }
@@ -101,7 +101,7 @@ impl Page {
         let text = cell.render(self.0);
         match cell {
             Cell::Missing => context! { text, class => "missing" },
-            Cell::Number(value) | Cell::Rate(value) => {
+            Cell::Number(value) | Cell::Rate(value) | Cell::Starred(value) => {
                 context! { text, class => "number", value => value.value.min(f64::MAX) }
             }
             Cell::Text(_) => context! { text, class => "text" },

@@ -17,6 +17,9 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         .map(|row| result(run, row))
         .collect();
     let curves: Json = run.curves.iter().map(|row| result(run, row)).collect();
+    let (ordinary, loads): (Vec<_>, Vec<_>) =
+        run.loads.iter().partition(|row| row.trial.is_ordinary());
+    let ordinary: Json = ordinary.iter().map(|row| result(run, row)).collect();
     let requirements = SaleRequirements::of(run);
     let recommended = |field| {
         let best = Ranking::of(run, &requirements, field, run.asked_condition()).recommended()?;
@@ -31,14 +34,15 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
     json!({
         "schema": SCHEMA_VERSION,
         "outcome": run.outcome,
-        "recommendation": recommended(Field::All),
+        "recommendation": recommended(Field::of(&requirements)),
         "unbatched_recommendation": recommended(Field::Unbatched),
         "recommendations": recommendations,
         "validity": validity(run),
         "plan": run.plan,
         "environment": run.environment,
         "results": results,
-        "loads": run.loads,
+        "ordinary": ordinary,
+        "loads": loads,
         "curves": curves,
         "faults": run.faults,
     })
@@ -57,6 +61,7 @@ fn recommendations(run: &Run, requirements: &SaleRequirements, condition: Condit
     };
     json!({
         "varied": condition.0.map(|(parameter, value)| (parameter.to_string(), value)),
+        "ordinary": choice(Field::Ordinary),
         "unbatched": choice(Field::Unbatched),
         "batched": choice(Field::Batched),
         "lock": choice(Field::Locks),
@@ -137,6 +142,7 @@ fn result(run: &Run, row: &Row) -> Json {
         "time_to_sell_out_s": row.figure("time_to_sell_out_s"),
         "answers_per_s_after": row.figure("answers_per_s_after"),
         "capacity_per_s": run.capacity(row).map(|capacity| capacity.value),
+        "is_processor_bound": run.is_processor_bound(row),
         "saturation": saturation,
         "model": model(run, row),
         "durability": {"lock": lock, "database": database},

@@ -29,7 +29,9 @@ pub(in crate::harness::report) fn render(document: &Document, language: Language
     for warning in &summary.warnings {
         markdown.text("", warning);
     }
-    markdown.table(&summary.table);
+    for table in &summary.tables {
+        markdown.table(table);
+    }
     for note in &summary.notes {
         markdown.text("- ", note);
     }

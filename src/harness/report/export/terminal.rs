@@ -14,9 +14,9 @@ const SUMMARY_LINES_MAX: usize = 48;
 /// A table with more data columns is split, so that names and numbers do not wrap.
 const COLUMNS_MAX: usize = 5;
 
-/// Renders the summary on one screen, omitting the last rows of its table if necessary.
+/// Renders the summary on one screen, omitting the last rows of its tables if necessary.
 pub(in crate::harness::report) fn summary(summary: &Summary, language: Language) -> String {
-    let mut shown = summary.table.rows.len();
+    let mut shown = summary.tables.iter().map(|table| table.rows.len()).sum();
     loop {
         let output = summary_with_rows(summary, shown, language);
         if shown == 0 || output.lines().count() <= SUMMARY_LINES_MAX {
@@ -26,7 +26,7 @@ pub(in crate::harness::report) fn summary(summary: &Summary, language: Language)
     }
 }
 
-fn summary_with_rows(summary: &Summary, shown: usize, language: Language) -> String {
+fn summary_with_rows(summary: &Summary, mut shown: usize, language: Language) -> String {
     let mut output = paragraph(&summary.setup, "", language) + "\n";
     for conclusion in &summary.conclusions {
         output += &paragraph(&conclusion.headline, "", language);
@@ -38,21 +38,23 @@ fn summary_with_rows(summary: &Summary, shown: usize, language: Language) -> Str
         output += &paragraph(warning, "", language);
     }
 
-    let Table { headings, rows } = &summary.table;
-    let (rows, omitted) = rows.split_at(shown);
-    if !rows.is_empty() {
-        let columns: Vec<usize> = (1..headings.len()).collect();
-        output += &table_part(headings, rows, &columns, WIDTH, language);
+    let mut omitted = 0;
+    for Table { headings, rows } in &summary.tables {
+        let (rows, rest) = rows.split_at(shown.min(rows.len()));
+        shown -= rows.len();
+        omitted += rest.len();
+        if !rows.is_empty() {
+            let columns: Vec<usize> = (1..headings.len()).collect();
+            output += &table_part(headings, rows, &columns, WIDTH, language);
+        }
     }
-    if !omitted.is_empty() {
-        output += &paragraph(
-            &text!("summary-omitted", count = omitted.len()),
-            "",
-            language,
-        );
+    if omitted > 0 {
+        output += &paragraph(&text!("summary-omitted", count = omitted), "", language);
     }
 
-    if !summary.notes.is_empty() {
+    // A footnote follows its table directly.
+    let first_note = summary.notes.first().map(|note| note.render(language));
+    if first_note.is_some_and(|note| !note.starts_with('*')) {
         output.push('\n');
     }
     for note in &summary.notes {

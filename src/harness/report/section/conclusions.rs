@@ -1,11 +1,11 @@
-//! The summary's recommendations: with one order per transaction, with batching, and among locks.
+//! The summary's recommendations: in an ordinary transaction, with batching, and among locks.
 
-use super::overview;
+use super::{ordinary, overview};
 use crate::domain::activity::Booking;
 use crate::harness::advise::{Candidate, Field, Ranking, SaleRequirements, tie};
 use crate::harness::bench::check::Verdict;
 use crate::harness::document::Conclusion;
-use crate::harness::run::{Condition, ROUND_TRIPS, Row, Run, format_number};
+use crate::harness::run::{ROUND_TRIPS, Row, Run, Standing, format_number};
 use crate::harness::text::{Text, by_id, text};
 
 /// Returns the recommendations that the run supports.
@@ -19,14 +19,28 @@ pub(super) fn all(run: &Run) -> Vec<Conclusion> {
             field,
         })
     };
-    let [unbatched, batched, lock] = [Field::Unbatched, Field::Batched, Field::Locks].map(choice);
+    let [ordinary, unbatched, batched, lock] = [
+        Field::Ordinary,
+        Field::Unbatched,
+        Field::Batched,
+        Field::Locks,
+    ]
+    .map(choice);
 
-    let mut conclusions = Vec::new();
-    conclusions.extend(unbatched.iter().chain(&batched).map(Choice::conclusion));
+    // The service's unbatched strategies give way to the transactions that readers write.
+    let is_replaced = ordinary.is_some() && batched.is_some();
+    let shown = ordinary
+        .iter()
+        .chain(unbatched.iter().filter(|_| !is_replaced));
+    let mut conclusions: Vec<_> = shown.chain(&batched).map(Choice::conclusion).collect();
     if let Some((lock, overall)) = lock.zip(unbatched.or(batched))
         && !overall.best.row.kind().has_lock()
     {
-        conclusions.push(lock.alternative_to(overall.best));
+        let chart = overview::chart(run, Field::Unbatched, lock.best.row);
+        conclusions.push(Conclusion {
+            chart: chart.filter(|_| is_replaced),
+            ..lock.alternative_to(overall.best)
+        });
     }
     conclusions
 }
@@ -42,19 +56,20 @@ impl Choice<'_> {
     fn conclusion(&self) -> Conclusion {
         let Candidate { run, row, .. } = self.best;
         let headline = match self.field {
+            Field::Ordinary => return self.ordinary_conclusion(),
             Field::Batched => text!("summary-batched-choice", row = row.short_label()),
             _ => text!("summary-unbatched-choice", row = row.short_label()),
         };
 
-        let standing = [self.standing(), self.faster_with_more_servers()];
-        let mut reasons =
-            vec![self.under_condition(Text::Sentences(standing.into_iter().flatten().collect()))];
-        let limits = [
+        let sentences = [
+            self.standing(),
+            self.faster_with_more_servers(),
             self.saturation(),
             self.spike_advice(),
-            self.other_conditions(),
         ];
-        reasons.push(Text::Sentences(limits.into_iter().flatten().collect()));
+        let sentences = Text::Sentences(sentences.into_iter().flatten().collect());
+        let mut reasons = vec![self.under_condition(sentences)];
+        reasons.extend(self.other_conditions());
 
         let mut caveats = Vec::new();
         caveats.extend(
@@ -78,11 +93,31 @@ impl Choice<'_> {
         }
     }
 
+    fn ordinary_conclusion(&self) -> Conclusion {
+        let Candidate { run, row, .. } = self.best;
+        let sentences = [
+            self.standing(),
+            ordinary::cheapest_fixes(run),
+            ordinary::java_reference(row),
+        ];
+        let sentences = Text::Sentences(sentences.into_iter().flatten().collect());
+        let mut reasons = vec![self.under_condition(sentences)];
+        reasons.extend(self.other_conditions());
+        Conclusion {
+            headline: text!("summary-ordinary-choice", row = row.design_label()),
+            reasons,
+            chart: ordinary::chart(run, row),
+        }
+    }
+
     /// Presents the best lock, with what it costs against the `overall` choice.
     fn alternative_to(&self, overall: Candidate) -> Conclusion {
         let Candidate { run, row, .. } = self.best;
         let mut sentences = Vec::new();
-        if run.is_faster(overall.measured(), self.best.measured()) {
+        // A ratio to a rate that the processor limits would not hold on another machine.
+        let round_trips = row.figure(ROUND_TRIPS);
+        let transfers = round_trips.is_none() || !run.is_processor_bound(overall.measured());
+        if transfers && run.is_faster(overall.measured(), self.best.measured()) {
             sentences.extend(
                 ratio(overall.measured(), self.best.measured()).map(|ratio| {
                     text!(
@@ -93,12 +128,12 @@ impl Choice<'_> {
                 }),
             );
         }
-        let round_trips = row.figure(ROUND_TRIPS);
         sentences.extend(
             round_trips.map(|count| text!("summary-round-trips", count = format!("{count:.1}"))),
         );
         sentences.extend(tie(&self.ranking));
         sentences.extend(is_untested(&self.ranking).then(|| text!("summary-not-compared")));
+        sentences.extend(ordinary::java_reference(row));
 
         let mut reasons = Vec::new();
         if !sentences.is_empty() {
@@ -114,7 +149,8 @@ impl Choice<'_> {
 
     fn under_condition(&self, statement: Text) -> Text {
         let condition = self.ranking.condition;
-        if condition == Condition::BASE || statement == Text::Sentences(Vec::new()) {
+        let is_sweep = self.best.run.plan["vary"].is_object();
+        if !is_sweep || statement == Text::Sentences(Vec::new()) {
             return statement;
         }
         text!(
@@ -133,17 +169,15 @@ impl Choice<'_> {
             return Some(text!("summary-not-compared"));
         }
         let simplest = rivals(&self.ranking).min_by_key(|rival| rival.complexity())?;
-        let ratio = self
-            .best
-            .run
-            .tested_ratio(self.best.measured(), simplest.measured());
-        Some(match ratio {
-            Ok(ratio) => text!(
+        let pair = [self.best, *simplest].map(|candidate| candidate.measured());
+        let is_faster = self.best.run.is_faster(pair[0], pair[1]);
+        Some(match ratio(pair[0], pair[1]).filter(|_| is_faster) {
+            Some(ratio) => text!(
                 "summary-lead",
-                ratio = format!("{:.1}", ratio.value),
-                row = simplest.row.short_label()
+                ratio = ratio,
+                row = simplest.row.design_label()
             ),
-            Err(_) => text!("summary-not-compared"),
+            None => text!("summary-not-compared"),
         })
     }
 
@@ -204,7 +238,7 @@ impl Choice<'_> {
             run, requirements, ..
         } = self.best;
         let others = run
-            .conditions()
+            .summary_conditions()
             .into_iter()
             .filter(|it| *it != self.ranking.condition);
         let winners: Vec<_> = others
@@ -212,11 +246,11 @@ impl Choice<'_> {
                 let ranking = Ranking::of(run, requirements, self.field, condition);
                 let mut winner = ranking
                     .recommended()
-                    .map_or(text!("advice-nothing"), |best| best.row.short_label());
+                    .map_or(text!("advice-nothing"), |best| best.row.design_label());
                 let tied = ranking.tied();
                 if !tied.is_empty() {
                     let rows =
-                        Text::abbreviated(tied.iter().map(|other| other.row.short_label()), 1);
+                        Text::abbreviated(tied.iter().map(|other| other.row.design_label()), 1);
                     winner = text!("summary-tied-winner", row = winner, rows = rows);
                 } else if is_untested(&ranking) {
                     winner = text!("summary-untested-winner", row = winner);
@@ -250,7 +284,7 @@ fn is_untested(ranking: &Ranking) -> bool {
     ranking.ranked.first().is_some_and(|best| {
         rivals(ranking).map(Candidate::measured).any(|rival| {
             let looks_as_fast = overview::rate(rival) >= overview::rate(best.measured());
-            looks_as_fast && best.run.tested_ratio(best.measured(), rival).is_err()
+            looks_as_fast && best.run.standing(best.measured(), rival) == Standing::Undecided
         })
     })
 }

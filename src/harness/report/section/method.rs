@@ -2,10 +2,10 @@
 
 use serde_json::{Value as Json, json};
 
-use super::shell_word;
+use super::{notes, shell_word};
 use crate::domain::activity::Guard;
 use crate::harness::advise::SaleRequirements;
-use crate::harness::bench::plan::DEFAULT_BUDGET_FIELD;
+use crate::harness::bench::plan::{ALPHA_FIELD, DEFAULT_BUDGET_FIELD};
 use crate::harness::bench::run_directory::{REQUIREMENTS_FILE, RUNNING_FIELD};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
@@ -71,10 +71,17 @@ pub(super) fn method(run: &Run) -> Section {
     if run.has_slices() {
         note.insert(0, text!("method-slices"));
     }
+    if is_selective(run) {
+        note.push(text!("method-selection"));
+    }
     if run.faults.iter().any(|row| row.timeline.is_some()) {
         note.push(text!("method-faults"));
     }
     Section::new(text!("validity-title"), Text::Sentences(note), table)
+}
+
+fn is_selective(run: &Run) -> bool {
+    run.plan[ALPHA_FIELD].is_number()
 }
 
 pub(super) fn limitations(run: &Run) -> Section {
@@ -83,9 +90,13 @@ pub(super) fn limitations(run: &Run) -> Section {
     } else {
         text!("limitations-local")
     };
+    let mut sentences = vec![machine];
+    sentences.extend(notes::flattery(run));
+    sentences.extend(notes::lower_bounds(run));
+    sentences.push(text!("limitations-note"));
     Section::new(
         text!("limitations-title"),
-        Text::Sentences(vec![machine, text!("limitations-note")]),
+        Text::Sentences(sentences),
         Table::default(),
     )
 }
@@ -163,17 +174,18 @@ pub(super) fn command(run: &Run, dir: &str) -> String {
 /// sale follow from its file.
 fn is_option(run: &Run, name: &str, value: &Json) -> bool {
     if !run.is_own_sale() {
-        let is_default = name == "time_max_s" && run.plan[DEFAULT_BUDGET_FIELD] == true;
-        return !is_default && ![RUNNING_FIELD, DEFAULT_BUDGET_FIELD].contains(&name);
+        let is_default = (name == "time_max_s" && run.plan[DEFAULT_BUDGET_FIELD] == true)
+            || (name == "blocks" && is_selective(run));
+        return !is_default && ![RUNNING_FIELD, DEFAULT_BUDGET_FIELD, ALPHA_FIELD].contains(&name);
     }
     let is_in_file = !run.plan["requirements"][name].is_null();
     match name {
         "database" => !is_in_file && value != "postgres",
-        "rtt_ms" | "hold_ms" | "processes" => !is_in_file,
+        "rtt_ms" | "hold_ms" | "processes" | "skus" | "extra_statements" => !is_in_file,
         "strategies" => *value != json!(SaleRequirements::of(run).candidates()),
         "servers" => value != "lab",
         _ => [
-            "skus",
+            "ordinary",
             "seed",
             "target",
             "database_durability",

@@ -10,9 +10,9 @@ use crate::harness::text::{Text, by_id, text};
 /// Returns at most three notes. The section on the method has the rest.
 pub(super) fn notes(run: &Run) -> Vec<Text> {
     let notes = [
+        vec![processor_bound(run)],
         vec![fencing(run), not_run(run)],
-        vec![precision(run), control(run)],
-        vec![lower_bounds(run), flattery(run)],
+        vec![precision(run), weak_control(run)],
     ];
     notes
         .into_iter()
@@ -67,14 +67,12 @@ pub(super) fn not_run(run: &Run) -> Option<Text> {
         .then(|| text!("summary-not-run", invariants = invariants))
 }
 
-fn control(run: &Run) -> Option<Text> {
+fn weak_control(run: &Run) -> Option<Text> {
     let control = run
         .results
         .iter()
         .find(|row| row.is_control() && row.has_guard(Guard::None))?;
-    Some(if control.validates_load() {
-        text!("summary-control")
-    } else {
+    (!control.validates_load()).then(|| {
         text!(
             "summary-weak-control",
             count = control.oversold_in,
@@ -103,13 +101,19 @@ fn precision(run: &Run) -> Option<Text> {
             None => note,
         });
     }
-    Some(match run.detectable_difference(headline) {
-        Some(fraction) => text!("summary-precision", percent = (fraction * 100.0).ceil()),
-        None => text!("summary-no-precision"),
-    })
+    let is_testable = run.passes_a_a_check(headline).is_some();
+    (!is_testable).then(|| text!("summary-no-precision"))
 }
 
-fn lower_bounds(run: &Run) -> Option<Text> {
+/// Explains the stars in the summary's tables.
+fn processor_bound(run: &Run) -> Option<Text> {
+    let conditions = run.summary_conditions();
+    let mut rows = conditions.iter().flat_map(|it| run.rows_at(*it));
+    rows.any(|row| row.is_candidate() && run.is_processor_bound(row))
+        .then(|| text!("summary-processor-bound"))
+}
+
+pub(super) fn lower_bounds(run: &Run) -> Option<Text> {
     let has_any = run
         .choices()
         .any(|row| row.throughput().is_some() && row.is_batched());

@@ -2,6 +2,7 @@
 
 use super::decision::{safety_problem, shortlist, stall_label};
 use super::distinct;
+use crate::domain::activity::Booking;
 use crate::harness::advise::Field;
 use crate::harness::document::{Bar, Cell, Chart, Plot, Status, Table};
 use crate::harness::run::{Condition, ROUND_TRIPS, Row, Run, THROUGHPUT};
@@ -25,10 +26,10 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Lists the shortlisted configurations under the run's first and last condition. Columns that the
-/// run did not measure are omitted.
+/// Lists the shortlisted configurations under the first and last of the summary's conditions. Columns
+/// that the run did not measure are omitted.
 pub(super) fn table(run: &Run) -> Table {
-    let mut conditions = run.conditions();
+    let mut conditions = run.summary_conditions();
     conditions.drain(1..conditions.len().max(2) - 1);
     let is_open_loop = run.choices().any(|row| row.trial.rate.is_some());
 
@@ -37,23 +38,27 @@ pub(super) fn table(run: &Run) -> Table {
     for field in [Field::Unbatched, Field::Batched] {
         for &condition in &conditions {
             let mut parts = vec![field_label(field)];
-            parts.extend((conditions != [Condition::BASE]).then(|| condition.label()));
+            parts.extend(run.plan["vary"].is_object().then(|| condition.label()));
             headings.push(Text::List(parts));
             columns.push((field, condition));
         }
     }
     headings.extend([text!("round-trips-heading"), text!("summary-pause")]);
 
-    let rows = entries(run).into_iter().map(|entry| {
+    // Async booking is for bursts, and gives way to the ordinary transactions on the one screen.
+    let has_ordinary = run.ordinary().next().is_some();
+    let mut entries = entries(run);
+    entries.retain(|entry| !has_ordinary || entry.smallest.trial.booking == Booking::Sync);
+
+    let rows = entries.into_iter().map(|entry| {
         let mut cells = vec![Cell::Text(label(entry.smallest))];
         for &(field, condition) in &columns {
             let row = entry.row(run, field, condition);
-            let metric = if is_open_loop {
-                "booked_p50_ms"
+            cells.push(if is_open_loop {
+                Cell::number(row.and_then(|row| row.figure("booked_p50_ms")))
             } else {
-                THROUGHPUT
-            };
-            cells.push(Cell::number(row.and_then(|row| row.figure(metric))));
+                marked_rate_cell(run, row)
+            });
         }
         cells.push(round_trips_cell(entry.smallest));
         cells.push(pause_cell(run, &entry));
@@ -62,10 +67,22 @@ pub(super) fn table(run: &Run) -> Table {
     let mut table = Table::new(headings, rows);
     table.headings[0] = if is_open_loop {
         text!("summary-p50")
+    } else if has_ordinary {
+        text!("summary-strategies")
     } else {
         text!("decision-throughput")
     };
     table
+}
+
+/// Shows a throughput, with a star if the machine's processor limits it.
+pub(super) fn marked_rate_cell(run: &Run, row: Option<&Row>) -> Cell {
+    match Cell::number(row.and_then(|row| row.figure(THROUGHPUT))) {
+        Cell::Number(rate) if row.is_some_and(|it| run.is_processor_bound(it)) => {
+            Cell::Starred(rate)
+        }
+        cell => cell,
+    }
 }
 
 pub(super) fn round_trips_cell(row: &Row) -> Cell {

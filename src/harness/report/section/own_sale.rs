@@ -1,12 +1,11 @@
 //! The report on a reader's own sale (`compare --requirements`).
 
-use std::cmp::Ordering;
-
 use super::decision::{servers_cell, stall_label};
+use super::ordinary::java_reference;
 use super::performance::metrics_table;
 use super::{method, notes, setup};
 use crate::domain::activity::Booking;
-use crate::harness::advise::{Candidate, Ranking, SaleRequirements, variations};
+use crate::harness::advise::{Candidate, Ranking, SaleRequirements, assumption, tie, variations};
 use crate::harness::bench::metrics::{LATENCY, OWN_SALE};
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
 use crate::harness::document::{
@@ -22,7 +21,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     let requirements = SaleRequirements::of(run);
     let ranking = Ranking::new(run, &requirements);
     let mut ruled_out = ranking.ruled_out.clone();
-    ruled_out.sort_by(by_speed);
+    ruled_out.sort_by(Candidate::by_speed);
     let candidates = [ranking.ranked.clone(), ruled_out].concat();
 
     let mut conclusion = conclusion(run, &ranking);
@@ -31,16 +30,17 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
         conclusion.reasons.extend(fast_but_ruled_out(&ranking));
         conclusion.reasons.extend(alternatives(run, &requirements));
     }
-    let featured = ranking.recommended().or_else(|| closest(&ranking));
+    let featured = ranking.recommended().or_else(|| ranking.closest());
 
     let mut notes = Vec::from_iter(featured.filter(|_| is_ranked).map(|it| risks(run, it.row)));
     notes.extend(notes::not_run(run));
+    notes.extend(assumption(run, &requirements));
     notes.push(provenance(run));
     Summary {
         setup: header(run, &requirements),
         conclusions: vec![conclusion],
         warnings: overload(&ranking).into_iter().collect(),
-        table: table(&candidates),
+        tables: vec![table(&candidates)],
         notes,
         next: Some(text!(
             "own-sale-repeat",
@@ -72,6 +72,7 @@ pub(super) fn details(run: &Run) -> Option<Section> {
 fn header(run: &Run, requirements: &SaleRequirements) -> Text {
     let mut deployment = setup::deployment(run, &[Condition::BASE]);
     deployment.push(match requirements.batching {
+        _ if requirements.is_ordinary() => text!("own-sale-ordinary"),
         Some(false) => text!("own-sale-unbatched"),
         Some(true) | None => text!("own-sale-batched"),
     });
@@ -98,20 +99,23 @@ fn conclusion(run: &Run, ranking: &Ranking) -> Conclusion {
     } else if !ranking.ranked.is_empty() {
         (text!("own-sale-overloaded"), Vec::new())
     } else {
-        let closest = closest(ranking).map(|it| {
-            text!(
-                "own-sale-closest",
-                row = it.row.short_label(),
-                objections = Text::Sentences(it.objections())
-            )
-        });
-        (text!("own-sale-none"), Vec::from_iter(closest))
+        (text!("own-sale-none"), Vec::from_iter(closest(ranking)))
     };
     Conclusion {
         headline,
         reasons,
         chart: chart(run),
     }
+}
+
+/// Names the fastest of the candidates that are too slow, and by how much it is.
+pub(in crate::harness::report) fn closest(ranking: &Ranking) -> Option<Text> {
+    let closest = ranking.closest()?;
+    Some(text!(
+        "own-sale-closest",
+        row = closest.row.short_label(),
+        objections = Text::Sentences(closest.objections())
+    ))
 }
 
 /// States how the recommended candidate did, including what no requirement ruled out.
@@ -130,36 +134,9 @@ fn achievements(ranking: &Ranking, best: Candidate) -> Vec<Text> {
         }
         None => {}
     }
-
-    let seconds = |it: &Candidate| it.row.figure("time_to_sell_out_s");
-    let tied: Vec<_> = ranking.ranked[1..]
-        .iter()
-        .filter(|it| it.extra_servers().len() == best.extra_servers().len())
-        .filter(|it| seconds(it).is_some() && !best.is_faster(it))
-        .map(|it| it.row.short_label())
-        .collect();
-    sentences.extend((!tied.is_empty()).then(|| text!("reason-tied", rows = Text::List(tied))));
+    sentences.extend(tie(ranking));
+    sentences.extend(java_reference(best.row));
     sentences
-}
-
-/// Returns the fastest of the candidates that only their speed rules out.
-fn closest<'a>(ranking: &Ranking<'a>) -> Option<Candidate<'a>> {
-    let is_only_slow = |it: &Candidate| it.objections() == Vec::from_iter(it.shortfall());
-    ranking
-        .ruled_out
-        .iter()
-        .copied()
-        .filter(is_only_slow)
-        .min_by(by_speed)
-}
-
-/// Orders candidates by most units sold, and then by lowest p99.
-fn by_speed(a: &Candidate, b: &Candidate) -> Ordering {
-    let sold = |it: &Candidate| it.row.figure("units_sold").unwrap_or_default().round();
-    let p99_ms = |it: &Candidate| it.row.worst_p99_ms().unwrap_or(f64::INFINITY);
-    sold(b)
-        .total_cmp(&sold(a))
-        .then(p99_ms(a).total_cmp(&p99_ms(b)))
 }
 
 /// Explains each candidate that looks good in the table, but fails another requirement.
@@ -267,7 +244,9 @@ fn risks(run: &Run, row: &Row) -> Text {
         risks.push(text!("risk-gate"));
     }
     // The API does not show which database a target has.
-    if !run.is_remote() {
+    if row.trial.is_ordinary() {
+        risks.push(text!("risk-ordinary"));
+    } else if !run.is_remote() {
         risks.push(text!(
             "risk-transaction",
             stall = stall_label(row.worst_stall())

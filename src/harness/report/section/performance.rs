@@ -2,7 +2,7 @@
 
 use crate::harness::bench::metrics::{ANSWERS, COST, FLOW, Metric, SPEED};
 use crate::harness::document::{Cell, Section, Table};
-use crate::harness::run::{Condition, Difference, Incomparable, Row, Run};
+use crate::harness::run::{Condition, Incomparable, Row, Run, Standing};
 use crate::harness::text::{Text, by_id, text};
 
 /// Reports the closed-loop metrics, and how each throughput compares with the first configuration's.
@@ -81,10 +81,11 @@ pub(super) fn comparison_cells(run: &Run, row: &Row, reference: &Row) -> [Cell; 
     }
 
     let tested = run.tested_ratio(row, reference);
-    let verdict = match tested.map(|ratio| ratio.difference()) {
-        Ok(Some(Difference::Higher)) => text!("ranking-faster"),
-        Ok(Some(Difference::Lower)) => text!("ranking-slower"),
-        Ok(None) => text!("not-significant"),
+    let verdict = match tested.map(Standing::of) {
+        Ok(Standing::Faster) => text!("ranking-faster"),
+        Ok(Standing::Slower) => text!("ranking-slower"),
+        Ok(Standing::Tied) => text!("ranking-tied"),
+        Ok(Standing::Undecided) => text!("ranking-undecided"),
         Err(Incomparable::NotMeasured) => text!("ranking-not-sold-out"),
         Err(Incomparable::ClientBound) => text!("client-bound"),
         Err(Incomparable::Biased) => text!("ranking-biased"),

@@ -12,7 +12,7 @@ pub(super) fn header(run: &Run) -> Text {
     if let Some(profile) = run.plan["profile"].as_str() {
         command += &format!(" ({profile})");
     }
-    let conditions = run.conditions();
+    let conditions = run.summary_conditions();
     let facts = [
         deployment(run, &conditions),
         load(run, &conditions),

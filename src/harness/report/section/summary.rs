@@ -1,7 +1,7 @@
 //! The first screen of a report on a comparison or a fault run.
 
 use super::decision::shortlist;
-use super::{conclusions, faults, notes, overview, own_sale, setup};
+use super::{conclusions, faults, notes, ordinary, overview, own_sale, setup};
 use crate::harness::advise::{Field, Ranking, SaleRequirements};
 use crate::harness::bench::check::Verdict;
 use crate::harness::document::Summary;
@@ -26,6 +26,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
             Summary::new(Text::EMPTY, text!("summary-partial"), advice).conclusions;
     }
     summary.warnings.extend(problems(run));
+    summary.warnings.extend(not_started(run, dir));
     summary.warnings.extend(notes::omissions(run));
     summary
 }
@@ -33,7 +34,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
 fn of_faults(run: &Run) -> Summary {
     let reasons = vec![run.outcome.summary(), text!("summary-faults")];
     Summary {
-        table: faults::totals(run),
+        tables: vec![faults::totals(run)],
         notes: notes::fencing(run).into_iter().collect(),
         ..Summary::new(setup::header(run), faults::predictions(run), reasons)
     }
@@ -46,7 +47,7 @@ fn of_comparison(run: &Run) -> Summary {
     };
     let mut summary = Summary {
         warnings: notes::client_bound(run).into_iter().collect(),
-        table: overview::table(run),
+        tables: vec![ordinary::table(run), overview::table(run)],
         notes: notes::notes(run),
         next: Some(text!("summary-own-sale")),
         ..Summary::new(
@@ -81,6 +82,17 @@ fn objections(run: &Run) -> Vec<Text> {
         .collect()
 }
 
+/// Names the first cause of the fault scenarios that could not be run, and how to repeat them.
+fn not_started(run: &Run, dir: &str) -> Option<Text> {
+    let causes: Vec<_> = run.faults.iter().filter_map(Row::failure).collect();
+    Some(text!(
+        "summary-not-started",
+        count = causes.len(),
+        cause = causes.first()?.lines().next()?.trim_end_matches('.'),
+        dir = dir
+    ))
+}
+
 /// Names the rows, scenarios and files that keep the run from passing.
 fn problems(run: &Run) -> Vec<Text> {
     let trials = run
@@ -90,7 +102,7 @@ fn problems(run: &Run) -> Vec<Text> {
     let scenarios = run
         .faults
         .iter()
-        .filter(|row| row.expectation() != Expectation::Met)
+        .filter(|row| row.expectation() != Expectation::Met && row.failure().is_none())
         .map(|row| faults::scenario_name(row).into());
     let rows: Vec<Text> = trials.chain(scenarios).collect();
     let files = run.damaged_journals();

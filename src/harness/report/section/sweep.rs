@@ -3,21 +3,19 @@
 use super::decision::rate_cell;
 use super::distinct;
 use super::overview::round_trips_cell;
-use crate::harness::bench::plan::Parameter;
+use crate::harness::bench::plan::{FITTED_RTT_MS, Parameter};
 use crate::harness::document::{Cell, LineChart, Plot, Section, Series, Table};
 use crate::harness::run::{Condition, Model, Point, Row, Run};
 use crate::harness::text::{Text, text};
 
 /// The number of distinguishable line styles in a chart.
 const SERIES_MAX: usize = 16;
-/// Fitted lines reach at least the top of the usual range between availability zones.
-const FITTED_RTT_MS: f64 = 3.0;
 const FITTED_STEPS: u16 = 30;
 
 /// Returns `None` unless the run measured throughput at any value of a parameter.
 pub(super) fn section(run: &Run) -> Option<Section> {
     let parameter = run.varied_parameter()?;
-    let mut conditions = run.conditions();
+    let mut conditions = run.measured_conditions();
     let is_network = parameter == Parameter::RttMs;
     // The model is fitted to the results on loopback, even if the sweep did not ask for them.
     if is_network && run.added_rtt_ms(conditions[0]) > 0.0 {

@@ -41,7 +41,7 @@ pub(crate) fn summary(results: &Verification) -> Summary {
         _ => text!("verify-inconclusive"),
     };
     Summary {
-        table: overview(record),
+        tables: vec![overview(record)],
         notes: notes(results),
         ..Summary::new(setup, headline, reasons(results))
     }

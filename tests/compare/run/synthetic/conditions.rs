@@ -92,7 +92,7 @@ fn a_sweep_recommends_from_the_values_that_were_asked_for() {
     let Report { json, markdown, .. } = report(&dir);
     assert_eq!(json["recommendation"], "db-buckets");
     assert!(
-        markdown.contains("One order per transaction: db-buckets"),
+        markdown.contains("as few requests as possible: db-buckets"),
         "{markdown}"
     );
     assert!(
@@ -131,13 +131,11 @@ fn a_default_run_leads_with_the_delay_and_keeps_its_loopback_fields() {
         [SIMPLEST; 2]
     );
     assert!(
-        markdown.contains("One order per transaction: db-buckets"),
+        markdown.contains("as few requests as possible: db-buckets"),
         "{markdown}"
     );
-    assert!(
-        markdown.contains("at loopback: db-conditional-update"),
-        "{markdown}"
-    );
+    let (summary, details) = markdown.split_once("## Performance").unwrap();
+    assert!(!summary.contains("loopback") && details.contains("| loopback "));
     assert_eq!(
         advise(dir.path(), "zones = 2")["ranked"][0]["name"],
         "db-buckets"
@@ -167,7 +165,7 @@ fn the_model_counts_round_trips_and_labels_its_estimates() {
         rate("db-for-update")["per_s"].as_f64().unwrap().round(),
         111.0
     );
-    assert_eq!(rate("db-buckets")["basis"], "other_delay");
+    assert_eq!(rate("db-buckets")["basis"], "lower_bound");
 
     // The buckets are the fastest at 5 ms, but that says nothing about 50 ms.
     let far = advise(dir.path(), "rtt_ms = 50\nstock = 10").to_string();
@@ -179,24 +177,65 @@ fn the_model_counts_round_trips_and_labels_its_estimates() {
 }
 
 #[test]
-fn seeds_that_disagree_on_the_winner_report_a_tie() {
+fn a_default_run_fits_its_round_trips_between_1_and_3_ms() {
+    // The processor adds a millisecond on loopback, where the slope would be too low.
+    let dir = sweep("rtt_ms", &[1.0, 3.0], |strategy, ms| {
+        buckets_gain(strategy, ms) + f64::from(ms == 0.0)
+    });
+    write_plan(dir.path(), &json!({}));
+    let json = report(&dir).json;
+    let count = json["results"][1]["model"]["round_trips_per_order"].as_f64();
+    assert!((count.unwrap() - 3.0).abs() < 0.01, "{count:?}");
+    assert_eq!(json["recommendations"].as_array().unwrap().len(), 2);
+    assert!(!json["curves"].to_string().contains("rtt_ms 3"));
+}
+
+#[test]
+fn a_p99_is_unknown_unless_the_queue_alone_exceeds_it() {
+    let dir = sweep("rtt_ms", &[1.0], buckets_gain);
+    let file = dir.path().join("sale.toml");
+    let screen = |requirements: &str| {
+        std::fs::write(&file, requirements).unwrap();
+        let [run, file] = [dir.path(), &file].map(|path| path.to_str().unwrap());
+        let output = flashlock(&["advise", "--run", run, "--requirements", file]).output;
+        output.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+
+    let unknown = screen("p99_ms = 1");
+    assert!(
+        unknown.contains("? p99 unknown") && !unknown.contains('✓'),
+        "{unknown}"
+    );
+    assert!(unknown.contains("This assumes transactions like flashlock's"));
+    let queued = screen("p99_ms = 100\nstock = 1000\nrtt_ms = 1");
+    assert!(
+        queued.contains("exceeds your p99 of 100 ms") && !queued.contains('✓'),
+        "{queued}"
+    );
+    let slow = screen("stock = 100000\nrtt_ms = 1\nfairness = false");
+    assert!(slow.contains("Without p99_ms, advise allows 5 s"), "{slow}");
+    let ordinary = screen("transactions = 'ordinary'");
+    assert!(
+        ordinary.contains("did not measure transactions=ordinary") && !ordinary.contains('✓'),
+        "{ordinary}"
+    );
+}
+
+#[test]
+fn a_tie_always_goes_to_the_simpler_strategy() {
     let choices: Vec<_> = (1..=10)
         .map(|seed| report(&sliced_run(seed, speed_of("db-advisory", 1.1))).json)
         .map(|json| json["recommendations"][0]["unbatched"].clone())
         .collect();
-    for winner in [SIMPLEST, "db-advisory"] {
-        assert!(
-            choices.iter().any(|choice| choice["name"] == winner),
-            "{choices:?}"
-        );
-        for choice in choices.iter().filter(|choice| choice["name"] != winner) {
-            assert!(
-                choice["tied_with"]
-                    .as_array()
-                    .unwrap()
-                    .contains(&json!(winner)),
-                "{choice}"
-            );
+    for (winner, rival) in [(SIMPLEST, "db-advisory"), ("db-advisory", SIMPLEST)] {
+        let won: Vec<_> = choices.iter().filter(|it| it["name"] == winner).collect();
+        assert!(!won.is_empty(), "{choices:?}");
+        for choice in won {
+            let is_tied = choice["tied_with"]
+                .as_array()
+                .unwrap()
+                .contains(&json!(rival));
+            assert_eq!(is_tied, winner == SIMPLEST, "{choice}");
         }
     }
 
@@ -279,14 +318,20 @@ fn an_interval_never_contradicts_its_verdict() {
         let against = flashlock(&["report", run_dir, "--against", baseline_dir]).output;
         let text = report(&run).markdown.replace('\\', "") + &against;
 
-        for line in text
-            .lines()
-            .filter(|line| line.contains("no significant difference"))
-        {
+        let verdicts = ["no significant difference", "| faster ", "| tied "];
+        for line in text.lines() {
+            let Some(verdict) = verdicts.into_iter().find(|it| line.contains(it)) else {
+                continue;
+            };
             let (_, interval) = line.rsplit_once('[').unwrap();
             let (low, high) = interval.split_once(']').unwrap().0.split_once('–').unwrap();
             let [low, high] = [low, high].map(|end| end.parse::<f64>().unwrap());
-            assert!((low..=high).contains(&1.0), "{line}");
+            let agrees = match verdict {
+                "| faster " => low >= 1.0,
+                "| tied " => low < 1.1 && high <= 1.5,
+                _ => (low..=high).contains(&1.0),
+            };
+            assert!(agrees, "{line}");
             checked += 1;
         }
     }

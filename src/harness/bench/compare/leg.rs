@@ -1,0 +1,52 @@
+//! The part of a comparison that one set of services measures, and what ends it early.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::finalists::Standings;
+use crate::harness::bench::plan::Trial;
+use crate::harness::bench::progress::Progress;
+use crate::harness::lab::LabError;
+
+/// The trials with added latency, or those without.
+pub(super) struct Leg {
+    pub has_latency: bool,
+    /// Whether the summary rests on another leg, which therefore gets most of the time.
+    pub is_brief: bool,
+    /// What sets this leg's journals apart from those of the first.
+    pub suffix: &'static str,
+    pub started: Instant,
+    pub budget: Duration,
+    pub standings: Standings,
+}
+
+impl Leg {
+    pub(super) fn select(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
+        trials.retain(|trial| (trial.rtt_ms > 0.0) == self.has_latency);
+        trials
+    }
+
+    /// Returns the time until `share` of the budget is spent.
+    pub(super) fn time_left(&self, share: f64) -> Duration {
+        self.budget
+            .mul_f64(share)
+            .saturating_sub(self.started.elapsed())
+    }
+
+    pub(super) fn progress(&self, stage: &str, steps: usize) -> Progress {
+        let delayed = if self.has_latency { ", delayed" } else { "" };
+        Progress::start(format!("{stage}{delayed}"), steps)
+    }
+}
+
+/// Awaits `step`, or abandons it with [`io::ErrorKind::Interrupted`].
+pub(super) async fn unless_interrupted<T>(
+    interrupt: &CancellationToken,
+    step: impl Future<Output = Result<T, LabError>>,
+) -> Result<T, LabError> {
+    let result = interrupt.run_until_cancelled(Box::pin(step)).await;
+    result.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::Interrupted).into()))
+}

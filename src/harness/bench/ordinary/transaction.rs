@@ -1,0 +1,201 @@
+//! A pool of connections with autocommit off, and the statements of a purchase on one of them.
+//!
+//! The pool of sqlx would add a round trip whenever a connection returns, which HikariCP does not.
+
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::json;
+use sqlx::{AnyConnection, Connection, Row};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::{NewOrder, Order, OrderState};
+use crate::harness::bench::final_state::driver_url;
+use crate::service::store::{Dialect, EventRow, Statement};
+
+/// Two processes together have the 32 connections of the Java shop.
+const CONNECTIONS_MAX: usize = 16;
+
+const INSERT_ORDER: &str = "INSERT INTO orders \
+    (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at) \
+    VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
+const INSERT_EVENT: &str =
+    "INSERT INTO outbox (id, order_id, payload, next_at) VALUES (?, ?, ?, ?)";
+
+#[derive(Debug)]
+pub(super) struct Pool {
+    url: String,
+    dialect: Dialect,
+    permits: Semaphore,
+    idle: Mutex<Vec<AnyConnection>>,
+}
+
+/// Dropping a transaction closes its connection, which rolls it back.
+pub(super) struct Transaction<'a> {
+    pool: &'a Pool,
+    activity: &'a Activity,
+    order: &'a NewOrder,
+    connection: AnyConnection,
+    _permit: SemaphorePermit<'a>,
+}
+
+impl Pool {
+    pub(super) fn new(url: &str) -> io::Result<Self> {
+        sqlx::any::install_default_drivers();
+        Ok(Self {
+            url: driver_url(url)?,
+            dialect: Dialect::of_url(url),
+            permits: Semaphore::new(CONNECTIONS_MAX),
+            idle: Mutex::default(),
+        })
+    }
+
+    /// Sends nothing on an open connection, because its next statement starts a transaction.
+    pub(super) async fn begin<'a>(
+        &'a self,
+        activity: &'a Activity,
+        order: &'a NewOrder,
+    ) -> Result<Transaction<'a>, Refusal> {
+        let permit = self.permits.acquire().await;
+        let idle = self.idle().pop();
+        let is_new = idle.is_none();
+        let mut tx = Transaction {
+            pool: self,
+            activity,
+            order,
+            connection: match idle {
+                Some(connection) => connection,
+                None => AnyConnection::connect(&self.url).await?,
+            },
+            _permit: permit.map_err(|_closed| Refusal::Internal)?,
+        };
+        if is_new {
+            tx.send(self.autocommit_off().start).await?;
+        }
+        Ok(tx)
+    }
+
+    /// PostgreSQL has no such setting, and its JDBC driver sends `BEGIN` with the first statement.
+    /// Chaining each transaction to the previous one takes the same round trips.
+    fn autocommit_off(&self) -> Boundaries {
+        match self.dialect {
+            Dialect::Postgres => Boundaries {
+                start: "BEGIN",
+                commit: "COMMIT AND CHAIN",
+                rollback: "ROLLBACK AND CHAIN",
+            },
+            _ => Boundaries {
+                start: "SET autocommit = 0",
+                commit: "COMMIT",
+                rollback: "ROLLBACK",
+            },
+        }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<AnyConnection>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct Boundaries {
+    start: &'static str,
+    commit: &'static str,
+    rollback: &'static str,
+}
+
+impl Transaction<'_> {
+    pub(super) async fn send(&mut self, sql: &'static str) -> Result<(), Refusal> {
+        sqlx::raw_sql(sql).execute(&mut self.connection).await?;
+        Ok(())
+    }
+
+    /// Returns the first row of a query whose parameters are the activity and the SKU.
+    pub(super) async fn read<const N: usize>(
+        &mut self,
+        sql: &str,
+    ) -> Result<Option<[i64; N]>, Refusal> {
+        let rows = self.of_sku(sql).fetch_all(&mut self.connection).await?;
+        let Some(row) = rows.first() else {
+            return Ok(None);
+        };
+        let mut values = [0; N];
+        for (index, value) in values.iter_mut().enumerate() {
+            *value = row.try_get(index)?;
+        }
+        Ok(Some(values))
+    }
+
+    /// Returns whether a row matched. The parameters are the activity, the SKU, and `others`.
+    pub(super) async fn update(&mut self, sql: &str, others: &[i64]) -> Result<bool, Refusal> {
+        let update = others
+            .iter()
+            .copied()
+            .fold(self.of_sku(sql), Statement::bind);
+        Ok(update.execute(&mut self.connection).await?.rows_affected() == 1)
+    }
+
+    /// Returns `None` if the order exists, or if its user has another.
+    pub(super) async fn insert_order_and_event(&mut self) -> Result<Option<Order>, Refusal> {
+        let now = Timestamp::now().as_millisecond();
+        let created_at = Timestamp::from_millisecond(now).map_err(|_range| Refusal::Internal)?;
+        let deadline = created_at + SignedDuration::from_secs(self.activity.pay_window_s);
+        let order = Order {
+            pay_deadline: Some(deadline),
+            ..self
+                .order
+                .into_order(OrderState::PendingPayment, created_at)
+        };
+
+        let dialect = self.pool.dialect;
+        let insert = dialect
+            .sql(INSERT_ORDER)
+            .bind(order.id.purchase.to_string())
+            .bind(order.activity_id.to_string())
+            .bind(order.user_id.to_string())
+            .bind(order.user_id.to_string())
+            .bind(order.status.to_string())
+            .bind(json!(order.lines).to_string())
+            .bind(now)
+            .bind(deadline.as_millisecond())
+            .bind(deadline.as_millisecond());
+        match insert.execute(&mut self.connection).await {
+            Err(sqlx::Error::Database(error)) if error.is_unique_violation() => return Ok(None),
+            inserted => inserted?,
+        };
+
+        let event = EventRow::new(&order, None);
+        let insert = dialect
+            .sql(INSERT_EVENT)
+            .bind(event.id.to_string())
+            .bind(order.id.to_string())
+            .bind(event.payload)
+            .bind(now);
+        insert.execute(&mut self.connection).await?;
+        Ok(Some(order))
+    }
+
+    /// Commits if there is an `order`, and otherwise rolls back.
+    pub(super) async fn finish(mut self, order: Option<Order>) -> Result<Option<Order>, Refusal> {
+        let Boundaries {
+            commit, rollback, ..
+        } = self.pool.autocommit_off();
+        if order.is_some() {
+            let committed = self.send(commit).await;
+            committed.map_err(|_failure| Refusal::OutcomeUnknown)?;
+        } else {
+            self.send(rollback).await?;
+        }
+        self.pool.idle().push(self.connection);
+        Ok(order)
+    }
+
+    fn of_sku(&self, sql: &str) -> Statement {
+        let statement = self.pool.dialect.sql(sql);
+        statement
+            .bind(self.activity.id.to_string())
+            .bind(self.order.lines[0].sku.to_string())
+    }
+}

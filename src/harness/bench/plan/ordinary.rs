@@ -1,0 +1,58 @@
+//! The options that add ordinary transactions to a comparison, and their trials.
+
+use clap::builder::PossibleValuesParser;
+
+use super::{Plan, Trial, Variant};
+use crate::domain::activity::Guard;
+
+/// The value of `--ordinary` that selects no design.
+pub(super) const NONE: &str = "none";
+pub(crate) const EXTRA_STATEMENTS_MAX: u8 = 50;
+
+#[derive(clap::Args)]
+pub(super) struct OrdinaryOptions {
+    /// Designs to measure as ordinary transactions, which send one statement per round trip (default:
+    /// all, unless --strategies or --rate is given)
+    #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = names())]
+    pub ordinary: Vec<String>,
+    /// Number of statements that an ordinary transaction runs in addition, just before its inserts
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = clap::value_parser!(u8).range(..=i64::from(EXTRA_STATEMENTS_MAX)))]
+    pub extra_statements: u8,
+}
+
+fn names() -> PossibleValuesParser {
+    PossibleValuesParser::new([
+        "update-first",
+        "update-last",
+        "for-update",
+        "version",
+        "buckets",
+        "redis-lock",
+        "lua",
+        NONE,
+    ])
+}
+
+impl OrdinaryOptions {
+    /// Returns the designs that were named, or `None` if the option was not given.
+    pub(super) fn designs(&self) -> Option<Vec<Variant>> {
+        let is_named = |design: &Variant| self.ordinary.contains(&design.to_string());
+        (!self.ordinary.is_empty()).then(|| Variant::ordinary().filter(is_named).collect())
+    }
+}
+
+impl Plan {
+    /// Returns the sell-out trials of `design` in a block, including those of a sweep.
+    pub(super) fn ordinary_trials(&self, design: Variant, block: u16) -> Vec<Trial> {
+        let trial = Trial {
+            strategy: design.strategy().to_string(),
+            variant: Some(design),
+            guard: Guard::None.to_string(),
+            batch_max: 1,
+            ..self.workload(block)
+        };
+        let swept = self.vary.iter().flat_map(|vary| vary.sweep(&trial));
+        swept.chain([trial.clone()]).collect()
+    }
+}
