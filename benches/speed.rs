@@ -19,12 +19,18 @@ mod flow;
 mod generator;
 #[path = "speed/grow.rs"]
 mod grow;
+#[path = "speed/java_shop.rs"]
+mod java_shop;
 #[path = "speed/load.rs"]
 mod load;
 #[path = "speed/lock_worker.rs"]
 mod lock_worker;
 #[path = "speed/locks.rs"]
 mod locks;
+#[path = "speed/one_request.rs"]
+mod one_request;
+#[path = "speed/ordinary.rs"]
+mod ordinary;
 #[path = "speed/refuse.rs"]
 mod refuse;
 #[path = "speed/round_trips.rs"]
@@ -63,12 +69,14 @@ enum Benchmark {
     Backlog,
     Console,
     Shop,
+    Ordinary,
+    OneRequest,
 }
 
 #[derive(Parser)]
 struct Options {
     /// Benchmarks to run
-    #[arg(default_values = ["flow", "round-trips", "generator", "designs", "refuse", "book", "grow", "locks"])]
+    #[arg(default_values = ["flow", "round-trips", "ordinary", "generator", "designs", "refuse", "book", "grow", "locks"])]
     only: Vec<Benchmark>,
     /// Rows of `flow` to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -80,7 +88,7 @@ struct Options {
     databases: Vec<String>,
     #[command(flatten)]
     locks: locks::LockOptions,
-    /// Number of rounds per measurement [default: 3 for flow, 33 for console, otherwise 5]
+    /// Number of rounds per measurement [default: 3 for flow and ordinary, 33 for console, otherwise 5]
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Number of orders in the large database of `grow`
@@ -131,6 +139,8 @@ async fn main() -> Outcome<()> {
             Benchmark::Locks => locks::locks(&options.locks, rounds(5)).await?,
             Benchmark::Console => console::console(rounds(33)).await?,
             Benchmark::Shop => shop::shop(rounds(5)).await?,
+            Benchmark::Ordinary => ordinary::ordinary(rounds(3)).await?,
+            Benchmark::OneRequest => one_request::one_request(rounds(5)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });
     }

@@ -1,0 +1,168 @@
+//! Checks the ordinary transactions of `flashlock compare`, and the advice that rests on them, against
+//! the Java reference shop on MySQL.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::process::Command;
+
+use super::java_shop::Servers;
+use super::load::Load;
+use super::sale::CURRENT;
+use super::{Outcome, Row, median};
+
+const DESIGNS: [&str; 7] = [
+    "update-first",
+    "update-last",
+    "for-update",
+    "version",
+    "buckets",
+    "redis-lock",
+    "lua",
+];
+/// The designs whose rate depends on their round trips alone.
+const SERIAL: [&str; 4] = ["update-first", "update-last", "for-update", "redis-lock"];
+const DELAYS_MS: [f64; 2] = [1.0, 3.0];
+/// The clients are those of a comparison.
+const LOAD: Load = Load {
+    connections: 64,
+    requests: u64::MAX,
+    duration: Duration::from_secs(2),
+};
+const ROUND_TRIPS_APART_MAX: f64 = 1.0;
+const RATES_APART_MAX: f64 = 0.25;
+/// Designs must have the same order wherever the shop's rates differ by this factor.
+const RANKED_FACTOR: f64 = 4.0 / 3.0;
+const REQUIREMENTS: &str =
+    "stock = 1000\ndatabase = 'mysql'\nrtt_ms = 3\ntransactions = 'ordinary'";
+
+/// Orders per second at each of [`DELAYS_MS`].
+type Rates = [f64; 2];
+
+pub async fn ordinary(rounds: usize) -> Outcome<Vec<Row>> {
+    let out = tempfile::tempdir()?;
+    let report = compare(&out.path().join("run")).await?;
+    let advice = advise(out.path()).await?;
+
+    let servers = Servers::start().await?;
+    let mut ours = BTreeMap::new();
+    let mut java = BTreeMap::new();
+    let mut rows = Vec::new();
+    for design in DESIGNS {
+        let own = rates(&report, &format!("ordinary {design}"))?;
+        let theirs = measure(&servers, design, rounds).await?;
+        rows.push(Row::at_most(
+            format!(
+                "{design}: {own:.0?}/s and {:.1} round trips, Java {theirs:.0?} and {:.1}",
+                round_trips(own),
+                round_trips(theirs)
+            ),
+            vec![(round_trips(own) - round_trips(theirs)).abs()],
+            ROUND_TRIPS_APART_MAX,
+        ));
+        ours.insert(design, own);
+        java.insert(design, theirs);
+    }
+    rows.push(misranked(&ours, &java));
+    rows.extend(check_advice(&advice, &java)?);
+    Ok(rows)
+}
+
+async fn measure(servers: &Servers, design: &str, rounds: usize) -> Outcome<Rates> {
+    let mut shop = servers.shop(design, "").await?;
+    let mut samples = [Vec::new(), Vec::new()];
+    for _ in 0..rounds {
+        for (rates, delay_ms) in samples.iter_mut().zip(DELAYS_MS) {
+            rates.push(shop.orders_per_s(LOAD, delay_ms).await?);
+        }
+    }
+    Ok(samples.map(|rates| median(&rates)))
+}
+
+fn round_trips([near, far]: Rates) -> f64 {
+    (1e3 / far - 1e3 / near) / (DELAYS_MS[1] - DELAYS_MS[0])
+}
+
+fn misranked(ours: &BTreeMap<&str, Rates>, java: &BTreeMap<&str, Rates>) -> Row {
+    let mut pairs = 0;
+    let mut wrong = 0;
+    for delay in 0..DELAYS_MS.len() {
+        for (fast, slow) in DESIGNS.iter().flat_map(|a| DESIGNS.map(|b| (*a, b))) {
+            if java[fast][delay] >= java[slow][delay] * RANKED_FACTOR {
+                pairs += 1;
+                wrong += u32::from(ours[fast][delay] <= ours[slow][delay]);
+            }
+        }
+    }
+    let name = format!("Pairs in the wrong order, of {pairs} that differ by a third in Java");
+    Row::at_most(name, vec![wrong.into()], 0.0)
+}
+
+fn check_advice(advice: &Value, java: &BTreeMap<&str, Rates>) -> Outcome<Vec<Row>> {
+    let at_3_ms = |design: &str| java[design][1];
+    let choice = advice["ranked"][0]["name"].as_str();
+    let choice = choice.and_then(|name| name.strip_prefix("ordinary "));
+    let choice = choice.ok_or("advise recommends nothing")?;
+    let safe = DESIGNS.into_iter().filter(|design| *design != "lua");
+    let mut rows = vec![Row::at_least(
+        format!("advise recommends {choice}: its rate in Java / the best safe one"),
+        vec![at_3_ms(choice) / safe.map(at_3_ms).fold(0.0, f64::max)],
+        1.0 / RANKED_FACTOR,
+    )];
+
+    for design in SERIAL {
+        let groups = ["ranked", "ruled_out"].map(|group| advice[group].as_array());
+        let mut candidates = groups.into_iter().flatten().flatten();
+        let candidate = candidates.find(|it| it["name"] == format!("ordinary {design}"));
+        let rate = candidate.and_then(|it| it["rate"]["per_s"].as_f64());
+        let rate = rate.ok_or_else(|| format!("advise has no rate for {design}"))?;
+        rows.push(Row::at_most(
+            format!("{design}: the relative error of advise's {rate:.0}/s"),
+            vec![(rate / at_3_ms(design) - 1.0).abs()],
+            RATES_APART_MAX,
+        ));
+    }
+    Ok(rows)
+}
+
+fn rates(report: &Value, name: &str) -> Outcome<Rates> {
+    let rate = |delay_ms: f64| {
+        let groups = ["ordinary", "curves", "loads"].map(|group| report[group].as_array());
+        let mut rows = groups.into_iter().flatten().flatten();
+        let row = rows.find(|row| row["name"] == format!("{name}, rtt_ms {delay_ms}"));
+        row.and_then(|row| row["figures"]["selling_rate_per_s"]["value"].as_f64())
+            .ok_or_else(|| format!("{name} was not measured at {delay_ms} ms"))
+    };
+    Ok([rate(DELAYS_MS[0])?, rate(DELAYS_MS[1])?])
+}
+
+async fn compare(out: &Path) -> Outcome<Value> {
+    let options = format!(
+        "compare --database mysql --strategies db-conditional-update --batch-max 1 --ordinary {} \
+         --out {}",
+        DESIGNS.join(","),
+        out.display()
+    );
+    flashlock(&options).await?;
+    Ok(serde_json::from_slice(&std::fs::read(
+        out.join("report.json"),
+    )?)?)
+}
+
+async fn advise(dir: &Path) -> Outcome<Value> {
+    std::fs::write(dir.join("sale.toml"), REQUIREMENTS)?;
+    let dir = dir.display();
+    let options = format!("advise --json --run {dir}/run --requirements {dir}/sale.toml");
+    Ok(serde_json::from_slice(&flashlock(&options).await?)?)
+}
+
+async fn flashlock(options: &str) -> Outcome<Vec<u8>> {
+    let mut command = Command::new(CURRENT);
+    let run = command.args(options.split_whitespace()).output().await?;
+    if !run.status.success() {
+        return Err(String::from_utf8_lossy(&[run.stdout, run.stderr].concat()).into());
+    }
+    Ok(run.stdout)
+}
