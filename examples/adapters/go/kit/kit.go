@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -42,7 +43,8 @@ type Hold struct {
 }
 
 // Acquire returns nil if the lock stayed taken. Its context is cancelled when the caller gives up,
-// and when a Wait above zero has passed.
+// and when a Wait above zero has passed. After a grant, the context lasts until the release,
+// because some libraries renew the lock under it.
 type Acquire func(context.Context, Attempt) (*Hold, error)
 
 type request struct {
@@ -69,6 +71,7 @@ type call struct {
 
 type server struct {
 	acquire Acquire
+	renews  bool
 	mutex   sync.Mutex
 	calls   map[int64]*call
 	output  *json.Encoder
@@ -85,7 +88,12 @@ func Serve(library Library, start func(servers []string, lease time.Duration) (A
 	if err != nil {
 		log.Fatal(err)
 	}
-	s := &server{acquire: acquire, calls: map[int64]*call{}, output: json.NewEncoder(os.Stdout)}
+	s := &server{
+		acquire: acquire,
+		renews:  slices.Contains(library.Capabilities, "renewal"),
+		calls:   map[int64]*call{},
+		output:  json.NewEncoder(os.Stdout),
+	}
 	s.reply(hello.ID, library.describe(), nil)
 
 	for {
@@ -156,41 +164,66 @@ func (s *server) execute(ctx context.Context, r request, target *call) (message,
 		return message{}, s.release(r.Hold, target)
 	case "cancel":
 		if target != nil {
-			target.cancel()
+			s.endWait(target)
 		}
 	}
 	return message{}, nil
 }
 
 func (s *server) wait(ctx context.Context, r request, target *call) (message, error) {
-	defer target.cancel()
 	attempt := Attempt{Name: r.Name, Owner: r.Owner, Wait: time.Duration(r.WaitMs) * time.Millisecond}
 	if attempt.Wait > 0 {
-		defer time.AfterFunc(attempt.Wait, target.cancel).Stop()
+		defer time.AfterFunc(attempt.Wait, func() { s.endWait(target) }).Stop()
 	}
 	hold, err := s.acquire(ctx, attempt)
+	if hold != nil {
+		if s.accept(ctx, target, hold) {
+			go s.forwardLoss(r.ID, target)
+			return message{"acquired": true, "token": hold.Token}, nil
+		}
+		err = hold.Release()
+	}
 
+	target.cancel()
+	s.forget(r.ID)
+	return message{"acquired": false}, err
+}
+
+// endWait cancels the context of a call, unless the call has been granted.
+func (s *server) endWait(target *call) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if hold == nil {
-		delete(s.calls, r.ID)
-		return message{"acquired": false}, err
+	if target.hold == nil {
+		target.cancel()
+	}
+}
+
+// accept records a grant, unless the end of its wait may already have stopped its renewal.
+func (s *server) accept(ctx context.Context, target *call, hold *Hold) bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if s.renews && ctx.Err() != nil {
+		return false
 	}
 	target.hold = hold
-	go s.forwardLoss(r.ID, target)
-	return message{"acquired": true, "token": hold.Token}, nil
+	return true
 }
 
 // release keeps the hold after a failure, because the caller may repeat the release.
 func (s *server) release(id int64, target *call) error {
+	defer target.cancel()
 	target.endHold()
 	if err := target.hold.Release(); err != nil {
 		return err
 	}
+	s.forget(id)
+	return nil
+}
+
+func (s *server) forget(id int64) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	delete(s.calls, id)
-	return nil
 }
 
 func (s *server) forwardLoss(id int64, target *call) {
