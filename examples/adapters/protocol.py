@@ -6,9 +6,9 @@ import json
 import os
 import sys
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
-from threading import Event, Lock
+from threading import Event, Lock, Thread
 from typing import Any
 
 Message = dict[str, Any]
@@ -45,6 +45,61 @@ _stdout = Lock()
 def send(message: Message) -> None:
     with _stdout:
         print(json.dumps(message), flush=True)
+
+
+class Blocking:
+    """An `Acquire` for a lock call that has no timeout, so that short attempts do not fill the library's queue.
+
+    One call per name stays pending after its attempt has ended, and serves the next attempt. A grant that no
+    attempt waits for is released immediately. A call passes from one attempt to another, so do not declare
+    `owners`, `cancel` or `try_once`.
+    """
+
+    def __init__(self, lock: Callable[[str], Hold]) -> None:
+        self._lock = lock
+        self._mutex = Lock()
+        # Each name with a pending call has an entry, which may be empty.
+        self._waiters: dict[str, list[Future[Hold]]] = {}
+
+    def __call__(self, attempt: Attempt) -> Hold | None:
+        waiter: Future[Hold] = Future()
+        with self._mutex:
+            if attempt.name not in self._waiters:
+                self._start(attempt.name, [])
+            self._waiters[attempt.name].append(waiter)
+
+        wait([waiter], attempt.wait_s)
+        with self._mutex:
+            if waiter in self._waiters.get(attempt.name, []):
+                self._waiters[attempt.name].remove(waiter)
+                return None
+        return waiter.result()
+
+    def _start(self, name: str, waiters: list[Future[Hold]]) -> None:
+        self._waiters[name] = waiters
+        Thread(target=self._call, args=[name], daemon=True).start()
+
+    def _call(self, name: str) -> None:
+        try:
+            hold = self._lock(name)
+        except Exception as error:
+            if not (waiter := self._next(name)):
+                raise
+            waiter.set_exception(error)
+            return
+
+        if waiter := self._next(name):
+            waiter.set_result(hold)
+        else:
+            hold.release()
+
+    def _next(self, name: str) -> Future[Hold] | None:
+        """Removes and returns the longest waiter, and starts a new call if others remain."""
+        with self._mutex:
+            waiters = self._waiters.pop(name)
+            if len(waiters) > 1:
+                self._start(name, waiters[1:])
+        return waiters[0] if waiters else None
 
 
 def serve(start: Callable[[list[str], float], Acquire], **library: Any) -> None:

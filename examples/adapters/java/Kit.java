@@ -8,15 +8,21 @@ import java.io.PrintStream;
 import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Properties;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.Lock;
 import java.util.function.Function;
 import java.util.jar.JarEntry;
@@ -66,6 +72,139 @@ public final class Kit {
         @Override
         public void release() {
             lock.unlock();
+        }
+    }
+
+    /** A lock whose call has no timeout. Pass it to {@link Kit#blocking}. */
+    public interface BlockingHandle extends Handle {
+        void lock() throws Exception;
+
+        @Override
+        default boolean acquire(Duration wait) throws Exception {
+            lock();
+            return true;
+        }
+    }
+
+    /** A blocking call, and the thread that makes it and therefore owns its lock. */
+    private record Call(BlockingHandle handle, ExecutorService thread) {
+        <T> T run(Callable<T> operation) throws ExecutionException, InterruptedException {
+            return thread.submit(operation).get();
+        }
+
+        Void release() throws Exception {
+            thread.shutdown();
+            handle.release();
+            return null;
+        }
+    }
+
+    private static final class BlockingCalls {
+        private final Function<String, BlockingHandle> locks;
+        /** Each name with a pending call has an entry, which may be empty. */
+        private final Map<String, Deque<CompletableFuture<Call>>> waiters = new HashMap<>();
+
+        BlockingCalls(Function<String, BlockingHandle> locks) {
+            this.locks = locks;
+        }
+
+        /** Returns the call that has been granted the lock, or null if the wait has ended. */
+        Call await(String name, Duration wait) throws ExecutionException, InterruptedException {
+            CompletableFuture<Call> waiter = join(name);
+            try {
+                return waiter.get(wait.toMillis(), TimeUnit.MILLISECONDS);
+            } catch (TimeoutException | InterruptedException ended) {
+                return leave(name, waiter) ? null : waiter.get();
+            }
+        }
+
+        private synchronized CompletableFuture<Call> join(String name) {
+            if (!waiters.containsKey(name)) {
+                start(name, new ArrayDeque<>());
+            }
+            CompletableFuture<Call> waiter = new CompletableFuture<>();
+            waiters.get(name).add(waiter);
+            return waiter;
+        }
+
+        /** Returns false if the waiter has been served. */
+        private synchronized boolean leave(String name, CompletableFuture<Call> waiter) {
+            return waiters.containsKey(name) && waiters.get(name).remove(waiter);
+        }
+
+        private void start(String name, Deque<CompletableFuture<Call>> queue) {
+            waiters.put(name, queue);
+            ExecutorService thread = Executors.newSingleThreadExecutor();
+            thread.execute(() -> call(name, thread));
+        }
+
+        private void call(String name, ExecutorService thread) {
+            Call call;
+            try {
+                call = new Call(locks.apply(name), thread);
+                call.handle.lock();
+            } catch (Exception error) {
+                thread.shutdown();
+                next(name).ifPresentOrElse(waiter -> waiter.completeExceptionally(error), error::printStackTrace);
+                return;
+            }
+            next(name).ifPresentOrElse(waiter -> waiter.complete(call), () -> releaseUnwanted(call));
+        }
+
+        /** Removes and returns the longest waiter, and starts a new call if others remain. */
+        private synchronized Optional<CompletableFuture<Call>> next(String name) {
+            Deque<CompletableFuture<Call>> queue = waiters.remove(name);
+            CompletableFuture<Call> first = queue.poll();
+            if (!queue.isEmpty()) {
+                start(name, queue);
+            }
+            return Optional.ofNullable(first);
+        }
+
+        private static void releaseUnwanted(Call call) {
+            try {
+                call.release();
+            } catch (Exception error) {
+                error.printStackTrace();
+            }
+        }
+    }
+
+    /** Waits for the pending call of a name, and then forwards each operation to that call's thread. */
+    private static final class WaitingHandle implements Handle {
+        private final BlockingCalls calls;
+        private final String name;
+        private Call granted;
+
+        WaitingHandle(BlockingCalls calls, String name) {
+            this.calls = calls;
+            this.name = name;
+        }
+
+        @Override
+        public boolean acquire(Duration wait) throws Exception {
+            granted = calls.await(name, wait);
+            return granted != null;
+        }
+
+        @Override
+        public void release() throws Exception {
+            granted.run(granted::release);
+        }
+
+        @Override
+        public boolean isHeld() throws Exception {
+            return granted.run(granted.handle::isHeld);
+        }
+
+        @Override
+        public boolean extend() throws Exception {
+            return granted.run(granted.handle::extend);
+        }
+
+        @Override
+        public Long token() {
+            return granted == null ? null : CompletableFuture.supplyAsync(granted.handle::token, granted.thread).join();
         }
     }
 
@@ -168,6 +307,19 @@ public final class Kit {
             capabilities.put(name, true);
         }
         return this;
+    }
+
+    /**
+     * Adapts a lock call that has no timeout for {@link #serve}, so that short attempts do not fill the
+     * library's queue. One call per name stays pending after its attempt has ended, and serves the next
+     * attempt. A grant that no attempt waits for is released immediately.
+     *
+     * <p>A call passes from one attempt to another, so do not declare {@code owners}, {@code cancel} or
+     * {@code try_once}.
+     */
+    public static Function<String, Handle> blocking(Function<String, BlockingHandle> locks) {
+        BlockingCalls calls = new BlockingCalls(locks);
+        return name -> new WaitingHandle(calls, name);
     }
 
     /** Reports that every lock that is now held has been lost, as when a session ends. */

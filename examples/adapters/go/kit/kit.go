@@ -249,3 +249,84 @@ func (s *server) send(fields message) {
 		log.Fatal(err)
 	}
 }
+
+// Blocking adapts a lock call that has no timeout, so that short attempts do not fill the library's
+// queue. One call per name stays pending after its attempt has ended, and serves the next attempt.
+// A grant that no attempt waits for is released immediately.
+//
+// A call passes from one attempt to another, so do not declare owners, cancel or try_once.
+func Blocking(lock func(name string) (*Hold, error)) Acquire {
+	calls := &blockingCalls{lock: lock, waiters: map[string][]chan outcome{}}
+	return calls.acquire
+}
+
+type outcome struct {
+	hold *Hold
+	err  error
+}
+
+type blockingCalls struct {
+	lock  func(name string) (*Hold, error)
+	mutex sync.Mutex
+	// waiters has an entry, which may be empty, for each name with a pending call.
+	waiters map[string][]chan outcome
+}
+
+func (b *blockingCalls) acquire(ctx context.Context, attempt Attempt) (*Hold, error) {
+	waiter := b.join(attempt.Name)
+	defer context.AfterFunc(ctx, func() { b.leave(attempt.Name, waiter) })()
+	result := <-waiter
+	return result.hold, result.err
+}
+
+func (b *blockingCalls) join(name string) chan outcome {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	waiter := make(chan outcome, 1)
+	queue, isPending := b.waiters[name]
+	b.waiters[name] = append(queue, waiter)
+	if !isPending {
+		go b.call(name)
+	}
+	return waiter
+}
+
+// leave refuses a waiter, unless it has been served.
+func (b *blockingCalls) leave(name string, waiter chan outcome) {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	if index := slices.Index(b.waiters[name], waiter); index >= 0 {
+		b.waiters[name] = slices.Delete(b.waiters[name], index, index+1)
+		waiter <- outcome{}
+	}
+}
+
+func (b *blockingCalls) call(name string) {
+	hold, err := b.lock(name)
+	if waiter := b.next(name); waiter != nil {
+		waiter <- outcome{hold, err}
+		return
+	}
+	if hold != nil {
+		err = hold.Release()
+	}
+	if err != nil {
+		log.Printf("an abandoned call for %s failed: %v", name, err)
+	}
+}
+
+// next removes and returns the longest waiter, or nil, and starts a new call if others remain.
+func (b *blockingCalls) next(name string) chan outcome {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	queue := b.waiters[name]
+	delete(b.waiters, name)
+	if len(queue) == 0 {
+		return nil
+	}
+	if len(queue) > 1 {
+		b.waiters[name] = queue[1:]
+		go b.call(name)
+	}
+	return queue[0]
+}
