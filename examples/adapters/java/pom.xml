@@ -104,7 +104,7 @@
     <profile>
       <id>shedlock</id>
       <properties>
-        <library.version>6.10.0</library.version>
+        <library.version>7.10.1</library.version>
       </properties>
       <dependencies>
         <dependency>
