@@ -1,13 +1,51 @@
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
 import org.springframework.integration.redis.util.RedisLockRegistry;
 
-/** Spring Integration's RedisLockRegistry. Run it with {@code --backend redis}. */
+/**
+ * Spring Integration's RedisLockRegistry. Run it with {@code --backend redis}. The argument
+ * {@code small-cache} lowers its {@code cacheCapacity}.
+ */
 public final class SpringRedisAdapter {
+    private static final int SMALL_CACHE = 100;
+
+    /** Obtains the lock for each acquire, because the registry rejects one that has left its cache. */
+    private static final class RegistryLock implements Kit.Handle {
+        private final RedisLockRegistry registry;
+        private final String name;
+        private final Deque<Kit.LockHandle> holds = new ArrayDeque<>();
+
+        RegistryLock(RedisLockRegistry registry, String name) {
+            this.registry = registry;
+            this.name = name;
+        }
+
+        @Override
+        public boolean acquire(Duration wait) throws InterruptedException {
+            Kit.LockHandle lock = new Kit.LockHandle(registry.obtain(name));
+            return lock.acquire(wait) && holds.add(lock);
+        }
+
+        @Override
+        public void release() {
+            holds.removeLast().release();
+        }
+    }
+
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
         RedisLockRegistry registry =
                 new RedisLockRegistry(SpringRedis.connect(kit.servers.get(0)), "locks", kit.lease.toMillis());
-        kit.library("Spring Integration Redis", RedisLockRegistry.class, "On Lettuce, with expireAfter = lease")
+        String settings = "On Lettuce, with expireAfter = lease";
+        if (List.of(args).contains("small-cache")) {
+            // Old releases lack this method.
+            RedisLockRegistry.class.getMethod("setCacheCapacity", int.class).invoke(registry, SMALL_CACHE);
+            settings += " and cacheCapacity = " + SMALL_CACHE;
+        }
+        kit.library("Spring Integration Redis", RedisLockRegistry.class, settings)
                 .capabilities("owners", "reentrancy", "cancel", "try_once")
-                .serve(name -> new Kit.LockHandle(registry.obtain(name)));
+                .serve(name -> new RegistryLock(registry, name));
     }
 }
