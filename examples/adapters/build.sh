@@ -17,12 +17,9 @@ write_launcher() {
   chmod +x "$1"
 }
 
-# Usage: build_java PROFILE MAIN_CLASS REPRODUCTION_CLASS [OTHER_CLASS…]
+# Usage: build_java PROFILE MAIN_CLASS REPRODUCTION_CLASS
 build_java() {
-  local sources=("$here/reproductions/"{Reproduction,"$3"}.java) options=()
-  for class in Kit "$2" "${@:4}"; do
-    sources+=("$here/java/$class.java")
-  done
+  local sources=("$here/java/$2.java" "$here/reproductions/$3.java") options=()
   [ -z "$version" ] || options+=("-Dlibrary.version=$version")
   case $1-$version in
     spring-redis-5.*) options+=(-Dlettuce.version=5.1.8.RELEASE) ;;
@@ -34,9 +31,13 @@ build_java() {
   MAVEN_OPTS=${MAVEN_OPTS:-${jvm[*]}} mvn --quiet --batch-mode --file "$here/java" --activate-profiles "$1" "${options[@]}" \
     "-DoutputDirectory=$dir" dependency:copy-dependencies || exit 3
   # The two warnings that are off concern the libraries' jars.
-  javac "${jvm[@]/#/-J}" -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/*" -d "$dir" "${sources[@]}"
+  javac "${jvm[@]/#/-J}" -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/*" -d "$dir" \
+    -sourcepath "$here/java:$here/reproductions" "${sources[@]}"
 
   local java=(java "${jvm[@]}" -cp "$dir:$dir/*")
+  # The default codec of these releases reads private fields of the JDK.
+  [[ $1-$version != redisson-3.12.* ]] ||
+    java+=(--add-opens=java.{base/java.{lang,math,net,text,util,util.concurrent},sql/java.sql}=ALL-UNNAMED)
   write_launcher "$program" "${java[@]}" "$2"
   write_launcher "$program.reproduce" "${java[@]}" "$3"
 }
@@ -48,6 +49,21 @@ build_go() {
   [ -z "$version" ] || go -C "$dir" get "$2@v$version" "./$1" || exit 3
   go -C "$dir" build -buildvcs=false -o "${dir%.d}" "./$1"
   go -C "$dir" build -buildvcs=false -o "${dir%.d}.reproduce" "./reproductions/$1"
+}
+
+# Builds an adapter of older-go in a module of its own, so that the library keeps the dependencies of its time.
+# Usage: build_older_go MODULE
+build_older_go() {
+  rm -rf "$dir"
+  mkdir -p "$dir/reproductions"
+  cp -r "$here/go/kit" "$here/older-go/$library/." "$dir"
+  cp -r "$here/go/reproductions/verdict" "$dir/reproductions"
+  go -C "$dir" mod init flashlock/adapters
+  go -C "$dir" get "$1@v${version:?}" || exit 3
+  go -C "$dir" get ./... || exit 3
+  go -C "$dir" vet ./...
+  go -C "$dir" build -buildvcs=false -o "${dir%.d}" .
+  go -C "$dir" build -buildvcs=false -o "${dir%.d}.reproduce" ./reproduction
 }
 
 # Usage: build_python PACKAGE [OTHER_REQUIREMENT…]
@@ -93,19 +109,23 @@ build_etcd_rpc() {
 mkdir -p target/peers
 case $library in
   redisson) build_java redisson RedissonAdapter RedissonDefects ;;
-  redisson-fenced) build_java redisson RedissonFencedAdapter RedissonDefects RedissonAdapter ;;
+  redisson-fenced) build_java redisson RedissonFencedAdapter RedissonDefects ;;
   curator) build_java curator CuratorAdapter CuratorDefects ;;
-  spring-redis) build_java spring-redis SpringRedisAdapter SpringRedisDefects SpringRedis ;;
+  spring-redis) build_java spring-redis SpringRedisAdapter SpringRedisDefects ;;
   spring-jdbc) build_java spring-jdbc SpringJdbcAdapter SpringJdbcDefects ;;
-  shedlock) build_java shedlock ShedLockAdapter ShedLockDefects SpringRedis ;;
+  shedlock) build_java shedlock ShedLockAdapter ShedLockDefects ;;
   lock4j) build_java lock4j Lock4jAdapter Lock4jDefects ;;
   redsync) build_go redsync github.com/go-redsync/redsync/v4 ;;
   etcd-go) build_go etcd go.etcd.io/etcd/client/v3 ;;
+  go-zero) build_older_go github.com/zeromicro/go-zero ;;
+  go-zookeeper) build_older_go github.com/go-zookeeper/zk ;;
+  pglock) build_older_go cirello.io/pglock ;;
   etcd-rpc) build_etcd_rpc ;;
   redis-py-without-lua) build_python redis ;;
   redlock-py) build_python redlock-py ;;
   aiozk) build_python aiozk ;;
   etcd3) build_python etcd3 protobuf==3.20.3 ;;
+  sherlock) build_python sherlock 'redis==4.*' ;;
   redis-semaphore) build_node ioredis@5 ;;
   redis-lock) build_node redis@4 ;;
   node-redlock) build_node_redlock ;;

@@ -75,11 +75,35 @@ def aiozk_lock(servers: list[str], lease_s: float) -> Acquire:
     return acquire
 
 
+def sherlock_lock(servers: list[str], lease_s: float) -> Acquire:
+    import redis
+    import sherlock
+
+    client = redis.StrictRedis.from_url(servers[0])
+
+    def acquire(attempt: Attempt) -> Hold | None:
+        lock = sherlock.RedisLock(attempt.name, client=client, expire=int(lease_s), timeout=attempt.wait_s)
+        try:
+            is_granted = lock.acquire(blocking=attempt.wait_s > 0)
+        except sherlock.LockTimeoutException:
+            return None
+        # `locked` tells whether anyone holds the lock, so it cannot serve as `is_held`.
+        return Hold(lambda: True, lock.release, extend=lock.renew) if is_granted else None
+
+    return acquire
+
+
 ADAPTERS = {
     "redis": redis_without_lua,
     "redlock-py": redlock_py,
     "etcd3": etcd3_lock,
     "aiozk": aiozk_lock,
+    "sherlock": sherlock_lock,
+}
+CAPABILITIES = {
+    "aiozk": ["renewal"],
+    "sherlock": ["extend", "try_once", "repeat_release"],
 }
 name = sys.argv[1]
-serve(ADAPTERS[name], name=name, version=version(name), capabilities={"renewal": name == "aiozk"})
+capabilities = dict.fromkeys(CAPABILITIES.get(name, []), True)
+serve(ADAPTERS[name], name=name, version=version(name), capabilities=capabilities)

@@ -8,6 +8,8 @@ import org.redisson.config.Config;
 /** Reproduces Redisson's defects with its default settings. The last two cases need two servers. */
 public final class RedissonDefects {
     private static final long LEASE_MS = new Config().getLockWatchdogTimeout();
+    /** For a race that has one chance per renewal. */
+    private static final long SHORT_LEASE_MS = 3000;
 
     public static void main(String[] args) throws Exception {
         String[] servers = args[1].split(",");
@@ -19,6 +21,10 @@ public final class RedissonDefects {
             case "renewal-error" ->
                 Reproduction.report(!failOneRenewal(servers[0]).isLocked(), "one failed renewal ends the lock");
             case "later-hold" -> laterHold(servers[0]);
+            case "deleted-key" -> deletedKey(servers[0]);
+            case "hand-over" -> RedissonRaces.handOver(single(servers[0]));
+            case "late-renewal-reply" -> RedissonRaces.lateRenewalReply(single(servers[0]));
+            case "release-during-renewal" -> RedissonRaces.releaseDuringRenewal(single(servers[0], SHORT_LEASE_MS));
             case "resend-single" -> resend(servers[0], warmUp(single(servers[0]).getLock(Reproduction.NAME)));
             case "resend" -> resend(servers[0], replicated(servers));
             case "ignored-wait" -> ignoredWait(servers);
@@ -27,7 +33,12 @@ public final class RedissonDefects {
     }
 
     private static RedissonClient single(String url) {
+        return single(url, LEASE_MS);
+    }
+
+    private static RedissonClient single(String url, long leaseMs) {
         Config config = new Config();
+        config.setLockWatchdogTimeout(leaseMs);
         config.useSingleServer().setAddress(url);
         return Redisson.create(config);
     }
@@ -90,6 +101,16 @@ public final class RedissonDefects {
         CompletableFuture.runAsync(lock::lock).join();
         Thread.sleep(LEASE_MS * 7 / 6);
         Reproduction.report(!lock.isLocked(), "the next hold of that name is not renewed");
+    }
+
+    private static void deletedKey(String url) throws Exception {
+        RLock lock = single(url).getLock(Reproduction.NAME);
+        lock.lock();
+        Reproduction.redis(url, "DEL", Reproduction.NAME).waitFor();
+        Thread.sleep(LEASE_MS / 2);
+        CompletableFuture.runAsync(lock::lock).join();
+        Thread.sleep(LEASE_MS * 7 / 6);
+        Reproduction.report(!lock.isLocked(), "after a key is deleted, the next hold of that name is not renewed");
     }
 
     private static void resend(String url, RLock lock) throws Exception {

@@ -67,6 +67,17 @@ def contended_acquire(servers: list[str]) -> bool:
     return False
 
 
+def renew_releases(servers: list[str]) -> bool:
+    """renew reports success, and releases the lock"""
+    import redis
+    import sherlock
+
+    client = redis.StrictRedis.from_url(servers[0])
+    first, second = (sherlock.RedisLock(NAME, client=client) for _ in range(2))
+    first.acquire()
+    return bool(first.renew() and second.acquire(blocking=False))
+
+
 async def leaves_znode(servers: list[str], timeout_s: float, loses_reply: bool) -> bool:
     import aiozk
 

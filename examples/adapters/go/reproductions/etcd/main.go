@@ -1,12 +1,11 @@
 // Reproduces a repeated Unlock that deletes a newer lock of its session, with the default TTL.
-// The arguments are CASE and SERVERS.
 package main
 
 import (
 	"context"
 	"fmt"
-	"log"
-	"os"
+
+	"flashlock/adapters/reproductions/verdict"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -16,15 +15,8 @@ import (
 type lossy struct{ clientv3.KV }
 
 func (kv lossy) Delete(ctx context.Context, key string, options ...clientv3.OpOption) (*clientv3.DeleteResponse, error) {
-	must(kv.KV.Delete(ctx, key, options...))
+	verdict.Must(kv.KV.Delete(ctx, key, options...))
 	return nil, context.DeadlineExceeded
-}
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		log.Panic(err)
-	}
-	return value
 }
 
 func lock(session *concurrency.Session) (*concurrency.Mutex, error) {
@@ -33,21 +25,17 @@ func lock(session *concurrency.Session) (*concurrency.Mutex, error) {
 }
 
 func main() {
-	client := must(clientv3.New(clientv3.Config{Endpoints: []string{os.Args[2]}}))
-	session := must(concurrency.NewSession(client))
-	old := must(lock(session))
+	client := verdict.Must(clientv3.New(clientv3.Config{Endpoints: verdict.Servers()}))
+	session := verdict.Must(concurrency.NewSession(client))
+	old := verdict.Must(lock(session))
 
 	reliable := client.KV
 	client.KV = lossy{reliable}
 	fmt.Println("Unlock returned", old.Unlock(context.Background()))
 	client.KV = reliable
-	must(lock(session))
+	verdict.Must(lock(session))
 	fmt.Println("The second Unlock returned", old.Unlock(context.Background()))
 
-	const defect = "a repeated Unlock frees the session's newer lock"
-	if _, err := lock(must(concurrency.NewSession(client))); err == nil {
-		fmt.Println("Reproduced:", defect)
-		os.Exit(1)
-	}
-	fmt.Println("Not reproduced:", defect)
+	_, err := lock(verdict.Must(concurrency.NewSession(client)))
+	verdict.Report(err == nil, "a repeated Unlock frees the session's newer lock")
 }

@@ -1,36 +1,64 @@
-// Reproduces an extension of a lost lock that redsync reports as a success, with the default expiry.
-// The arguments are CASE and SERVERS.
+// Reproduces the defects of redsync's Extend, with the default expiry.
 package main
 
 import (
 	"fmt"
 	"log"
 	"os"
-	"strings"
 	"time"
 
+	"flashlock/adapters/reproductions/verdict"
+
 	"github.com/go-redsync/redsync/v4"
+	"github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/redigo"
-	"github.com/gomodule/redigo/redis"
+	client "github.com/gomodule/redigo/redis"
 )
 
-func main() {
-	url, _, _ := strings.Cut(os.Args[2], ",")
-	dial := func() (redis.Conn, error) { return redis.DialURL(url) }
-	locks := redsync.New(redigo.NewPool(&redis.Pool{Dial: dial}))
-	first := locks.NewMutex("reproduction")
-	if err := first.Lock(); err != nil {
-		log.Panic(err)
-	}
-	time.Sleep(9 * time.Second)
-	if err := locks.NewMutex("reproduction").Lock(); err != nil {
-		log.Panic(err)
-	}
+const name = "reproduction"
 
-	const defect = "Extend succeeds on a lock that another owner holds"
-	if isExtended, _ := first.Extend(); isExtended {
-		fmt.Println("Reproduced:", defect)
-		os.Exit(1)
+func connect(servers []string) *redsync.Redsync {
+	var pools []redis.Pool
+	for _, url := range servers {
+		dial := func() (client.Conn, error) { return client.DialURL(url) }
+		pools = append(pools, redigo.NewPool(&client.Pool{Dial: dial}))
 	}
-	fmt.Println("Not reproduced:", defect)
+	return redsync.New(pools...)
+}
+
+func extendLostLock(servers []string) {
+	locks := connect(servers[:1])
+	first := locks.NewMutex(name)
+	verdict.Check(first.Lock())
+	time.Sleep(9 * time.Second)
+	verdict.Check(locks.NewMutex(name).Lock())
+
+	isExtended, _ := first.Extend()
+	verdict.Report(isExtended, "Extend succeeds on a lock that another owner holds")
+}
+
+func extendWithFailingNode(servers []string) {
+	locks := connect(servers)
+	first := locks.NewMutex(name)
+	verdict.Check(first.Lock())
+
+	admin := verdict.Must(client.DialURL(servers[0]))
+	verdict.Must(admin.Do("ACL", "SETUSER", "default", "-eval", "-evalsha"))
+	isExtended, err := first.Extend()
+	fmt.Println("Extend returned", isExtended, err)
+	verdict.Must(admin.Do("ACL", "SETUSER", "default", "+@all"))
+
+	isFree := locks.NewMutex(name, redsync.WithTries(1)).Lock() == nil
+	verdict.Report(isFree, "an error of one node during Extend frees the lock")
+}
+
+func main() {
+	switch os.Args[1] {
+	case "extend":
+		extendLostLock(verdict.Servers())
+	case "failing-node":
+		extendWithFailingNode(verdict.Servers())
+	default:
+		log.Panicf("unknown case %q", os.Args[1])
+	}
 }
