@@ -14,7 +14,7 @@ use super::slice;
 use crate::harness::bench::metrics;
 use crate::harness::bench::plan::{CompareOptions, Trial, Variant};
 use crate::harness::bench::record::Record;
-use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
+use crate::harness::bench::stats::{LOOKS, RANKED_BLOCKS_MIN};
 use crate::harness::lab::LabError;
 
 /// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
@@ -41,12 +41,16 @@ impl Throughput<'_> {
         } else {
             options.slice_blocks()
         };
+        let mut selection = options.selection_alpha().map(Selection::new);
         let blocks_min = if options.is_budget_named {
             1
+        } else if selection.is_some() {
+            // The blocks of the finalists are short, and they decide the recommendations. So a slow
+            // machine, on which the first blocks use up the budget, still runs them.
+            blocks.min(LOOKS[LOOKS.len() - 1])
         } else {
             RANKED_BLOCKS_MIN as u16
         };
-        let mut selection = options.selection_alpha().map(Selection::new);
         let mut outclassed = Vec::new();
         leg.standings = Standings::default();
         self.reset(&leg.select(options.slices(1))).await?;
