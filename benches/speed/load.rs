@@ -146,7 +146,9 @@ async fn client(stream: TcpStream, requests: impl Iterator<Item = String>) -> io
                 .and_then(|rest| rest.get(..3))
             {
                 statuses.push(status.parse().map_err(io::Error::other)?);
-            } else if let Some(length) = line.strip_prefix("content-length: ") {
+            } else if let Some((name, length)) = line.split_once(':')
+                && name.eq_ignore_ascii_case("content-length")
+            {
                 body.resize(length.trim().parse().map_err(io::Error::other)?, 0);
             }
         }
