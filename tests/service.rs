@@ -24,6 +24,7 @@ mod link;
 mod logging;
 mod migration;
 mod operations;
+mod ordinary;
 mod overview;
 mod proxy;
 mod queue;

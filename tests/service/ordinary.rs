@@ -1,0 +1,29 @@
+//! What a comparison says about the safety of an ordinary transaction is true.
+
+use flashlock::bench::plan::Variant;
+use flashlock::lab::{self, Lab};
+use flashlock::server::redis::REDIS;
+use serde_json::json;
+
+use super::shop::Shop;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
+    let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
+    let servers = [lab::option(&redis)];
+    let shop = Shop::open_on("postgres", 1, "--ordinary-statements 0", &servers).await;
+
+    for (design, after_loss) in [(Variant::Lua, 201), (Variant::RedisLock, 409)] {
+        // The id of an activity names its design.
+        let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design as u8);
+        let activity = shop
+            .create("db-conditional-update", &[("tea", 1)], json!({"id": id}))
+            .await;
+        let first = shop.buy(0, &activity, "ann", "1", "tea").await;
+        assert_eq!(first.status, 201, "{design}: {first:?}");
+
+        redis[0].sh("redis-cli -h $IP FLUSHALL").await.unwrap();
+        let second = shop.buy(0, &activity, "bob", "1", "tea").await;
+        assert_eq!(second.status, after_loss, "{design}: {second:?}");
+    }
+}
