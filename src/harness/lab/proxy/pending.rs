@@ -63,7 +63,7 @@ impl<T> Pending<T> {
             Protocol::Mysql if command.is_none() => return abandoned,
             // The parser follows one statement at a time.
             Protocol::Mysql => abandoned = self.complete(self.requests.len()),
-            Protocol::Redis | Protocol::Opaque => {
+            Protocol::Redis | Protocol::ZooKeeper | Protocol::Opaque => {
                 let name = resp::words(text).map(|words| words[0].to_uppercase());
                 if name.is_some_and(|name| name.ends_with("SUBSCRIBE")) {
                     self.has_subscribed = true;

@@ -5,12 +5,13 @@ use std::io;
 
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::{mysql, resp};
+use super::{mysql, resp, zookeeper};
 
 const POSTGRES_PORT: u16 = 5432;
 const MYSQL_PORT: u16 = 3306;
 const REDIS_PORT: u16 = 6379;
-/// The pings of ZooKeeper, and the keep-alives and flow control of etcd, are no longer than this.
+const ZOOKEEPER_PORT: u16 = 2181;
+/// The keep-alives and the flow control of etcd are no longer than this.
 const HEARTBEAT_BYTES_MAX: usize = 32;
 const CHUNK_BYTES: usize = 64 * 1024;
 /// The result reported for a response that is not parsed. Journals contain this text.
@@ -44,6 +45,8 @@ pub(super) enum Protocol {
     Mysql,
     /// Requests are split into commands, and responses are opaque.
     Redis,
+    /// Like [`Self::Opaque`], but requests have names.
+    ZooKeeper,
     /// Any other protocol. The bytes of one read are treated as one message.
     Opaque,
 }
@@ -66,6 +69,7 @@ impl Protocol {
     pub(super) fn by_command(port: u16) -> Self {
         match port {
             REDIS_PORT => Self::Redis,
+            ZOOKEEPER_PORT => Self::ZooKeeper,
             _ => Self::by_statement(port),
         }
     }
@@ -94,7 +98,9 @@ impl Protocol {
     ) -> io::Result<Vec<u8>> {
         match self {
             Self::Redis => resp::read_command(from).await,
-            Self::Postgres | Self::Mysql | Self::Opaque => self.read_message(from).await,
+            Self::Postgres | Self::Mysql | Self::ZooKeeper | Self::Opaque => {
+                self.read_message(from).await
+            }
         }
     }
 
@@ -105,7 +111,7 @@ impl Protocol {
         match self {
             Self::Postgres => read_frame(from, TYPE_BYTES).await,
             Self::Mysql => mysql::read_packet(from).await,
-            Self::Redis | Self::Opaque => read_chunk(from).await,
+            Self::Redis | Self::ZooKeeper | Self::Opaque => read_chunk(from).await,
         }
     }
 
@@ -115,6 +121,7 @@ impl Protocol {
             Self::Postgres => (!text.is_empty()).then(|| text.to_string()),
             Self::Mysql => mysql::describe(text),
             Self::Redis => resp::describe(text),
+            Self::ZooKeeper => zookeeper::describe(message),
             Self::Opaque => {
                 (message.len() > HEARTBEAT_BYTES_MAX).then(|| format!("{} bytes", message.len()))
             }
@@ -128,7 +135,7 @@ impl Protocol {
             Self::Postgres => Some(invalid_statement(message[0])),
             Self::Mysql => Some(mysql::invalid_command()),
             Self::Redis => resp::invalid_command(text),
-            Self::Opaque => None,
+            Self::ZooKeeper | Self::Opaque => None,
         }
     }
 }
@@ -145,7 +152,7 @@ impl Parser {
         match protocol {
             Protocol::Postgres => Self::Postgres(Statements::new()),
             Protocol::Mysql => Self::Mysql(mysql::Session::default()),
-            Protocol::Redis | Protocol::Opaque => Self::Opaque,
+            Protocol::Redis | Protocol::ZooKeeper | Protocol::Opaque => Self::Opaque,
         }
     }
 

@@ -188,7 +188,7 @@ impl Connection {
             _ if text.is_empty() => None,
             Protocol::Postgres => Some(Command::Postgres(text.to_string())),
             Protocol::Mysql => Some(Command::Mysql(text.to_string())),
-            Protocol::Redis | Protocol::Opaque => {
+            Protocol::Redis | Protocol::ZooKeeper | Protocol::Opaque => {
                 let words = resp::words(text)?.into_iter().map(str::to_string);
                 Some(Command::Redis(words.collect()))
             }
