@@ -20,7 +20,7 @@ use crate::harness::lab;
 use crate::harness::live_check;
 use crate::harness::report;
 use crate::harness::run::load_run_or_report;
-use crate::harness::server;
+use crate::harness::server::{self, named::ServerOptions};
 use crate::harness::verify;
 use crate::harness::verify::adapter::AdapterLock;
 use crate::service::config::{self, LogFormat, Options};
@@ -68,6 +68,8 @@ enum Command {
     Faults {
         #[command(flatten)]
         options: bench::fault::FaultOptions,
+        #[command(flatten)]
+        servers: ServerOptions,
         /// A new directory for the journals and the report
         #[arg(long, default_value_os_t = report::new_folder("faults"))]
         out: PathBuf,
@@ -100,6 +102,8 @@ enum Command {
     Verify {
         #[command(flatten)]
         plan: verify::VerifyPlan,
+        #[command(flatten)]
+        servers: ServerOptions,
         /// A new directory for the journals and the report
         #[arg(long, default_value_os_t = report::new_folder("verify"))]
         out: PathBuf,
@@ -114,6 +118,8 @@ enum Command {
     Audit {
         #[command(flatten)]
         plan: audit::AuditPlan,
+        #[command(flatten)]
+        servers: ServerOptions,
         /// A new directory for the history and the report
         #[arg(long, default_value_os_t = report::new_folder("audit"))]
         out: PathBuf,
@@ -132,6 +138,8 @@ enum Command {
         #[arg(long, value_delimiter = ',', default_value = "redis,postgres")]
         #[arg(value_parser = PossibleValuesParser::new(server::offered().map(|kind| kind.name)))]
         only: Vec<String>,
+        #[command(flatten)]
+        servers: ServerOptions,
         /// The command to run, after `--`
         #[arg(last = true)]
         command: Vec<String>,
@@ -210,6 +218,14 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     legacy::warn_about_ignored_variables();
+    match &command {
+        Command::Compare(compare) => compare.servers.apply()?,
+        Command::Faults { servers, .. }
+        | Command::Verify { servers, .. }
+        | Command::Audit { servers, .. }
+        | Command::Lab { servers, .. } => servers.apply()?,
+        _ => {}
+    }
 
     match command {
         Command::Demo(demo) => demo.run().await?,
@@ -231,6 +247,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             out,
             presentation,
             repeat: None,
+            ..
         } => {
             record_in(
                 &out,
@@ -247,6 +264,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             plan,
             out,
             presentation,
+            ..
         } => {
             record_in(&out, verify::run(&plan, &out)).await?;
             report::present(&out, &presentation)?.exit();
@@ -255,12 +273,13 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             plan,
             out,
             presentation,
+            ..
         } => match audit::run(&plan, &out).await? {
             audit::End::Recorded => report::present(&out, &presentation)?.exit(),
             audit::End::Printed(outcome) => outcome.exit(),
         },
         Command::Adapter => verify::builtin::serve().await?,
-        Command::Lab { only, command } => lab::serve(&only, &command).await?,
+        Command::Lab { only, command, .. } => lab::serve(&only, &command).await?,
         Command::Report {
             dir,
             against,

@@ -13,6 +13,7 @@ use crate::harness::bench::compare::compare_with;
 use crate::harness::bench::plan::CompareOptions;
 use crate::harness::bench::run_directory::{has_journals, record_in};
 use crate::harness::report;
+use crate::harness::server::named::ServerOptions;
 use crate::service::logging::print_notice;
 
 /// The status with which a shell reports a command that Ctrl-C ended.
@@ -34,6 +35,8 @@ pub(super) struct Compare {
     /// A new directory for the journals and the report
     #[arg(long, default_value_os_t = report::new_folder("compare"))]
     out: PathBuf,
+    #[command(flatten)]
+    pub(super) servers: ServerOptions,
     #[command(flatten)]
     presentation: report::Presentation,
 }

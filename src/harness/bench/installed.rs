@@ -15,7 +15,7 @@ use crate::harness::server::mysql;
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
-use crate::harness::server::{Facts, ServerKind};
+use crate::harness::server::{Facts, ServerKind, named};
 use crate::service::logging::print_notice;
 
 /// The programs and files that each server needs.
@@ -142,13 +142,16 @@ impl Selection {
 
 /// Returns whether an absolute path exists, or a program is in a directory that the lab searches.
 fn exists(file: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
+    if named::chosen().iter().any(|it| it.replaces == file) {
+        return true;
+    }
     let postgres = Path::new("/usr/lib/postgresql")
         .read_dir()
         .into_iter()
         .flatten()
         .flatten();
-    std::env::split_paths(&path)
+    named::search_path()
+        .into_iter()
         .chain([PathBuf::from("/usr/sbin")])
         .chain(postgres.map(|version| version.path().join("bin")))
         .any(|dir| dir.join(file).is_file())

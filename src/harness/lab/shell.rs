@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 
 use super::Variable;
 use crate::harness::program;
-use crate::harness::server::ServerKind;
 use crate::harness::server::mysql::{self, MYSQL};
+use crate::harness::server::{ServerKind, named};
 
 /// The ID of the user `nobody` and of the group `nogroup`.
 const NOBODY: u32 = 65534;
@@ -50,13 +50,19 @@ pub(super) fn prepare_server(
 }
 
 /// Returns a command that runs `script` in `dir` under a `launcher` such as `timeout 30`. `PATH` is
-/// extended with the directories in which Debian installs servers.
+/// extended with the directories in which Debian installs servers, and `--server` overrides it.
 pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]) -> Command {
-    let path = "for bin in /usr/sbin /usr/lib/postgresql/*/bin; do PATH=$PATH:$bin; done";
+    let mut prelude =
+        "for bin in /usr/sbin /usr/lib/postgresql/*/bin; do PATH=$PATH:$bin; done".to_string();
+    let mut programs = Vec::new();
+    for (index, server) in named::chosen().iter().enumerate() {
+        prelude += &format!("; hash -p \"$SERVER_{index}\" {}", server.replaces);
+        programs.push((format!("SERVER_{index}"), &server.path));
+    }
 
     let mut bash = Command::new(launcher[0]);
     bash.args(&launcher[1..])
-        .args(["bash", "-c", &format!("{path}\n{script}")])
+        .args(["bash", "-c", &format!("{prelude}\n{script}")])
         .env_clear()
         .envs(program::path().map(|program| ("FLASHLOCK_BIN", program)))
         .envs(
@@ -64,6 +70,8 @@ pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]
                 .iter()
                 .filter_map(|name| Some((name, std::env::var_os(name)?))),
         )
+        .envs(std::env::join_paths(named::search_path()).map(|path| ("PATH", path)))
+        .envs(programs)
         .envs(env.iter().cloned())
         .envs([("HOME", dir), ("TMPDIR", dir)])
         .env("LC_ALL", "C")

@@ -35,8 +35,8 @@ pub(crate) const REPLICATED: ServerKind = ServerKind {
 /// program of the same name does not count.
 pub(crate) fn program() -> Option<&'static Path> {
     static PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
-        let path = env::var_os("PATH").unwrap_or_default();
-        env::split_paths(&path)
+        super::named::search_path()
+            .into_iter()
             .chain([PathBuf::from("/usr/sbin")])
             .chain(tools_directory().map(|tools| tools.join("bin")))
             // The server finds its plugins relative to its own path, so links are resolved.

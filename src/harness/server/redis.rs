@@ -19,6 +19,7 @@ pub const REDIS: ServerKind = ServerKind {
     url: "redis://$IP:6379",
     shows: &[
         "redis_version",
+        "valkey_version",
         "appendonly",
         "appendfsync",
         "maxmemory-policy",

@@ -1,0 +1,89 @@
+//! Server programs that the user names in place of the installed ones.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use rustix::fs::{Access, access};
+
+/// The file names that `--server` accepts, each with the program that it replaces.
+const REPLACEMENTS: [(&str, &str); 6] = [
+    ("redis-server", "redis-server"),
+    ("valkey-server", "redis-server"),
+    ("postgres", "postgres"),
+    ("mysqld", "mysqld"),
+    ("mariadbd", "mariadbd"),
+    ("etcd", "etcd"),
+];
+
+static CHOSEN: OnceLock<Vec<Named>> = OnceLock::new();
+
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct ServerOptions {
+    /// Run this server program instead of the installed one: the path of a redis-server,
+    /// valkey-server, postgres, mysqld, mariadbd or etcd. May be repeated
+    #[arg(long = "server", value_name = "PATH", value_parser = Named::parse)]
+    servers: Vec<Named>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Named {
+    pub replaces: &'static str,
+    pub path: PathBuf,
+}
+
+impl Named {
+    fn parse(text: &str) -> Result<Self, String> {
+        let path = std::path::absolute(text).map_err(|error| error.to_string())?;
+        let mut known = REPLACEMENTS.iter();
+        let Some((_, replaces)) =
+            known.find(|(name, _)| path.file_name() == Some(OsStr::new(name)))
+        else {
+            let names = REPLACEMENTS.map(|(name, _)| name).join(", ");
+            return Err(format!("the file's name must be one of {names}"));
+        };
+        if !path.is_file() || access(&path, Access::EXEC_OK).is_err() {
+            return Err("it is not an executable file".to_string());
+        }
+        Ok(Self { replaces, path })
+    }
+
+    /// Returns the directory of the tools that must have the server's version, such as `initdb`.
+    pub(crate) fn tools(&self) -> Option<&Path> {
+        let has_tools = matches!(self.replaces, "postgres" | "mariadbd" | "mysqld");
+        self.path.parent().filter(|_| has_tools)
+    }
+}
+
+impl ServerOptions {
+    /// Makes every lab of this process use the named programs. Only the first call counts.
+    pub(crate) fn apply(&self) -> Result<(), String> {
+        for (index, server) in self.servers.iter().enumerate() {
+            if self.servers[..index]
+                .iter()
+                .any(|it| it.replaces == server.replaces)
+            {
+                return Err(format!(
+                    "--server names two programs for {}",
+                    server.replaces
+                ));
+            }
+        }
+        CHOSEN.get_or_init(|| self.servers.clone());
+        Ok(())
+    }
+}
+
+pub(crate) fn chosen() -> &'static [Named] {
+    CHOSEN.get().map_or(&[], Vec::as_slice)
+}
+
+/// Returns the directories in which programs are searched: those of the named servers, then `PATH`.
+pub(crate) fn search_path() -> Vec<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let tools = chosen().iter().filter_map(Named::tools);
+    tools
+        .map(Path::to_path_buf)
+        .chain(std::env::split_paths(&path))
+        .collect()
+}
