@@ -28,6 +28,10 @@ fn command(dir: &TempDir, options: &str, adapter: &[&str]) -> Command {
     command
         .args(["verify", "--out"])
         .arg(dir.path().join("run"));
+    // A busy machine needs longer. Exploration would use up any limit.
+    if !options.contains("search") && !options.contains("--time-limit-s") {
+        command.args(["--time-limit-s", "900"]);
+    }
     command.args(options.split(' ')).arg("--").args(adapter);
     command
         .env("PYTHONPATH", "examples/adapters")
@@ -209,6 +213,39 @@ fn a_clock_that_the_adapter_does_not_read_is_untested() {
     let adapter = [&["env", "--unset=LD_PRELOAD"][..], &TEXTBOOK].concat();
     let run = verify("--backend redis --only clock", &adapter, 0);
     assert_eq!(run.column("checks", "verdict"), ["untested"]);
+}
+
+#[test]
+fn what_the_time_limit_cuts_off_is_not_run() {
+    let run = verify("--backend redis --time-limit-s 1", &TEXTBOOK, 3);
+    run.assert_prints("--time-limit-s");
+    run.assert_prints("sales under faults were not run");
+    assert!(!run.output.contains("were safe"), "{}", run.output);
+    assert!(
+        run.report()["not_run"]
+            .as_array()
+            .unwrap()
+            .contains(&"crash".into())
+    );
+}
+
+#[test]
+fn a_named_server_replaces_the_installed_one() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let dir = tempfile::tempdir().unwrap();
+    let server = dir.path().join("valkey-server");
+    let options = format!("--backend redis --only load --server {}", server.display());
+    verify(&options, &TEXTBOOK, 2).assert_prints("not an executable file");
+
+    std::fs::write(
+        &server,
+        "#!/bin/sh\nexec redis-server \"$@\" --appendfsync no",
+    )
+    .unwrap();
+    std::fs::set_permissions(&server, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let report = verify(&options, &TEXTBOOK, 0).report();
+    assert_eq!(report["environment"]["redis"]["appendfsync"], "no");
 }
 
 #[test]

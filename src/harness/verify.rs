@@ -3,64 +3,63 @@
 //! | Stage | Module | Question |
 //! |---|---|---|
 //! | Load | [`load`] | Is the lock exclusive without faults, and how fast is it? |
-//! | Lock checks | [`schedule`], [`check`] | Does the library have a defect? |
+//! | Checks and exploration | [`schedule`], [`checks`], [`coverage`] | Does the library have a defect? |
 //! | Fault matrix | [`faults`] | Does a sale under this lock oversell? |
-//! | Search, on request | [`search`] | Does a combination of operations and faults reveal a defect? |
+//!
+//! In the first two, [`execution`] runs a [`sequence`] and records a [`history`], and only the
+//! [`model`] gives verdicts.
 
 pub(crate) mod adapter;
 pub(crate) mod builtin;
-mod check;
+mod checks;
 mod clock;
-mod expiry;
+mod coverage;
+mod execution;
 mod faults;
+mod generator;
+mod history;
+mod lane;
 mod load;
+mod model;
+mod patterns;
 mod plan;
 mod record;
+mod recorder;
 mod replicas;
 pub(crate) mod report;
 pub(crate) mod results;
 mod schedule;
 mod search;
+mod sequence;
 mod servers;
-mod slot;
+mod storage;
 mod testbed;
 mod trace;
+mod verdict;
+mod znodes;
 
 use std::error::Error;
 use std::path::Path;
-use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
 use self::adapter::Launch;
 use self::clock::Clock;
+use self::lane::{LANES, Lane, Log};
 pub(crate) use self::plan::VerifyPlan;
 use self::record::{Group, Record};
-use self::search::Task;
 use crate::harness::bench::compare::{begin, describe};
 use crate::harness::bench::plan::Product;
 use crate::harness::lab::Lab;
 use crate::service::logging::print_notice;
 
-/// Whatever is unfinished after this time is inconclusive. A search has its own time.
-const TIME_LIMIT: Duration = Duration::from_secs(170);
-
 /// Runs `plan` and stores the observations in `out`, which must be empty or absent.
 ///
 /// Fails if a server cannot start, or if the adapter exits or violates the protocol.
 pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Error>> {
+    let start = Instant::now();
     let launch = plan.launch()?;
-    let task = plan.task()?;
-    // Each defect costs a new testbed.
-    let mut time_limit = if plan.keep_going {
-        TIME_LIMIT * 2
-    } else {
-        TIME_LIMIT
-    };
-    if let Some(Task::Search { duration, .. }) = task {
-        time_limit += duration + search::EXTRA_TIME;
-    }
-    let deadline = Instant::now() + time_limit;
+    let replay = plan.replay()?;
     let lab = Lab::new()?;
     if servers::database(plan.backend) == Product::Mariadb {
         print_notice(format_args!(
@@ -75,12 +74,14 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
     let capabilities = adapter.library.capabilities;
     let scenarios = plan.scenarios(capabilities);
     let groups = plan.groups(capabilities);
-    if let Some(Task::Replay(sequence)) = &task
-        && let Some(capability) = sequence.missing_capability(capabilities)
+    let exploration = plan.exploration(start, !scenarios.is_empty());
+    if let Some(capability) = replay
+        .as_ref()
+        .and_then(|it| it.missing_capability(capabilities))
     {
         return Err(format!("--replay needs an adapter that declares {capability}").into());
     }
-    if scenarios.is_empty() && groups.is_empty() && task.is_none() {
+    if scenarios.is_empty() && groups.is_empty() && exploration.is_none() && replay.is_none() {
         return Err("--only selects nothing that applies to this library".into());
     }
     begin(out, plan)?;
@@ -92,6 +93,8 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         library: adapter.library.clone(),
         only: plan.selection(),
         is_finished: false,
+        not_run: groups.clone(),
+        accepted: plan.accept.clone(),
         bypasses_clock: false,
         performance: None,
         checks: Vec::new(),
@@ -101,21 +104,37 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
     record.write(out)?;
 
     let stages = async {
+        let log = Log::new(out);
         if groups.contains(&Group::Load) {
-            load::run(&adapter, &direct, &mut record).await?;
+            load::run(adapter, &direct, &log, &mut record).await?;
+        } else {
+            drop(adapter);
         }
-        drop(adapter);
         let site = testbed::Site {
             lab: &lab,
             launch: &launch,
             shared: &servers[0],
             starting: &tokio::sync::Mutex::default(),
         };
-        let must_stop = |record: &Record| record.has_defect() && !plan.keep_going;
-        if !must_stop(&record) {
-            schedule::run(site, &groups, plan.keep_going, &mut record).await?;
+        let mut lanes: Vec<_> = (0..LANES).map(|_| Lane::new(site, &log)).collect();
+        if let Some(sequence) = &replay {
+            search::replay(&mut lanes, sequence, &mut record).await?;
+        } else {
+            let failures =
+                schedule::run(&mut lanes, &groups, exploration, &mut record, out).await?;
+            if let Some(first) = failures
+                .into_iter()
+                .next()
+                .filter(|_| plan.search_time().is_some())
+            {
+                search::shrink(&mut lanes, first, &mut record, out).await?;
+            }
         }
-        if must_stop(&record) {
+        drop(lanes);
+        if scenarios.is_empty() {
+            return Ok(true);
+        }
+        if record.has_defect() && !plan.keep_going {
             record.scenarios.clear();
             return Ok(false);
         }
@@ -123,21 +142,19 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         if scenarios.iter().any(faults::Scenario::steps_adapter_clock) {
             record.bypasses_clock = bypasses_clock(&lab, &direct).await?;
         }
-        if !scenarios.is_empty() {
-            faults::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
-        }
-        if let Some(task) = &task {
-            search::run(site, task, &mut record, out).await?;
-        }
+        faults::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
         Ok::<bool, Box<dyn Error>>(true)
     };
-    let result = timeout_at(deadline, stages).await;
+    let time_limit = plan.time_limit();
+    let result = timeout_at(start + time_limit, stages).await;
     record.is_finished = matches!(result, Ok(Ok(true)));
     record.write(out)?;
     match result {
         Ok(result) => result.map(drop),
         Err(_elapsed) => {
-            print_notice(format_args!("Stopped at the time limit of {time_limit:?}."));
+            print_notice(format_args!(
+                "Stopped at the time limit of {time_limit:?}. --time-limit-s raises it."
+            ));
             Ok(())
         }
     }

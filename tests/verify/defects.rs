@@ -125,8 +125,52 @@ fn a_wrong_lease_and_a_failure_on_a_healthy_server_are_defects() {
 
 #[test]
 fn an_inconclusive_run_prints_the_librarys_error() {
-    let run = run(UNUSUAL, "RaisesWhenRefused", "clock", 3);
-    run.assert_prints("TypeError('no retry delay')");
+    let run = run(
+        UNUSUAL,
+        "RaisesWhenExtending extend no-renewal",
+        "extend",
+        3,
+    );
+    run.assert_prints("TypeError('no lease')");
+}
+
+#[test]
+fn an_accepted_defect_hides_no_other() {
+    let adapter = ["python3", BROKEN, "plain-del"];
+    let options = "--backend redis --accept foreign-release:stale-release --only stale-release";
+    let accepted = verify(options, &adapter, 0);
+    accepted.assert_prints("Accepted defects: foreign-release:stale-release.");
+    assert!(!accepted.output.contains('✗'), "{}", accepted.output);
+
+    let other = verify(&format!("{options},interleaving"), &adapter, 1);
+    other.assert_prints("--accept takes: foreign-release:interleaving.");
+    verify("--backend redis --accept late", &adapter, 2).assert_prints("is not one of");
+}
+
+#[test]
+fn a_stored_run_is_judged_again_from_its_histories() {
+    let run = run(BROKEN, "plain-del", "stale-release", 1);
+    run.assert_prints("Is refused after");
+    let record = run.file("verify.json");
+    let mut stored: serde_json::Value = serde_json::from_str(&read(&record)).unwrap();
+    stored["checks"][0]["reason"] = "overlap".into();
+    std::fs::write(record, stored.to_string()).unwrap();
+
+    let mut report = std::process::Command::new(super::FLASHLOCK);
+    let report = report.arg("report").arg(run.file("")).output().unwrap();
+    assert_eq!(report.status.code(), Some(1));
+    assert_eq!(run.column("checks", "reason"), ["foreign-release"]);
+}
+
+#[test]
+fn a_lock_that_only_a_long_wait_takes_over_expires() {
+    let run = run(
+        UNUSUAL,
+        "TakesOverAfterALease no-renewal no-loss_notification",
+        "crash",
+        0,
+    );
+    assert_eq!(run.column("checks", "verdict"), ["pass"]);
 }
 
 #[test]

@@ -79,6 +79,17 @@ fn an_adapter_that_fails_only_inside_the_service_is_an_error() {
 }
 
 #[test]
+fn an_adapter_that_misses_one_hello_is_started_again() {
+    let script = format!(
+        r#"! mkdir "$SCRATCH/first" && mkdir "$SCRATCH/second" && exec sleep 300; exec {}"#,
+        TEXTBOOK.join(" ")
+    );
+    let options = "--backend redis --only crash";
+    let run = verify(options, &["bash", "-c", &script], 0);
+    assert!(run.dir.path().join("second").exists());
+}
+
+#[test]
 fn killing_the_command_ends_even_a_paused_adapter() {
     let dir = tempfile::tempdir().unwrap();
     let script = format!("trap '' HUP TERM; {PRELUDE}; kill -STOP $$; wait");

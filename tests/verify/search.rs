@@ -1,4 +1,4 @@
-//! `--search` finds and shrinks a defect, and `--replay` repeats it.
+//! Exploration finds defects that no check was written for, `--search` shrinks them, and `--replay` repeats it.
 
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ fn a_search_shrinks_a_failure_to_a_file_that_replays_it() {
         "reentrancy",
     ];
     let run = verify(
-        "--backend redis --only search --search 120 --seed 1",
+        "--backend redis --only search --search 20 --seed 1",
         &adapter,
         1,
     );
@@ -45,7 +45,7 @@ fn a_search_shrinks_a_failure_to_a_file_that_replays_it() {
 
     assert_eq!(
         replay(&shrunken, &adapter, 1).column("checks", "reason"),
-        ["overlap"]
+        ["inner-release"]
     );
     replay(&shrunken, &TEXTBOOK, 0);
 }
@@ -59,6 +59,35 @@ fn a_search_passes_correct_locks() {
             0,
         );
         assert!(run.report()["search"]["sequences"].as_u64() >= Some(5));
+        assert_eq!(run.report()["search"]["coverage"][1]["planned"], 32);
+    }
+}
+
+#[test]
+fn exploration_finds_defects_that_pass_every_check() {
+    for (variant, name) in [
+        (
+            "ReentersLocally owners reentrancy no-renewal no-loss_notification",
+            "overlap:pause+reentry",
+        ),
+        ("SharesLocalLocks owners", "not-released:churn"),
+    ] {
+        let adapter: Vec<_> = ["python3", UNUSUAL]
+            .into_iter()
+            .chain(variant.split(' '))
+            .collect();
+        let run = verify(
+            "--backend redis --only search --time-limit-s 150",
+            &adapter,
+            1,
+        );
+        let report = run.report();
+        assert!(
+            report["defects"].as_array().unwrap().contains(&name.into()),
+            "{}",
+            run.output
+        );
+        run.assert_prints("replay.json");
     }
 }
 
@@ -95,6 +124,14 @@ fn an_invalid_replay_file_is_refused_with_its_reason() {
             "needs --backend etcd",
         ),
         (file(json!([])), "1 to 50 steps"),
+        (
+            file(json!([{"op": "partition"}])),
+            "needs --backend redlock",
+        ),
+        (
+            file(json!([{"op": "hand-over", "ms": 61_000}])),
+            "the other steps exceed",
+        ),
         (file(json!([sleep, sleep])), "step 2: the sleeps"),
         (
             file(json!([{"op": "renew", "faults": fault}])),
@@ -116,5 +153,4 @@ fn an_invalid_replay_file_is_refused_with_its_reason() {
     ] {
         replay(&file, &TEXTBOOK, 2).assert_prints(reason);
     }
-    verify("--backend redis --only search", &TEXTBOOK, 2).assert_prints("needs --search");
 }

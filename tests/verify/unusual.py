@@ -7,7 +7,7 @@ import time
 from contextlib import suppress
 
 from protocol import Attempt, Hold
-from textbook import Textbook, serve_lock
+from textbook import IF_OWNER, Textbook, serve_lock
 
 # The names of the locks that this process has lost or not released, and each owner's holds.
 lost: set[str] = set()
@@ -181,6 +181,53 @@ class ExtendsBlindly(Extends):
     def renew(self) -> bool:
         super().renew()
         return True
+
+
+class RaisesWhenExtending(Extends):
+    def renew(self) -> bool:
+        raise TypeError("no lease")
+
+
+class TakesOverAfterALease(Extends):
+    """Has no expiry. A caller replaces a holder that it has watched for a whole lease."""
+
+    watched: tuple[str | None, float] = (None, 0.0)
+    REPLACE = IF_OWNER.format("'SET', KEYS[1], ARGV[2]")
+
+    def take(self) -> bool:
+        if self.call("SET", self.key, self.owner, "NX") == "OK":
+            return True
+        if (holder := self.call("GET", self.key)) != self.watched[0]:
+            self.watched = (holder, time.monotonic())
+        is_due = time.monotonic() > self.watched[1] + self.lease_ms / 1000
+        return is_due and self.call("EVAL", self.REPLACE, 1, self.key, holder, self.owner) == "OK"
+
+
+class ReentersLocally(Extends):
+    """Counts a second acquisition without asking Redis, even after the lease."""
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        owner = (attempt.owner, self.key)
+        if attempt.owner and owner in held:
+            return Hold(held[owner].is_held, lambda: None)
+        if hold := super().acquire(attempt):
+            held[owner] = hold
+            hold.release = lambda: (held.pop(owner), self.release())
+        return hold
+
+
+class SharesLocalLocks(Hashed):
+    """Takes a release for an inner one if its owner holds another name with the same hash."""
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        stripe = (attempt.owner, str(int(self.key, 16) % 31))
+        hold = super().acquire(attempt)
+        if hold and attempt.owner and stripe in held:
+            hold.release = self.released.set
+        elif hold and attempt.owner:
+            held[stripe] = hold
+            hold.release = lambda: (held.pop(stripe), self.release())
+        return hold
 
 
 class KeepsCancelledGrant(Hashed):

@@ -18,6 +18,7 @@ reproduce() {
   case $(field .backend) in
     red*) servers=redlock variable=FLASHLOCK_REDLOCK_URLS ;;
     zookeeper) servers=zookeeper variable=FLASHLOCK_ZOOKEEPER_URL ;;
+    postgres) servers=postgres variable=FLASHLOCK_DATABASE_URL ;;
     etcd) servers=etcd variable=FLASHLOCK_ETCD_URLS ;;
   esac
   timeout 300 "$flashlock" lab --only $servers -- \

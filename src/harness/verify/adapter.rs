@@ -41,7 +41,7 @@ impl AdapterLock {
         launch: &str,
         journal: Option<LockJournal>,
     ) -> Result<Self, Box<dyn std::error::Error>> {
-        let adapter = Adapter::start(&serde_json::from_str(launch)?).await;
+        let adapter = Adapter::start_patiently(&serde_json::from_str(launch)?).await;
         let adapter = Arc::new(adapter.inspect_err(record_failure)?);
         let watched = Arc::clone(&adapter);
         tokio::spawn(async move { record_failure(&watched.failed().await) });
@@ -56,7 +56,11 @@ impl AdapterLock {
     }
 }
 
+/// A slow start makes only the scenarios of this service inconclusive.
 fn record_failure(failure: &AdapterError) {
+    if matches!(failure.problem, Problem::Silent { .. }) {
+        return;
+    }
     if let Err(error) = std::fs::write(FAILURE_FILE, failure.to_string()) {
         tracing::error!(%error, %failure, "cannot record the failure of the lock adapter");
     }

@@ -1,68 +1,71 @@
-//! Measures a library without faults or proxies, and checks its holds for overlaps.
+//! Measures a library without faults or proxies, and records its contended holds for the model.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::record::{
-    Action, Check, CheckResult, Defect, Event, Finding, Performance, Process, Record,
-};
-use super::testbed::{RETRY_DELAY, validity_ns};
-use crate::harness::bench::holds::{Hold, overtaking};
-use crate::harness::bench::journal::now;
-use crate::harness::verify::adapter::protocol::{Acquired, Done, HoldState, Operation};
-use crate::harness::verify::adapter::{Adapter, AdapterError, Launch, Problem};
+use super::adapter::protocol::{Acquired, Done, HoldState, Operation};
+use super::adapter::{Adapter, AdapterError, Launch};
+use super::execution::Run;
+use super::history::{Contract, Fact, History, LockId, MS, Micros, duration};
+use super::lane::Log;
+use super::record::Process::{A, B};
+use super::record::{Check, Finding, Group, Performance, Process, Record};
+use super::recorder::Recorder;
 
 const CLIENTS_PER_PROCESS: usize = 4;
-const WARM_UP: Duration = Duration::from_millis(300);
-const ROUND: Duration = Duration::from_secs(1);
+const WARM_UP: Micros = 300 * MS;
+const ROUND: Micros = 1000 * MS;
 /// The length of a contended hold, which gives an overlap time to occur.
 const WORK: Duration = Duration::from_millis(1);
 const WAIT_MS: u64 = 1000;
 /// The wait of the very first `acquire`, during which a library may still be connecting.
 const FIRST_WAIT_MS: u64 = 3000;
+const RETRY_DELAY: Duration = Duration::from_millis(30);
 const PINGS: usize = 101;
 
 /// One caller that acquires and releases a lock in a loop.
 #[derive(Clone, Copy)]
-struct Client<'a> {
-    adapter: &'a Adapter,
+struct Client {
     process: Process,
-    lock: Uuid,
+    lock: LockId,
     work: Duration,
 }
 
-/// What one client observed.
-struct History {
-    process: Process,
-    holds: Vec<Hold>,
+/// What the clients of a round achieved.
+struct Tally {
+    grants_per_s: f64,
     /// The longest time without a grant, including refused attempts.
-    longest_wait: Duration,
-    /// The last error that the library reported.
-    error: Option<String>,
+    longest_wait: Micros,
 }
 
 /// Starts the adapter and sends each kind of request once, so that a faulty one fails promptly.
 pub(super) async fn smoke_test(launch: &Launch) -> Result<Adapter, AdapterError> {
     let adapter = Adapter::start(launch).await?;
     adapter.send(Operation::Ping).reply::<Done>().await?;
+    let contract = Contract {
+        backend: launch.hello.backend,
+        lease_ms: launch.hello.lease_ms,
+        capabilities: adapter.library.capabilities,
+    };
 
-    let asked = now();
+    let asked = Instant::now();
     let pending = adapter.send(Operation::acquire(Uuid::new_v4(), FIRST_WAIT_MS));
     let hold = pending.id;
     let grant: Acquired = pending.reply().await?;
     if !grant.acquired {
         return Err(adapter.reject("did not acquire a lock that was free"));
     }
-    if adapter.library.capabilities.fencing_token && grant.token.is_none_or(|token| token < 1) {
+    if contract.capabilities.fencing_token && grant.token.is_none_or(|token| token < 1) {
         return Err(adapter.reject("declares fencing_token, but returned no positive token"));
     }
 
     let state: HoldState = adapter.send(Operation::IsHeld { hold }).reply().await?;
-    if !state.held && now() < asked + validity_ns(launch.hello.backend, adapter.lease) {
+    if !state.held && asked.elapsed() < duration(contract.validity()) {
         return Err(adapter.reject("denies holding the lock that it has just acquired"));
     }
     adapter
@@ -74,66 +77,48 @@ pub(super) async fn smoke_test(launch: &Launch) -> Result<Adapter, AdapterError>
 
 /// Runs one client, and then several in each of two processes. Adds the results to `record`.
 pub(super) async fn run(
-    first: &Adapter,
+    first: Adapter,
     launch: &Launch,
+    log: &Log<'_>,
     record: &mut Record,
 ) -> Result<(), Box<dyn Error>> {
-    let second = Adapter::start(launch).await?;
-    let alone = [(first, Process::A), (&second, Process::B)].map(|(adapter, process)| Client {
-        adapter,
+    let second = Arc::new(Adapter::start_patiently(launch).await?);
+    let adapters = [Arc::new(first), Arc::clone(&second), second];
+    let recorder = Recorder::new(Contract::of(record), adapters);
+    let alone = [A, B].map(|process| Client {
         process,
-        lock: Uuid::new_v4(),
+        lock: LockId {
+            part: 0,
+            number: 1 + process.index(),
+        },
         work: Duration::ZERO,
     });
-    let lock = Uuid::new_v4();
     let together = alone.map(|client| Client {
-        lock,
+        lock: LockId { part: 0, number: 0 },
         work: WORK,
         ..client
     });
 
-    round(&alone, WARM_UP).await?;
-    let pipe_round_trip = pipe_round_trip(first).await?;
-    let (_, uncontended_per_s) = round(&alone[..1], ROUND).await?;
-    let started = now();
-    let (histories, contended_per_s) = round(&together.repeat(CLIENTS_PER_PROCESS), ROUND).await?;
-
-    let longest_wait = histories.iter().map(|history| history.longest_wait).max();
+    round(&recorder, &alone, WARM_UP).await?;
+    let pipe_round_trip = pipe_round_trip(recorder.adapter(A)).await?;
+    let uncontended = round(&recorder, &alone[..1], ROUND).await?;
+    let recorder = recorder.restart();
+    let contended = round(&recorder, &together.repeat(CLIENTS_PER_PROCESS), ROUND).await?;
     record.performance = Some(Performance {
-        uncontended_per_s,
-        contended_per_s,
-        longest_wait_ms: longest_wait.unwrap_or_default().as_secs_f64() * 1e3,
+        uncontended_per_s: uncontended.grants_per_s,
+        contended_per_s: contended.grants_per_s,
+        longest_wait_ms: contended.longest_wait as f64 / MS as f64,
         pipe_round_trip_us: pipe_round_trip.as_secs_f64() * 1e6,
     });
 
-    let timeline = first_overlap(
-        &histories,
-        started,
-        validity_ns(record.backend, first.lease),
-    );
-    let error = histories.iter().find_map(|history| history.error.clone());
-    let holds: Vec<Hold> = histories
-        .into_iter()
-        .flat_map(|history| history.holds)
-        .collect();
-    let finding = if !timeline.is_empty() {
-        Finding::Defect(Defect::Overlap)
-    } else if holds.len() < 2 {
-        let error = error.map_or_else(String::new, |error| format!(" ({error})"));
-        Finding::Inconclusive(format!("the lock did not change hands under load{error}"))
-    } else if first.library.capabilities.fencing_token && !overtaking(&holds).is_empty() {
-        Finding::Inconclusive(
-            "the adapter declares fencing_token, but tokens do not increase".into(),
-        )
-    } else {
-        Finding::Pass
-    };
-    record.checks.push(CheckResult {
-        check: Check::Load,
-        finding,
-        lease_ms: record.lease_ms,
-        timeline,
-    });
+    if recorder.read(|history| history.calls.iter().filter(|it| it.is_grant()).count()) < 2 {
+        let reason = "the lock did not change hands under load".to_string();
+        recorder.note(A, 0..1, Fact::Gap(Finding::Inconclusive(reason)));
+    }
+    let history = recorder.read(History::clone);
+    let stored = log.store(Run { history, begun: 1 })?;
+    record.checks.push(stored.result(Check::Load, 0));
+    record.not_run.retain(|group| *group != Group::Load);
     Ok(())
 }
 
@@ -148,114 +133,48 @@ async fn pipe_round_trip(adapter: &Adapter) -> Result<Duration, AdapterError> {
     Ok(times[PINGS / 2])
 }
 
-/// Returns the histories of the clients, and the grants per second within `duration`.
 async fn round(
-    clients: &[Client<'_>],
-    duration: Duration,
-) -> Result<(Vec<History>, f64), AdapterError> {
-    let end = now() + duration.as_nanos() as u64;
-    let histories = try_join_all(clients.iter().map(|client| client.run_until(end))).await?;
-    let holds = histories.iter().flat_map(|history| &history.holds);
-    let rate = holds.filter(|hold| hold.granted < end).count() as f64 / duration.as_secs_f64();
-    Ok((histories, rate))
+    recorder: &Recorder,
+    clients: &[Client],
+    time: Micros,
+) -> Result<Tally, AdapterError> {
+    let start = recorder.now();
+    let end = start + time;
+    let waits = try_join_all(clients.iter().map(|client| client.run_until(recorder, end))).await?;
+    let grants = recorder.read(|history| {
+        let grants = history.calls.iter().filter(|call| call.is_grant());
+        grants
+            .filter(|call| (start..end).contains(&call.returned()))
+            .count()
+    });
+    Ok(Tally {
+        grants_per_s: grants as f64 / duration(time).as_secs_f64(),
+        longest_wait: waits.into_iter().max().unwrap_or_default(),
+    })
 }
 
-impl Client<'_> {
-    /// Starts acquisitions until `end`. The last one gets two more leases to succeed.
-    async fn run_until(self, end: u64) -> Result<History, AdapterError> {
-        let mut history = History {
-            process: self.process,
-            holds: Vec::new(),
-            longest_wait: Duration::ZERO,
-            error: None,
-        };
-        let deadline = end + 2 * self.adapter.lease.as_nanos() as u64;
-        while now() < end {
-            let wanted = now();
-            let mut hold = self.cycle(&mut history).await?;
-            while hold.is_none() && now() < deadline {
+impl Client {
+    /// Starts acquisitions until `end`, and returns the longest wait. The last one gets two more
+    /// leases to succeed.
+    async fn run_until(self, recorder: &Recorder, end: Micros) -> Result<Micros, AdapterError> {
+        let caller = self.process.into();
+        let deadline = end + recorder.contract.leases(2.0);
+        let mut longest_wait = 0;
+        while recorder.now() < end {
+            let wanted = recorder.now();
+            let mut hold = recorder.acquire(&caller, self.lock, WAIT_MS).await?;
+            while hold.is_none() && recorder.now() < deadline {
                 sleep(RETRY_DELAY).await;
-                hold = self.cycle(&mut history).await?;
+                hold = recorder.acquire(&caller, self.lock, WAIT_MS).await?;
             }
-            let wait = Duration::from_nanos(hold.map_or_else(now, |hold| hold.granted) - wanted);
-            history.longest_wait = history.longest_wait.max(wait);
-            history.holds.extend(hold);
-        }
-        Ok(history)
-    }
-
-    async fn cycle(self, history: &mut History) -> Result<Option<Hold>, AdapterError> {
-        let asked = now();
-        let pending = self.adapter.send(Operation::acquire(self.lock, WAIT_MS));
-        let hold = pending.id;
-        let Some(Acquired {
-            acquired: true,
-            token,
-        }) = history.tolerate(pending.reply().await)?
-        else {
-            return Ok(None);
-        };
-
-        let granted = now();
-        if !self.work.is_zero() {
-            sleep(self.work).await;
-        }
-        let ended = now();
-        history.tolerate::<Done>(self.adapter.send(Operation::Release { hold }).reply().await)?;
-        Ok(Some(Hold {
-            asked,
-            granted,
-            ended,
-            token,
-            is_late: false,
-        }))
-    }
-}
-
-impl History {
-    /// Only remembers an error of the library, which may be its own timeout on a busy machine.
-    fn tolerate<T>(&mut self, reply: Result<T, AdapterError>) -> Result<Option<T>, AdapterError> {
-        match reply {
-            Err(AdapterError {
-                problem: Problem::Library { message, .. },
-                ..
-            }) => {
-                self.error = Some(message);
-                Ok(None)
+            longest_wait = longest_wait.max(recorder.now() - wanted);
+            if let Some(hold) = hold {
+                if !self.work.is_zero() {
+                    sleep(self.work).await;
+                }
+                recorder.release(hold).await?;
             }
-            reply => reply.map(Some),
         }
+        Ok(longest_wait)
     }
-}
-
-/// Returns the timeline of the first two holds that were valid together, or an empty one.
-fn first_overlap(histories: &[History], started: u64, validity_ns: u64) -> Vec<Event> {
-    let certain_end = |hold: &Hold| hold.ended.min(hold.asked + validity_ns);
-    let mut holds: Vec<(Process, &Hold)> = histories
-        .iter()
-        .flat_map(|history| history.holds.iter().map(|hold| (history.process, hold)))
-        .filter(|(_, hold)| hold.granted < certain_end(hold))
-        .collect();
-    holds.sort_by_key(|(_, hold)| hold.granted);
-    let pair = holds
-        .windows(2)
-        .find(|pair| pair[1].1.granted < certain_end(pair[0].1));
-
-    let ms = |at: u64| (at - started) as f64 / 1e6;
-    let mut timeline = Vec::new();
-    for &(process, hold) in pair.unwrap_or_default() {
-        let valid_until_ms = ms(hold.asked + validity_ns).floor();
-        let steps = [
-            (hold.granted, Action::Acquired { valid_until_ms }),
-            (hold.ended, Action::Releasing),
-        ];
-        timeline.extend(steps.map(|(at, action)| Event {
-            at_ms: ms(at),
-            process,
-            is_other_lock: false,
-            action,
-        }));
-    }
-    timeline.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms));
-    timeline
 }

@@ -5,10 +5,13 @@ use std::time::Duration;
 use std::{env, io};
 
 use serde::Serialize;
-use strum::IntoEnumIterator;
+use strum::{IntoEnumIterator, VariantNames};
+use tokio::time::Instant;
 
-use super::record::Group;
-use super::search::{Sequence, Task};
+use super::record::{Defect, Group};
+use super::schedule::{self, Exploration};
+use super::search;
+use super::sequence::Sequence;
 use crate::harness::verify::adapter::Launch;
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities, Hello, VERSION};
 use crate::harness::verify::faults::{self, Scenario};
@@ -17,6 +20,12 @@ use crate::harness::verify::faults::{self, Scenario};
 const LEASE_MS: u64 = 2000;
 /// ZooKeeper clients wait for up to two seconds before they reconnect.
 const ZOOKEEPER_LEASE_MS: u64 = 4000;
+
+const TIME_LIMIT: Duration = Duration::from_secs(175);
+/// The time that exploration leaves for the sales under faults.
+const SALES_TIME: Duration = Duration::from_secs(55);
+/// Without sales, the time that it leaves for repeating a late failure.
+const REPETITION_TIME: Duration = Duration::from_secs(25);
 
 const ALL_CHECKS: &str = "checks";
 const ALL_FAULTS: &str = "faults";
@@ -27,24 +36,32 @@ pub(crate) struct VerifyPlan {
     /// is MariaDB unless MySQL is installed
     #[arg(long, value_enum)]
     pub backend: Backend,
-    /// Run only these parts, separated by commas: checks, faults, a check such as stale-release, or
+    /// Run only these parts, separated by commas: checks, search, faults, a check such as stale-release, or
     /// a fault such as holder_pause
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Afterwards, try generated sequences of operations and faults for this long. With `--only
-    /// search`, do nothing else
+    /// Explore for this much longer, and shrink the first failure. With `--only search`, explore for
+    /// this long and do nothing else
     #[arg(long, value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     search: Option<u64>,
-    /// The seed of --search, which is otherwise random
-    #[arg(long, requires = "search")]
+    /// The seed that orders the exploration, which is otherwise random
+    #[arg(long, conflicts_with = "replay")]
     seed: Option<u64>,
     /// Only repeat the sequence in this replay.json of an earlier search
     #[arg(long, value_name = "FILE", conflicts_with_all = ["search", "only"])]
     replay: Option<PathBuf>,
-    /// Run the remaining checks and faults even after a defect has been proven
+    /// Run the sales under faults even after a defect has been proven, with twice the time limit
     #[arg(long)]
     pub keep_going: bool,
+    /// Report these defects without failing: DEFECT:TRIGGER as printed, such as never-expires:cancel,
+    /// or only DEFECT
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_defect_name)]
+    pub accept: Vec<String>,
+    /// End the run after this time, of which exploration gets most [default: 175]
+    #[arg(long, value_name = "SECONDS")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    time_limit_s: Option<u64>,
     /// The time that the adapter may take to start or to reply, in addition to a requested wait
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=60))]
@@ -52,6 +69,21 @@ pub(crate) struct VerifyPlan {
     /// The adapter's command and arguments, after `--`
     #[arg(last = true, required = true)]
     command: Vec<String>,
+}
+
+fn parse_defect_name(name: &str) -> Result<String, String> {
+    let (defect, trigger) = name.split_once(':').unwrap_or((name, "any"));
+    if !Defect::VARIANTS.contains(&defect) {
+        return Err(format!(
+            "the defect is not one of {}",
+            Defect::VARIANTS.join(", ")
+        ));
+    }
+    let is_plain = |c: char| c.is_ascii_lowercase() || "-+".contains(c);
+    if trigger.is_empty() || !trigger.chars().all(is_plain) {
+        return Err("write DEFECT:TRIGGER as a run prints it, such as never-expires:cancel".into());
+    }
+    Ok(name.to_string())
 }
 
 impl VerifyPlan {
@@ -94,24 +126,50 @@ impl VerifyPlan {
         scenarios
     }
 
-    /// Returns the search or the replay, if one is requested.
-    pub(super) fn task(&self) -> io::Result<Option<Task>> {
-        if let Some(path) = &self.replay {
-            return Ok(Some(Task::Replay(Sequence::read(path, self.backend)?)));
+    pub(super) fn replay(&self) -> io::Result<Option<Sequence>> {
+        let path = self.replay.as_deref();
+        path.map(|path| Sequence::read(path, self.backend))
+            .transpose()
+    }
+
+    pub(super) fn time_limit(&self) -> Duration {
+        let default = TIME_LIMIT * (1 + u32::from(self.keep_going));
+        let extra = self.search_time().map(|time| time + search::EXTRA_TIME);
+        let limit = self.time_limit_s.map(Duration::from_secs);
+        limit.unwrap_or(default + extra.unwrap_or_default())
+    }
+
+    pub(super) fn search_time(&self) -> Option<Duration> {
+        self.search.map(Duration::from_secs)
+    }
+
+    /// Returns how long a run explores that began at `start`, unless it does not.
+    pub(super) fn exploration(&self, start: Instant, has_sales: bool) -> Option<Exploration> {
+        let name = <&str>::from(Group::Search);
+        if self.replay.is_some() || !(self.search.is_some() || self.selects(name, name)) {
+            return None;
         }
-        if self.search.is_none()
-            && self
-                .only
-                .iter()
-                .any(|name| name == <&str>::from(Group::Search))
-        {
-            return Err(io::Error::other("--only search needs --search SECONDS"));
-        }
-        Ok(self.search.map(|seconds| Task::Search {
+        let reserve = schedule::GRACE
+            + if has_sales {
+                SALES_TIME
+            } else {
+                REPETITION_TIME
+            };
+        let share = |limit: Duration| limit.saturating_sub(reserve).max(limit / 3);
+        let available = share(self.time_limit());
+        let usual = share(self.time_limit_s.map_or(TIME_LIMIT, Duration::from_secs));
+        let (coverage, all) = match self.search_time() {
+            None => (available, usual),
+            Some(time) if self.only == [name] => (time.min(available), time.min(available)),
+            Some(time) => (available, (usual + time).min(available)),
+        };
+        Some(Exploration {
             // A short seed is easy to copy, and survives tools that read JSON numbers as floats.
             seed: self.seed.unwrap_or_else(|| rand::random::<u32>().into()),
-            duration: Duration::from_secs(seconds),
-        }))
+            coverage_until: start + coverage,
+            until: start + all,
+            requested: self.search_time().map(|time| time.min(available)),
+        })
     }
 
     /// Returns the parts to which the run is limited, or nothing if it is complete.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
+use strum::IntoEnumIterator;
 
 use crate::domain::activity::Guard;
 use crate::harness::run::file_error;
@@ -19,6 +20,12 @@ pub(crate) struct Record {
     pub library: Library,
     pub only: Vec<String>,
     pub is_finished: bool,
+    /// The selected checks that have no result, or lack some.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_run: Vec<Group>,
+    /// The defects that do not fail the run, as `DEFECT` or `DEFECT:TRIGGER`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<String>,
     /// Whether the adapter reads the time in a way that the harness cannot adjust.
     #[serde(default)]
     pub bypasses_clock: bool,
@@ -39,7 +46,7 @@ pub(crate) struct Performance {
     pub pipe_round_trip_us: f64,
 }
 
-/// The extent of `--search` or `--replay`. Its verdict is one of the checks.
+/// The extent of the exploration, or of `--replay`. Its verdicts are among the checks.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Search {
     /// Absent in a replay.
@@ -47,6 +54,33 @@ pub(crate) struct Search {
     pub sequences: usize,
     pub undecided: usize,
     pub reproduction: Option<Reproduction>,
+    /// The sequences that failed once, but not when they were repeated alone.
+    #[serde(default)]
+    pub unrepeated: usize,
+    /// The locks that A acquired in the sequences of [`Area::Volume`].
+    #[serde(default)]
+    pub acquisitions: usize,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coverage: Vec<Coverage>,
+}
+
+/// A kind of sequence that exploration tries. Those before `Pairs` are meant to be tried in full.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Area {
+    Faults,
+    States,
+    Volume,
+    Pairs,
+    Random,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Coverage {
+    pub area: Area,
+    pub planned: usize,
+    /// The sequences that ran as they were written, and were not inconclusive.
+    pub decided: usize,
 }
 
 /// How often one sequence failed when it was repeated.
@@ -66,7 +100,9 @@ pub(crate) struct PlannedScenario {
 }
 
 /// Related checks, which `--only` selects together and the summary shows as one row.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, strum::EnumIter, strum::IntoStaticStr)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::EnumIter, strum::IntoStaticStr,
+)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub(crate) enum Group {
@@ -166,14 +202,56 @@ pub(crate) struct Position {
 }
 
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display,
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::EnumIter,
 )]
-#[serde(rename_all = "lowercase")]
-#[strum(serialize_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum LockOperation {
     Acquire,
     Renew,
     Release,
+    Extend,
+    /// An `acquire` of a lock that the owner holds.
+    Reenter,
+    /// The release of an inner hold.
+    Leave,
+    /// An `acquire` of a lock that another owner holds.
+    Wait,
+    TryOnce,
+    IsHeld,
+}
+
+impl LockOperation {
+    pub(super) fn is_supported_by(self, backend: Backend, capabilities: Capabilities) -> bool {
+        match self {
+            Self::Acquire | Self::Release | Self::Wait => true,
+            // The proxy ignores the heartbeats of a session.
+            Self::Renew => capabilities.renewal && !backend.has_sessions(),
+            Self::Extend => capabilities.extend,
+            Self::Reenter | Self::Leave => capabilities.reentrancy,
+            Self::TryOnce => capabilities.try_once,
+            Self::IsHeld => capabilities.is_held,
+        }
+    }
+}
+
+impl Position {
+    pub(super) fn first_commands() -> impl Iterator<Item = Self> {
+        LockOperation::iter().map(|operation| Self {
+            operation,
+            command: 1,
+        })
+    }
 }
 
 /// An adapter process. Faults hit `A`, `B` is the next owner, and `C` tests whether the lock is free.
@@ -190,6 +268,15 @@ impl Process {
     pub(crate) fn is_victim(self) -> bool {
         matches!(self, Self::A | Self::A2)
     }
+
+    /// Returns the position of its adapter among those of a testbed.
+    pub(super) fn index(self) -> usize {
+        match self {
+            Self::A | Self::A2 => 0,
+            Self::B => 1,
+            Self::C => 2,
+        }
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -200,6 +287,22 @@ pub(crate) struct CheckResult {
     pub finding: Finding,
     pub lease_ms: u64,
     pub timeline: Vec<Event>,
+    /// What an explored sequence did to provoke its defect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<String>,
+    /// The file that holds that sequence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<Source>,
+}
+
+/// Where the history behind a result is stored.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Source {
+    /// Counted from 1.
+    pub line: usize,
+    pub part: usize,
 }
 
 /// The result of a check, ordered from best to worst.
@@ -232,8 +335,21 @@ pub(crate) enum Limit {
     LostInFailover,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::VariantNames,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Defect {
     ForeignExtension,
     NeverExpires,
@@ -263,37 +379,65 @@ pub(crate) struct Event {
     pub action: Action,
 }
 
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case")]
 pub(crate) enum Action {
-    Acquired { valid_until_ms: f64 },
-    Refused,
+    Acquired {
+        valid_until_ms: f64,
+    },
+    Refused {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        waited_ms: Option<u64>,
+    },
     Releasing,
-    Failed { error: String },
-    Sent { command: String },
-    RequestHeld { command: String },
-    ReplyHeld { command: String },
+    Failed {
+        error: String,
+    },
+    Sent {
+        command: String,
+    },
+    RequestHeld {
+        command: String,
+    },
+    ReplyHeld {
+        command: String,
+    },
     Disconnected,
     Paused,
     Resumed,
     Killed,
-    IsHeld { held: bool },
+    IsHeld {
+        held: bool,
+    },
     LossReported,
-    KeyOutlivedLease { key: String },
-    KeyWithoutExpiry { key: String },
+    KeyOutlivedLease {
+        key: String,
+    },
+    KeyWithoutExpiry {
+        key: String,
+    },
     Waiting,
     Cancelled,
-    Extended { extended: bool },
+    Extended {
+        extended: bool,
+    },
     RequestDropped,
     RequestRejected,
     ReplyDelivered,
     Delivered,
-    ClockSet { offset_s: i64 },
-    Partitioned { servers: Vec<usize> },
+    ClockSet {
+        offset_s: i64,
+    },
+    Partitioned {
+        servers: Vec<usize>,
+    },
     Recovered,
     ReplicationStalled,
     FailedOver,
-    LeaseMeasured { lease_s: f64 },
+    Deleted,
+    LeaseMeasured {
+        lease_s: f64,
+    },
 }
 
 impl Record {
@@ -308,8 +452,14 @@ impl Record {
             .map_err(|error| file_error(&path, error))
     }
 
+    /// Returns whether a defect has been found that `--accept` does not name.
     pub(super) fn has_defect(&self) -> bool {
-        self.checks.iter().any(|result| result.finding.is_defect())
+        let mut results = self.checks.iter();
+        results.any(|result| result.finding.is_defect() && !self.accepts(result))
+    }
+
+    pub(super) fn accepts(&self, result: &CheckResult) -> bool {
+        self.accepted.iter().any(|name| result.is_named(name))
     }
 
     pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
@@ -391,14 +541,72 @@ impl Check {
     }
 }
 
+impl Coverage {
+    pub(super) fn new(area: Area, planned: usize) -> Self {
+        Self {
+            area,
+            planned,
+            decided: 0,
+        }
+    }
+}
+
+impl Search {
+    pub(super) fn count(&mut self, area: Area, finding: &Finding) {
+        self.sequences += 1;
+        if matches!(finding, Finding::Inconclusive(_)) {
+            self.undecided += 1;
+        } else if !matches!(finding, Finding::Untested(_))
+            && let Some(coverage) = self.coverage.iter_mut().find(|it| it.area == area)
+        {
+            coverage.decided += 1;
+        }
+    }
+}
+
 impl CheckResult {
-    /// Returns the time from the crash or disconnection of A until B acquired the lock.
+    pub(super) fn new(check: Check, finding: Finding, lease_ms: u64) -> Self {
+        Self {
+            check,
+            finding,
+            lease_ms,
+            timeline: Vec::new(),
+            trigger: None,
+            replay: None,
+            history: None,
+        }
+    }
+
+    /// Returns `DEFECT:TRIGGER`. The trigger of a scripted check is its name.
+    pub(super) fn defect_name(&self) -> Option<String> {
+        let Finding::Defect(defect) = self.finding else {
+            return None;
+        };
+        let trigger = self.trigger.as_deref();
+        let trigger = trigger.unwrap_or(self.check.group().into());
+        Some(format!("{defect}:{trigger}"))
+    }
+
+    /// Returns whether this is a defect with the given name, which may leave out the trigger.
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        self.defect_name()
+            .is_some_and(|own| own == name || own.split(':').next() == Some(name))
+    }
+
+    /// Returns whether A goes on holding the lock, so that others wait for it and not for the fault.
+    /// A result without a history is from a release in which A then released it.
+    pub(super) fn keeps_lock_after_fault(&self) -> bool {
+        let is_renewal = |at: Position| at.operation == LockOperation::Renew;
+        self.history.is_some() && matches!(self.check, Check::LostReply(at) if is_renewal(at))
+    }
+
+    /// Returns the time from the crash or disconnection of A until another process acquired the lock.
     pub(super) fn stall_ms(&self) -> Option<f64> {
         let mut events = self.timeline.iter();
         let fault =
             events.find(|event| matches!(event.action, Action::Killed | Action::Disconnected))?;
         let grant = events.find(|event| {
-            event.process == Process::B && matches!(event.action, Action::Acquired { .. })
+            !event.process.is_victim() && matches!(event.action, Action::Acquired { .. })
         })?;
         Some(grant.at_ms - fault.at_ms)
     }

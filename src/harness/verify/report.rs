@@ -125,11 +125,7 @@ fn check_section(result: &CheckResult) -> Section {
     ];
     let mut table = Table::new(headings, rows);
     table.headings[0] = text!("timeline-time");
-    Section::new(
-        label::check(result.check),
-        label::explanation(result),
-        table,
-    )
+    Section::new(label::subject(result), label::explanation(result), table)
 }
 
 /// Shows the timeline of a sale. Those after the first fault open from the summary.

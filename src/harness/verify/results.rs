@@ -1,16 +1,19 @@
 //! The verdicts of a stored run, which are also the contents of its `report.json`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
+use super::history::History;
 use super::record::{Finding, Group, PlannedScenario, Record};
+use super::verdict;
 use crate::domain::activity::Guard;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::fault::catalogue::clock::CLOCK_STEP_SERVICE;
+use crate::harness::bench::fault::catalogue::network::RENEWAL_FAIL_ONCE;
 use crate::harness::run::timeline::Timeline;
 use crate::harness::run::{self, NO_OVERSELLING, Outcome, Row};
 use crate::harness::server::Facts;
@@ -27,6 +30,8 @@ pub(crate) struct Verification {
     pub faults: Vec<FaultResult>,
     /// The checks that the adapter's capabilities do not allow.
     pub untested: Vec<Group>,
+    /// The name of each distinct defect, as `--accept` takes it.
+    pub defects: BTreeSet<String>,
     pub environment: BTreeMap<String, Facts>,
 }
 
@@ -61,6 +66,10 @@ pub(crate) enum SaleVerdict {
     Inconclusive,
     /// The fault cannot reach this adapter.
     Untested,
+    /// The sale oversold because of a defect that a check has found.
+    Defect,
+    /// The run ended first.
+    NotRun,
 }
 
 impl Verification {
@@ -69,14 +78,25 @@ impl Verification {
         let Some(mut record) = Record::read(dir)? else {
             return Ok(None);
         };
+        judge_again(&mut record, dir)?;
         record.checks.sort_by_key(|result| result.check);
         let run = run::load(dir)?;
         let mut faults: Vec<_> = record
             .scenarios
             .drain(..)
-            .map(|scenario| FaultResult::new(scenario, &run.faults))
+            .map(|scenario| FaultResult::new(scenario, &run.faults, record.is_finished))
             .collect();
+        let stops_renewing = record
+            .checks
+            .iter()
+            .any(|it| it.is_named("renewal-stopped"));
         for fault in &mut faults {
+            if fault.verdict == SaleVerdict::LeaseLimit
+                && fault.fault == RENEWAL_FAIL_ONCE.name
+                && stops_renewing
+            {
+                fault.verdict = SaleVerdict::Defect;
+            }
             let is_bypassed = record.bypasses_clock && fault.fault == CLOCK_STEP_SERVICE.name;
             if is_bypassed && fault.verdict == SaleVerdict::Safe {
                 fault.verdict = SaleVerdict::Untested;
@@ -96,6 +116,11 @@ impl Verification {
             },
             stall_after_crash_ms: longest_stall_ms(&record, Group::Crash),
             stall_after_lost_reply_ms: longest_stall_ms(&record, Group::LostReply),
+            defects: record
+                .checks
+                .iter()
+                .filter_map(|it| it.defect_name())
+                .collect(),
             record,
             faults,
             untested,
@@ -112,7 +137,7 @@ impl FaultResult {
         )
     }
 
-    fn new(planned: PlannedScenario, rows: &[Row]) -> Self {
+    fn new(planned: PlannedScenario, rows: &[Row], is_finished: bool) -> Self {
         let row = rows.iter().find(|row| {
             row.scenario
                 .as_ref()
@@ -126,6 +151,7 @@ impl FaultResult {
                 (_, Risk::LeaseExpiry) => SaleVerdict::LeaseLimit,
                 (_, Risk::StateLoss) => SaleVerdict::ServerLimit,
             },
+            None if !is_finished => SaleVerdict::NotRun,
             _ => SaleVerdict::Inconclusive,
         };
         Self {
@@ -138,14 +164,30 @@ impl FaultResult {
     }
 }
 
-fn outcome(record: &Record, faults: &[FaultResult]) -> Outcome {
-    match record.checks.iter().map(|result| &result.finding).max() {
-        Some(Finding::Defect(_)) => Outcome::Violated,
-        Some(Finding::Inconclusive(_)) => Outcome::Unknown,
-        _ if !record.is_finished || faults.iter().any(FaultResult::is_undecided) => {
-            Outcome::Unknown
+/// Replaces each stored verdict that has a history with the one that the model gives today.
+fn judge_again(record: &mut Record, dir: &Path) -> io::Result<()> {
+    History::for_each(dir, |line, history| {
+        for result in &mut record.checks {
+            if let Some(source) = result.history.filter(|source| source.line == line) {
+                let current = verdict::of(result.check, history, source);
+                result.finding = current.finding;
+                result.timeline = current.timeline;
+            }
         }
-        _ => Outcome::Held,
+    })
+}
+
+fn outcome(record: &Record, faults: &[FaultResult]) -> Outcome {
+    let mut findings = record.checks.iter().map(|result| &result.finding);
+    if record.has_defect() {
+        Outcome::Violated
+    } else if !record.is_finished
+        || findings.any(|finding| matches!(finding, Finding::Inconclusive(_)))
+        || faults.iter().any(FaultResult::is_undecided)
+    {
+        Outcome::Unknown
+    } else {
+        Outcome::Held
     }
 }
 
@@ -155,6 +197,7 @@ fn longest_stall_ms(record: &Record, group: Group) -> Option<f64> {
         .checks
         .iter()
         .filter(|result| result.check.group() == group && result.lease_ms == record.lease_ms)
+        .filter(|result| !result.keeps_lock_after_fault())
         .map(|result| result.stall_ms())
         .collect();
     stalls?.into_iter().max_by(f64::total_cmp)

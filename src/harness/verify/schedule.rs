@@ -1,148 +1,115 @@
-//! Derives the checks from the commands that a library sends, and runs them concurrently.
+//! Runs the scripted checks and the exploration concurrently, on several testbeds.
+
+mod agenda;
+mod batch;
 
 use std::cell::{Cell, RefCell};
+use std::error::Error;
+use std::path::Path;
+use std::time::Duration;
 
 use futures::future::try_join_all;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::record::Process::{A, B};
-use super::record::{
-    Check, Finding, Group, LockOperation, LockState, Position, Record, Replicas, WaiterFault,
-};
-use super::slot::{self, TESTBEDS_MAX};
-use super::testbed::{Setup, Site};
-use super::{check, trace};
-use crate::harness::bench::progress::Progress;
-use crate::harness::verify::adapter::AdapterError;
-use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
+use self::agenda::Agenda;
+pub(super) use self::agenda::Exploration;
+use self::batch::Batch;
+use super::history::Contract;
+use super::lane::Lane;
+use super::record::{Finding, Group, Record};
+use super::sequence::Sequence;
+use super::trace::Trace;
 
-/// An inconclusive check is repeated with twice the lease, up to this one. A longer lease leaves a
-/// busy machine more time.
-const LEASE_MAX_MS: u64 = 8000;
+/// The time in which a batch that has started may finish, once exploration has ended.
+pub(super) const GRACE: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const TRACES_MAX: usize = 2;
 
-/// Runs the checks of `groups` and appends each result to `record` as it arrives. Unless it is to
-/// `keep_going`, it starts no check after a defect.
+/// Runs the checks of `groups`, explores, and adds each result to `record` as it arrives. Returns the
+/// explored sequences that have shown a defect.
 pub(super) async fn run(
-    site: Site<'_>,
+    lanes: &mut [Lane<'_>],
     groups: &[Group],
-    keep_going: bool,
+    exploration: Option<Exploration>,
     record: &mut Record,
-) -> Result<(), Box<dyn std::error::Error>> {
-    let capabilities = record.library.capabilities;
-    let backend = record.backend;
-    let selected = |positions: &[Position]| {
-        let mut checks = all_checks(backend, capabilities, positions);
-        checks.retain(|check| groups.contains(&check.group()));
-        checks
-    };
-
-    let mut first_testbed = None;
-    let mut checks = selected(&[]);
-    let first_commands = [
-        LockOperation::Acquire,
-        LockOperation::Renew,
-        LockOperation::Release,
-    ]
-    .map(|operation| Position {
-        operation,
-        command: 1,
-    });
-    if let Some(&first) = selected(&first_commands)
-        .iter()
-        .find(|it| !checks.contains(it))
-    {
-        let setup = check::setup(Check::Crash, &site.launch.hello);
-        let tracing = slot::attempt(site, &mut first_testbed, first, setup, async |testbed| {
-            checks = selected(&trace::positions(testbed).await?);
-            Ok(())
-        });
-        let result = tracing.await?;
-        record
-            .checks
-            .extend((result.finding != Finding::Pass).then_some(result));
-    }
-    if checks.is_empty() {
-        return Ok(());
-    }
-
-    let progress = Progress::start("Lock checks", checks.len());
-    let testbeds = checks.len().min(TESTBEDS_MAX);
-    let queue = RefCell::new(checks.into_iter());
-    let must_stop = Cell::new(false);
-    let next = || queue.borrow_mut().next().filter(|_| !must_stop.get());
-    let results = RefCell::new(&mut record.checks);
-    let work = async |mut slot| {
-        while let Some(current) = next() {
-            let setup = check::setup(current, &site.launch.hello);
-            let experiment = async |testbed: &_| check::run(testbed, current).await;
-            let mut result = slot::attempt(site, &mut slot, current, setup, experiment).await?;
-            if matches!(result.finding, Finding::Inconclusive(_)) && !must_stop.get() {
-                let lease_ms = (setup.lease_ms * 2).min(LEASE_MAX_MS);
-                let setup = Setup { lease_ms, ..setup };
-                result = slot::attempt(site, &mut slot, current, setup, experiment).await?;
-            }
-            must_stop.set(must_stop.get() || (result.finding.is_defect() && !keep_going));
-            results.borrow_mut().push(result);
-            progress.advance_concurrently();
+    dir: &Path,
+) -> Result<Vec<Sequence>, Box<dyn Error>> {
+    let agenda = RefCell::new(Agenda::new(groups, exploration, record, dir));
+    // A lane that is busy may still add work. The first one starts with the trace.
+    let busy = Cell::new(1);
+    let work = async |(index, lane): (usize, &mut Lane)| {
+        if index == 0 {
+            trace(lane, &agenda).await?;
+            busy.update(|count| count - 1);
         }
-        Ok::<(), AdapterError>(())
+        loop {
+            let next = agenda.borrow_mut().next_batch()?;
+            match next {
+                Some(batch) => {
+                    busy.update(|count| count + 1);
+                    run_batch(lane, batch, &agenda).await?;
+                    busy.update(|count| count - 1);
+                }
+                None if busy.get() == 0 => return Ok::<(), Box<dyn Error>>(()),
+                None => sleep(POLL_INTERVAL).await,
+            }
+        }
     };
-    try_join_all((0..testbeds).map(|_| work(first_testbed.take()))).await?;
+    try_join_all(lanes.iter_mut().enumerate().map(work)).await?;
 
-    if must_stop.get() {
-        progress.abandon("found a defect");
-    } else {
-        progress.finish();
+    let mut agenda = agenda.into_inner();
+    agenda.finish();
+    Ok(agenda.failures)
+}
+
+/// Learns the library's commands, if anything that is selected needs them.
+async fn trace(lane: &mut Lane<'_>, agenda: &RefCell<Agenda<'_>>) -> Result<(), Box<dyn Error>> {
+    let contract = agenda.borrow().contract;
+    let needing = agenda.borrow().check_with_position();
+    let mut positions = Vec::new();
+    if let Some(check) = needing {
+        let trace = Trace::new(contract);
+        for attempt in 1..=TRACES_MAX {
+            let stored = lane.run(contract, &[vec![&trace.sequence]]).await?;
+            let result = stored.result(check, 0);
+            positions = trace.positions(&stored.history);
+            if !matches!(result.finding, Finding::Inconclusive(_)) {
+                break;
+            }
+            if attempt == TRACES_MAX {
+                agenda.borrow_mut().add(result);
+            }
+        }
     }
+    agenda.borrow_mut().plan(&positions);
     Ok(())
 }
 
-/// Returns the checks in the order in which they start. Those that find basic defects come first,
-/// and those with the same setup are adjacent.
-fn all_checks(backend: Backend, capabilities: Capabilities, positions: &[Position]) -> Vec<Check> {
-    let waiter = |fault| Check::Waiter { fault };
-    let at_each = |check: fn(Position) -> Check| positions.iter().copied().map(check);
-    let at_each_of = |check: fn(Position) -> Check, operation| {
-        let positions = positions.iter().filter(move |at| at.operation == operation);
-        positions.copied().map(check)
+async fn run_batch(
+    lane: &mut Lane<'_>,
+    batch: Batch,
+    agenda: &RefCell<Agenda<'_>>,
+) -> Result<(), Box<dyn Error>> {
+    let contract = Contract {
+        lease_ms: batch.first().lease_ms,
+        ..agenda.borrow().contract
     };
+    let rounds = batch.0.iter();
+    let rounds: Vec<Vec<&Sequence>> = rounds
+        .map(|round| round.iter().map(|trial| &trial.sequence).collect())
+        .collect();
+    let exploration = agenda
+        .borrow()
+        .exploration
+        .filter(|it| batch.is_optional() && it.requested.is_none());
 
-    let mut checks = vec![
-        Check::StaleHolder,
-        Check::StaleRelease { owner: B },
-        Check::Contention { owner: B },
-        Check::Crash,
-        Check::Renewal,
-        Check::Contention { owner: A },
-    ];
-    checks.extend((!capabilities.renewal).then_some(Check::StaleRelease { owner: A }));
-    checks.extend(at_each(Check::PauseBefore).chain(at_each(Check::PauseAfter)));
-    checks.extend([
-        Check::Retake,
-        Check::LongWait,
-        Check::Reentry,
-        Check::TryOnce,
-    ]);
-    let states = [LockState::Taken, LockState::Released, LockState::Held];
-    checks.extend(states.map(|lock| Check::Extend { lock }));
-
-    // Only an owner that renews can outlast the pause of a waiter.
-    checks.extend(capabilities.renewal.then(|| waiter(WaiterFault::Pause)));
-    checks.extend(capabilities.cancel.then(|| waiter(WaiterFault::Cancel)));
-    checks.push(waiter(WaiterFault::Timeout));
-    checks.extend(at_each(Check::LostReply).chain(at_each(Check::DroppedRequest)));
-    // The proxy cannot make up an error in the binary protocols of ZooKeeper and etcd.
-    if !backend.has_sessions() {
-        checks.extend(at_each(Check::ErrorReply));
-    }
-    checks.extend(at_each_of(Check::Deadline, LockOperation::Acquire));
-    checks.extend(at_each_of(Check::Cancel, LockOperation::Acquire));
-    checks.extend(at_each_of(Check::RepeatRelease, LockOperation::Release));
-    checks.extend(at_each_of(Check::Abandon, LockOperation::Renew).take(1));
-
-    checks.extend(at_each_of(Check::LateReply, LockOperation::Acquire));
-    checks.extend(at_each_of(Check::LateReply, LockOperation::Release));
-    checks
-        .extend([Replicas::Current, Replicas::Stale].map(|replicas| Check::Failover { replicas }));
-    checks.extend([waiter(WaiterFault::Kill), Check::Clock, Check::Quorum]);
-    checks
+    let run = lane.run(contract, &rounds);
+    let stored = match exploration.map(|it| it.coverage_until.max(Instant::now()) + GRACE) {
+        Some(deadline) => match timeout_at(deadline, run).await {
+            Ok(stored) => stored?,
+            Err(_elapsed) => return Ok(()),
+        },
+        None => run.await?,
+    };
+    Ok(agenda.borrow_mut().complete(batch, &stored)?)
 }

@@ -1,70 +1,101 @@
-//! Learns which commands a library sends, by watching it without faults.
+//! Learns which commands a library sends, from a history without faults.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use tokio::time::sleep;
+use strum::IntoEnumIterator;
 
-use super::record::Process::A;
+use super::history::{Contract, Fact, History};
+use super::patterns::{Patterns, SETTLE_MS};
+use super::record::Process::{A, B};
 use super::record::{LockOperation, Position};
-use super::testbed::{AdapterTestbed, SETTLE, Stop};
-use crate::harness::lab::proxy::Proxy;
+use super::sequence::Sequence;
+use super::sequence::steps::{await_return, release, sleep};
 
-const TRACED_CYCLES: usize = 3;
+/// The commands of `acquire` and `release` are the median of this many cycles.
+const CYCLES: usize = 3;
+/// A waiter may poll, so only its first commands count.
+const WAIT_COMMANDS_MAX: usize = 3;
+const TRACED_WAIT_MS: u64 = 400;
+const RETURN_WAIT_MS: u64 = 5000;
 
-/// Returns the position of each command that the library sends.
-pub(super) async fn positions(testbed: &AdapterTestbed<'_>) -> Result<Vec<Position>, Stop> {
-    let sent_within = async |time| {
-        sleep(time).await;
-        // A RedLock client may leave out some of the servers.
-        let commands = testbed.proxies.iter().map(Proxy::take_commands);
-        commands.max_by_key(Vec::len).unwrap_or_default()
-    };
-
-    let mut acquires: [Vec<String>; TRACED_CYCLES] = Default::default();
-    let mut releases: [Vec<String>; TRACED_CYCLES] = Default::default();
-    sent_within(Duration::ZERO).await;
-    for (acquire, release) in acquires.iter_mut().zip(&mut releases) {
-        let hold = testbed.acquire_free(A).await?;
-        *acquire = sent_within(SETTLE).await;
-        testbed.release(hold).await?;
-        *release = sent_within(SETTLE).await;
-    }
-
-    let mut renewal = Vec::new();
-    if testbed.capabilities().renewal && !testbed.backend().has_sessions() {
-        let hold = testbed.acquire_free(A).await?;
-        sent_within(SETTLE).await;
-        renewal = sent_within(testbed.lease).await;
-        renewal.truncate(renewal_length(&renewal));
-        testbed.release(hold).await?;
-    }
-
-    // An adapter that bypasses the proxy gets one check, which is then inconclusive.
-    let mut acquire = median(acquires);
-    acquire.resize(acquire.len().max(1), String::new());
-    let operations = [
-        (LockOperation::Renew, renewal),
-        (LockOperation::Release, median(releases)),
-        (LockOperation::Acquire, acquire),
-    ];
-    let positions = operations.into_iter().flat_map(|(operation, commands)| {
-        // `WAIT` changes nothing, so its failure is like a lost reply to the command before it.
-        let numbered = (1..)
-            .zip(commands)
-            .filter(|(_, text)| !text.to_uppercase().starts_with("WAIT"));
-        numbered.map(move |(command, _)| Position { operation, command })
-    });
-    Ok(positions.collect())
+/// A sequence, and the steps of it during which A performs each operation.
+pub(super) struct Trace {
+    pub sequence: Sequence,
+    operations: Vec<(LockOperation, std::ops::Range<usize>)>,
 }
 
-fn median(mut cycles: [Vec<String>; TRACED_CYCLES]) -> Vec<String> {
-    cycles.sort_by_key(Vec::len);
-    std::mem::take(&mut cycles[TRACED_CYCLES / 2])
+impl Trace {
+    pub(super) fn new(contract: Contract) -> Self {
+        let patterns = Patterns(contract);
+        let mut operations: Vec<_> = LockOperation::iter()
+            .filter(|it| it.is_supported_by(contract.backend, contract.capabilities))
+            .collect();
+        operations.extend([LockOperation::Acquire, LockOperation::Release].repeat(CYCLES - 1));
+
+        let mut steps = Vec::new();
+        let mut traced = Vec::new();
+        for operation in operations {
+            steps.extend(patterns.prepare(operation));
+            steps.extend([A, B].map(|owner| await_return(owner, RETURN_WAIT_MS)));
+            steps.push(sleep(SETTLE_MS));
+            let start = steps.len();
+            if operation == LockOperation::Renew {
+                steps.push(sleep(contract.lease_ms));
+            } else {
+                steps.push(patterns.perform(operation, TRACED_WAIT_MS));
+                if operation != LockOperation::Wait {
+                    steps.extend([await_return(A, RETURN_WAIT_MS), sleep(SETTLE_MS)]);
+                }
+            }
+            traced.push((operation, start..steps.len()));
+            steps.extend([release(B), release(A), release(A)]);
+        }
+        Self {
+            sequence: Sequence(steps),
+            operations: traced,
+        }
+    }
+
+    /// Returns the position of each command in `history`, which is a run of this trace.
+    pub(super) fn positions(&self, history: &History) -> Vec<Position> {
+        let by_step = history
+            .entries
+            .iter()
+            .filter_map(|entry| match &entry.fact {
+                Fact::Commands { texts, .. } => Some(texts.as_slice()),
+                _ => None,
+            });
+        let by_step: Vec<&[String]> = by_step.collect();
+        let mut cycles: BTreeMap<LockOperation, Vec<Vec<String>>> = BTreeMap::new();
+        for (operation, steps) in &self.operations {
+            let commands = by_step.get(steps.clone()).unwrap_or_default().concat();
+            cycles.entry(*operation).or_default().push(commands);
+        }
+
+        let mut positions = Vec::new();
+        for (operation, mut cycles) in cycles {
+            cycles.sort_by_key(Vec::len);
+            let mut commands = cycles.swap_remove(cycles.len() / 2);
+            let length = match operation {
+                // An adapter that bypasses the proxy gets one check, which is then inconclusive.
+                LockOperation::Acquire => commands.len().max(1),
+                LockOperation::Renew => cycle_length(&commands),
+                LockOperation::Wait => cycle_length(&commands).min(WAIT_COMMANDS_MAX),
+                _ => commands.len(),
+            };
+            commands.resize(length, String::new());
+            // `WAIT` changes nothing, so its failure is like a lost reply to the command before it.
+            let numbered = (1..).zip(commands);
+            let effective = numbered.filter(|(_, text)| !text.to_uppercase().starts_with("WAIT"));
+            positions.extend(effective.map(|(command, _)| Position { operation, command }));
+        }
+        positions
+    }
 }
 
-/// Returns the number of commands in one renewal, given those of several: the distinct ones, apart
-/// from an `EVAL` that only loads the script of a failed `EVALSHA`.
-fn renewal_length(commands: &[String]) -> usize {
+/// Returns the number of commands in one renewal or poll, given those of several: the distinct ones,
+/// apart from an `EVAL` that only loads the script of a failed `EVALSHA`.
+fn cycle_length(commands: &[String]) -> usize {
     let name = |n: usize| {
         commands[n]
             .split(' ')
@@ -85,7 +116,7 @@ mod tests {
     #[test]
     fn a_renewal_is_counted_once_and_without_loading_its_script() {
         let length = |commands: &str| {
-            renewal_length(&commands.split(',').map(String::from).collect::<Vec<_>>())
+            cycle_length(&commands.split(',').map(String::from).collect::<Vec<_>>())
         };
         assert_eq!(length("GET a,PEXPIRE a 9,GET a,PEXPIRE a 9,GET a"), 2);
         assert_eq!(length("evalsha 1 a,eval script a,evalsha 1 a"), 1);

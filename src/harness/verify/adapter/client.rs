@@ -1,6 +1,6 @@
 //! Starts an adapter, matches its replies with requests, and detects protocol violations.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use super::group::ProcessGroup;
 use super::protocol::{Hello, Library, Notification, Operation, Request, VERSION};
+use crate::harness::bench::journal::now;
 
 const LINE_BYTES_MAX: usize = 64 * 1024;
 /// The length of the end of stderr that errors quote.
@@ -24,7 +25,8 @@ const STDERR_BYTES_MAX: usize = 2048;
 /// The length to which other text from an adapter is shortened.
 const TEXT_CHARS_MAX: usize = 200;
 const UNSENT_REQUESTS_MAX: usize = 4096;
-const LOSSES_MAX: usize = 64;
+const LOSSES_MAX: usize = 1024;
+const STARTS_MAX: usize = 3;
 /// How long a failed adapter gets to exit and to finish writing to stderr.
 const EXIT_WAIT: Duration = Duration::from_millis(500);
 
@@ -55,7 +57,9 @@ pub(crate) enum Problem {
         operation: &'static str,
         message: String,
     },
-    #[error("did not reply to {operation} within {limit:?} (does it flush stdout?)")]
+    #[error(
+        "did not reply to {operation} within {limit:?} (does it flush stdout? --reply-timeout-s allows more time)"
+    )]
     Silent {
         operation: &'static str,
         limit: Duration,
@@ -97,8 +101,8 @@ struct Shared {
 struct State {
     last_id: u64,
     waiting: HashMap<u64, oneshot::Sender<Value>>,
-    /// The newest holds whose loss the adapter has reported.
-    lost: BTreeSet<u64>,
+    /// The newest holds whose loss the adapter has reported, and when it did.
+    lost: VecDeque<(u64, u64)>,
     stderr: Vec<u8>,
 }
 
@@ -147,6 +151,17 @@ impl Adapter {
         Ok(adapter)
     }
 
+    /// Starts an adapter that is known to work. On a busy machine, one of many may miss its deadline.
+    pub(crate) async fn start_patiently(launch: &Launch) -> Result<Self, AdapterError> {
+        for _ in 1..STARTS_MAX {
+            match Self::start(launch).await {
+                Err(error) if matches!(error.problem, Problem::Silent { .. }) => {}
+                result => return result,
+            }
+        }
+        Self::start(launch).await
+    }
+
     /// Sends a request without waiting.
     pub(crate) fn send(&self, operation: Operation) -> Pending {
         let wait = match operation {
@@ -177,9 +192,20 @@ impl Adapter {
         self.group.signal(signal);
     }
 
-    /// Returns whether the adapter has reported the loss of `hold`, which must be recent.
-    pub(crate) fn has_reported_loss(&self, hold: u64) -> bool {
-        self.shared.state().lost.contains(&hold)
+    pub(crate) fn kill(&self) {
+        self.signal(Signal::KILL);
+    }
+
+    /// Returns the holds whose loss the adapter has reported since the last call, each with the time.
+    pub(crate) fn take_losses(&self) -> VecDeque<(u64, u64)> {
+        std::mem::take(&mut self.shared.state().lost)
+    }
+
+    /// Waits for as long as a reply to `operation` may take, and returns the error for its absence.
+    pub(crate) async fn silence(&self, operation: &'static str, wait: Duration) -> AdapterError {
+        let limit = wait + self.timeout;
+        sleep(limit).await;
+        self.shared.error(Problem::Silent { operation, limit })
     }
 
     /// Returns whether the adapter's program, rather than a wrapper script, has `path` open.
@@ -199,6 +225,14 @@ impl Adapter {
 }
 
 impl Pending {
+    /// Makes [`Self::reply`] wait for as long as the adapter runs.
+    pub(crate) fn without_deadline(self) -> Self {
+        Self {
+            limit: Duration::MAX,
+            ..self
+        }
+    }
+
     /// Waits for the reply. The timeout starts now, so it excludes a pause that came before.
     pub(crate) async fn reply<T: DeserializeOwned>(self) -> Result<T, AdapterError> {
         let Self {
@@ -297,9 +331,9 @@ impl Shared {
             let _caller_left = state.waiting.remove(&id)?.send(message);
         } else {
             let Notification::Lost { hold } = serde_json::from_value(message).ok()?;
-            state.lost.insert(hold);
+            state.lost.push_back((hold, now()));
             if state.lost.len() > LOSSES_MAX {
-                state.lost.pop_first();
+                state.lost.pop_front();
             }
         }
         Some(())

@@ -4,7 +4,7 @@
 use std::io;
 
 use serde::{Deserialize, Serialize};
-use zookeeper_client::{Client, Error as ZooKeeperError};
+use zookeeper_client::Client;
 
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
@@ -15,6 +15,7 @@ use crate::harness::bench::fault::{Fault, FaultTestbed};
 use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{self, Proxy};
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
+use crate::harness::verify::znodes;
 
 /// One fault with one guard.
 #[derive(Debug, Clone, Copy)]
@@ -313,18 +314,6 @@ fn zookeeper(testbed: &FaultTestbed) -> &Client {
 }
 
 async fn ephemeral_nodes(testbed: &FaultTestbed) -> io::Result<Vec<String>> {
-    let mut found = Vec::new();
-    let mut unvisited = vec!["/".to_string()];
-    while let Some(path) = unvisited.pop() {
-        match zookeeper(testbed).get_children(&path).await {
-            Ok((_, stat)) if stat.ephemeral_owner != 0 => found.push(path),
-            Ok((children, _)) => {
-                let parent = path.trim_end_matches('/');
-                unvisited.extend(children.iter().map(|child| format!("{parent}/{child}")));
-            }
-            Err(ZooKeeperError::NoNode) => {}
-            Err(error) => return Err(io::Error::other(error)),
-        }
-    }
-    Ok(found)
+    let nodes = znodes::ephemeral(zookeeper(testbed), |_| true).await;
+    nodes.map_err(io::Error::other)
 }

@@ -64,7 +64,7 @@ pub(super) fn group(group: Group) -> Text {
     }
 }
 
-pub(super) fn check(check: Check) -> Text {
+fn check(check: Check) -> Text {
     let name = group(check.group());
     match check {
         Check::Contention { owner: Process::A } | Check::StaleRelease { owner: Process::A } => {
@@ -94,6 +94,14 @@ pub(super) fn check(check: Check) -> Text {
             LockState::Released => text!("verify-extend-released"),
         },
         _ => name,
+    }
+}
+
+/// Names the check of `result`, or what its explored sequence did.
+pub(super) fn subject(result: &CheckResult) -> Text {
+    match &result.trigger {
+        Some(trigger) => text!("verify-explored", trigger = trigger.as_str()),
+        None => check(result.check),
     }
 }
 
@@ -193,6 +201,8 @@ pub(super) fn sale(fault: &FaultResult) -> (Status, Text) {
         SaleVerdict::ServerLimit => (Status::Bad, text!("verify-server-limit", units = units)),
         SaleVerdict::Unexplained => (Status::Bad, text!("verify-unexplained", units = units)),
         SaleVerdict::Inconclusive => (Status::Unknown, text!("verdict-unknown")),
+        SaleVerdict::Defect => (Status::Bad, text!("verify-sale-defect", units = units)),
+        SaleVerdict::NotRun => (Status::Unknown, text!("verify-not-run")),
         SaleVerdict::Untested => (Status::Unknown, text!("verify-untested")),
     }
 }
@@ -211,7 +221,11 @@ pub(super) fn event(event: &Event) -> Text {
 fn action(action: &Action) -> Text {
     match action {
         Action::Acquired { valid_until_ms } => text!("verify-acquired", until = *valid_until_ms),
-        Action::Refused => text!("verify-refused"),
+        Action::Refused { waited_ms: None } => text!("verify-refused"),
+        Action::Refused {
+            waited_ms: Some(ms),
+        } => text!("verify-refused-after", ms = *ms),
+        Action::Deleted => text!("verify-deleted"),
         Action::Releasing => text!("verify-releasing"),
         Action::Failed { error } => text!("verify-failed", error = error.as_str()),
         Action::Sent { command } => text!("verify-sent", command = command.as_str()),

@@ -4,14 +4,13 @@ use strum::IntoEnumIterator;
 
 use super::label;
 use crate::domain::activity::Guard;
-use crate::harness::document::{Cell, Summary, Table};
+use crate::harness::document::{Cell, Status, Summary, Table};
 use crate::harness::run::{Outcome, format_number};
 use crate::harness::text::{Text, text};
 use crate::harness::verify::record::{
-    CheckResult, Defect, Finding, Group, Record, Reproduction, Search,
+    Area, CheckResult, Defect, Finding, Group, Record, Reproduction, Search,
 };
 use crate::harness::verify::results::{FaultResult, SaleVerdict, Verification};
-use crate::harness::verify::search::REPLAY_FILE;
 
 /// The most undecided checks, and the most undecided faults, that the summary explains.
 const REASONS_MAX: usize = 3;
@@ -33,7 +32,8 @@ pub(crate) fn summary(results: &Verification) -> Summary {
         )
     };
     let headline = match results.outcome {
-        Outcome::Held => text!("verify-no-defect"),
+        Outcome::Held if results.defects.is_empty() => text!("verify-no-defect"),
+        Outcome::Held => text!("verify-only-accepted"),
         Outcome::Violated if distinct_defects(record).iter().all(may_be_adapter) => {
             text!("verify-defect-or-adapter")
         }
@@ -47,12 +47,12 @@ pub(crate) fn summary(results: &Verification) -> Summary {
     }
 }
 
-/// Returns the first check that found each kind of defect.
+/// Returns the first check that found each kind of defect, unless that is accepted.
 pub(super) fn distinct_defects(record: &Record) -> Vec<&CheckResult> {
     let mut defects: Vec<_> = record
         .checks
         .iter()
-        .filter(|result| result.finding.is_defect())
+        .filter(|result| result.finding.is_defect() && !record.accepts(result))
         .collect();
     defects.sort_by_key(|result| &result.finding);
     defects.dedup_by_key(|result| &result.finding);
@@ -64,7 +64,7 @@ fn reason(subject: Text, finding: Text) -> Text {
 }
 
 fn explain(result: &CheckResult) -> Text {
-    reason(label::check(result.check), label::explanation(result))
+    reason(label::subject(result), label::explanation(result))
 }
 
 fn reasons(results: &Verification) -> Vec<Text> {
@@ -88,7 +88,16 @@ fn reasons(results: &Verification) -> Vec<Text> {
         reason(label::scenario(results, fault), finding)
     }));
 
+    reasons.extend(defect_names(results));
     reasons.extend(record.search.iter().flat_map(search));
+    let files: Vec<_> = record
+        .checks
+        .iter()
+        .filter_map(|it| it.replay.as_deref())
+        .collect();
+    if !files.is_empty() {
+        reasons.push(text!("verify-replay", file = Text::list(files)));
+    }
     if !record.is_finished && record.has_defect() && results.faults.is_empty() {
         reasons.push(text!("verify-stopped"));
     } else if !record.is_finished {
@@ -103,6 +112,43 @@ fn reasons(results: &Verification) -> Vec<Text> {
     reasons
 }
 
+/// Lists the defects by the names that `--accept` takes.
+fn defect_names(results: &Verification) -> Vec<Text> {
+    let record = &results.record;
+    let (accepted, others): (Vec<_>, Vec<_>) = results.defects.iter().partition(|name| {
+        let mut checks = record.checks.iter();
+        checks.any(|result| result.is_named(name) && record.accepts(result))
+    });
+    let absent = record.accepted.iter();
+    let absent = absent.filter(|name| !record.checks.iter().any(|it| it.is_named(name)));
+    let list = |names: Vec<&String>| {
+        (!names.is_empty()).then(|| Text::list(names.into_iter().map(String::as_str)))
+    };
+    [
+        list(others).map(|names| text!("verify-defect-names", names = names)),
+        list(accepted).map(|names| text!("verify-accepted", names = names)),
+        list(absent.collect()).map(|names| text!("verify-accepted-absent", names = names)),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}
+
+fn coverage(search: &Search) -> Option<Text> {
+    let of = |area| search.coverage.iter().find(|it| it.area == area);
+    let share =
+        |area| of(area).map(|it| text!("verify-share", count = it.decided, total = it.planned));
+    Some(text!(
+        "verify-coverage",
+        faults = share(Area::Faults)?,
+        states = share(Area::States)?,
+        volume = share(Area::Volume)?,
+        acquisitions = format_number(search.acquisitions as f64),
+        pairs = share(Area::Pairs)?,
+        random = of(Area::Random)?.decided
+    ))
+}
+
 fn search(search: &Search) -> Vec<Text> {
     let mut sentences = Vec::new();
     if let Some(seed) = search.seed {
@@ -112,6 +158,10 @@ fn search(search: &Search) -> Vec<Text> {
             seed = seed.to_string(),
             undecided = search.undecided
         ));
+    }
+    sentences.extend(coverage(search));
+    if search.unrepeated > 0 {
+        sentences.push(text!("verify-unrepeated", count = search.unrepeated));
     }
     if let Some(Reproduction {
         steps,
@@ -125,11 +175,6 @@ fn search(search: &Search) -> Vec<Text> {
             failures = failures,
             runs = runs
         ));
-        sentences.extend(
-            search
-                .seed
-                .map(|_| text!("verify-replay", file = REPLAY_FILE)),
-        );
     }
     sentences
 }
@@ -141,8 +186,18 @@ fn overview(record: &Record) -> Table {
             .checks
             .iter()
             .filter(|result| result.check.group() == group);
-        let worst = checks.map(|result| &result.finding).max()?;
-        Some(vec![Cell::Text(label::group(group)), label::finding(worst)])
+        let worst = checks.max_by_key(|result| (&result.finding, !record.accepts(result)));
+        let cell = match worst {
+            Some(result) if record.accepts(result) => {
+                Cell::status(Status::Unknown, text!("verify-is-accepted"))
+            }
+            Some(result) if result.finding.is_defect() => label::finding(&result.finding),
+            _ if record.not_run.contains(&group) => {
+                Cell::status(Status::Unknown, text!("verify-not-run"))
+            }
+            _ => label::finding(&worst?.finding),
+        };
+        Some(vec![Cell::Text(label::group(group)), cell])
     });
     Table::new([text!("verify-result")], rows)
 }
@@ -151,20 +206,25 @@ fn overview(record: &Record) -> Table {
 fn sales(results: &Verification, guard: Guard) -> Option<Text> {
     let faults = || results.faults.iter().filter(|fault| fault.guard == guard);
     let count = |verdict| faults().filter(|fault| fault.verdict == verdict).count();
-    let mut counts = vec![text!(
-        "verify-sales-safe",
-        count = count(SaleVerdict::Safe),
-        total = faults().count()
-    )];
+    let finished = faults().count() - count(SaleVerdict::NotRun);
+    let mut counts = Vec::new();
+    if finished > 0 {
+        let count = count(SaleVerdict::Safe);
+        counts.push(text!("verify-sales-safe", count = count, total = finished));
+    }
     for verdict in [
         SaleVerdict::LeaseLimit,
         SaleVerdict::ServerLimit,
+        SaleVerdict::Defect,
         SaleVerdict::Untested,
+        SaleVerdict::NotRun,
     ] {
         let count = count(verdict);
         counts.extend((count > 0).then(|| match verdict {
             SaleVerdict::LeaseLimit => text!("verify-sales-lease", count = count),
             SaleVerdict::ServerLimit => text!("verify-sales-server", count = count),
+            SaleVerdict::Defect => text!("verify-sales-defect", count = count),
+            SaleVerdict::NotRun => text!("verify-sales-not-run", count = count),
             _ => text!("verify-sales-untested", count = count),
         }));
     }

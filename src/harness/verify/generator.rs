@@ -4,11 +4,11 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::sequence::{FAULTS_MAX, Fault, FaultKind, Name, Op, Sequence, Step};
-use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
-use crate::harness::verify::record::Process::{A, A2, B};
-use crate::harness::verify::record::{LockOperation, Position, Process};
-use crate::harness::verify::testbed::ATTEMPT_WAIT_MS;
+use super::adapter::protocol::{Backend, Capabilities};
+use super::history::Contract;
+use super::record::Process::{A, A2, B};
+use super::record::{LockOperation, Position, Process};
+use super::sequence::{ATTEMPT_WAIT_MS, FAULTS_MAX, Fault, FaultKind, Name, Op, Sequence, Step};
 
 const STEPS: std::ops::RangeInclusive<usize> = 3..=9;
 /// The most time that a sequence sleeps, in leases. Sleeping is what limits the search's speed.
@@ -35,18 +35,12 @@ struct Draft {
 }
 
 impl Generator {
-    pub(super) fn new(
-        seed: u64,
-        backend: Backend,
-        lease_ms: u64,
-        capabilities: Capabilities,
-        positions: Vec<Position>,
-    ) -> Self {
+    pub(super) fn new(seed: u64, contract: Contract, positions: Vec<Position>) -> Self {
         Self {
             rng: StdRng::seed_from_u64(seed),
-            backend,
-            lease_ms,
-            capabilities,
+            backend: contract.backend,
+            lease_ms: contract.lease_ms,
+            capabilities: contract.capabilities,
             positions,
         }
     }
@@ -61,8 +55,8 @@ impl Generator {
         match (self.rng.random_range(0..20), hold) {
             (0..=5, Some((owner, lock))) => self.release(draft, owner, lock),
             (6..=7, Some((owner, lock))) if self.capabilities.extend => {
-                // An extension is one command in most libraries, and its commands are not traced.
-                let step = self.with_faults(draft, Op::Extend { owner, lock }, 1);
+                let commands = self.commands(LockOperation::Extend);
+                let step = self.with_faults(draft, Op::Extend { owner, lock }, commands);
                 self.push(draft, step, lock);
             }
             (8..=9, Some((_, lock)))
@@ -72,7 +66,7 @@ impl Generator {
                 self.push(draft, step, lock);
             }
             (10..=11, Some((_, lock))) if is_victim_holding => {
-                draft.sequence.0.push(Op::Pause.into());
+                draft.sequence.0.push(Op::Pause { process: A }.into());
                 self.take_over(draft, lock);
             }
             (12..=13, Some(_)) => {
@@ -196,7 +190,11 @@ impl Generator {
             let command = self
                 .rng
                 .random_range(1..=commands.max(1) + step.faults.len());
-            step.faults.push(Fault { kind, command });
+            step.faults.push(Fault {
+                kind,
+                command,
+                on_one_server: false,
+            });
             // A second fault in one operation hits its retry or its clean-up.
             chance = if kind.is_delay() { 0.0 } else { 0.5 };
         }
@@ -236,7 +234,12 @@ mod tests {
             operation,
             command: 1,
         });
-        let generator = Generator::new(seed, Backend::Redis, 4000, capabilities, positions.into());
+        let contract = Contract {
+            backend: Backend::Redis,
+            lease_ms: 4000,
+            capabilities,
+        };
+        let generator = Generator::new(seed, contract, positions.into());
         generator.take(500).collect()
     }
 
@@ -261,10 +264,10 @@ mod tests {
             let sequences = sequences(3, capabilities);
             assert!(sequences.iter().any(|it| it.fault_count() == FAULTS_MAX));
             for sequence in sequences {
-                assert_eq!(sequence.validate(), Ok(()), "{sequence:?}");
+                assert_eq!(sequence.validate(Backend::Redis), Ok(()), "{sequence:?}");
                 assert_eq!(sequence.missing_capability(capabilities), None);
                 for simpler in sequence.simplifications() {
-                    assert_eq!(simpler.validate(), Ok(()));
+                    assert_eq!(simpler.validate(Backend::Redis), Ok(()));
                     assert!(
                         simpler.0.len() + simpler.fault_count()
                             < sequence.0.len() + sequence.fault_count()

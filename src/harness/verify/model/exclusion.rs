@@ -1,0 +1,147 @@
+//! Safety: a lock has one owner at a time.
+
+use std::ops::Range;
+
+use super::evidence::{FaultKind, Hold, Lock, Violation, intersect};
+use crate::harness::verify::history::{Fact, Micros, Request};
+use crate::harness::verify::record::{Action, Defect, Limit, Process};
+
+/// This is the only place that decides whether two holds overlap.
+pub(super) fn holds_do_not_overlap(lock: &Lock) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    for hold in lock.outermost_holds() {
+        for rival in lock.rivals(hold) {
+            let others = lock.leases(rival);
+            // A rival's grant that arrives during a lease is innocent only if it is so old that it
+            // could have expired before that lease began.
+            let is_recent = |lease: &Range<Micros>| {
+                lease.start <= rival.call.sent
+                    || others.first().is_some_and(|it| it.end > lease.start)
+            };
+            let overlapped = lock.leases(hold).iter().position(|lease| {
+                (lease.contains(&rival.granted) && is_recent(lease))
+                    || others.iter().any(|other| intersect(lease, other))
+            });
+            violations.extend(overlapped.map(|lease| {
+                let is_extension = lease > 0;
+                Violation::defect(cause(lock, hold, rival, is_extension), rival.granted)
+            }));
+        }
+    }
+    violations
+}
+
+/// Names an overlap after the circumstance that explains it.
+fn cause(lock: &Lock, hold: &Hold, rival: &Hold, is_extension: bool) -> Defect {
+    let mut faults = lock.faults_of(hold.call.process, hold.call.span());
+    let is_partitioned = faults.any(|fault| fault.kind == FaultKind::Partition);
+    let has_left_inner_hold = lock
+        .holds
+        .iter()
+        .any(|inner| inner.outer == Some(hold.id) && inner.released < rival.granted);
+    let waited = hold.granted.saturating_sub(hold.call.sent);
+
+    if is_partitioned {
+        Defect::SmallQuorum
+    } else if has_left_inner_hold {
+        Defect::InnerRelease
+    } else if rival.call.process == Process::C && has_interference(lock, hold, rival) {
+        Defect::ForeignRelease
+    } else if is_extension {
+        Defect::FalseExtension
+    } else if waited > lock.contract.leases(1.0) {
+        Defect::ExpiredGrant
+    } else {
+        Defect::Overlap
+    }
+}
+
+/// Returns whether another acquisition in the process of A could act on the lock between the grants.
+fn has_interference(lock: &Lock, hold: &Hold, rival: &Hold) -> bool {
+    let between = hold.granted..rival.granted;
+    let has_stale_hold = lock.holds.iter().any(|stale| {
+        stale.call.process.is_victim()
+            && stale.granted < hold.granted
+            && stale.released > hold.granted
+    });
+    let calls = lock.calls.iter();
+    let mut concurrent = calls.filter(|call| intersect(&call.span(), &between));
+    has_stale_hold
+        || concurrent.any(|call| {
+            call.process.is_victim()
+                && match call.request {
+                    Request::Acquire { .. } => !call.has_owner_of(hold.call),
+                    Request::Release(released) => released != hold.id,
+                    _ => false,
+                }
+        })
+}
+
+pub(super) fn only_held_locks_are_extended(lock: &Lock) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    for hold in &lock.holds {
+        let Some(successor) = lock.successor(hold) else {
+            continue;
+        };
+        // An owner that enters again may have acquired the lock anew.
+        let extensions = lock.calls_of(Request::Extend(hold.id)).filter(|call| {
+            call.has_succeeded()
+                && call.sent > successor.granted
+                && !lock.has_reentered(hold, hold.granted..call.sent)
+        });
+        violations.extend(
+            extensions.map(|call| Violation::defect(Defect::FalseExtension, call.returned())),
+        );
+    }
+    violations
+}
+
+/// A fault can reorder the replies, or reset a counter, so only a history without one counts.
+pub(super) fn tokens_increase(lock: &Lock) -> Vec<Violation> {
+    if !lock.contract.capabilities.fencing_token || !lock.faults.is_empty() {
+        return Vec::new();
+    }
+    let token = |hold: &Hold| hold.call.reply.as_ref().and_then(|reply| reply.token);
+    let successive = lock.outermost_holds().zip(lock.outermost_holds().skip(1));
+    successive
+        .filter(|(first, next)| first.released <= next.granted && token(next) <= token(first))
+        .map(|(_, next)| {
+            let reason = "the adapter declares fencing_token, but tokens do not increase";
+            Violation::inconclusive(reason, next.granted)
+        })
+        .collect()
+}
+
+/// A lock that no replica has is lost in a failover. That is a defect only if the library asked for one.
+pub(super) fn grants_reach_a_replica(lock: &Lock) -> Vec<Violation> {
+    let Some(stall) = lock.next_fault(FaultKind::ReplicationStall, 0) else {
+        return Vec::new();
+    };
+    let mut holds = lock.holds.iter();
+    let Some(hold) =
+        holds.find(|it| it.call.process.is_victim() && stall.span.contains(&it.granted))
+    else {
+        return Vec::new();
+    };
+
+    let entries = lock.history.entries.iter();
+    let mut commands = entries.flat_map(|entry| match &entry.fact {
+        Fact::Commands { since, texts } if stall.span.contains(since) => texts.as_slice(),
+        _ => &[],
+    });
+    let violation = match commands.find(|command| waits_for_replica(command)).cloned() {
+        Some(command) => Violation::defect(Defect::IgnoredWait, hold.granted)
+            .inferring(Process::A, Action::Sent { command }),
+        None => Violation::limit(Limit::LostInFailover, hold.granted),
+    };
+    vec![violation]
+}
+
+/// Returns whether `command` asks at least one replica to acknowledge the client's writes.
+fn waits_for_replica(command: &str) -> bool {
+    let command = command.to_uppercase();
+    match command.split(' ').collect::<Vec<_>>()[..] {
+        ["WAIT", replicas, _] | ["WAITAOF", _, replicas, _] => replicas != "0",
+        _ => false,
+    }
+}

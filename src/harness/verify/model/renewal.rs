@@ -1,0 +1,109 @@
+//! A library that renews keeps the lock of a responsive owner.
+
+use super::evidence::{Fault, FaultKind, Hold, Lock, Violation};
+use crate::harness::verify::history::{Fact, MS, NOTICE_WAIT, Request};
+use crate::harness::verify::record::{Defect, Limit};
+
+/// A message that is held for less than this has failed, but has not been delayed.
+const FAILURE_MAX: u64 = 250 * MS;
+const NOT_RENEWED: &str = "the adapter declares renewal, but its lease expired";
+
+pub(super) fn held_locks_are_renewed(lock: &Lock) -> Vec<Violation> {
+    if !lock.contract.capabilities.renewal {
+        return Vec::new();
+    }
+    lock.outermost_holds()
+        .filter_map(|hold| explain_loss(lock, hold, lock.successor(hold)?))
+        .collect()
+}
+
+fn explain_loss(lock: &Lock, hold: &Hold, successor: &Hold) -> Option<Violation> {
+    let process = hold.call.process;
+    let at = successor.granted;
+    let faults: Vec<&Fault> = lock.faults_of(process, hold.granted..at).collect();
+    let violation = match faults[..] {
+        [] if had_a_bad_start(lock, hold) => return None,
+        [] if process.is_victim() && !is_any_control_lost(lock) => {
+            Violation::defect(Defect::RenewalStopped, at)
+        }
+        [] if !process.is_victim() && lock.last_claim(hold).is_some_and(|it| it.sent > at) => {
+            Violation::defect(Defect::Overlap, at)
+        }
+        [] => Violation::inconclusive(NOT_RENEWED, at),
+        [fault] if fault.kind == FaultKind::Failover => Violation::limit(Limit::LostInFailover, at),
+        [fault] if is_failed_renewal(lock, fault) => after_one_failure(lock, hold, fault, at),
+        _ => return None,
+    };
+
+    if violation.finding.is_defect() && !lock.is_responsive(process, hold.granted..at) {
+        let reason = "the machine was too busy to rely on renewals";
+        return Some(Violation::inconclusive(reason, at));
+    }
+    Some(violation)
+}
+
+/// Returns whether an earlier fault can have kept the first renewal of `hold` from being on time.
+fn had_a_bad_start(lock: &Lock, hold: &Hold) -> bool {
+    let contract = lock.contract;
+    let call = hold.call;
+    let before = |leases| call.sent.saturating_sub(contract.leases(leases))..hold.granted;
+
+    let is_late = hold.granted.saturating_sub(call.sent) > contract.leases(0.25)
+        && !lock.is_undisturbed(call.process, lock.lease_start(hold)..hold.granted);
+    let is_session_at_risk =
+        contract.backend.has_sessions() && !lock.is_undisturbed(call.process, before(1.0));
+    // A renewal may queue behind a failed one that has to time out first.
+    let mut recent = lock.faults_of(call.process, before(2.0));
+    is_late
+        || is_session_at_risk
+        || lock.next_deletion(call.sent) < hold.granted
+        || recent.any(|fault| is_in_background(lock, fault))
+}
+
+/// B meets no message faults, so its locks show whether renewal works on this machine at all.
+fn is_any_control_lost(lock: &Lock) -> bool {
+    let mut calls = lock.history.calls.iter().enumerate();
+    calls.any(|(id, call)| {
+        let is_lost = || {
+            let successor = lock.history.successor(id);
+            successor.is_some_and(|it| lock.is_undisturbed(call.process, call.sent..it.returned()))
+        };
+        call.is_grant() && !call.process.is_victim() && is_lost()
+    })
+}
+
+/// Returns whether `fault` hit a message that no call of A was waiting for.
+fn is_in_background(lock: &Lock, fault: &Fault) -> bool {
+    let mut calls = lock.history.calls.iter();
+    matches!(fault.kind, FaultKind::Message { .. })
+        && !calls.any(|call| call.process.is_victim() && call.span().contains(&fault.span.start))
+}
+
+fn is_failed_renewal(lock: &Lock, fault: &Fault) -> bool {
+    fault.span.end - fault.span.start < FAILURE_MAX && is_in_background(lock, fault)
+}
+
+/// After one failed renewal, a library must renew again or tell its caller.
+fn after_one_failure(lock: &Lock, hold: &Hold, fault: &Fault, lost: u64) -> Violation {
+    let mut queries = lock.calls_of(Request::IsHeld(hold.id));
+    let has_told = lock.losses.contains_key(&hold.id)
+        || queries.any(|call| call.returned() < lost && !call.has_succeeded());
+
+    let is_silent = lock.history.entries.iter().any(|entry| match &entry.fact {
+        Fact::Commands { since, texts } => {
+            texts.is_empty()
+                && (fault.span.end..lost).contains(since)
+                && entry.at > since + lock.contract.leases(1.0)
+        }
+        _ => false,
+    });
+    let late_claim = lock
+        .last_claim(hold)
+        .filter(|claim| lock.contract.capabilities.is_held && claim.sent >= lost + NOTICE_WAIT);
+
+    if !has_told && (is_silent || late_claim.is_some()) {
+        Violation::defect(Defect::RenewalStopped, lost)
+    } else {
+        Violation::limit(Limit::LostAfterOneFailure, lost)
+    }
+}
