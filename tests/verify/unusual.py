@@ -20,6 +20,10 @@ class Hashed(Textbook):
         super().__init__(url, name, lease_s)
         self.key = hashlib.sha256(name.encode()).hexdigest()[:12]
 
+    def forget_and_release(self, entry: tuple[str | None, str]) -> None:
+        del held[entry]
+        self.release()
+
 
 class SetWithoutNx(Hashed):
     def take(self) -> bool:
@@ -212,7 +216,7 @@ class ReentersLocally(Extends):
             return Hold(held[owner].is_held, lambda: None)
         if hold := super().acquire(attempt):
             held[owner] = hold
-            hold.release = lambda: (held.pop(owner), self.release())
+            hold.release = lambda: self.forget_and_release(owner)
         return hold
 
 
@@ -226,7 +230,7 @@ class SharesLocalLocks(Hashed):
             hold.release = self.released.set
         elif hold and attempt.owner:
             held[stripe] = hold
-            hold.release = lambda: (held.pop(stripe), self.release())
+            hold.release = lambda: self.forget_and_release(stripe)
         return hold
 
 
