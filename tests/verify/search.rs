@@ -92,6 +92,24 @@ fn exploration_finds_defects_that_pass_every_check() {
 }
 
 #[test]
+fn a_defect_of_one_operation_does_not_hide_the_commands_of_the_others() {
+    let adapter = [
+        "python3",
+        UNUSUAL,
+        "ReleasesWhenExtending",
+        "extend",
+        "no-renewal",
+    ];
+    let run = verify(
+        "--backend redis --only search --time-limit-s 90",
+        &adapter,
+        1,
+    );
+    // Five faults at one command of each of six operations, and a cancellation of the two that wait.
+    assert_eq!(run.report()["search"]["coverage"][2]["planned"], 32);
+}
+
+#[test]
 fn a_replay_injects_two_faults_into_one_release() {
     let faults =
         json!([{"kind": "error-reply", "command": 1}, {"kind": "late-request", "command": 2}]);

@@ -187,6 +187,12 @@ class ExtendsBlindly(Extends):
         return True
 
 
+class ReleasesWhenExtending(Extends):
+    def renew(self) -> bool:
+        self.delete()
+        return True
+
+
 class RaisesWhenExtending(Extends):
     def renew(self) -> bool:
         raise TypeError("no lease")

@@ -78,7 +78,7 @@ impl Verification {
         let Some(mut record) = Record::read(dir)? else {
             return Ok(None);
         };
-        judge_again(&mut record, dir)?;
+        check_again(&mut record, dir)?;
         record.checks.sort_by_key(|result| result.check);
         let run = run::load(dir)?;
         let mut faults: Vec<_> = record
@@ -89,7 +89,7 @@ impl Verification {
         let stops_renewing = record
             .checks
             .iter()
-            .any(|it| it.is_named("renewal-stopped"));
+            .any(|it| it.is_named("renewal-stopped:failed-request"));
         for fault in &mut faults {
             if fault.verdict == SaleVerdict::LeaseLimit
                 && fault.fault == RENEWAL_FAIL_ONCE.name
@@ -165,7 +165,7 @@ impl FaultResult {
 }
 
 /// Replaces each stored verdict that has a history with the one that the model gives today.
-fn judge_again(record: &mut Record, dir: &Path) -> io::Result<()> {
+fn check_again(record: &mut Record, dir: &Path) -> io::Result<()> {
     History::for_each(dir, |line, history| {
         for result in &mut record.checks {
             if let Some(source) = result.history.filter(|source| source.line == line) {

@@ -70,12 +70,13 @@ async fn trace(lane: &mut Lane<'_>, agenda: &RefCell<Agenda<'_>>) -> Result<(), 
     if let Some(check) = needing {
         let trace = Trace::new(contract);
         for attempt in 1..=TRACES_MAX {
-            let stored = lane.run(contract, &[vec![&trace.sequence]]).await?;
-            let result = stored.result(check, 0);
+            let stored = lane.run(contract, &trace.rounds()).await?;
             positions = trace.positions(&stored.history);
-            if !matches!(result.finding, Finding::Inconclusive(_)) {
+            let mut results = (0..stored.begun).map(|part| stored.result(check, part));
+            let Some(result) = results.find(|it| matches!(it.finding, Finding::Inconclusive(_)))
+            else {
                 break;
-            }
+            };
             if attempt == TRACES_MAX {
                 agenda.borrow_mut().add(result);
             }

@@ -6,10 +6,10 @@ use strum::IntoEnumIterator;
 
 use super::history::{Contract, Fact, History};
 use super::patterns::{Patterns, SETTLE_MS};
-use super::record::Process::{A, B};
+use super::record::Process::A;
 use super::record::{LockOperation, Position};
 use super::sequence::Sequence;
-use super::sequence::steps::{await_return, release, sleep};
+use super::sequence::steps::{await_return, sleep};
 
 /// The commands of `acquire` and `release` are the median of this many cycles.
 const CYCLES: usize = 3;
@@ -18,10 +18,14 @@ const WAIT_COMMANDS_MAX: usize = 3;
 const TRACED_WAIT_MS: u64 = 400;
 const RETURN_WAIT_MS: u64 = 5000;
 
-/// A sequence, and the steps of it during which A performs each operation.
-pub(super) struct Trace {
-    pub sequence: Sequence,
-    operations: Vec<(LockOperation, std::ops::Range<usize>)>,
+/// Each operation has its own sequence, so that a defect in one does not hide the commands of others.
+pub(super) struct Trace(Vec<Traced>);
+
+struct Traced {
+    operation: LockOperation,
+    sequence: Sequence,
+    /// The number of steps that only prepare the operation.
+    preparation: usize,
 }
 
 impl Trace {
@@ -32,44 +36,46 @@ impl Trace {
             .collect();
         operations.extend([LockOperation::Acquire, LockOperation::Release].repeat(CYCLES - 1));
 
-        let mut steps = Vec::new();
-        let mut traced = Vec::new();
-        for operation in operations {
-            steps.extend(patterns.prepare(operation));
-            steps.extend([A, B].map(|owner| await_return(owner, RETURN_WAIT_MS)));
-            steps.push(sleep(SETTLE_MS));
-            let start = steps.len();
+        let traced = operations.into_iter().map(|operation| {
+            let settle = || [await_return(A, RETURN_WAIT_MS), sleep(SETTLE_MS)];
+            let mut steps = patterns.prepare(operation);
+            steps.extend(settle());
+            let preparation = steps.len();
             if operation == LockOperation::Renew {
                 steps.push(sleep(contract.lease_ms));
             } else {
                 steps.push(patterns.perform(operation, TRACED_WAIT_MS));
                 if operation != LockOperation::Wait {
-                    steps.extend([await_return(A, RETURN_WAIT_MS), sleep(SETTLE_MS)]);
+                    steps.extend(settle());
                 }
             }
-            traced.push((operation, start..steps.len()));
-            steps.extend([release(B), release(A), release(A)]);
-        }
-        Self {
-            sequence: Sequence(steps),
-            operations: traced,
-        }
+            Traced {
+                operation,
+                sequence: Sequence(steps),
+                preparation,
+            }
+        });
+        Self(traced.collect())
+    }
+
+    pub(super) fn rounds(&self) -> Vec<Vec<&Sequence>> {
+        self.0.iter().map(|traced| vec![&traced.sequence]).collect()
     }
 
     /// Returns the position of each command in `history`, which is a run of this trace.
     pub(super) fn positions(&self, history: &History) -> Vec<Position> {
-        let by_step = history
-            .entries
-            .iter()
-            .filter_map(|entry| match &entry.fact {
-                Fact::Commands { texts, .. } => Some(texts.as_slice()),
+        let mut cycles: BTreeMap<LockOperation, Vec<Vec<String>>> = BTreeMap::new();
+        for (part, traced) in self.0.iter().enumerate() {
+            let entries = history.entries.iter();
+            let by_step = entries.filter_map(|entry| match &entry.fact {
+                Fact::Commands { texts, .. } if entry.parts.contains(&part) => Some(texts),
                 _ => None,
             });
-        let by_step: Vec<&[String]> = by_step.collect();
-        let mut cycles: BTreeMap<LockOperation, Vec<Vec<String>>> = BTreeMap::new();
-        for (operation, steps) in &self.operations {
-            let commands = by_step.get(steps.clone()).unwrap_or_default().concat();
-            cycles.entry(*operation).or_default().push(commands);
+            let commands = by_step.skip(traced.preparation).flatten().cloned();
+            cycles
+                .entry(traced.operation)
+                .or_default()
+                .push(commands.collect());
         }
 
         let mut positions = Vec::new();
