@@ -148,7 +148,7 @@ fn an_accepted_defect_hides_no_other() {
 }
 
 #[test]
-fn a_stored_run_is_judged_again_from_its_histories() {
+fn a_stored_run_is_checked_again_from_its_histories() {
     let run = run(BROKEN, "plain-del", "stale-release", 1);
     run.assert_prints("Is refused after");
     let record = run.file("verify.json");

@@ -350,8 +350,8 @@ impl<'a> Execution<'a> {
     fn end_defective_parts(&mut self) {
         self.recorder.note_losses();
         for part in self.parts.clone() {
-            let judgement = self.recorder.read(|history| model::judge(history, part));
-            if judgement.finding.is_defect() {
+            let conclusion = self.recorder.read(|history| model::check(history, part));
+            if conclusion.finding.is_defect() {
                 self.advance(part..part + 1, Progress::Over);
                 self.damage = self.damage.max(Damage::Victim);
             }

@@ -37,7 +37,7 @@ const RULES: [fn(&Lock) -> Vec<Violation>; 13] = [
 ];
 
 /// The worst finding about one part of a history.
-pub(super) struct Judgement {
+pub(super) struct Conclusion {
     pub finding: Finding,
     /// When the finding was proven.
     pub at: Micros,
@@ -47,12 +47,12 @@ pub(super) struct Judgement {
 }
 
 /// Returns the first defect that `part` of `history` proves, or else its worst other finding.
-pub(super) fn judge(history: &History, part: usize) -> Judgement {
+pub(super) fn check(history: &History, part: usize) -> Conclusion {
     let evidence = Evidence::new(history);
-    let mut judgements = Vec::new();
+    let mut conclusions = Vec::new();
     for lock in evidence.locks(part) {
         let violations = RULES.iter().flat_map(|rule| rule(&lock));
-        judgements.extend(violations.map(|violation| Judgement {
+        conclusions.extend(violations.map(|violation| Conclusion {
             finding: violation.finding,
             at: violation.at,
             lock: Some(lock.id),
@@ -67,20 +67,20 @@ pub(super) fn judge(history: &History, part: usize) -> Judgement {
             Fact::Exited(_) => Finding::Limit(Limit::ExitsOnFailure),
             _ => continue,
         };
-        judgements.push(Judgement::without_lock(finding, entry.at));
+        conclusions.push(Conclusion::without_lock(finding, entry.at));
     }
 
-    let worst = judgements
+    let worst = conclusions
         .into_iter()
-        .min_by_key(|judgement| (Reverse(severity(&judgement.finding)), judgement.at));
-    let worst = worst.unwrap_or(Judgement::without_lock(Finding::Pass, 0));
-    Judgement {
+        .min_by_key(|conclusion| (Reverse(severity(&conclusion.finding)), conclusion.at));
+    let worst = worst.unwrap_or(Conclusion::without_lock(Finding::Pass, 0));
+    Conclusion {
         finding: excuse_wrong_clock(history, worst.finding, worst.at),
         ..worst
     }
 }
 
-impl Judgement {
+impl Conclusion {
     fn without_lock(finding: Finding, at: Micros) -> Self {
         Self {
             finding,

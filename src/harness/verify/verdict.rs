@@ -12,9 +12,9 @@ const LOAD_EVENTS_MAX: usize = 6;
 
 /// Checks the part of `history` that `source` names.
 pub(super) fn of(check: Check, history: &History, source: Source) -> CheckResult {
-    let judgement = model::judge(history, source.part);
+    let conclusion = model::check(history, source.part);
     let is_shown = |lock: LockId| {
-        lock.part == source.part && (Name::is_named(lock.number) || Some(lock) == judgement.lock)
+        lock.part == source.part && (Name::is_named(lock.number) || Some(lock) == conclusion.lock)
     };
     let mut events = Vec::new();
     for call in history.calls.iter().filter(|call| is_shown(call.lock)) {
@@ -22,16 +22,16 @@ pub(super) fn of(check: Check, history: &History, source: Source) -> CheckResult
         events.extend(actions.map(|(at, action)| event(at, call.process, Some(call.lock), action)));
     }
     events.extend(entry_events(history, source.part, is_shown));
-    if let Some((process, action)) = judgement.inference {
-        events.push(event(judgement.at, process, None, action));
+    if let Some((process, action)) = conclusion.inference {
+        events.push(event(conclusion.at, process, None, action));
     }
     events.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms));
 
     let mut timeline = without_repetitions(events);
-    let length = match (check, &judgement.finding) {
+    let length = match (check, &conclusion.finding) {
         (Check::Load, Finding::Pass) => 0,
         (Check::Load, _) => {
-            timeline.retain(|event| event.at_ms <= milliseconds(judgement.at));
+            timeline.retain(|event| event.at_ms <= milliseconds(conclusion.at));
             LOAD_EVENTS_MAX
         }
         _ => EVENTS_MAX,
@@ -44,7 +44,7 @@ pub(super) fn of(check: Check, history: &History, source: Source) -> CheckResult
     }
     CheckResult {
         check,
-        finding: judgement.finding,
+        finding: conclusion.finding,
         lease_ms: history.contract.lease_ms,
         timeline,
         trigger: None,

@@ -1,6 +1,6 @@
 //! Each verdict has a history that proves it, and a similar one that does not.
 
-use super::judge;
+use super::check;
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
 use crate::harness::verify::history::{
     Answer, Call, CallId, Contract, Entry, Fact, History, Key, LockId, MS, Reply, Request,
@@ -144,10 +144,10 @@ impl Script {
         self
     }
 
-    /// Judges the history as it is read from a file.
+    /// Checks the history as it is read from a file.
     fn finding(&self) -> Finding {
         let stored = serde_json::to_string(&self.0).unwrap();
-        judge(&serde_json::from_str(&stored).unwrap(), 0).finding
+        check(&serde_json::from_str(&stored).unwrap(), 0).finding
     }
 
     #[track_caller]
