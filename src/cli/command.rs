@@ -353,3 +353,29 @@ async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {
     println!("The schema is up to date (version {version}).");
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use clap::CommandFactory;
+
+    use super::Command;
+
+    /// Clap checks this only with debug assertions, which our profiles turn off.
+    #[test]
+    fn the_arguments_of_a_command_have_distinct_names() {
+        for command in Command::command().get_subcommands() {
+            let mut ids = HashSet::new();
+            let mut flags = HashSet::new();
+            for argument in command.get_arguments() {
+                let place = format!("{} {}", command.get_name(), argument.get_id());
+                assert!(ids.insert(argument.get_id()), "{place}");
+                assert!(
+                    argument.get_long().is_none_or(|flag| flags.insert(flag)),
+                    "{place}"
+                );
+            }
+        }
+    }
+}

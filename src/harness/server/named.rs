@@ -23,7 +23,7 @@ pub(crate) struct ServerOptions {
     /// Run this server program instead of the installed one: the path of a redis-server,
     /// valkey-server, postgres, mysqld, mariadbd or etcd. May be repeated
     #[arg(long = "server", value_name = "PATH", value_parser = Named::parse)]
-    servers: Vec<Named>,
+    programs: Vec<Named>,
 }
 
 #[derive(Debug, Clone)]
@@ -58,8 +58,8 @@ impl Named {
 impl ServerOptions {
     /// Makes every lab of this process use the named programs. Only the first call counts.
     pub(crate) fn apply(&self) -> Result<(), String> {
-        for (index, server) in self.servers.iter().enumerate() {
-            if self.servers[..index]
+        for (index, server) in self.programs.iter().enumerate() {
+            if self.programs[..index]
                 .iter()
                 .any(|it| it.replaces == server.replaces)
             {
@@ -69,7 +69,7 @@ impl ServerOptions {
                 ));
             }
         }
-        CHOSEN.get_or_init(|| self.servers.clone());
+        CHOSEN.get_or_init(|| self.programs.clone());
         Ok(())
     }
 }
