@@ -23,6 +23,8 @@ pub(super) struct Evidence<'h> {
     pub faults: Vec<Fault>,
     /// The holds whose loss the library has reported, and when.
     pub losses: HashMap<CallId, Micros>,
+    /// The usual time between two samples of each process.
+    sample_intervals: [Micros; 3],
 }
 
 pub(super) struct Fault {
@@ -106,6 +108,7 @@ impl<'h> Evidence<'h> {
             contract: history.contract,
             faults: faults(history),
             losses: losses.collect(),
+            sample_intervals: [SAMPLE_INTERVAL, SAMPLE_INTERVAL, canary_interval(history)],
         }
     }
 
@@ -152,9 +155,9 @@ impl<'h> Evidence<'h> {
 
     /// Returns whether neither `process` nor the server can have missed a renewal during `span`.
     pub(super) fn is_responsive(&self, process: Process, span: Range<Micros>) -> bool {
-        let longest_gap = self.contract.leases(0.125) + SAMPLE_INTERVAL;
         [process, Process::C].into_iter().all(|process| {
             let samples = &self.history.samples[process.index()];
+            let longest_gap = self.contract.leases(0.125) + self.sample_intervals[process.index()];
             let inside = samples.iter().copied().filter(|at| span.contains(at));
             let mut previous = span.start;
             !samples.is_empty()
@@ -207,6 +210,18 @@ impl FaultKind {
             Self::Kill | Self::Partition | Self::Deletion => false,
         }
     }
+}
+
+/// C samples the server through the library, whose release may be slow on an idle machine too. The
+/// upper bound keeps a stall that goes unnoticed below half a lease.
+fn canary_interval(history: &History) -> Micros {
+    let samples = &history.samples[Process::C.index()];
+    let mut gaps: Vec<_> = samples.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    gaps.sort_unstable();
+    let median = gaps.get(gaps.len() / 2).copied().unwrap_or_default();
+    median
+        .min(history.contract.leases(0.33))
+        .max(SAMPLE_INTERVAL)
 }
 
 fn faults(history: &History) -> Vec<Fault> {

@@ -144,6 +144,11 @@ impl Script {
         self
     }
 
+    fn with_canary_every(mut self, ms: u64) -> Self {
+        self.0.samples[C.index()] = (0..100).map(|n| n * ms * MS).collect();
+        self
+    }
+
     /// Checks the history as it is read from a file.
     fn finding(&self) -> Finding {
         let stored = serde_json::to_string(&self.0).unwrap();
@@ -278,6 +283,10 @@ fn renewal_is_required_only_without_faults_on_a_responsive_machine() {
     lost("renewal").proves(Defect::RenewalStopped);
     lost("").passes();
     lost("renewal").on_a_busy_machine().stays_undecided();
+    lost("renewal")
+        .with_canary_every(700)
+        .proves(Defect::RenewalStopped);
+    lost("renewal").with_canary_every(1000).stays_undecided();
     lost("renewal").pause(A, 100, 2900).passes();
 
     let control = || redis("renewal").grant(0, B).grant(3000, C).release(3001, 1);
