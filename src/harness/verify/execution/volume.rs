@@ -24,6 +24,7 @@ const OWNERS: usize = 4;
 /// The locks that each pair keeps together. Without `owners`, each hold may need a connection.
 const KEPT_MAX: usize = 150;
 const KEPT_WITHOUT_OWNERS_MAX: usize = 3;
+const CHURNED_TOGETHER: usize = 12;
 
 impl Execution<'_> {
     fn next_volume_lock(&self) -> LockId {
@@ -37,31 +38,50 @@ impl Execution<'_> {
         self.recorder.persistent(A2, format!("A{}", number + 3))
     }
 
-    /// The owner acquires and releases one new lock after another, and C tests that each is free.
+    /// The owner acquires and releases new locks, and C tests that each is free afterwards. It holds
+    /// several at a time, because any two of them may collide.
     pub(super) async fn churn(&self, owner: Process, names: usize, ms: u64) -> Result<(), Stop> {
         let recorder = &self.recorder;
         let caller = self.caller(owner);
         let end = recorder.now() + ms * MS;
+        let together = self.kept_max().min(CHURNED_TOGETHER);
         let is_stuck = Cell::new(false);
-        let cycle = async |lock| {
-            let hold = recorder.acquire(&caller, lock, ATTEMPT_WAIT_MS).await?;
-            if let Some(hold) = hold {
-                recorder.release(hold).await?;
+        let is_running = || recorder.now() < end && !is_stuck.get();
+
+        let cycle = async |count: usize| {
+            // A lock that is left behind must not expire before C has tested it.
+            let due = recorder.now() + self.contract.leases(0.125);
+            let mut holds = Vec::new();
+            for _ in (0..count).take_while(|_| recorder.now() < due) {
+                let lock = self.next_volume_lock();
+                holds.extend(recorder.acquire(&caller, lock, ATTEMPT_WAIT_MS).await?);
             }
-            Ok::<_, AdapterError>(lock)
+            for hold in &holds {
+                recorder.release(*hold).await?;
+            }
+            Ok::<_, AdapterError>(stream::iter(holds).map(Ok::<_, AdapterError>))
         };
-        let locks = (0..names)
-            .take_while(|_| recorder.now() < end && !is_stuck.get())
-            .map(|_| self.next_volume_lock());
-        let cycles = stream::iter(locks).then(cycle);
-        cycles
-            .try_for_each_concurrent(OWNERS, async |lock| {
-                let is_free = is_soon_free(recorder, lock).await?;
+        let counts = (0..names)
+            .step_by(together)
+            .map(|done| together.min(names - done));
+        let released = stream::iter(counts.take_while(|_| is_running())).then(cycle);
+        released
+            .try_flatten()
+            .try_for_each_concurrent(OWNERS, async |hold| {
+                let is_free = is_soon_free(recorder, recorder.call(hold).lock).await?;
                 is_stuck.set(is_stuck.get() || !is_free);
                 Ok(())
             })
             .await?;
         Ok(())
+    }
+
+    fn kept_max(&self) -> usize {
+        if self.contract.capabilities.owners {
+            KEPT_MAX
+        } else {
+            KEPT_WITHOUT_OWNERS_MAX
+        }
     }
 
     pub(super) async fn hand_over(&mut self, ms: u64) -> Result<(), Stop> {
@@ -108,11 +128,7 @@ impl Execution<'_> {
         [giver, taker]: [Caller; 2],
     ) -> Result<(), AdapterError> {
         let recorder = &self.recorder;
-        let kept_max = if self.contract.capabilities.owners {
-            KEPT_MAX
-        } else {
-            KEPT_WITHOUT_OWNERS_MAX
-        };
+        let kept_max = self.kept_max();
         let mut kept: VecDeque<(CallId, Micros)> = VecDeque::new();
         while recorder.now() < end || !kept.is_empty() {
             let is_full = kept.len() == kept_max || recorder.now() >= end;
