@@ -24,6 +24,8 @@ use crate::service::logging::print_notice;
 const REPETITIONS: usize = 2;
 /// The open-ended sequences that are grouped at a time.
 const CHUNK: usize = 12;
+/// The scripted checks of this many commands run before any exploration.
+const EARLY_POSITIONS: usize = 12;
 
 /// How long a run explores.
 #[derive(Debug, Clone, Copy)]
@@ -138,10 +140,13 @@ impl<'a> Agenda<'a> {
         let mut positions = positions.to_vec();
         positions.sort_by_key(|at| at.command);
         let positions = &positions[..];
-        let checks = positions.iter().flat_map(|at| checks::at(*at, contract));
-        let mut scripted = self.scripted(checks.collect());
+        let (early, late) = positions.split_at(positions.len().min(EARLY_POSITIONS));
+        let [mut early, mut late] = [early, late].map(|positions| {
+            let checks = positions.iter().flat_map(|at| checks::at(*at, contract));
+            self.scripted(checks.collect())
+        });
         // These take longest.
-        scripted.sort_by_key(|trial| trial.lease_ms == contract.lease_ms);
+        early.sort_by_key(|trial| trial.lease_ms == contract.lease_ms);
         let mut areas = Vec::new();
         if let Some(Exploration { seed, .. }) = self.exploration {
             areas = vec![
@@ -161,22 +166,24 @@ impl<'a> Agenda<'a> {
             self.open_ended = Box::new(pairs.chain(random.map(|it| (Area::Random, it))));
         }
 
-        let mut explored = Vec::new();
+        let mut turns = Vec::new();
         for (area, sequences) in areas {
             let mut trials = Vec::new();
             for sequence in sequences {
-                match scripted.iter_mut().find(|it| it.sequence == sequence) {
+                let mut scripted = early.iter_mut().chain(&mut late);
+                match scripted.find(|it| it.sequence == sequence) {
                     Some(same) => same.area = Some(area),
                     None => trials.push(self.explored(area, sequence)),
                 }
             }
-            explored.push(batch::group(trials).into_iter());
+            turns.push(batch::group(trials).into_iter());
         }
-        self.queue.extend(batch::group(scripted));
-        // The areas take turns, so that a slow machine leaves none of them out.
-        while explored.iter().any(|batches| batches.len() > 0) {
+        self.queue.extend(batch::group(early));
+        // The rest take turns, so that neither a slow machine nor many commands leave an area out.
+        turns.push(batch::group(late).into_iter());
+        while turns.iter().any(|batches| batches.len() > 0) {
             self.queue
-                .extend(explored.iter_mut().filter_map(Iterator::next));
+                .extend(turns.iter_mut().filter_map(Iterator::next));
         }
 
         self.is_traced = true;
