@@ -115,6 +115,16 @@ fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
 }
 
 #[test]
+fn a_lock_call_without_a_timeout_passes_through_the_kit() {
+    let adapter = ["python3", "tests/verify/blocking.py"];
+    verify(
+        "--backend redis --only load,contention,crash,renewal",
+        &adapter,
+        0,
+    );
+}
+
+#[test]
 fn a_librarys_tokens_fence_a_sale_and_the_stored_run_can_be_checked() {
     let adapter = [
         "python3",
