@@ -9,5 +9,6 @@ mod docs;
 mod layers;
 mod locks;
 mod on_mysql;
+mod on_newest_redis;
 mod service;
 mod verify;
