@@ -48,14 +48,14 @@ help:
 	@echo 'make mysql     Install MySQL from conda-forge, for --database mysql'
 
 deps:
-	@bash compose/deps.sh
+	@bash scripts/deps.sh
 
 mysql:
-	@bash compose/mysql.sh
+	@bash scripts/mysql.sh
 
 # A comparison skips the servers that could not be installed.
 servers:
-	@bash compose/deps.sh --servers || echo 'Continuing with the servers that are installed.' >&2
+	@bash scripts/deps.sh --servers || echo 'Continuing with the servers that are installed.' >&2
 
 # With huge pages in its allocator, rustc is about 5% faster.
 release build: export MALLOC_CONF ?= thp:always,metadata_thp:always
@@ -120,7 +120,7 @@ demo: servers release
 	./target/release/flashlock demo $(ARGS)
 
 browser:
-	@bash compose/deps.sh --browser
+	@bash scripts/deps.sh --browser
 	npm install --silent --no-save --prefer-offline --prefix target/browser playwright-core@1.64.1 axe-core@4.14.1
 
 BROWSER_TESTS := node --test-reporter=spec tests/browser/all.mjs
@@ -182,7 +182,7 @@ test: test-deps
 
 .PHONY: test-deps test-units openapi-linters shop-drivers
 test-deps:
-	@bash compose/deps.sh --tests
+	@bash scripts/deps.sh --tests
 
 shop-drivers:
 	examples/shops/python/install.sh
@@ -196,10 +196,10 @@ test-quick: test-deps openapi-linters test-units
 
 # This runs the ignored tests.
 test-topologies:
-	CARGO=$(CARGO) bash compose/topologies.sh $(ARGS)
+	CARGO=$(CARGO) bash scripts/topologies.sh $(ARGS)
 
 test-install:
-	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler) bash compose/deps.sh --servers
+	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler) bash scripts/deps.sh --servers
 	CARGO=$(CARGO) bash tests/install.sh $(ARGS)
 
 soak: deps

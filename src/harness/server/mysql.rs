@@ -46,7 +46,7 @@ pub(crate) fn program() -> Option<&'static Path> {
     PROGRAM.as_deref()
 }
 
-/// Returns the directory of `compose/mysql.sh`, unless another user could have created it.
+/// Returns the directory of `scripts/mysql.sh`, unless another user could have created it.
 fn tools_directory() -> Option<PathBuf> {
     let user = rustix::process::geteuid().as_raw();
     let default = || format!("/var/tmp/flashlock-topologies-{user}").into();

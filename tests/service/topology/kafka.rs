@@ -38,7 +38,7 @@ impl Broker {
 
     async fn start_all(kind: &'static ServerKind) -> Vec<Self> {
         let user = format!("--add-scram SCRAM-SHA-512=[name=shop,password={PASSWORD}]");
-        let jars = std::env::var("KAFKA_LIBS").expect("compose/topologies.sh sets KAFKA_LIBS");
+        let jars = std::env::var("KAFKA_LIBS").expect("scripts/topologies.sh sets KAFKA_LIBS");
         let variables = [("OPTIONS", user), ("KAFKA_LIBS", jars)];
         let nodes = Lab::of_process().start(kind, &variables).await;
         let broker = |node: Node| Self {

@@ -1,4 +1,4 @@
-//! MySQL 8.4, replication and Galera. compose/topologies.sh also runs the service suite on MySQL.
+//! MySQL 8.4, replication and Galera. scripts/topologies.sh also runs the service suite on MySQL.
 
 use flashlock::lab::{self, Lab};
 use flashlock::server::mariadb::{GALERA, MARIADB};

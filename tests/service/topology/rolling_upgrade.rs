@@ -256,7 +256,7 @@ async fn roll_out(deployment: &Deployment, released: &Path, sales: &[String]) ->
 
 fn released_binary() -> PathBuf {
     let path = std::env::var_os("FLASHLOCK_RELEASED_BIN").expect(
-        "FLASHLOCK_RELEASED_BIN is set; `compose/topologies.sh --released` prints its value",
+        "FLASHLOCK_RELEASED_BIN is set; `scripts/topologies.sh --released` prints its value",
     );
     let path = std::fs::canonicalize(path).expect("the released binary exists");
 
