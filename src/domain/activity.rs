@@ -98,7 +98,7 @@ pub enum ActivityState {
 }
 
 /// The effective phase of an activity, which follows from its state and the time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub(crate) enum Phase {
     /// `opens_at` has not been reached.

@@ -253,6 +253,24 @@ test("long lists have pages, and an unreadable activity raises an alarm", async 
   });
 });
 
+test("the list filters by phase, and marks the activities of a comparison", async (t) => {
+  const service = await serve(t);
+  await service.createSale("real");
+  await service.createSale("later", { opens_at: new Date(Date.now() + 3_600_000).toISOString() });
+  await service.createSale("tea0", { id: "ffffffff-0000-4000-8000-f1a5410c0000" });
+
+  await visit(service.url, {}, async (page) => {
+    await see(page.getByRole("row", { name: "tea0" }), "Comparison");
+    assert.equal(await page.getByText("Comparison").count(), 1);
+    await follow(page, "Scheduled");
+    await page.getByRole("row", { name: "tea0" }).waitFor({ state: "detached" });
+    await see(page, "later");
+    await audit(page, "phase");
+    await follow(page, "Paused");
+    await see(page, "No activity is in this phase");
+  });
+});
+
 test("a page polls only the shared overview, and a hidden tab polls nothing", async (t) => {
   const service = await serve(t);
   await visit(service.url, {}, async (page) => {

@@ -37,6 +37,39 @@ async fn the_rate_counts_only_recent_orders() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_phase_selects_exactly_the_activities_that_report_it() {
+    let phases = ["SCHEDULED", "OPEN", "PAUSED", "ENDED", "CLOSED"];
+    let now_ms = jiff::Timestamp::now().as_millisecond();
+    for database in ["sqlite", "postgres", "mariadb"] {
+        let shop = Shop::open(database, 1, "--without-jobs").await;
+        for state in ["OPEN", "PAUSED", "CLOSED"] {
+            for (opens_h, closes_h) in [(1, 2), (-1, 1), (-2, -1)] {
+                let id = shop.create("db-version", &[("tea", 1)], json!({})).await;
+                let [opens, closes] = [opens_h, closes_h].map(|hours| now_ms + hours * 3_600_000);
+                shop.execute(&format!(
+                    "UPDATE activity SET state = '{state}', opens_at = {opens}, \
+                     closes_at = {closes} WHERE id = '{id}'"
+                ))
+                .await;
+            }
+        }
+
+        let all = shop.get(0, "/v1/activities").await.body;
+        for phase in phases {
+            let all = all["items"].as_array().unwrap().iter();
+            let expected: Vec<_> = all.filter(|it| it["phase"] == phase).cloned().collect();
+            assert!(!expected.is_empty(), "{phase}");
+            let listed = shop.get(0, &format!("/v1/activities?phase={phase}")).await;
+            assert_eq!(listed.body["items"], json!(expected), "{database}");
+
+            let overview = fresh_overview(&shop, &format!("?phase={phase}")).await;
+            assert_eq!(overview["items"].as_array().unwrap().len(), expected.len());
+        }
+        assert_eq!(shop.get(0, "/v1/activities?phase=OVER").await.status, 400);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn each_activity_has_its_own_backlog() {
     let shop = Shop::open("sqlite", 1, "--without-jobs").await;
     let queued = json!({"booking": "async"});

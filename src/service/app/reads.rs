@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::batch::{Batcher, PerActivity};
-use crate::domain::activity::{Activity, ActivityState, Sku};
+use crate::domain::activity::{Activity, ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
 use crate::service::store::{Store, Units};
@@ -77,10 +77,12 @@ impl Reads {
     /// Lists activities in descending order of id. Lists are not coalesced.
     pub(crate) async fn activities(
         &self,
+        phase: Option<Phase>,
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<ActivitySnapshot>, Refusal> {
-        with_stock(&self.store, self.store.activities(after, limit).await?).await
+        let activities = self.store.activities_in(phase, after, limit).await?;
+        with_stock(&self.store, activities).await
     }
 }
 

@@ -146,6 +146,15 @@ pub(super) async fn read(
     Ok(Json(app.reads.activity(id).await?.as_ref().into()))
 }
 
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PhasePageQuery {
+    phase: Option<Phase>,
+    #[serde(alias = "after")]
+    cursor: Option<Uuid>,
+    limit: Option<i64>,
+}
+
 /// List activities
 ///
 /// Returns the activities in descending order of id, which is newest first for generated ids.
@@ -153,14 +162,22 @@ pub(super) async fn read(
     get,
     path = "/v1/activities",
     operation_id = "list-activities",
-    params(PageQuery<Uuid>),
+    params(
+        ("phase" = Option<Phase>, Query, description = "Selects only the activities in this phase."),
+        PageQuery<Uuid>,
+    ),
     responses(Page<ActivityStatus>),
 )]
 pub(super) async fn list(
     State(app): AppState,
-    Query(query): Query<PageQuery<Uuid>>,
+    Query(PhasePageQuery {
+        phase,
+        cursor,
+        limit,
+    }): Query<PhasePageQuery>,
 ) -> Result<Json<Page<ActivityStatus>>, Refusal> {
-    let activities = app.reads.activities(query.cursor, query.limit()?).await?;
+    let query = PageQuery { cursor, limit };
+    let activities = app.reads.activities(phase, cursor, query.limit()?).await?;
     let activities = activities.iter().map(ActivityStatus::from).collect();
     Ok(Json(query.page(activities, |activity| {
         activity.settings.id.to_string()

@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use super::activity::ActivityStatus;
 use super::extract::{AppState, Query};
+use crate::domain::activity::Phase;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::service::app::{App, Traffic};
 
@@ -33,6 +34,8 @@ pub(super) struct Selection {
     activity: Option<Uuid>,
     /// The `next` field of the previous page.
     cursor: Option<Uuid>,
+    /// Selects only the activities in this phase.
+    phase: Option<Phase>,
 }
 
 /// The live state of some activities, and everything that needs an operator's attention.
@@ -131,10 +134,23 @@ fn max_age(headers: &HeaderMap) -> Duration {
 
 async fn load(app: &App, selection: Selection) -> Result<Overview, Refusal> {
     let read_at = app.store.now().await?;
-    let mut snapshots = match (selection.activity, selection.cursor) {
-        (Some(_), Some(_)) => return Err(Refusal::invalid("set activity or cursor, but not both")),
-        (Some(id), None) => vec![Arc::unwrap_or_clone(app.reads.activity(id).await?)],
-        (None, cursor) => app.reads.activities(cursor, PAGE_SIZE as i64 + 1).await?,
+    let Selection {
+        activity,
+        cursor,
+        phase,
+    } = selection;
+    let mut snapshots = match activity {
+        Some(_) if cursor.is_some() || phase.is_some() => {
+            return Err(Refusal::invalid(
+                "activity cannot be combined with cursor or phase",
+            ));
+        }
+        Some(id) => vec![Arc::unwrap_or_clone(app.reads.activity(id).await?)],
+        None => {
+            app.reads
+                .activities(phase, cursor, PAGE_SIZE as i64 + 1)
+                .await?
+        }
     };
     let next = (snapshots.len() > PAGE_SIZE).then(|| snapshots[PAGE_SIZE - 1].settings.id);
     snapshots.truncate(PAGE_SIZE);

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::bucket::{AVAILABLE, VERSION};
 use super::settings::{READER_VERSION, Settings, check_reader_version};
 use super::{Decoder, Statement, Store, Tx, Workload, json, parse, time};
-use crate::domain::activity::{Activity, ActivityState};
+use crate::domain::activity::{Activity, ActivityState, Phase};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 
@@ -138,9 +138,29 @@ impl Store {
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
+        self.activities_in(None, after, limit).await
+    }
+
+    /// Like [`Self::activities`], optionally for only one phase.
+    pub(crate) async fn activities_in(
+        &self,
+        phase: Option<Phase>,
+        after: Option<Uuid>,
+        limit: i64,
+    ) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
+        let condition = match phase {
+            None => "TRUE",
+            Some(Phase::Closed) => "state = 'CLOSED'",
+            Some(Phase::Ended) => "state <> 'CLOSED' AND closes_at <= {now}",
+            Some(Phase::Scheduled) => {
+                "state <> 'CLOSED' AND opens_at > {now} AND closes_at > {now}"
+            }
+            Some(Phase::Open) => "state = 'OPEN' AND opens_at <= {now} AND closes_at > {now}",
+            Some(Phase::Paused) => "state = 'PAUSED' AND opens_at <= {now} AND closes_at > {now}",
+        };
         let select = &format!(
-            "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} AND id \
-             < ? ORDER BY id DESC LIMIT ?"
+            "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} \
+             AND {condition} AND id < ? ORDER BY id DESC LIMIT ?"
         );
         let after = after.map_or("~".to_string(), |id| id.to_string());
         self.read_page_by_id(&ACTIVITY, select, &after, limit).await

@@ -1,5 +1,6 @@
 // The live list of activities.
 
+import { withQuery } from "./api.js";
 import { h, patch } from "./dom.js";
 import { formatNumber, formatTime, t } from "./text.js";
 import { badge, card, emptyState, pageHeader, table } from "./widgets.js";
@@ -13,25 +14,49 @@ const PHASE_TONES = {
   CLOSED: "neutral",
 };
 const NAMED_SKUS_MAX = 2;
+/** `flashlock compare` starts the last group of its activities' ids with these digits. */
+const COMPARISON_ID = /-f1a5410c[0-9a-f]{4}$/;
 
 /** @type {Page} */
 export const activitiesPage = {
   name: "activities",
-  selection: ({ query }) => ({ cursor: query.get("cursor") }),
+  selection: ({ query }) => ({ phase: query.get("phase"), cursor: query.get("cursor") }),
   render({ query }) {
+    const phase = query.get("phase");
     const list = card("");
     const create = h("a", { class: "button primary", href: "#/create" }, t("create-title"));
     return {
-      content: [pageHeader(t("page-activities"), t("activities-hint"), create), list],
-      update: (overview) => patch(list, activityTable(overview), pageLinks(query, overview)),
+      content: [
+        pageHeader(t("page-activities"), t("activities-hint"), create),
+        phaseFilter(phase),
+        list,
+      ],
+      update: (overview) => patch(list, activityTable(overview, phase), pageLinks(query, overview)),
     };
   },
 };
 
-/** @param {Overview} overview */
-function activityTable({ items, alarms }) {
+/** @param {string | null} current */
+function phaseFilter(current) {
+  const links = [null, ...Object.keys(PHASE_TONES)].map((phase) =>
+    h(
+      "a",
+      { href: withQuery("#/activities", { phase }), "aria-current": phase === current && "true" },
+      phase ? t(`phase-${phase}`) : t("all-phases"),
+    ),
+  );
+  return h("nav", { class: "tabs", "aria-label": t("phase") }, links);
+}
+
+/**
+ * @param {Overview} overview
+ * @param {string | null} phase
+ */
+function activityTable({ items, alarms }, phase) {
   if (items.length === 0) {
-    return emptyState(t("activities-empty"), t("activities-empty-hint"));
+    return phase
+      ? emptyState(t("phase-empty"), t("phase-empty-hint"))
+      : emptyState(t("activities-empty"), t("activities-empty-hint"));
   }
   return table([...items].sort(byRelevance), [
     { heading: t("activity"), class: "wide", cell: ({ activity }) => activityLink(activity) },
@@ -39,6 +64,7 @@ function activityTable({ items, alarms }) {
       heading: t("phase"),
       cell: ({ activity }) => [
         phaseBadge(activity),
+        COMPARISON_ID.test(activity.id) && badge("neutral", t("comparison")),
         activity.id in alarms && badge("bad", t("alarm")),
       ],
     },
@@ -79,11 +105,13 @@ export function hasEnded({ phase }) {
  * @param {Overview} overview
  */
 function pageLinks(query, { next }) {
+  /** @param {string | null} cursor */
+  const href = (cursor) => withQuery("#/activities", { phase: query.get("phase"), cursor });
   return h(
     "div",
     { class: "buttons footer" },
-    query.has("cursor") && h("a", { class: "button", href: "#/activities" }, t("first-page")),
-    next && h("a", { class: "button", href: `#/activities?cursor=${next}` }, t("next-page")),
+    query.has("cursor") && h("a", { class: "button", href: href(null) }, t("first-page")),
+    next && h("a", { class: "button", href: href(next) }, t("next-page")),
   );
 }
 

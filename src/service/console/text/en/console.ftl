@@ -55,6 +55,10 @@ time = Time
 ## Activities
 
 activities-hint = Each activity is one flash sale. This list updates every second.
+all-phases = All
+phase-empty = No activity is in this phase
+phase-empty-hint = Choose another phase above.
+comparison = Comparison
 activities-empty = No activities yet
 activities-empty-hint = Create one to start selling.
 phase = Phase

@@ -55,6 +55,10 @@ time = 时间
 ## Activities
 
 activities-hint = 每个活动是一场秒杀。列表每秒更新。
+all-phases = 全部
+phase-empty = 没有处于该阶段的活动
+phase-empty-hint = 请在上方选择其他阶段。
+comparison = 对比测试
 activities-empty = 还没有活动
 activities-empty-hint = 新建一个活动即可开始销售。
 phase = 阶段
