@@ -163,6 +163,9 @@ enum Command {
         /// The directory of the run, or its report.json
         #[arg(long, value_name = "PATH")]
         run: PathBuf,
+        /// Also count the scenarios of this run of `flashlock faults`, as `failover = true` needs
+        #[arg(long, value_name = "PATH")]
+        faults: Option<PathBuf>,
         /// A TOML file with the requirements; without it, they are prompted for
         #[arg(long, value_name = "FILE")]
         requirements: Option<PathBuf>,
@@ -207,6 +210,39 @@ pub async fn main() -> ExitCode {
     }
 }
 
+impl Command {
+    /// Applies the options that hold for the whole process.
+    fn apply_settings(&self) -> Result<(), String> {
+        let (servers, options) = match self {
+            Self::Compare(compare) => {
+                (Some(&compare.programs), Some(&compare.presentation.options))
+            }
+            Self::Faults {
+                servers,
+                presentation,
+                ..
+            }
+            | Self::Verify {
+                servers,
+                presentation,
+                ..
+            }
+            | Self::Audit {
+                servers,
+                presentation,
+                ..
+            } => (Some(servers), Some(&presentation.options)),
+            Self::Incident { options, .. } => (None, Some(options)),
+            Self::Lab { servers, .. } => (Some(servers), None),
+            _ => (None, None),
+        };
+        if let Some(options) = options {
+            bench::progress::set_language(options.lang);
+        }
+        servers.map_or(Ok(()), ServerOptions::apply)
+    }
+}
+
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     let _log_guard = match &command {
         Command::Serve(options) | Command::Worker(options) => {
@@ -218,14 +254,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     legacy::warn_about_ignored_variables();
-    match &command {
-        Command::Compare(compare) => compare.servers.apply()?,
-        Command::Faults { servers, .. }
-        | Command::Verify { servers, .. }
-        | Command::Audit { servers, .. }
-        | Command::Lab { servers, .. } => servers.apply()?,
-        _ => {}
-    }
+    command.apply_settings()?;
 
     match command {
         Command::Demo(demo) => demo.run().await?,
@@ -296,11 +325,21 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         } => report::compare(&dir, against.as_deref(), &fail_if, &presentation.options)?.exit(),
         Command::Advise {
             run,
+            faults,
             requirements,
             json,
             presentation,
         } => {
-            let run = load_run_or_report(&run)?;
+            let mut run = load_run_or_report(&run)?;
+            if let Some(path) = faults {
+                let scenarios = load_run_or_report(&path)?.faults;
+                if scenarios.is_empty() {
+                    return Err(
+                        format!("--faults: {} has no fault scenario", path.display()).into(),
+                    );
+                }
+                run.faults.extend(scenarios);
+            }
             let requirements = SaleRequirements::read(requirements.as_deref())?;
             let requirements = requirements.unwrap_or_else(|| SaleRequirements::of(&run));
             if json {

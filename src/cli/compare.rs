@@ -35,10 +35,14 @@ pub(super) struct Compare {
     /// A new directory for the journals and the report
     #[arg(long, default_value_os_t = report::new_folder("compare"))]
     out: PathBuf,
+    /// Delete the journals once the reports are written, unless a check failed. `advise` still
+    /// works on such a run, but `report` and `check` do not
+    #[arg(long)]
+    reports_only: bool,
     #[command(flatten)]
-    pub(super) servers: ServerOptions,
+    pub(super) programs: ServerOptions,
     #[command(flatten)]
-    presentation: report::Presentation,
+    pub(super) presentation: report::Presentation,
 }
 
 impl Compare {
@@ -62,7 +66,13 @@ impl Compare {
 
         let interrupt = watch_for_interrupts()?;
         match record_in(&out, compare_with(options, &out, &interrupt)).await {
-            Ok(()) => report::present(&out, &presentation)?.exit(),
+            Ok(()) => {
+                let outcome = report::present(&out, &presentation)?;
+                if self.reports_only {
+                    report::keep_only_reports(&out, outcome)?;
+                }
+                outcome.exit()
+            }
             Err(error) if interrupt.is_cancelled() => {
                 if !error.is_interrupt() {
                     print_notice(format_args!("flashlock: {error}"));

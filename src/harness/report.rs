@@ -21,10 +21,12 @@ pub use self::check::check;
 use self::export::{csv, html, json, junit, markdown, svg, terminal};
 pub use self::limit::Limit;
 use crate::harness::audit::{self, Audit};
+use crate::harness::bench::progress::announce;
+use crate::harness::bench::run_directory::{delete_journals, has_journals};
 use crate::harness::document::{CHARTS_DIRECTORY, Document};
 use crate::harness::incident::Results;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
-use crate::harness::run::{file_error, load_without_slices};
+use crate::harness::run::{file_error, load_run_or_report, load_without_slices};
 pub use crate::harness::text::Language;
 use crate::harness::text::text;
 use crate::harness::verify;
@@ -33,7 +35,7 @@ use crate::harness::verify::results::Verification;
 /// The presentation options of a report.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Options {
-    /// Language of the report: English or Chinese
+    /// Language of the report and of the progress lines: English or Chinese
     #[arg(long, value_enum, default_value_t)]
     pub lang: Language,
 }
@@ -84,6 +86,7 @@ pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
         is_detailed = true;
         (incident::document(&results, dir), results.outcome)
     } else {
+        refuse_to_erase_results(dir)?;
         let run = load(dir)?;
         write_data(dir, &run)?;
         (section::document(&run, dir), run.outcome)
@@ -104,6 +107,29 @@ pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
     let path = dir.join("report.html").display().to_string();
     println!("{}", text!("summary-path", path = path).render(language));
     Ok(outcome)
+}
+
+/// Deletes the journals of the run in `dir`, unless they are needed to explain its `outcome`.
+pub(crate) fn keep_only_reports(dir: &Path, outcome: Outcome) -> io::Result<()> {
+    if outcome == Outcome::Held {
+        delete_journals(dir)?;
+        announce(&text!("progress-journals-deleted"));
+    } else {
+        announce(&text!("progress-journals-kept"));
+    }
+    Ok(())
+}
+
+/// Reports are built from journals, so rebuilding them without any would leave them empty.
+fn refuse_to_erase_results(dir: &Path) -> io::Result<()> {
+    let has_results = |run: Run| !run.results.is_empty() || !run.faults.is_empty();
+    if !has_journals(dir) && load_run_or_report(dir).is_ok_and(has_results) {
+        return Err(io::Error::other(format!(
+            "{} has reports but no journals, so they cannot be built again",
+            dir.display()
+        )));
+    }
+    Ok(())
 }
 
 fn write(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {

@@ -189,6 +189,37 @@ fn a_parameter_sweep_runs_on_sqlite() {
 }
 
 #[test]
+fn a_run_can_keep_only_its_reports_and_show_its_progress_in_chinese() {
+    let out = tempfile::tempdir().unwrap();
+    let dir = out.path().to_str().unwrap();
+    let run = "compare --database sqlite --strategies db-version --batch-max 1 --blocks 1 \
+        --stock 20 --lang zh --reports-only --out";
+    let run: Vec<_> = run.split(' ').chain([dir]).collect();
+    let Finished { code, output } = flashlock(&run);
+    assert_eq!(code, Some(0), "{output}");
+    assert!(output.contains("启动：1/1"), "{output}");
+    assert!(!output.contains("Sell-out trials"), "{output}");
+    assert!(
+        flashlock::bench::journal::files(out.path())
+            .unwrap()
+            .is_empty()
+    );
+
+    let report = report_json(out.path());
+    let Finished { code, output } = flashlock(&["report", dir]);
+    assert_eq!(code, Some(2), "{output}");
+    assert_eq!(report_json(out.path()), report);
+
+    let requirements = out.path().join("sale.toml");
+    std::fs::write(&requirements, "").unwrap();
+    let requirements = requirements.to_str().unwrap();
+    let Finished { code, output } =
+        flashlock(&["advise", "--run", dir, "--requirements", requirements]);
+    assert_eq!(code, Some(0), "{output}");
+    assert!(output.contains("db-version"), "{output}");
+}
+
+#[test]
 fn unknown_names_and_missing_servers_are_usage_errors() {
     for arguments in [
         &["faults", "holder_puase"][..],

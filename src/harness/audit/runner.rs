@@ -11,6 +11,7 @@ use super::testbed::Testbed;
 use super::trial::Trial;
 use super::{critical_section, experiment, finding, invariant};
 use crate::harness::bench::progress::Progress;
+use crate::harness::text::text;
 use crate::service::logging::print_notice;
 
 /// The run ends after this many inconclusive runs in a row, because the shop no longer works.
@@ -37,7 +38,7 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
         deadline: started + time_max,
     };
 
-    let progress = Progress::start("Trials", planned.len());
+    let progress = Progress::start(text!("progress-trials"), planned.len());
     let first_trial = Instant::now();
     for trial in &planned {
         let runs = runner.writer.history.observations.len().max(1) as u32;
@@ -46,7 +47,7 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
             break;
         }
         if let Err(problem) = runner.run_and_repeat(trial).await? {
-            progress.abandon("stopped");
+            progress.abandon(&text!("progress-stopped"));
             print_notice(format_args!("The audit cannot continue: {problem}"));
             return Ok(());
         }

@@ -41,6 +41,7 @@ use crate::harness::bench::run_directory::{
     Environment, REQUIREMENTS_FILE, RUNNING_FIELD, planned_scenarios, record_in, write_plan,
 };
 use crate::harness::lab::LabError;
+use crate::harness::text::text;
 
 pub(crate) use self::pause::PAUSE_UNDER_LOAD;
 pub use crate::harness::bench::run_directory::{begin, describe};
@@ -81,7 +82,7 @@ pub(crate) async fn compare_with(
     }
 
     raise_open_file_limit();
-    let progress = Progress::start("Starting", 1);
+    let progress = Progress::start(text!("progress-starting"), 1);
     let deployment =
         unless_interrupted(interrupt, Deployment::start(&options, out, environment)).await?;
     progress.advance();
@@ -210,7 +211,7 @@ async fn run_last_stage(
 async fn run_pauses(comparison: &Comparison<'_>) -> Result<(), LabError> {
     let mut trials = comparison.options.defaults();
     trials.retain(|trial| trial.kind().spec().family == Family::Database);
-    let progress = Progress::start("Process pauses", trials.len());
+    let progress = Progress::start(text!("progress-pauses"), trials.len());
     comparison.deployment.reset().await?;
 
     for (index, trial) in trials.into_iter().enumerate() {

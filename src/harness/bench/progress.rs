@@ -1,15 +1,32 @@
 //! Shows the progress of a stage on standard error: a bar on a terminal, and plain lines otherwise.
 
-use std::borrow::Cow;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
+use crate::harness::text::{Language, Text, text};
 use crate::service::logging::print_notice;
 
 const TEMPLATE: &str = "{prefix:<24} [{bar:30}] {pos}/{len}  {elapsed}  {msg}";
 const LINE_INTERVAL_S: u64 = 15;
+
+static LANGUAGE: OnceLock<Language> = OnceLock::new();
+
+/// Sets the language of this process's progress lines. Only the first call counts.
+pub(crate) fn set_language(language: Language) {
+    LANGUAGE.get_or_init(|| language);
+}
+
+/// Prints a line about the progress of a run.
+pub(crate) fn announce(line: &Text) {
+    print_notice(format_args!("{}", render(line)));
+}
+
+fn render(text: &Text) -> String {
+    text.render(LANGUAGE.get().copied().unwrap_or_default())
+}
 
 pub(crate) struct Progress {
     bar: ProgressBar,
@@ -18,11 +35,11 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn start(stage: impl Into<Cow<'static, str>>, steps: usize) -> Self {
+    pub(crate) fn start(stage: impl Into<Text>, steps: usize) -> Self {
         let style = ProgressStyle::with_template(TEMPLATE).expect("the template is valid");
         let bar = ProgressBar::new(steps as u64)
             .with_style(style.progress_chars("=> "))
-            .with_prefix(stage)
+            .with_prefix(render(&stage.into()))
             .with_finish(ProgressFinish::Abandon);
         bar.tick();
         Self {
@@ -40,7 +57,7 @@ impl Progress {
     /// so no estimate is shown.
     pub(crate) fn advance_concurrently(&self) {
         self.bar.inc(1);
-        self.bar.set_message("running");
+        self.bar.set_message(render(&text!("progress-running")));
         self.print_occasionally();
     }
 
@@ -53,7 +70,8 @@ impl Progress {
         let elapsed = self.bar.elapsed();
         let step = elapsed.div_f64(done as f64);
         let seconds = seconds_left(step, remaining, time_left, unavoidable);
-        self.bar.set_message(format!("about {seconds} s left"));
+        let estimate = text!("progress-time-left", seconds = seconds.to_string());
+        self.bar.set_message(render(&estimate));
         self.print_occasionally();
     }
 
@@ -67,31 +85,31 @@ impl Progress {
     }
 
     /// Ends the stage early, for a `reason` other than the time limit.
-    pub(crate) fn abandon(self, reason: &'static str) {
-        self.bar.abandon_with_message(reason);
+    pub(crate) fn abandon(self, reason: &Text) {
+        self.bar.abandon_with_message(render(reason));
         self.print_line();
     }
 
     /// Ends the stage. Any remaining steps were skipped because of the time limit.
     pub(crate) fn finish(self) {
         let is_complete = Some(self.bar.position()) >= self.bar.length();
-        self.abandon(if is_complete {
-            "done"
+        self.abandon(&if is_complete {
+            text!("progress-done")
         } else {
-            "time limit reached"
+            text!("progress-time-limit")
         });
     }
 
     fn print_line(&self) {
         let bar = &self.bar;
         if bar.is_hidden() {
-            print_notice(format_args!(
-                "{}: {} of {} in {} s, {}",
-                bar.prefix(),
-                bar.position(),
-                bar.length().unwrap_or_default(),
-                bar.elapsed().as_secs(),
-                bar.message()
+            announce(&text!(
+                "progress-line",
+                stage = bar.prefix(),
+                done = bar.position().to_string(),
+                steps = bar.length().unwrap_or_default().to_string(),
+                seconds = bar.elapsed().as_secs().to_string(),
+                state = bar.message(),
             ));
         }
     }

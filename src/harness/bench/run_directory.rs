@@ -34,6 +34,8 @@ pub(crate) const REQUIREMENTS_FILE: &str = "requirements.toml";
 /// by the journals of their last stage.
 pub(crate) const RUNNING_FIELD: &str = "is_running";
 
+const SQLITE_FILES: [&str; 3] = ["sale.db", "sale.db-shm", "sale.db-wal"];
+
 /// The sections of `environment.json`, by name.
 pub(crate) type Environment = BTreeMap<&'static str, Facts>;
 
@@ -66,10 +68,9 @@ pub(crate) async fn record_in<E>(
     let was_empty = std::fs::read_dir(out).map_or(true, |mut files| files.next().is_none());
     let result = command.await;
     if result.is_err() && was_empty && !has_journals(out) {
-        let sqlite = ["sale.db", "sale.db-shm", "sale.db-wal"];
         for name in ["plan.json", "environment.json", REQUIREMENTS_FILE]
             .iter()
-            .chain(&sqlite)
+            .chain(&SQLITE_FILES)
         {
             let _absent = std::fs::remove_file(out.join(name));
         }
@@ -79,6 +80,14 @@ pub(crate) async fn record_in<E>(
 
 pub(crate) fn has_journals(out: &Path) -> bool {
     journal::files(out).is_ok_and(|files| !files.is_empty())
+}
+
+/// Deletes the bulk of the run in `out`: its journals, and the database of a run on SQLite.
+pub(crate) fn delete_journals(out: &Path) -> io::Result<()> {
+    let database = SQLITE_FILES.iter().map(|name| out.join(name));
+    let mut files = journal::files(out)?;
+    files.extend(database.filter(|file| file.exists()));
+    files.iter().try_for_each(std::fs::remove_file)
 }
 
 /// Writes the properties of the machine and of `servers` to `environment.json` in `out`.

@@ -33,7 +33,8 @@ pub const SALE_MAX: Duration = Duration::from_secs(15);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The last group of an activity's id starts with these digits if the harness created it.
+/// The last group of an activity's id starts with these digits if the harness created it. The console
+/// marks such activities.
 pub(super) const ID_MARKER: u32 = 0xf1a5_410c;
 
 /// A group of service processes and a client for them.

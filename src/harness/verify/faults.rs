@@ -21,6 +21,7 @@ use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::topology::Layout;
 use crate::harness::lab::{Lab, LabError};
+use crate::harness::text::text;
 use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::adapter::{FAILURE_FILE, Launch};
 use crate::harness::verify::{replicas, servers};
@@ -63,7 +64,7 @@ pub(crate) async fn run(
         }
     }
 
-    let progress = Progress::start("Fault scenarios", scenarios.len());
+    let progress = Progress::start(text!("progress-faults"), scenarios.len());
     try_join_all(
         groups
             .iter()

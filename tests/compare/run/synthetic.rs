@@ -402,12 +402,22 @@ fn advice_follows_the_requirements() {
     assert!(ranked("").contains(&"redis-set-nx + fence".to_string()));
     assert!(!ranked("").contains(&"redis-set-nx".to_string()));
 
-    // Only scenarios of this run count as evidence for failover.
+    // Only scenarios of this run, or of the one that --faults names, count as evidence for failover.
     assert_eq!(ranked("failover = true"), ["db-conditional-update"]);
-    Sale::sold_out("zookeeper")
+    let failover = Sale::sold_out("zookeeper")
         .with_guard("fence")
-        .with_fault("zk_leader_kill")
-        .write(dir.path());
+        .with_fault("zk_leader_kill");
+    let faults = tempfile::tempdir().unwrap();
+    for name in ["plan.json", "environment.json"] {
+        std::fs::copy(dir.path().join(name), faults.path().join(name)).unwrap();
+    }
+    let with_faults = ["--faults", faults.path().to_str().unwrap()];
+    failover.write(faults.path());
+    assert_eq!(
+        ranked_names(&advise_with(dir.path(), "failover = true", &with_faults)),
+        ["db-conditional-update", "zookeeper + fence"]
+    );
+    failover.write(dir.path());
     assert_eq!(
         ranked("failover = true"),
         ["db-conditional-update", "zookeeper + fence"]
@@ -509,13 +519,17 @@ fn the_summary_of_a_large_run_fits_one_screen() {
 
 /// Runs `flashlock advise --json` on the run in `dir`, with `requirements` in TOML.
 fn advise(dir: &Path, requirements: &str) -> Value {
+    advise_with(dir, requirements, &[])
+}
+
+fn advise_with(dir: &Path, requirements: &str, options: &[&str]) -> Value {
     let file = dir.join("requirements.toml");
     std::fs::write(&file, requirements).unwrap();
 
     let dir = dir.to_str().unwrap();
     let file = file.to_str().unwrap();
-    let Finished { code, output } =
-        flashlock(&["advise", "--run", dir, "--json", "--requirements", file]);
+    let command = ["advise", "--run", dir, "--json", "--requirements", file];
+    let Finished { code, output } = flashlock(&[&command, options].concat());
     assert_eq!(code, Some(0), "{output}");
     serde_json::from_str(&output).unwrap()
 }

@@ -24,6 +24,7 @@ use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Limits, SALE_MAX};
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::LabError;
+use crate::harness::text::text;
 
 /// A paid order has the events `order.created` and `order.paid`.
 const EVENTS_PER_ORDER: usize = 2;
@@ -50,7 +51,7 @@ pub(super) async fn run(
     trials: Vec<Trial>,
     out: &Path,
 ) -> Result<(), LabError> {
-    let progress = Progress::start("Whole flow", trials.len());
+    let progress = Progress::start(text!("progress-flow"), trials.len());
     // Earlier stages had no receiver, and their events must not be delivered now.
     let Local { lab, tables, .. } = local;
     tables.clear().await?;

@@ -10,6 +10,7 @@ use super::finalists::Standings;
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
 use crate::harness::lab::LabError;
+use crate::harness::text::{Text, text};
 
 /// The trials with added latency, or those without.
 pub(super) struct Leg {
@@ -36,9 +37,12 @@ impl Leg {
             .saturating_sub(self.started.elapsed())
     }
 
-    pub(super) fn progress(&self, stage: &str, steps: usize) -> Progress {
-        let delayed = if self.has_latency { ", delayed" } else { "" };
-        Progress::start(format!("{stage}{delayed}"), steps)
+    pub(super) fn progress(&self, stage: Text, steps: usize) -> Progress {
+        if self.has_latency {
+            Progress::start(text!("progress-delayed", stage = stage), steps)
+        } else {
+            Progress::start(stage, steps)
+        }
     }
 }
 

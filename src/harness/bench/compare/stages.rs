@@ -19,6 +19,7 @@ use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 use crate::harness::lab::LabError;
+use crate::harness::text::text;
 
 /// The share of a leg for sell-out trials and slices, if only saturation follows.
 const THROUGHPUT_SHARE: f64 = 0.85;
@@ -108,7 +109,10 @@ impl Comparison<'_> {
         if blocks[0].is_empty() {
             return Ok(());
         }
-        let progress = leg.progress("Sell-out trials", blocks.iter().map(Vec::len).sum());
+        let progress = leg.progress(
+            text!("progress-sell-out"),
+            blocks.iter().map(Vec::len).sum(),
+        );
 
         for (block, trials) in blocks.into_iter().enumerate() {
             let started = Instant::now();
@@ -147,7 +151,7 @@ impl Comparison<'_> {
             Profile::Quick => leg.standings.finalists(),
             Profile::Standard | Profile::Thorough => leg.standings.unsaturated(),
         };
-        let progress = leg.progress("Saturation", contenders.len());
+        let progress = leg.progress(text!("progress-saturation"), contenders.len());
         // The finalists come first, and only a time budget that was named can skip them.
         let required = if self.options.is_budget_named {
             0
@@ -183,7 +187,10 @@ impl Comparison<'_> {
         if blocks == 0 || finalists.is_empty() || is_too_late {
             return Ok(());
         }
-        let progress = leg.progress("Latency", usize::from(blocks) * finalists.len());
+        let progress = leg.progress(
+            text!("progress-latency"),
+            usize::from(blocks) * finalists.len(),
+        );
 
         for block in 0..blocks {
             let started = Instant::now();
@@ -219,7 +226,7 @@ impl Comparison<'_> {
         if trials.is_empty() {
             return Ok(());
         }
-        let progress = Progress::start("Your sale", trials.len());
+        let progress = Progress::start(text!("progress-own-sale"), trials.len());
 
         for (index, trial) in trials.into_iter().enumerate() {
             self.deployment.reset().await?;

@@ -16,6 +16,7 @@ use crate::harness::bench::plan::{CompareOptions, Trial, Variant};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::stats::{LOOKS, RANKED_BLOCKS_MIN};
 use crate::harness::lab::LabError;
+use crate::harness::text::text;
 
 /// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
 /// larger database.
@@ -56,13 +57,13 @@ impl Throughput<'_> {
         self.reset(&leg.select(options.slices(1))).await?;
 
         self.run_fitting_slices(leg, share).await?;
-        let progress = leg.progress("Throughput blocks", blocks.into());
+        let progress = leg.progress(text!("progress-throughput"), blocks.into());
         for block in 0..blocks {
             let mut slices = leg.select(options.slices(block));
             slices.retain(|trial| selection.as_ref().is_none_or(|it| it.is_open(trial)));
             slices.retain(|trial| !outclassed.contains(&trial.name()));
             if slices.is_empty() {
-                progress.abandon("all decided");
+                progress.abandon(&text!("progress-decided"));
                 return Ok(());
             }
             if block > 0 && block.is_multiple_of(BLOCKS_PER_RESET) {
@@ -105,7 +106,7 @@ impl Throughput<'_> {
             return Ok(());
         }
         let count = usize::from(FITTING_BLOCKS) * slices(0).len();
-        let progress = leg.progress("Round trips", count);
+        let progress = leg.progress(text!("progress-round-trips"), count);
         let mut spent: HashMap<String, Duration> = HashMap::new();
 
         for block in 0..FITTING_BLOCKS {

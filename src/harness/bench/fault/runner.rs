@@ -15,6 +15,7 @@ use crate::harness::bench::progress::Progress;
 use crate::harness::bench::run_directory::{begin, describe_with, planned_scenarios};
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::redis::REDIS;
+use crate::harness::text::text;
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 4;
@@ -122,7 +123,7 @@ async fn run_cells(runner: &CellRunner<'_>, cells: &[Cell], out: &Path) -> Resul
 }
 
 pub(super) async fn run_jobs(runner: &CellRunner<'_>, jobs: Vec<Job>) -> Result<(), LabError> {
-    let progress = Progress::start("Fault scenarios", jobs.len());
+    let progress = Progress::start(text!("progress-faults"), jobs.len());
     let mut groups = group_jobs(jobs, runner.injection);
     // Start the largest groups first, so that none of them runs alone at the end.
     groups.sort_by_key(|group| Reverse(group.len()));

@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::batch::{self, Batch, Purpose, Trial};
-use crate::harness::bench::progress::Progress;
+use crate::harness::bench::progress::{Progress, announce};
+use crate::harness::text::text;
 use crate::harness::verify::checks::{self, LONG_LEASE_MS};
 use crate::harness::verify::coverage;
 use crate::harness::verify::generator::Generator;
@@ -18,7 +19,6 @@ use crate::harness::verify::record::{
     Area, Check, CheckResult, Coverage, Defect, Finding, Group, Position, Record, Search,
 };
 use crate::harness::verify::sequence::Sequence;
-use crate::service::logging::print_notice;
 
 /// A failure is run alone up to this many times before it is dismissed.
 const REPETITIONS: usize = 2;
@@ -189,7 +189,7 @@ impl<'a> Agenda<'a> {
         self.is_traced = true;
         let trials = self.queue.iter().flat_map(Batch::trials);
         let count = self.pending.len() + trials.filter(|it| !it.is_scripted()).count();
-        self.progress = Some(Progress::start("Lock checks", count));
+        self.progress = Some(Progress::start(text!("progress-lock-checks"), count));
         self.update_not_run();
     }
 
@@ -347,7 +347,7 @@ impl<'a> Agenda<'a> {
 
         let new_defect = result.defect_name().filter(|_| !self.is_known(&result));
         if let Some(name) = &new_defect {
-            print_notice(format_args!("Found the defect {name}."));
+            announce(&text!("progress-defect", name = name.as_str()));
             let triggers = trial.sequence.triggers();
             // The wrong lease would show in every sequence.
             if !triggers.is_empty() || result.finding == Finding::Defect(Defect::WrongLease) {

@@ -1,0 +1,26 @@
+# The progress of a run, on standard error.
+
+progress-line = { $stage }: { $done } of { $steps } in { $seconds } s, { $state }
+progress-running = running
+progress-time-left = about { $seconds } s left
+progress-done = done
+progress-time-limit = time limit reached
+progress-stopped = stopped
+progress-decided = all decided
+progress-defect = Found the defect { $name }.
+progress-journals-deleted = Deleted the journals, and kept the reports.
+progress-journals-kept = Kept the journals, because they explain this outcome.
+
+progress-delayed = { $stage }, delayed
+progress-trials = Trials
+progress-lock-checks = Lock checks
+progress-faults = Fault scenarios
+progress-own-sale = Your sale
+progress-flow = Whole flow
+progress-starting = Starting
+progress-pauses = Process pauses
+progress-sell-out = Sell-out trials
+progress-saturation = Saturation
+progress-latency = Latency
+progress-throughput = Throughput blocks
+progress-round-trips = Round trips
