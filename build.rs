@@ -1,4 +1,5 @@
-//! Generates the list of migrations, and the commit that `flashlock --version` prints.
+//! Generates the list of migrations, the commit that `flashlock --version` prints, and the lab's
+//! clock library.
 
 use std::error::Error;
 use std::fmt::Write;
@@ -10,6 +11,29 @@ fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("migrations.rs"), migrations()?)?;
     fs::write(out.join("commit.rs"), commit())?;
+    #[cfg(feature = "service")]
+    compile_clock(&out.join("clock.so"))?;
+    Ok(())
+}
+
+/// Compiles the library that the binary embeds, so that running the lab needs no compiler. The file
+/// is empty for a system other than Linux, where the lab does not run.
+#[cfg(feature = "service")]
+fn compile_clock(library: &Path) -> Result<(), Box<dyn Error>> {
+    const SOURCE: &str = "src/harness/lab/clock.c";
+    watch(SOURCE);
+    if env::var("CARGO_CFG_TARGET_OS")? != "linux" {
+        return Ok(fs::write(library, "")?);
+    }
+
+    let mut compiler = cc::Build::new()
+        .opt_level(2)
+        .try_get_compiler()?
+        .to_command();
+    compiler.args(["-shared", "-fPIC", SOURCE, "-o"]);
+    if !compiler.arg(library).status()?.success() {
+        return Err(format!("{SOURCE} could not be compiled").into());
+    }
     Ok(())
 }
 

@@ -180,23 +180,15 @@ impl Lab {
     /// Returns an `LD_PRELOAD` variable that gives a server an adjustable wall clock.
     ///
     /// The clock runs ahead by the number of seconds in the node's `ahead_s` file. The library is
-    /// compiled with `cc`, because libfaketime conflicts with Redis's allocator.
+    /// our own, because libfaketime conflicts with Redis's allocator.
     pub fn own_clock(&self) -> io::Result<Variable> {
         // Use a new directory, because another server may be loading an earlier copy.
         let dir = self.dir.join(format!("clock-{}", self.address()?));
         std::fs::create_dir(&dir)?;
-        let source = dir.join("clock.c");
         let library = dir.join("clock.so");
-        std::fs::write(&source, include_str!("lab/clock.c"))?;
-
-        let compiled = Command::new("cc")
-            .args(["-O2", "-shared", "-fPIC", "-o"])
-            .args([&library, &source])
-            .status()?;
-        match compiled.success() {
-            true => Ok(("LD_PRELOAD", library.display().to_string())),
-            false => Err(io::Error::other("cc failed to compile the clock library")),
-        }
+        let code = include_bytes!(concat!(env!("OUT_DIR"), "/clock.so"));
+        std::fs::write(&library, code)?;
+        Ok(("LD_PRELOAD", library.display().to_string()))
     }
 
     /// Returns the lab's shared nodes of `kind`, starting them on first use.

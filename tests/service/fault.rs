@@ -51,7 +51,7 @@ pub async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Tap) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_may_have_a_wrong_clock() {
     let mut shop = Shop::open("postgres", 1, "").await;
-    shop.start_service(&[Lab::of_process().own_clock().expect("a C compiler")])
+    shop.start_service(&[Lab::of_process().own_clock().unwrap()])
         .await;
     shop.services[1]
         .sh("echo 180 >ahead_s")
@@ -110,7 +110,7 @@ async fn a_process_may_have_a_wrong_clock() {
 async fn the_database_clock_may_step_back() {
     let lab = Lab::of_process();
     let postgres = lab
-        .start(&POSTGRES, &[lab.own_clock().expect("a C compiler")])
+        .start(&POSTGRES, &[lab.own_clock().unwrap()])
         .await
         .expect("PostgreSQL");
     postgres[0]

@@ -1,5 +1,5 @@
-// Advances one process's wall clock by the number of seconds in the file $HOME/ahead_s. The lab
-// compiles this library and loads it with LD_PRELOAD. $CLOCK_HOME overrides $HOME.
+// Advances one process's wall clock by the number of seconds in the file $HOME/ahead_s. build.rs
+// compiles this library, and the lab loads it with LD_PRELOAD. $CLOCK_HOME overrides $HOME.
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
