@@ -51,6 +51,7 @@ use self::record::{Group, Record};
 use crate::harness::bench::compare::{begin, describe};
 use crate::harness::bench::plan::Product;
 use crate::harness::lab::Lab;
+use crate::harness::server::mysql;
 use crate::service::logging::print_notice;
 
 /// Runs `plan` and stores the observations in `out`, which must be empty or absent.
@@ -63,7 +64,8 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
     let lab = Lab::new()?;
     if servers::database(plan.backend) == Product::Mariadb {
         print_notice(format_args!(
-            "MySQL is not installed, so this run uses MariaDB. `make mysql` installs it."
+            "MySQL is not installed, so this run uses MariaDB. {}",
+            mysql::HOW_TO_INSTALL
         ));
     }
     let servers = [servers::start(&lab, plan.backend).await?];

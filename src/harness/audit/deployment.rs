@@ -66,8 +66,10 @@ pub(super) struct Servers {
 impl Servers {
     pub(super) async fn start(launch: &Launch, product: Product) -> Result<Self, LabError> {
         if product == Product::Mysql && mysql::program().is_none() {
-            let advice = "MySQL is not installed. `make mysql` installs it, and `--database mariadb` uses MariaDB";
-            return Err(LabError::other(advice));
+            return Err(LabError::other(format!(
+                "MySQL is not installed. {} `--database mariadb` uses MariaDB instead.",
+                mysql::HOW_TO_INSTALL
+            )));
         }
         let kind = product
             .server()

@@ -68,8 +68,8 @@ impl Selection {
             return requested;
         }
         print_notice(format_args!(
-            "MariaDB stands in for MySQL, which is not installed. To install it, run `make mysql`, \
-             or put MySQL's mysqld in PATH."
+            "MariaDB stands in for MySQL, which is not installed. {}",
+            mysql::HOW_TO_INSTALL
         ));
         self.has_stand_in = true;
         Product::Mariadb

@@ -31,6 +31,10 @@ pub(crate) const REPLICATED: ServerKind = ServerKind {
     ..MYSQL
 };
 
+/// Debian does not package MySQL, and the user may have no checkout.
+pub(crate) const HOW_TO_INSTALL: &str =
+    "Name MySQL's mysqld with --server, or install it with `make mysql` in a checkout.";
+
 /// Returns MySQL's `mysqld`, if it is in `PATH` or where `make mysql` installs it. MariaDB's
 /// program of the same name does not count.
 pub(crate) fn program() -> Option<&'static Path> {
