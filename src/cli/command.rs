@@ -1,11 +1,13 @@
 //! Parses the command line and runs the selected subcommand.
 
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::Parser;
 use clap::builder::PossibleValuesParser;
+use clap::{CommandFactory, Parser};
+use clap_complete::Shell;
 
 use super::compare::Compare;
 use super::doctor::Doctor;
@@ -189,6 +191,8 @@ enum Command {
         #[arg(long, value_name = "ID", requires = "target")]
         activity: Option<uuid::Uuid>,
     },
+    /// Print the completion script for a shell
+    Completions { shell: Shell },
     /// Reconcile an activity. Deprecated: use POST /v1/activities/{id}/reconciliation.
     #[command(hide = true)]
     Reconcile(Box<legacy::ReconcileCommand>),
@@ -262,6 +266,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         Command::Serve(options) => run_service(*options, Role::Api(axum::Router::new())).await?,
         Command::Worker(options) => run_service(*options, Role::Worker).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
+        Command::Completions { shell } => print_completions(shell)?,
         Command::Compare(compare) => compare.run().await?,
         Command::Faults {
             repeat: Some(dir),
@@ -379,6 +384,13 @@ async fn run_service(options: Options, role: Role) -> Result<(), Box<dyn std::er
         instruments.substitute = Some(Arc::new(ordinary));
     }
     serve::run_with(options, role, instruments).await
+}
+
+fn print_completions(shell: Shell) -> io::Result<()> {
+    // The generator panics if it cannot write, as to a closed pipe.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Command::command(), "flashlock", &mut script);
+    io::stdout().write_all(&script)
 }
 
 async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {
