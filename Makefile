@@ -17,12 +17,13 @@ LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
 .PHONY: servers test-topologies release results results-compare results-mysql results-model results-sale results-faults
-.PHONY: demo browser test-browser test-quick test-install mysql
+.PHONY: demo browser test-browser test-quick test-install mysql dist test-dist
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
 	@echo 'make compare   Install missing servers, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
+	@echo 'make dist      Build a tarball and a Debian package in target/dist'
 	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -model, -sale, -faults and the next two'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
@@ -40,6 +41,7 @@ help:
 	@echo '               Run only the tests of the console, the demo and the HTML report in Chromium'
 	@echo 'make test-install'
 	@echo '               Install the last commit from a package and from Git, and run it outside the checkout'
+	@echo 'make test-dist Install the Debian package in a minimal root, and run the examples of the README there'
 	@echo 'make semver    Check the public Rust API against the last release, and refuse unlisted new paths'
 	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
@@ -62,6 +64,10 @@ release build: export MALLOC_CONF ?= thp:always,metadata_thp:always
 
 release:
 	$(CARGO) build --release --locked
+
+dist: release
+	@sh scripts/deps.sh --dist
+	CARGO=$(CARGO) bash scripts/dist.sh target/release/flashlock target/dist
 
 compare faults: servers release
 	./target/release/flashlock $@ $(ARGS)
@@ -201,6 +207,10 @@ test-topologies:
 test-install:
 	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler) bash scripts/deps.sh --servers
 	CARGO=$(CARGO) bash tests/install.sh $(ARGS)
+
+test-dist: dist
+	@EXTRA_PACKAGES=$$(command -v mmdebstrap >/dev/null || echo mmdebstrap) sh scripts/deps.sh --dist
+	bash tests/dist.sh target/dist
 
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture service::soak::

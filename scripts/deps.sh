@@ -7,6 +7,7 @@
 #   scripts/deps.sh --servers leave out the tools, which a comparison does not need
 #   scripts/deps.sh --tests   add what only `make test` needs, such as RabbitMQ and Galera
 #   scripts/deps.sh --browser install only what the browser tests need
+#   scripts/deps.sh --dist    install only what `make dist` needs
 #
 # EXTRA_PACKAGES names further packages to install.
 #
@@ -17,6 +18,7 @@ set -eu
 check_only=no
 servers_only=no
 browser_only=no
+dist_only=no
 for_tests=no
 case "${1-}" in
 '') ;;
@@ -24,8 +26,9 @@ case "${1-}" in
 --servers) servers_only=yes ;;
 --tests) for_tests=yes ;;
 --browser) browser_only=yes ;;
+--dist) dist_only=yes ;;
 *)
-    echo "usage: $0 [--check | --servers | --tests | --browser]" >&2
+    echo "usage: $0 [--check | --servers | --tests | --browser | --dist]" >&2
     exit 2
     ;;
 esac
@@ -53,6 +56,13 @@ has_chromium() { has "${CHROMIUM:-chromium}" || has chromium-browser || has goog
 
 # Prints the names of the missing Debian packages.
 missing() {
+    for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
+    if [ "$dist_only" = yes ]; then
+        has dpkg-shlibdeps || echo dpkg-dev
+        has git || echo git
+        has jq || echo jq
+        return 0
+    fi
     if [ "$browser_only" = yes ]; then
         has_chromium || echo chromium fonts-wqy-microhei
         has npm || echo nodejs npm
@@ -66,7 +76,6 @@ missing() {
     has_mariadb || echo mariadb-server
     has etcd || echo etcd-server
     has curl || echo curl
-    for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
     [ "$servers_only" = no ] || return 0
     has jq || echo jq
     has wrk || echo wrk
