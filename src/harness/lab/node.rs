@@ -124,7 +124,7 @@ impl Node {
         };
         let durability = format!("{durability:?}").to_lowercase();
 
-        facts.retain(|name, _| self.kind.shows.contains(&name.as_str()));
+        facts.retain(|name, _| self.kind.is_shown(name));
         facts.insert(DURABILITY_KEY.to_string(), durability);
         facts
     }

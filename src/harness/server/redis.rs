@@ -19,7 +19,6 @@ pub const REDIS: ServerKind = ServerKind {
     url: "redis://$IP:6379",
     shows: &[
         "redis_version",
-        "valkey_version",
         "appendonly",
         "appendfsync",
         "maxmemory-policy",

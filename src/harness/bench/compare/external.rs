@@ -21,7 +21,7 @@ pub(super) async fn describe(kind: &ServerKind, urls: &str) -> Facts {
     };
 
     let mut facts = settings.values;
-    facts.retain(|name, _| kind.shows.contains(&name.as_str()));
+    facts.retain(|name, _| kind.is_shown(name));
     facts.insert(
         DURABILITY_FIELD.to_string(),
         settings.durability.to_string(),
