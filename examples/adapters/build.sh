@@ -79,9 +79,9 @@ build_python() {
   write_launcher "$program.reproduce" "${run[@]}" "$here/reproductions/defects.py"
 }
 
-# Usage: build_node CLIENT_PACKAGE
+# Usage: build_node PACKAGE CLIENT_PACKAGE
 build_node() {
-  npm install --silent --no-save --legacy-peer-deps --prefix "$dir" "$library@${version:?}" "$1" || exit 3
+  npm install --silent --no-save --legacy-peer-deps --prefix "$dir" "$1@${version:?}" "$2" || exit 3
   local run=(env "LIBRARY_DIR=$dir" node)
   write_launcher "$program" "${run[@]}" "$here/older.mjs" "$library"
   write_launcher "$program.reproduce" "${run[@]}" "$here/reproductions/defects.mjs"
@@ -111,8 +111,10 @@ case $library in
   redisson) build_java redisson RedissonAdapter RedissonDefects ;;
   redisson-fenced) build_java redisson RedissonFencedAdapter RedissonDefects ;;
   curator) build_java curator CuratorAdapter CuratorDefects ;;
+  curator-semaphore) build_java curator CuratorSemaphoreAdapter CuratorSemaphoreDefects ;;
   spring-redis) build_java spring-redis SpringRedisAdapter SpringRedisDefects ;;
   spring-jdbc) build_java spring-jdbc SpringJdbcAdapter SpringJdbcDefects ;;
+  spring-jdbc-5) build_java spring-jdbc SpringJdbc5Adapter SpringJdbc5Defects ;;
   shedlock) build_java shedlock ShedLockAdapter ShedLockDefects ;;
   lock4j) build_java lock4j Lock4jAdapter Lock4jDefects ;;
   redsync) build_go redsync github.com/go-redsync/redsync/v4 ;;
@@ -120,14 +122,17 @@ case $library in
   go-zero) build_older_go github.com/zeromicro/go-zero ;;
   go-zookeeper) build_older_go github.com/go-zookeeper/zk ;;
   pglock) build_older_go cirello.io/pglock ;;
+  rueidis) build_older_go github.com/redis/rueidis ;;
   etcd-rpc) build_etcd_rpc ;;
   redis-py-without-lua) build_python redis ;;
   redlock-py) build_python redlock-py ;;
   aiozk) build_python aiozk ;;
   etcd3) build_python etcd3 protobuf==3.20.3 ;;
   sherlock) build_python sherlock 'redis==4.*' ;;
-  redis-semaphore) build_node ioredis@5 ;;
-  redis-lock) build_node redis@4 ;;
+  python-redis-lock) build_python python-redis-lock 'redis==3.*' ;;
+  redis-semaphore) build_node redis-semaphore ioredis@5 ;;
+  redis-lock) build_node redis-lock redis@4 ;;
+  redis-lock-callbacks) build_node redis-lock redis@3 ;;
   node-redlock) build_node_redlock ;;
   *)
     echo "usage: $0 LIBRARY [VERSION], with one of:" $(sed -n 's/^  \([a-z0-9-]*\)) build_.*/\1/p' "$0")

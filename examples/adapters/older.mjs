@@ -4,7 +4,8 @@
 import { createRequire } from "node:module";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { send, serve } from "./protocol.mjs";
+import { promisify } from "node:util";
+import { blocking, send, serve } from "./protocol.mjs";
 
 /**
  * @typedef {{ isHeld: () => boolean, release: () => Promise<unknown> }} Hold
@@ -12,7 +13,8 @@ import { send, serve } from "./protocol.mjs";
  */
 
 const load = createRequire(`${process.env.LIBRARY_DIR}/`);
-const library = process.argv[2];
+const adapter = process.argv[2];
+const library = adapter.replace(/-callbacks$/, "");
 
 /** @type {Record<string, (url: string, leaseMs: number) => Promise<Acquire>>} */
 const adapters = {
@@ -41,6 +43,22 @@ const adapters = {
       return release ? { isHeld: () => true, release } : null;
     };
   },
+  async "redis-lock-callbacks"(url, leaseMs) {
+    const client = load("redis").createClient({ url });
+    client.on("error", console.error);
+    const ping = promisify(client.ping).bind(client);
+    const lock = load(library)(client);
+    return blocking(async (name) => {
+      const done = await new Promise((resolve) => lock(name, leaseMs, resolve));
+      // Some releases never call back for an expired lock. A PING on the same connection follows any DEL.
+      const release = () =>
+        new Promise((resolve, reject) => {
+          done((/** @type {Error | null} */ error) => error && reject(error));
+          ping().then(resolve, reject);
+        });
+      return { isHeld: () => true, release };
+    });
+  },
 };
 
 /** @type {Acquire} */
@@ -49,7 +67,7 @@ const holds = new Map();
 
 serve({
   async hello({ servers, lease_ms }) {
-    acquire = await adapters[library](servers[0], lease_ms);
+    acquire = await adapters[adapter](servers[0], lease_ms);
     const renewal = library === "redis-semaphore";
     const { version } = load(`${library}/package.json`);
     const capabilities = { renewal, loss_notification: renewal, is_held: renewal };

@@ -13,7 +13,7 @@ from threading import Thread
 from typing import Any
 from urllib.parse import urlsplit
 
-from protocol import Acquire, Attempt, Hold, serve
+from protocol import Acquire, Attempt, Blocking, Hold, serve
 
 
 def redis_without_lua(servers: list[str], lease_s: float) -> Acquire:
@@ -93,17 +93,45 @@ def sherlock_lock(servers: list[str], lease_s: float) -> Acquire:
     return acquire
 
 
+def python_redis_lock(servers: list[str], lease_s: float) -> Acquire:
+    import redis
+    import redis_lock
+
+    client = redis.StrictRedis.from_url(servers[0])
+
+    def enter(lock_name: str) -> Hold:
+        lock = redis_lock.Lock(client, lock_name, expire=int(lease_s), auto_renewal=True)
+        lock.__enter__()
+
+        def extend() -> bool:
+            try:
+                lock.extend()
+            except redis_lock.NotAcquired:
+                return False
+            return True
+
+        return Hold(lambda: lock.get_owner_id() == lock.id, lock.release, extend=extend)
+
+    # The library's timeout is a whole number of seconds, and at most the lease, so this waits as `with` does.
+    return Blocking(enter)
+
+
 ADAPTERS = {
     "redis": redis_without_lua,
     "redlock-py": redlock_py,
     "etcd3": etcd3_lock,
     "aiozk": aiozk_lock,
     "sherlock": sherlock_lock,
+    "python-redis-lock": python_redis_lock,
 }
 CAPABILITIES = {
     "aiozk": ["renewal"],
     "sherlock": ["extend", "try_once", "repeat_release"],
+    "python-redis-lock": ["renewal", "is_held", "extend", "repeat_release"],
 }
 name = sys.argv[1]
 capabilities = dict.fromkeys(CAPABILITIES.get(name, []), True)
+if name == "python-redis-lock" and version(name).startswith("2."):
+    # `Lock.extend` is new in 3.0.0.
+    del capabilities["extend"]
 serve(ADAPTERS[name], name=name, version=version(name), capabilities=capabilities)

@@ -7,6 +7,50 @@ import { createInterface } from "node:readline";
 export const send = (message) => process.stdout.write(JSON.stringify(message) + "\n");
 
 /**
+ * Adapts a lock call that has no timeout, so that short attempts do not each leave a waiter behind.
+ * One call per name stays pending after its attempt has ended, and serves the next attempt. A grant that
+ * no attempt waits for is released immediately. Do not declare `owners`, `cancel` or `try_once`.
+ * @template {{ release: () => Promise<unknown> }} Hold
+ * @param {(name: string) => Promise<Hold>} lock
+ * @returns {(request: { name: string, wait_ms: number }) => Promise<Hold | null>}
+ */
+export function blocking(lock) {
+  /** @typedef {(outcome: Promise<Hold>) => void} Waiter */
+  /** @type {Map<string, Set<Waiter>>} Each name with a pending call has an entry, which may be empty. */
+  const queues = new Map();
+
+  /**
+   * @param {string} name
+   * @param {Set<Waiter>} queue
+   */
+  async function serveQueue(name, queue) {
+    queues.set(name, queue);
+    while (queue.size > 0) {
+      const outcome = lock(name);
+      await Promise.allSettled([outcome]);
+      const [longest] = queue;
+      if (longest) {
+        queue.delete(longest);
+        longest(outcome);
+      } else {
+        outcome.then((hold) => hold.release()).catch(console.error);
+      }
+    }
+    queues.delete(name);
+  }
+
+  return ({ name, wait_ms }) =>
+    new Promise((resolve) => {
+      const queue = queues.get(name) ?? new Set();
+      queue.add(resolve);
+      setTimeout(() => queue.delete(resolve) && resolve(null), wait_ms);
+      if (!queues.has(name)) {
+        serveQueue(name, queue);
+      }
+    });
+}
+
+/**
  * Replies to each request with the result of its operation, and exits when stdin closes.
  * @param {Record<string, (request: any) => object | Promise<object>>} operations
  */

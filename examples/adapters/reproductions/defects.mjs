@@ -35,6 +35,36 @@ const cases = {
     return [wasTaken && mutex.isAcquired, "the lock is taken back after another owner has held it"];
   },
 
+  async "loss-after-release"() {
+    let isReportedLost = false;
+    const { Mutex } = load("redis-semaphore");
+    const mutex = new Mutex(new (load("ioredis"))(url), name, { onLockLost: () => (isReportedLost = true) });
+    // Redis then knows the script of the release, but not that of the renewal.
+    redis("SCRIPT", "FLUSH");
+    await mutex.acquire();
+    await mutex.release();
+
+    await mutex.acquire();
+    await sleep(7500);
+    // The first renewal is sent after 8 s, and is still pending at the release.
+    redis("CLIENT", "PAUSE", "1500");
+    await sleep(1000);
+    await mutex.release();
+    await sleep(1000);
+    return [isReportedLost, "a lock that was released in time is reported as lost"];
+  },
+
+  async "failed-getset"() {
+    const lock = load("redis-lock")(load("redis").createClient({ url }));
+    const release = await new Promise((resolve) => lock(name, resolve));
+    const start = Date.now();
+    // On one connection, the DEL falls between the waiter's SETNX and its GET.
+    const next = new Promise((resolve) => lock(name, resolve));
+    release(() => {});
+    await next;
+    return [Date.now() - start > 4000, "a waiter blocks a released lock for a whole lease"];
+  },
+
   async "plain-del"() {
     const connect = async () => load("redis-lock")(await load("redis").createClient({ url }).connect());
     const [first, second] = [await connect(), await connect()];

@@ -78,6 +78,40 @@ def renew_releases(servers: list[str]) -> bool:
     return bool(first.renew() and second.acquire(blocking=False))
 
 
+def deleted_signal(servers: list[str]) -> bool:
+    """a waiter misses a release, and waits for a whole lease"""
+    import redis
+    import redis_lock
+
+    holder = redis_lock.Lock(redis.StrictRedis.from_url(servers[0]), NAME, expire=10)
+    client = redis.StrictRedis.from_url(servers[0])
+    blpop = client.blpop
+
+    def release_then_blpop(*arguments: object) -> object:
+        holder.release()
+        return blpop(*arguments)
+
+    # The release falls between the waiter's SET and its BLPOP.
+    client.blpop = release_then_blpop
+    holder.acquire()
+    start = time.monotonic()
+    redis_lock.Lock(client, NAME, expire=10).acquire()
+    return time.monotonic() - start > 9
+
+
+def wait_ends_early(servers: list[str]) -> bool:
+    """an acquire without a timeout returns after one lease, without the lock"""
+    import redis
+    import redis_lock
+
+    client = redis.StrictRedis.from_url(servers[0])
+    holder, waiter = (redis_lock.Lock(client, NAME, expire=10, auto_renewal=True) for _ in range(2))
+    with holder:
+        is_granted = ThreadPoolExecutor().submit(waiter.acquire)
+        time.sleep(12)
+    return not is_granted.result()
+
+
 async def leaves_znode(servers: list[str], timeout_s: float, loses_reply: bool) -> bool:
     import aiozk
 
