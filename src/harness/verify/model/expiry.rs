@@ -26,6 +26,11 @@ fn outlives_release(lock: &Lock, hold: &Hold) -> Option<Micros> {
         return None;
     }
     let release = lock.calls_of(Request::Release(hold.id)).next()?;
+    // A library that has given the lock up no longer claims to free it.
+    let loss = lock.losses.get(&hold.id);
+    if loss.is_some_and(|reported| *reported <= release.returned()) {
+        return None;
+    }
     let overdue = release.returned().saturating_add(grace)..next;
     let at = lock.refusals(overdue).nth(1)?.returned();
 
