@@ -163,10 +163,15 @@ impl VerifyPlan {
             Some(time) if self.only == [name] => (time.min(available), time.min(available)),
             Some(time) => (available, (usual + time).min(available)),
         };
+        let is_cut_by_defect = has_sales && !self.keep_going && self.search.is_none();
+        let without_sales = self
+            .time_limit()
+            .saturating_sub(schedule::GRACE + REPETITION_TIME);
         Some(Exploration {
             // A short seed is easy to copy, and survives tools that read JSON numbers as floats.
             seed: self.seed.unwrap_or_else(|| rand::random::<u32>().into()),
             coverage_until: start + coverage,
+            coverage_after_defect: is_cut_by_defect.then(|| start + without_sales),
             until: start + all,
             requested: self.search_time().map(|time| time.min(available)),
         })

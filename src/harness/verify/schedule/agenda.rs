@@ -33,6 +33,8 @@ pub(crate) struct Exploration {
     pub seed: u64,
     /// No sequence of the planned coverage starts after this time.
     pub coverage_until: Instant,
+    /// The later time that applies once a defect has cancelled the sales.
+    pub coverage_after_defect: Option<Instant>,
     /// No pair or random sequence starts after this time.
     pub until: Instant,
     /// The time that `--search` asks for, however long it takes to learn the library's commands.
@@ -371,6 +373,12 @@ impl<'a> Agenda<'a> {
             return Ok(());
         }
         self.record.checks.push(result);
+        if let Some(exploration) = &mut self.exploration
+            && let Some(later) = exploration.coverage_after_defect
+            && self.record.has_defect()
+        {
+            exploration.coverage_until = exploration.coverage_until.max(later);
+        }
         Ok(())
     }
 
