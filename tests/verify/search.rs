@@ -91,6 +91,38 @@ fn exploration_finds_defects_that_pass_every_check() {
     }
 }
 
+/// Both verdicts need a responsive machine.
+mod alone {
+    use super::{UNUSUAL, verify};
+
+    #[test]
+    fn a_brief_delay_during_a_hand_over_exposes_races() {
+        let variants = [
+            (
+                "SignalsOnlyListeners no-renewal no-loss_notification no-cancel",
+                "missed-release:late-request",
+            ),
+            ("CancelsRenewalByName", "renewal-stopped:late-reply"),
+        ];
+        std::thread::scope(|threads| {
+            for (variant, name) in variants {
+                threads.spawn(move || {
+                    let adapter: Vec<_> = ["python3", UNUSUAL]
+                        .into_iter()
+                        .chain(variant.split(' '))
+                        .collect();
+                    verify(
+                        "--backend redis --only search --time-limit-s 150",
+                        &adapter,
+                        1,
+                    )
+                    .assert_prints(name);
+                });
+            }
+        });
+    }
+}
+
 #[test]
 fn a_defect_of_one_operation_does_not_hide_the_commands_of_the_others() {
     let adapter = [
@@ -105,8 +137,9 @@ fn a_defect_of_one_operation_does_not_hide_the_commands_of_the_others() {
         &adapter,
         1,
     );
-    // Five faults at one command of each of six operations, and a cancellation of the two that wait.
-    assert_eq!(run.report()["search"]["coverage"][2]["planned"], 32);
+    // Five faults at one command of each of six operations, a cancellation of the two that wait, and
+    // two delays during a hand-over for each of a wait and a release.
+    assert_eq!(run.report()["search"]["coverage"][2]["planned"], 36);
 }
 
 #[test]

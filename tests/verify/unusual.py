@@ -13,6 +13,7 @@ from textbook import IF_OWNER, Textbook, serve_lock
 lost: set[str] = set()
 unreleased: set[str] = set()
 held: dict[tuple[str | None, str], Hold] = {}
+renewing: dict[str, Textbook] = {}
 
 
 class Hashed(Textbook):
@@ -281,6 +282,35 @@ class RenewsOncePerRelease(Hashed):
     def release(self) -> None:
         unreleased.discard(self.key)
         super().release()
+
+
+class CancelsRenewalByName(Hashed):
+    """Stops the renewal of whoever holds the name when the reply to a release arrives."""
+
+    def keep_alive(self, attempt: Attempt) -> None:
+        renewing[self.key] = self
+        super().keep_alive(attempt)
+
+    def release(self) -> None:
+        super().release()
+        renewing.get(self.key, self).released.set()
+
+
+class SignalsOnlyListeners(Hashed):
+    """Wakes the waiters that are already blocked, and leaves no signal for one that is about to."""
+
+    def delete(self) -> None:
+        super().delete()
+        self.call("RPUSH", self.key + "s", 1)
+        self.call("DEL", self.key + "s")
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        deadline = time.monotonic() + attempt.wait_s
+        while not self.take():
+            if (left_s := deadline - time.monotonic()) < 0.01:
+                return None
+            self.call("BLPOP", self.key + "s", min(left_s, self.lease_ms / 1000))
+        return Hold(self.is_held, self.release)
 
 
 class SharesOwner(Hashed):

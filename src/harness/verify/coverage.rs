@@ -46,6 +46,9 @@ pub(super) fn under_faults(contract: Contract, positions: &[Position]) -> Vec<Se
     });
     sequences.extend(cancellable.map(|at| patterns.cancel(*at)));
     for kind in [LateRequest, LateReply] {
+        sequences.extend(positions.iter().filter_map(|at| patterns.race(*at, kind)));
+    }
+    for kind in [LateRequest, LateReply] {
         sequences.extend(positions.iter().map(|at| patterns.overtake(*at, kind)));
     }
     sequences.into_iter().map(Sequence).collect()

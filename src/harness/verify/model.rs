@@ -12,6 +12,7 @@ mod failures;
 mod renewal;
 #[cfg(test)]
 mod tests;
+mod waiters;
 
 use std::cmp::Reverse;
 
@@ -20,7 +21,7 @@ use super::history::{Fact, History, LockId, Micros};
 use super::record::{Action, Finding, Limit, Process};
 
 /// Of two violations at the same time, that of the earlier rule is reported.
-const RULES: [fn(&Lock) -> Vec<Violation>; 13] = [
+const RULES: [fn(&Lock) -> Vec<Violation>; 14] = [
     exclusion::holds_do_not_overlap,
     exclusion::only_held_locks_are_extended,
     exclusion::tokens_increase,
@@ -31,6 +32,7 @@ const RULES: [fn(&Lock) -> Vec<Violation>; 13] = [
     expiry::unclaimed_locks_expire,
     expiry::paused_holders_lose_the_lock,
     expiry::only_owners_extend,
+    waiters::releases_wake_the_waiter,
     awareness::grants_are_fresh,
     awareness::losses_are_noticed,
     failures::calls_succeed_on_a_healthy_server,

@@ -7,7 +7,7 @@ use super::sequence::steps::{
     acquire, await_return, cancel, contest, extend, is_held, notice, pause, release, require,
     resume, sleep, take,
 };
-use super::sequence::{Condition, FaultKind, Op, Step};
+use super::sequence::{ATTEMPT_WAIT_MS, Condition, FaultKind, Op, Step};
 
 /// The wait of an interrupted `acquire`. It leaves the library time to retry.
 pub(super) const INTERRUPTED_WAIT_MS: u64 = 1000;
@@ -146,6 +146,36 @@ impl Patterns {
             self.spare_rival(),
         ]
         .concat()
+    }
+
+    /// The lock changes hands while a message of A is briefly delayed. Returns `None` for an operation
+    /// that cannot meet a hand-over.
+    pub(super) fn race(self, at: Position, kind: FaultKind) -> Option<Vec<Step>> {
+        let delayed = self.interrupt(at, kind, PATIENT_WAIT_MS);
+        let deliver = || Step::from(Op::Deliver);
+        let next_owner = vec![
+            acquire(A2, PATIENT_WAIT_MS),
+            deliver(),
+            await_return(A2, self.leases(0.5)),
+            self.keep(),
+        ];
+        let parts = match at.operation {
+            LockOperation::Wait => [
+                // This shows how soon the library wakes a waiter.
+                vec![take(B), acquire(A, PATIENT_WAIT_MS), release(B), release(A)],
+                delayed,
+                vec![
+                    deliver(),
+                    await_return(A, self.leases(0.55)),
+                    acquire(B, ATTEMPT_WAIT_MS),
+                    release(B),
+                ],
+            ],
+            LockOperation::Renew => [delayed, vec![release(A)], next_owner],
+            LockOperation::Release => [delayed, Vec::new(), next_owner],
+            _ => return None,
+        };
+        Some(parts.concat())
     }
 
     /// A's caller cancels an `acquire` while the reply to one of its commands is on its way.

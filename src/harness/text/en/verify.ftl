@@ -128,6 +128,7 @@ verify-why-overlap = Two owners had valid leases at the same time on a healthy s
 verify-why-no-expiry = The lock never expires: it stayed taken long after its lease, although nobody held it.
 verify-why-renewal-stopped = Renewal stopped: a responsive holder lost its lock on a healthy server.
 verify-why-not-released = The release reported success, but the lock stayed taken.
+verify-why-missed-release = A waiter missed a release: it kept waiting for half a lease while the lock was free.
 verify-why-retaken = The library silently took a lost lock back: A claims to hold it, although B held it in between.
 verify-why-expired-grant = After a long wait, the library granted a lock that had already expired.
 verify-why-quorum = The quorum is too small: two owners that reached disjoint minorities both got the lock.

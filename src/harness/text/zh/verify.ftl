@@ -128,6 +128,7 @@ verify-why-overlap = 服务器正常时，两个持有者同时拥有有效租�
 verify-why-no-expiry = 锁永不过期：已无人持有，租约到期很久后却仍被占用。
 verify-why-renewal-stopped = 续期中止：服务器正常且持锁者仍在响应，锁却丢失了。
 verify-why-not-released = 释放报告成功，锁却仍被占用。
+verify-why-missed-release = 等待者错过了一次释放：锁已空闲，它却继续等待了半个租期。
 verify-why-retaken = 锁库悄悄取回了已丢失的锁：B 曾在其间持有该锁，A 却声称一直持有。
 verify-why-expired-grant = 长时间等待后，锁库授予了一把已经过期的锁。
 verify-why-quorum = 法定人数过小：两个只能访问互不相交的少数派的持有者都获得了锁。

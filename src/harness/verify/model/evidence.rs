@@ -31,6 +31,8 @@ pub(super) struct Fault {
     pub process: Process,
     pub kind: FaultKind,
     pub span: Range<Micros>,
+    /// Whether the fault was a message that arrived in the end.
+    pub is_delivered: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -230,6 +232,7 @@ fn faults(history: &History) -> Vec<Fault> {
         let open = faults.iter_mut().filter(|fault| fault.span.end == NEVER);
         for fault in open.filter(|it| it.process == entry.process && it.kind.is_ended_by(action)) {
             fault.span.end = entry.at;
+            fault.is_delivered = matches!(action, Action::Delivered | Action::ReplyDelivered);
             if let FaultKind::Message { is_late_request } = &mut fault.kind {
                 *is_late_request = *action == Action::Delivered;
             }
@@ -255,6 +258,7 @@ fn faults(history: &History) -> Vec<Fault> {
             process: entry.process,
             kind,
             span: entry.at..end,
+            is_delivered: false,
         });
     }
     faults

@@ -20,7 +20,10 @@ pub(super) fn held_locks_are_renewed(lock: &Lock) -> Vec<Violation> {
 fn explain_loss(lock: &Lock, hold: &Hold, successor: &Hold) -> Option<Violation> {
     let process = hold.call.process;
     let at = successor.granted;
-    let faults: Vec<&Fault> = lock.faults_of(process, hold.granted..at).collect();
+    let faults: Vec<&Fault> = lock
+        .faults_of(process, hold.granted..at)
+        .filter(|fault| !is_brief_delay_before(lock, fault, hold))
+        .collect();
     let violation = match faults[..] {
         [] if had_a_bad_start(lock, hold) => return None,
         [] if process.is_victim() && !is_any_control_lost(lock) => {
@@ -57,7 +60,18 @@ fn had_a_bad_start(lock: &Lock, hold: &Hold) -> bool {
     is_late
         || is_session_at_risk
         || lock.next_deletion(call.sent) < hold.granted
-        || recent.any(|fault| is_in_background(lock, fault))
+        || recent
+            .any(|fault| is_in_background(lock, fault) && !is_brief_delay_before(lock, fault, hold))
+}
+
+/// Returns whether `fault` delayed a message of an earlier hold, and was over before `hold` needed a
+/// renewal.
+fn is_brief_delay_before(lock: &Lock, fault: &Fault, hold: &Hold) -> bool {
+    let sent = hold.call.sent;
+    fault.is_delivered
+        && fault.span.start < sent
+        && fault.span.end < sent + lock.contract.leases(0.3)
+        && fault.span.end < fault.span.start + lock.contract.leases(0.5)
 }
 
 /// B meets no message faults, so its locks show whether renewal works on this machine at all.

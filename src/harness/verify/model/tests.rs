@@ -123,6 +123,12 @@ impl Script {
             .act(at, A, Action::RequestRejected)
     }
 
+    fn delay_reply(self, from: u64, to: u64) -> Self {
+        let command = "EVAL".to_string();
+        self.act(from, A, Action::ReplyHeld { command })
+            .act(to, A, Action::ReplyDelivered)
+    }
+
     fn commands(self, since: u64, at: u64, texts: &[&str]) -> Self {
         let texts = texts.iter().map(ToString::to_string).collect();
         let since = since * MS;
@@ -297,6 +303,40 @@ fn renewal_is_required_only_without_faults_on_a_responsive_machine() {
 }
 
 #[test]
+fn a_briefly_delayed_release_does_not_excuse_the_loss_of_the_next_hold() {
+    let lost = |delayed_until| {
+        redis("renewal")
+            .grant(0, A)
+            .release(100, 0)
+            .until(delayed_until)
+            .delay_reply(101, delayed_until)
+            .grant(110, A2)
+            .grant(2200, C)
+    };
+    lost(300).proves(Defect::RenewalStopped);
+    lost(1500).passes();
+}
+
+#[test]
+fn a_waiter_must_notice_a_release_if_it_usually_does() {
+    let waits = Request::Acquire { wait_ms: 5000 };
+    let ignored = |woken| {
+        let usual = redis("").grant(0, B).call(10, A, waits, Answer::Yes);
+        let usual = usual.until(woken).release(400, 0).release(woken + 1, 1);
+        let waiting = usual.grant(2000, B).call(2100, A, waits, Answer::Yes);
+        waiting.until(4100).release(2200, 4)
+    };
+    let found_free = |script: Script, at| script.grant(at, B).release(at + 10, 7);
+    found_free(ignored(410), 3500).proves(Defect::MissedRelease);
+    found_free(ignored(410).delay_reply(2110, 2300), 3500).proves(Defect::MissedRelease);
+    found_free(ignored(410).delay_reply(2110, 2900), 3500).passes();
+    found_free(ignored(410).fail_command(2110), 3500).passes();
+    found_free(ignored(410).on_a_busy_machine(), 3500).passes();
+    found_free(ignored(410), 3000).passes();
+    found_free(ignored(1500), 3500).passes();
+}
+
+#[test]
 fn after_a_failed_renewal_a_library_must_retry_or_tell() {
     let failed = || redis("renewal is_held").grant(0, A).fail_command(600);
     let lost = |texts| {
@@ -324,6 +364,7 @@ fn a_released_lock_may_stay_taken_only_after_a_call_with_an_unknown_effect() {
     refused(held().release(100, 0).fail_command(400)).proves(Defect::NotReleased);
     refused(held().release(100, 0).fail_command(110)).passes();
     refused(held().release(300, 0)).passes();
+    refused(held().fact(90, A, Fact::Lost(0)).release(100, 0)).passes();
     refused(held().on_hold(100, 0, Request::Release, error())).passes();
     let failed = held().call(50, A2, Request::Acquire { wait_ms: 100 }, error());
     refused(failed.release(100, 0)).passes();

@@ -91,6 +91,7 @@ pub(crate) enum Defect {
     IgnoredWait,
     WrongLease,
     FailsOnHealthyServer,
+    MissedRelease,
 }
 
 impl Finding {

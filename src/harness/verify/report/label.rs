@@ -170,6 +170,7 @@ fn defect(defect: Defect, result: &CheckResult) -> Text {
         Defect::NeverExpires => text!("verify-why-no-expiry"),
         Defect::RenewalStopped => text!("verify-why-renewal-stopped"),
         Defect::NotReleased => text!("verify-why-not-released"),
+        Defect::MissedRelease => text!("verify-why-missed-release"),
         Defect::Retaken => text!("verify-why-retaken"),
         Defect::ExpiredGrant => text!("verify-why-expired-grant"),
         Defect::SmallQuorum => text!("verify-why-quorum"),
