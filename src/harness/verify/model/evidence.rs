@@ -10,6 +10,8 @@ use crate::harness::verify::record::{Action, Defect, Finding, Limit, Process};
 
 /// The time in which an undisturbed process passes on a reply that it has received.
 const REACTION: Micros = 300 * MS;
+/// A message that is held for less than this has failed, but has not been delayed.
+const FAILURE_MAX: Micros = 250 * MS;
 
 pub(super) struct Violation {
     pub finding: Finding,
@@ -184,6 +186,13 @@ impl<'h> Evidence<'h> {
             Fact::Keys(keys) if span.contains(&entry.at) => Some((entry.at, keys.as_slice())),
             _ => None,
         })
+    }
+}
+
+impl Fault {
+    pub(super) fn is_failed_message(&self) -> bool {
+        matches!(self.kind, FaultKind::Message { .. })
+            && self.span.end - self.span.start < FAILURE_MAX
     }
 }
 
@@ -375,11 +384,12 @@ impl<'h> Lock<'h> {
         let contract = self.contract;
         let process = hold.call.process;
         let start = self.lease_start(hold);
+        let start = if contract.backend.has_sessions() {
+            self.last_heartbeat(hold, start)
+        } else {
+            Some(start)
+        };
 
-        // A session that has missed heartbeats can end at any time.
-        let recently = start.saturating_sub(contract.leases(0.5))..hold.granted;
-        let is_session_at_risk =
-            contract.backend.has_sessions() && !self.is_undisturbed(process, recently);
         // After a failure, a library may give its lock up if it says so.
         let given_up = self.losses.get(&hold.id).and_then(|reported| {
             self.faults_of(process, hold.granted..*reported)
@@ -391,9 +401,9 @@ impl<'h> Lock<'h> {
         let is_unreplicated = self
             .faults_of(process, hold.call.span())
             .any(|fault| fault.kind == FaultKind::ReplicationStall);
-        if hold.outer.is_some() || is_session_at_risk || is_unreplicated {
+        let Some(start) = start.filter(|_| hold.outer.is_none() && !is_unreplicated) else {
             return Vec::new();
-        }
+        };
 
         let lease = |call: &Call, start: Micros| {
             let end = ended.min(start + contract.validity());
@@ -406,6 +416,23 @@ impl<'h> Lock<'h> {
             leases.extend(successful.map(|call| lease(call, call.sent)));
         }
         leases
+    }
+
+    /// Returns the time up to which the session of `hold` had its usual heartbeats: `start`, or the
+    /// failure of one message just before. After any other recent fault, it can end at any time.
+    fn last_heartbeat(&self, hold: &Hold, start: Micros) -> Option<Micros> {
+        let recent_faults = |at: Micros| {
+            let since = at.saturating_sub(self.contract.leases(0.5));
+            self.faults_of(hold.call.process, since..hold.granted)
+        };
+        let Some(fault) = recent_faults(start).next() else {
+            return Some(start);
+        };
+        let is_only_failure = fault.is_failed_message()
+            && fault.span.end < hold.call.sent
+            && recent_faults(fault.span.start).count() == 1
+            && !self.losses.contains_key(&hold.id);
+        is_only_failure.then_some(fault.span.start)
     }
 
     /// Returns the last call in which the library claimed `hold`, unless it has reported its loss.

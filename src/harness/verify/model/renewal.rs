@@ -1,11 +1,9 @@
 //! A library that renews keeps the lock of a responsive owner.
 
 use super::evidence::{Fault, FaultKind, Hold, Lock, Violation};
-use crate::harness::verify::history::{Fact, MS, NOTICE_WAIT, Request};
+use crate::harness::verify::history::{Fact, NOTICE_WAIT, Request};
 use crate::harness::verify::record::{Defect, Limit};
 
-/// A message that is held for less than this has failed, but has not been delayed.
-const FAILURE_MAX: u64 = 250 * MS;
 const NOT_RENEWED: &str = "the adapter declares renewal, but its lease expired";
 
 pub(super) fn held_locks_are_renewed(lock: &Lock) -> Vec<Violation> {
@@ -94,7 +92,7 @@ fn is_in_background(lock: &Lock, fault: &Fault) -> bool {
 }
 
 fn is_failed_renewal(lock: &Lock, fault: &Fault) -> bool {
-    fault.span.end - fault.span.start < FAILURE_MAX && is_in_background(lock, fault)
+    fault.is_failed_message() && is_in_background(lock, fault)
 }
 
 /// After one failed renewal, a library must renew again or tell its caller.

@@ -284,6 +284,17 @@ fn a_waiters_lease_begins_when_its_predecessor_leaves() {
 }
 
 #[test]
+fn a_session_outlasts_one_failed_message_by_half_a_lease() {
+    let failed = || on(Backend::Etcd, "").fail_command(1100);
+    let lost = |script: Script, at| script.grant(1200, A).grant(at, C);
+    lost(failed(), 1300).proves(Defect::Overlap);
+    lost(failed(), 2150).passes();
+    lost(failed().fail_command(1150), 1300).passes();
+    lost(failed().fact(1400, A, Fact::Lost(0)), 1300).passes();
+    lost(on(Backend::Etcd, "").pause(A, 1000, 1100), 1300).passes();
+}
+
+#[test]
 fn renewal_is_required_only_without_faults_on_a_responsive_machine() {
     let lost = |capabilities| redis(capabilities).grant(0, A).grant(3000, C);
     lost("renewal").proves(Defect::RenewalStopped);
