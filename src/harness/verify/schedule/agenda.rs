@@ -24,7 +24,7 @@ use crate::harness::verify::sequence::Sequence;
 const REPETITIONS: usize = 2;
 /// The open-ended sequences that are grouped at a time.
 const CHUNK: usize = 12;
-/// The scripted checks of this many commands run before any exploration.
+/// The scripted checks of this many commands run before faults and states are explored.
 const EARLY_POSITIONS: usize = 12;
 
 /// How long a run explores.
@@ -178,7 +178,11 @@ impl<'a> Agenda<'a> {
                     None => trials.push(self.explored(area, sequence)),
                 }
             }
-            turns.push(batch::group(trials).into_iter());
+            match area {
+                // These few runs find what no other can, so they do not wait for the checks.
+                Area::Volume => self.queue.extend(batch::group(trials)),
+                _ => turns.push(batch::group(trials).into_iter()),
+            }
         }
         self.queue.extend(batch::group(early));
         // The rest take turns, so that neither a slow machine nor many commands leave an area out.
