@@ -106,7 +106,19 @@ build_etcd_rpc() {
   write_launcher "$program.reproduce" python3 "$here/reproductions/defects.py"
 }
 
+# The launchers hold absolute paths, so a checkout that has moved needs a new build too.
+is_up_to_date() {
+  [ -x "$program" ] && [ -e "$program.built" ] && [ "$(<"$program.built")" = "$PWD" ] &&
+    [ -z "$(find "$here" \( -name node_modules -o -name __pycache__ \) -prune -o -type f -newer "$program.built" -print -quit)" ]
+}
+
+# A new build would delete the files of an adapter that another run is using.
+if is_up_to_date; then
+  echo "$program"
+  exit
+fi
 mkdir -p target/peers
+rm -f "$program.built"
 case $library in
   redisson) build_java redisson RedissonAdapter RedissonDefects ;;
   redisson-fenced) build_java redisson RedissonFencedAdapter RedissonDefects ;;
@@ -139,4 +151,5 @@ case $library in
     exit 2
     ;;
 esac >&2
+echo "$PWD" >"$program.built"
 echo "$program"
