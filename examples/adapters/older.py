@@ -99,10 +99,10 @@ def python_redis_lock(servers: list[str], lease_s: float) -> Acquire:
 
     client = redis.StrictRedis.from_url(servers[0])
 
-    def enter(lock_name: str) -> Hold:
-        lock = redis_lock.Lock(client, lock_name, expire=int(lease_s), auto_renewal=True)
-        lock.__enter__()
+    def new_lock(lock_name: str) -> Any:
+        return redis_lock.Lock(client, lock_name, expire=int(lease_s), auto_renewal=True)
 
+    def hold(lock: Any) -> Hold:
         def extend() -> bool:
             try:
                 lock.extend()
@@ -113,7 +113,15 @@ def python_redis_lock(servers: list[str], lease_s: float) -> Acquire:
         return Hold(lambda: lock.get_owner_id() == lock.id, lock.release, extend=extend)
 
     # The library's timeout is a whole number of seconds, and at most the lease, so this waits as `with` does.
-    return Blocking(enter)
+    wait = Blocking(lambda lock_name: hold(new_lock(lock_name).__enter__()))
+
+    def acquire(attempt: Attempt) -> Hold | None:
+        if attempt.wait_s > 0:
+            return wait(attempt)
+        lock = new_lock(attempt.name)
+        return hold(lock) if lock.acquire(blocking=False) else None
+
+    return acquire
 
 
 ADAPTERS = {
@@ -127,7 +135,7 @@ ADAPTERS = {
 CAPABILITIES = {
     "aiozk": ["renewal"],
     "sherlock": ["extend", "try_once", "repeat_release"],
-    "python-redis-lock": ["renewal", "is_held", "extend", "repeat_release"],
+    "python-redis-lock": ["renewal", "is_held", "extend", "try_once", "repeat_release"],
 }
 name = sys.argv[1]
 capabilities = dict.fromkeys(CAPABILITIES.get(name, []), True)
