@@ -11,7 +11,7 @@ use super::record::{LockOperation, Position};
 use super::sequence::Sequence;
 use super::sequence::steps::{await_return, sleep};
 
-/// The commands of `acquire` and `release` are the median of this many cycles.
+/// The commands of `acquire` and `release` are chosen among this many cycles.
 const CYCLES: usize = 3;
 /// A waiter may poll, so only its first commands count.
 const WAIT_COMMANDS_MAX: usize = 3;
@@ -81,7 +81,12 @@ impl Trace {
         let mut positions = Vec::new();
         for (operation, mut cycles) in cycles {
             cycles.sort_by_key(Vec::len);
-            let mut commands = cycles.swap_remove(cycles.len() / 2);
+            // A renewal can pass for part of an `acquire`, whereas a release may finish in the background.
+            let typical = match operation {
+                LockOperation::Acquire => 0,
+                _ => cycles.len() / 2,
+            };
+            let mut commands = cycles.swap_remove(typical);
             let length = match operation {
                 // An adapter that bypasses the proxy gets one check, which is then inconclusive.
                 LockOperation::Acquire => commands.len().max(1),

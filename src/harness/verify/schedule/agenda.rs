@@ -206,16 +206,19 @@ impl<'a> Agenda<'a> {
     pub(super) fn next_batch(&mut self) -> io::Result<Option<Batch>> {
         let now = Instant::now();
         loop {
-            let Some(mut batch) = self.queue.pop_front() else {
-                if !self.is_traced || self.exploration.is_none_or(|it| now > it.until) {
+            // Optional batches stay in the queue, because a defect may yet extend their time.
+            let is_late = self.exploration.is_some_and(|it| now > it.coverage_until);
+            let next = self
+                .queue
+                .iter()
+                .position(|it| !(is_late && it.is_optional()));
+            let Some(mut batch) = next.and_then(|index| self.queue.remove(index)) else {
+                if is_late || !self.is_traced || self.exploration.is_none_or(|it| now > it.until) {
                     return Ok(None);
                 }
                 self.plan_open_ended();
                 return Ok(self.queue.pop_front());
             };
-            if batch.is_optional() && self.exploration.is_some_and(|it| now > it.coverage_until) {
-                continue;
-            }
             // Another trial may have confirmed the same defect in the meantime.
             if let Purpose::Repeat { failure, .. } = &batch.first().purpose
                 && self.is_known(failure)
