@@ -91,9 +91,33 @@ fn exploration_finds_defects_that_pass_every_check() {
     }
 }
 
-/// Both verdicts need a responsive machine.
+/// These verdicts need a responsive machine.
 mod alone {
-    use super::{UNUSUAL, verify};
+    use super::{TEXTBOOK, UNUSUAL, file, json, replay, verify};
+
+    #[test]
+    fn repeated_delays_expose_a_renewal_that_drifts() {
+        let sequence = file(json!([
+            {"op": "take", "owner": "A", "lock": "first"},
+            {"op": "delay-renewals", "names": 0, "ms": 9000},
+        ]));
+        let run = replay(&sequence, &["python3", UNUSUAL, "RenewalDrifts"], 1);
+        assert_eq!(run.column("checks", "reason"), ["renewal-stopped"]);
+        replay(&sequence, &TEXTBOOK, 0);
+    }
+
+    #[test]
+    fn closing_the_connections_of_a_waiter_exposes_a_deadlock() {
+        let sequence = file(json!([
+            {"op": "take", "owner": "B", "lock": "first"},
+            {"op": "acquire", "owner": "A", "lock": "first", "wait_ms": 3000},
+            {"op": "disconnect", "ms": 2000},
+        ]));
+        let adapter = ["python3", UNUSUAL, "KeepsMutexAfterFailedWait"];
+        let run = replay(&sequence, &adapter, 1);
+        assert_eq!(run.column("checks", "reason"), ["fails-on-healthy-server"]);
+        replay(&sequence, &TEXTBOOK, 0);
+    }
 
     #[test]
     fn a_brief_delay_during_a_hand_over_exposes_races() {

@@ -5,6 +5,7 @@ import os
 import sys
 import time
 from contextlib import suppress
+from threading import Lock
 
 from protocol import Attempt, Hold
 from textbook import IF_OWNER, Textbook, serve_lock
@@ -311,6 +312,36 @@ class SignalsOnlyListeners(Hashed):
                 return None
             self.call("BLPOP", self.key + "s", min(left_s, self.lease_ms / 1000))
         return Hold(self.is_held, self.release)
+
+
+class RenewalDrifts(Hashed):
+    """Adds one interval to the expiry, although the next interval starts only after the reply."""
+
+    def keep_alive(self, attempt: Attempt) -> None:
+        interval_ms = self.lease_ms // 2
+        expiry_ms = int(time.time() * 1000) + self.lease_ms
+        script = IF_OWNER.format("'PEXPIREAT', KEYS[1], ARGV[2]")
+        while not self.released.wait(interval_ms / 1000):
+            expiry_ms += interval_ms
+            self.call("EVAL", script, 1, self.key, self.owner, expiry_ms)
+
+
+class KeepsMutexAfterFailedWait(Hashed):
+    """Never leaves the mutex of its client if a waiter loses its connection."""
+
+    mutex = Lock()
+
+    def take(self) -> bool:
+        with self.mutex:
+            pass
+        try:
+            is_taken = super().take()
+            if not is_taken:
+                self.call("BLPOP", self.key + "s", 0.1)
+            return is_taken
+        except OSError:
+            self.mutex.acquire()
+            raise
 
 
 class SharesOwner(Hashed):

@@ -8,17 +8,19 @@ use strum::IntoEnumIterator;
 
 use super::adapter::protocol::Backend;
 use super::history::Contract;
-use super::patterns::{INTERRUPTED_WAIT_MS, Patterns, REACTION_MS, State};
-use super::record::Process::{A, A2};
+use super::patterns::{INTERRUPTED_WAIT_MS, PATIENT_WAIT_MS, Patterns, REACTION_MS, State};
+use super::record::Process::{A, A2, B};
 use super::record::{LockOperation, Position};
 use super::sequence::FaultKind::{DroppedRequest, ErrorReply, LateReply, LateRequest, LostReply};
-use super::sequence::steps::{acquire, await_return, extend, notice, release, take};
+use super::sequence::steps::{acquire, await_return, extend, notice, release, sleep, take};
 use super::sequence::{ATTEMPT_WAIT_MS, FaultKind, Op, Sequence, Step};
 
 const CHURN_NAMES: usize = 2000;
 const CHURN_MS: u64 = 10_000;
 const HAND_OVER_MS: u64 = 3000;
 const HAND_OVER_MANY_MS: u64 = 15_000;
+const NAMES_PER_RENEWAL: usize = 150;
+const FLAPPING_MS: u64 = 2000;
 
 /// Returns the faults after which A keeps running.
 fn failures(backend: Backend) -> Vec<FaultKind> {
@@ -94,7 +96,8 @@ fn in_state(patterns: Patterns, state: State, steps: &[Step]) -> Sequence {
     Sequence([&patterns.reach(state), steps, &aftermath].concat())
 }
 
-/// Returns the sequences that look for races and for collisions between names.
+/// Returns the sequences that look for races, for collisions between names, and for small faults
+/// that add up.
 pub(super) fn volume(contract: Contract) -> Vec<Sequence> {
     let patterns = Patterns(contract);
     let churn = |owner, ms| {
@@ -119,7 +122,23 @@ pub(super) fn volume(contract: Contract) -> Vec<Sequence> {
     if contract.capabilities.renewal && !contract.backend.has_sessions() {
         let ms = HAND_OVER_MANY_MS;
         sequences.push(vec![Op::HandOverMany { ms }.into()]);
+
+        let ms = patterns.leases(4.0);
+        let delay = |names| Step::from(Op::DelayRenewals { names, ms });
+        // Spare timers of earlier holds could make up for a missed renewal, so they get time to end.
+        let idle = sleep(patterns.leases(0.5));
+        sequences.push(vec![idle, take(A), delay(0), delay(NAMES_PER_RENEWAL)]);
     }
+    // The first wait ends without the lock, and the second with it.
+    sequences.push(vec![
+        take(B),
+        acquire(A, FLAPPING_MS + INTERRUPTED_WAIT_MS),
+        Op::Disconnect { ms: FLAPPING_MS }.into(),
+        release(A),
+        acquire(A, PATIENT_WAIT_MS),
+        Op::Disconnect { ms: 0 }.into(),
+        release(B),
+    ]);
     sequences.into_iter().map(Sequence).collect()
 }
 

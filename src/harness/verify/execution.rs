@@ -9,6 +9,7 @@ mod ending;
 mod injection;
 mod observer;
 mod servers;
+mod slow_renewals;
 mod volume;
 
 use std::cell::Cell;
@@ -122,6 +123,7 @@ pub(super) async fn run(
             Problem::Broken(_) | Problem::Exited(_) => return Err(error),
             // Under a fault, it may be the library that hangs.
             Problem::Silent { .. } | Problem::Library { .. } => {
+                let _may_hang_too = execution.try_unused_lock().await;
                 execution.abort(count, Finding::Inconclusive(error.to_string()));
             }
         },
@@ -279,6 +281,8 @@ impl<'a> Execution<'a> {
             Op::Churn { owner, names, ms } => self.churn(owner, names, ms).await?,
             Op::HandOver { ms } => self.hand_over(ms).await?,
             Op::HandOverMany { ms } => self.hand_over_many(ms).await?,
+            Op::DelayRenewals { names, ms } => self.delay_renewals(names, ms).await?,
+            Op::Disconnect { ms } => self.disconnect(ms).await,
         }
         Ok(true)
     }

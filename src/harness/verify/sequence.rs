@@ -124,6 +124,16 @@ pub(crate) enum Op {
     HandOverMany {
         ms: u64,
     },
+    /// For `ms`, the replies to A's renewals are a little late. During each delay, other owners in
+    /// its process release up to `names` locks.
+    DelayRenewals {
+        names: usize,
+        ms: u64,
+    },
+    /// Closes all connections of A, and keeps closing its new ones for `ms`.
+    Disconnect {
+        ms: u64,
+    },
 }
 
 fn victim() -> Process {
@@ -212,7 +222,9 @@ impl Op {
     pub(super) fn owner(self) -> Option<Process> {
         match self {
             Self::Cancel { owner } | Self::Churn { owner, .. } => Some(owner),
-            Self::HandOver { .. } | Self::HandOverMany { .. } => Some(Process::A),
+            Self::HandOver { .. } | Self::HandOverMany { .. } | Self::DelayRenewals { .. } => {
+                Some(Process::A)
+            }
             _ => self.target().map(|(owner, _)| owner),
         }
     }
@@ -258,6 +270,8 @@ impl Op {
                 | Self::Churn { .. }
                 | Self::HandOver { .. }
                 | Self::HandOverMany { .. }
+                | Self::DelayRenewals { .. }
+                | Self::Disconnect { .. }
         )
     }
 
@@ -269,7 +283,9 @@ impl Op {
             | Self::Await { ms, .. }
             | Self::Churn { ms, .. }
             | Self::HandOver { ms }
-            | Self::HandOverMany { ms } => ms,
+            | Self::HandOverMany { ms }
+            | Self::DelayRenewals { ms, .. }
+            | Self::Disconnect { ms } => ms,
             _ => 0,
         }
     }
@@ -283,6 +299,8 @@ impl Op {
             Self::Extend { .. } => Some("extend"),
             Self::Churn { .. } => Some("churn"),
             Self::HandOver { .. } | Self::HandOverMany { .. } => Some("hand-over"),
+            Self::DelayRenewals { .. } => Some("slow-renewals"),
+            Self::Disconnect { .. } => Some("disconnect"),
             _ => None,
         }
     }

@@ -71,7 +71,7 @@ fn call_actions(history: &History, call: &Call) -> Vec<(Micros, Action)> {
     let start = match call.request {
         Request::Acquire { wait_ms } => {
             let has_waited = wait_ms > ATTEMPT_WAIT_MS && elapsed > 2 * ATTEMPT_WAIT_MS * MS;
-            has_waited.then_some(Action::Waiting)
+            (has_waited || call.reply.is_none()).then_some(Action::Waiting)
         }
         Request::Release(_) => Some(Action::Releasing),
         Request::Cancel(_) => Some(Action::Cancelled),

@@ -135,7 +135,7 @@ verify-why-quorum = The quorum is too small: two owners that reached disjoint mi
 verify-why-inner-release = The inner release of a re-entrant lock freed the outer hold.
 verify-why-false-extension = extend reported success, although the lock had been lost or was not extended.
 verify-why-ignored-wait = The library waited for a replica, received no acknowledgement, and granted the lock anyway.
-verify-why-fails = The library or its adapter keeps failing on a healthy server.
+verify-why-fails = The library or its adapter hangs or keeps failing on a healthy server.
 verify-why-wrong-lease = The library or its adapter sets the wrong lease: { $actual } s, expected { $expected } s.
 
 ## Timeline events
@@ -150,6 +150,7 @@ verify-failed = Error: { $error }
 verify-sent = Sends { $command }
 verify-request-held = Request is held: { $command }
 verify-reply-held = Reply is held: { $command }
+verify-connections-closed = Loses all its connections
 verify-disconnected = Loses the reply and the connection
 verify-paused = Pauses
 verify-resumed = Resumes

@@ -135,7 +135,7 @@ verify-why-quorum = 法定人数过小：两个只能访问互不相交的少数
 verify-why-inner-release = 可重入锁的内层释放解除了外层的持有。
 verify-why-false-extension = 锁已丢失或并未延长，extend 却报告成功。
 verify-why-ignored-wait = 该库等待了副本，但在未收到确认时仍然授予了锁。
-verify-why-fails = 锁库或其适配器在服务器正常时持续失败。
+verify-why-fails = 锁库或其适配器在服务器正常时挂起或持续失败。
 verify-why-wrong-lease = 锁库或其适配器设置的租约有误：实际 { $actual } 秒，应为 { $expected } 秒。
 
 ## Timeline events
@@ -150,6 +150,7 @@ verify-failed = 错误：{ $error }
 verify-sent = 发送 { $command }
 verify-request-held = 请求被拦住：{ $command }
 verify-reply-held = 响应被拦住：{ $command }
+verify-connections-closed = 所有连接均被断开
 verify-disconnected = 响应丢失，连接断开
 verify-paused = 暂停
 verify-resumed = 恢复

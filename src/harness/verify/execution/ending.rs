@@ -5,13 +5,13 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tokio::time::Instant;
 
-use super::observer::becomes_free;
+use super::observer::{becomes_free, probe};
 use super::{Execution, Progress};
 use crate::harness::lab::proxy::Proxy;
-use crate::harness::verify::history::{Fact, LockId, MS, Micros, Request};
+use crate::harness::verify::history::{Answer, Fact, LockId, MS, Micros, Request};
 use crate::harness::verify::record::Process::{A, A2, B, C};
 use crate::harness::verify::record::{Action, Finding};
-use crate::harness::verify::sequence::Name;
+use crate::harness::verify::sequence::{ATTEMPT_WAIT_MS, Name};
 use crate::harness::verify::testbed::{Damage, Stop};
 
 /// A renewed hold lasts two leases. A long lease shortens that to this time, but not below 1.25 leases.
@@ -160,6 +160,34 @@ impl Execution<'_> {
         self.close_round().await?;
         self.await_expiries().await?;
         Ok(has_lost)
+    }
+
+    /// A call that has met a fault may just have a long timeout. So if one hangs, another owner tries
+    /// a lock that C has found free, which shows whether the whole client is stuck.
+    pub(super) async fn try_unused_lock(&mut self) -> Result<(), Stop> {
+        let hanging = self.recorder.read(|history| {
+            let mut calls = history.calls.iter();
+            let call = calls.find(|call| call.process.is_victim() && call.reply.is_none());
+            call.map(|call| call.lock.part)
+        });
+        let is_after_fault = self.last_fault.is_some()
+            && self.delayed.is_none()
+            && self.paused.is_empty()
+            && self.damage <= Damage::Victim
+            && !self.is_victim_gone;
+        let Some(part) = hanging.filter(|_| is_after_fault) else {
+            return Ok(());
+        };
+
+        self.parts = part..part + 1;
+        self.end_defective_parts();
+        self.testbed.proxies.iter().for_each(Proxy::open);
+        let lock = self.next_volume_lock();
+        let recorder = &self.recorder;
+        if self.progress[part] != Progress::Over && probe(recorder, lock).await? == Answer::Yes {
+            recorder.acquire(&A2.into(), lock, ATTEMPT_WAIT_MS).await?;
+        }
+        Ok(())
     }
 
     /// Leaves B and C fit for the next history. What they do from now on is not part of this one.

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Execution, RETRY_DELAY, SETTLE};
 use crate::harness::lab::proxy::{self, Proxy, Side};
-use crate::harness::verify::history::duration;
+use crate::harness::verify::history::{MS, duration};
 use crate::harness::verify::record::Process::{A, B};
 use crate::harness::verify::record::{Action, Process};
 use crate::harness::verify::sequence::{Fault, FaultKind, Step};
@@ -18,6 +18,8 @@ const PROXY_WAIT: Duration = Duration::from_millis(20);
 /// The time after a call has returned in which its library may still send a command for it.
 const AFTERMATH: Duration = Duration::from_millis(300);
 const COMMAND_CHARS_MAX: usize = 80;
+/// The time that a client gets to reconnect before it loses its connections again.
+const RECONNECT_WAIT: Duration = Duration::from_millis(200);
 
 /// Arms the proxies immediately. The future waits until they hold the command of `fault`.
 fn arm<'a>(testbed: &'a AdapterTestbed, fault: Fault) -> impl Future<Output = Vec<String>> + 'a {
@@ -95,6 +97,35 @@ impl Execution<'_> {
             sleep(AFTERMATH).await;
         };
         let _still_busy = timeout(duration(self.contract.leases(2.0)), returned).await;
+    }
+
+    /// Delays the reply to the next command of A. Returns whether one came within a lease.
+    pub(super) async fn delay_next_reply(&mut self) -> bool {
+        let proxies = &self.testbed.proxies;
+        let held = proxy::hold_command(proxies, 0, Side::Reply);
+        let Ok(commands) = timeout(duration(self.contract.leases(1.0)), held).await else {
+            proxies.iter().for_each(Proxy::open);
+            return false;
+        };
+        self.note_held(&commands, Side::Reply);
+        self.delayed = Some((Side::Reply, None));
+        true
+    }
+
+    /// Unlike a failed command, this also hits subscriptions, watches and pooled connections.
+    pub(super) async fn disconnect(&mut self, ms: u64) {
+        self.deliver().await;
+        self.damage = self.damage.max(Damage::Victim);
+        let end = self.recorder.now() + ms * MS;
+        loop {
+            self.note_action(A, Action::ConnectionsClosed);
+            self.last_fault = Some(self.recorder.now());
+            self.testbed.proxies.iter().for_each(Proxy::disconnect);
+            sleep(RECONNECT_WAIT).await;
+            if self.recorder.now() >= end {
+                return;
+            }
+        }
     }
 
     /// Notes the `commands` of A, the last of which a proxy holds.

@@ -27,14 +27,14 @@ const KEPT_WITHOUT_OWNERS_MAX: usize = 3;
 const CHURNED_TOGETHER: usize = 12;
 
 impl Execution<'_> {
-    fn next_volume_lock(&self) -> LockId {
+    pub(super) fn next_volume_lock(&self) -> LockId {
         LockId {
             part: self.parts.start,
             number: Name::VOLUME + self.volume_locks.replace(self.volume_locks.get() + 1),
         }
     }
 
-    fn extra_owner(&self, number: usize) -> Caller {
+    pub(super) fn extra_owner(&self, number: usize) -> Caller {
         self.recorder.persistent(A2, format!("A{}", number + 3))
     }
 
@@ -76,7 +76,7 @@ impl Execution<'_> {
         Ok(())
     }
 
-    fn kept_max(&self) -> usize {
+    pub(super) fn kept_max(&self) -> usize {
         if self.contract.capabilities.owners {
             KEPT_MAX
         } else {

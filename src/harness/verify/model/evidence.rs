@@ -47,6 +47,8 @@ pub(super) enum FaultKind {
         is_late_request: bool,
     },
     Partition,
+    /// Every connection was closed. This has no end, because a pool can hand one out at any later time.
+    Disconnect,
     /// The server lost every lock.
     Deletion,
     ReplicationStall,
@@ -151,6 +153,12 @@ impl<'h> Evidence<'h> {
         self.faults_of(process, span).next().is_none()
     }
 
+    /// Returns whether a new connection of `process` would have worked throughout `span`.
+    pub(super) fn can_connect(&self, process: Process, span: Range<Micros>) -> bool {
+        self.faults_of(process, span.clone())
+            .all(|fault| fault.kind == FaultKind::Disconnect && fault.span.start < span.start)
+    }
+
     /// Returns the first fault of this `kind` that had not ended before `since`.
     pub(super) fn next_fault(&self, kind: FaultKind, since: Micros) -> Option<&Fault> {
         let mut faults = self.faults.iter();
@@ -218,7 +226,7 @@ impl FaultKind {
             ),
             Self::ReplicationStall => matches!(action, Action::FailedOver | Action::Recovered),
             Self::Failover => *action == Action::Recovered,
-            Self::Kill | Self::Partition | Self::Deletion => false,
+            Self::Kill | Self::Partition | Self::Disconnect | Self::Deletion => false,
         }
     }
 }
@@ -254,6 +262,7 @@ fn faults(history: &History) -> Vec<Fault> {
                 is_late_request: false,
             },
             Action::Partitioned { .. } => FaultKind::Partition,
+            Action::ConnectionsClosed => FaultKind::Disconnect,
             Action::Deleted => FaultKind::Deletion,
             Action::ReplicationStalled => FaultKind::ReplicationStall,
             Action::FailedOver => FaultKind::Failover,
@@ -395,9 +404,12 @@ impl<'h> Lock<'h> {
             self.faults_of(process, hold.granted..*reported)
                 .find(|fault| fault.kind != FaultKind::Pause || contract.backend.has_sessions())
         });
-        let ended = given_up
-            .map_or(NEVER, |fault| fault.span.start)
-            .min(hold.released);
+        // A database ties an advisory lock to its connection.
+        let disconnect = self
+            .faults_of(process, hold.call.sent..hold.released)
+            .find(|fault| fault.kind == FaultKind::Disconnect && contract.backend.is_sql());
+        let ends = given_up.into_iter().chain(disconnect);
+        let ended = ends.fold(hold.released, |end, fault| end.min(fault.span.start));
         let is_unreplicated = self
             .faults_of(process, hold.call.span())
             .any(|fault| fault.kind == FaultKind::ReplicationStall);

@@ -1,11 +1,20 @@
 //! A library works while its server does.
 
+use std::ops::Range;
+
 use super::evidence::{Lock, Violation};
-use crate::harness::verify::history::{Call, ERRORS_MAX};
+use crate::harness::verify::history::{Call, ERRORS_MAX, MS, Micros, Request};
 use crate::harness::verify::record::{Defect, Process};
 
+/// A call that is this much later than its wait is taken to hang.
+const HANG: Micros = 12_000 * MS;
+/// A third of the samples that an idle machine takes in that time.
+const HANG_SAMPLES_MIN: usize = 20;
+
 pub(super) fn calls_succeed_on_a_healthy_server(lock: &Lock) -> Vec<Violation> {
-    let at = repeated_errors(lock).or_else(|| free_lock_denied(lock));
+    let at = repeated_errors(lock)
+        .or_else(|| free_lock_denied(lock))
+        .or_else(|| hang(lock));
     at.map(|at| Violation::defect(Defect::FailsOnHealthyServer, at))
         .into_iter()
         .collect()
@@ -37,7 +46,7 @@ fn free_lock_denied(lock: &Lock) -> Option<u64> {
     let last = failed.last()?;
     let first = failed.iter().find(|call| {
         let mut holds = lock.holds.iter();
-        lock.is_undisturbed(Process::A, call.sent..last.returned())
+        lock.can_connect(Process::A, call.sent..last.returned())
             && holds.all(|it| !it.call.process.is_victim() || it.released < call.sent)
     })?;
 
@@ -45,4 +54,29 @@ fn free_lock_denied(lock: &Lock) -> Option<u64> {
     let is_proven = control.granted > first.sent + lock.contract.patience()
         && control.released.saturating_add(lock.contract.leases(0.5)) < last.sent;
     is_proven.then(|| last.returned())
+}
+
+/// With its faults over, A never returns from acquiring a free lock, although its process responds.
+fn hang(lock: &Lock) -> Option<u64> {
+    let [.., previous, call] = lock.calls[..] else {
+        return None;
+    };
+    let span = call.sent..call.sent + call.wait()? + HANG;
+    let is_free = previous.process == Process::C
+        && matches!(previous.request, Request::Release(_))
+        && previous.has_succeeded();
+    let is_proven = is_free
+        && call.process.is_victim()
+        && call.reply.is_none()
+        && lock.can_connect(Process::A, span.clone())
+        && keeps_responding(lock, Process::A, &span)
+        && keeps_responding(lock, Process::C, &span);
+    is_proven.then_some(span.end)
+}
+
+/// Unlike a missed renewal, a hang is too long for a brief stall to explain it.
+fn keeps_responding(lock: &Lock, process: Process, span: &Range<Micros>) -> bool {
+    let samples = &lock.history.samples[process.index()];
+    samples.last() > Some(&span.end)
+        && samples.iter().filter(|at| span.contains(at)).count() >= HANG_SAMPLES_MIN
 }

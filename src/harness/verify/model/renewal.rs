@@ -1,10 +1,12 @@
 //! A library that renews keeps the lock of a responsive owner.
 
 use super::evidence::{Fault, FaultKind, Hold, Lock, Violation};
-use crate::harness::verify::history::{Fact, NOTICE_WAIT, Request};
-use crate::harness::verify::record::{Defect, Limit};
+use crate::harness::verify::history::{CallId, Fact, NEVER, NOTICE_WAIT, Request};
+use crate::harness::verify::record::{Defect, Limit, Process};
+use crate::harness::verify::sequence::{FAULTS_MAX, Name};
 
 const NOT_RENEWED: &str = "the adapter declares renewal, but its lease expired";
+const TOO_BUSY: &str = "the machine was too busy to rely on renewals";
 
 pub(super) fn held_locks_are_renewed(lock: &Lock) -> Vec<Violation> {
     if !lock.contract.capabilities.renewal {
@@ -32,13 +34,15 @@ fn explain_loss(lock: &Lock, hold: &Hold, successor: &Hold) -> Option<Violation>
         }
         [] => Violation::inconclusive(NOT_RENEWED, at),
         [fault] if fault.kind == FaultKind::Failover => Violation::limit(Limit::LostInFailover, at),
+        _ if faults.iter().all(|fault| fault.is_delivered) && tolerates_delays(lock) => {
+            after_delays(lock, &faults, at)
+        }
         [fault] if is_failed_renewal(lock, fault) => after_one_failure(lock, hold, fault, at),
         _ => return None,
     };
 
     if violation.finding.is_defect() && !lock.is_responsive(process, hold.granted..at) {
-        let reason = "the machine was too busy to rely on renewals";
-        return Some(Violation::inconclusive(reason, at));
+        return Some(Violation::inconclusive(TOO_BUSY, at));
     }
     Some(violation)
 }
@@ -70,6 +74,52 @@ fn is_brief_delay_before(lock: &Lock, fault: &Fault, hold: &Hold) -> bool {
         && fault.span.start < sent
         && fault.span.end < sent + lock.contract.leases(0.3)
         && fault.span.end < fault.span.start + lock.contract.leases(0.5)
+}
+
+/// A library with a short timeout takes every delayed renewal for a failure. This one does not if
+/// its first lock has outlasted a series of them.
+fn tolerates_delays(lock: &Lock) -> bool {
+    let mut calls = lock.history.calls.iter().enumerate();
+    calls.any(|(id, call)| {
+        call.lock.part == lock.id.part
+            && call.lock.number == Name::First as usize
+            && call.process.is_victim()
+            && call.is_grant()
+            && has_outlasted_delays(lock, id)
+    })
+}
+
+fn has_outlasted_delays(lock: &Lock, hold: CallId) -> bool {
+    let grant = &lock.history.calls[hold];
+    let Some(first) = lock
+        .faults_of(grant.process, grant.returned()..NEVER)
+        .next()
+    else {
+        return false;
+    };
+    let due = first.span.start + lock.contract.leases(2.0);
+    let is_excluding = lock.history.calls[hold..]
+        .iter()
+        .take_while(|call| call.request != Request::Release(hold))
+        .filter(|call| call.lock == grant.lock && call.process == Process::C)
+        .any(|call| call.sent > due && call.is_refusal());
+    let delays = lock.faults_of(grant.process, first.span.start..due);
+    is_excluding
+        && delays.filter(|fault| fault.is_delivered).count() > FAULTS_MAX
+        && lock.losses.get(&hold).is_none_or(|at| *at > due)
+}
+
+/// Delays that a library tolerates one by one must not cost it a lock in the end.
+fn after_delays(lock: &Lock, delays: &[&Fault], lost: u64) -> Violation {
+    let longest = lock.contract.leases(0.15);
+    if delays
+        .iter()
+        .all(|it| it.span.end - it.span.start < longest)
+    {
+        Violation::defect(Defect::RenewalStopped, lost)
+    } else {
+        Violation::inconclusive(TOO_BUSY, lost)
+    }
 }
 
 /// B meets no message faults, so its locks show whether renewal works on this machine at all.

@@ -521,3 +521,49 @@ fn declared_tokens_must_increase() {
     first().grant(20, B).token(8).passes();
     first().grant(20, B).token(7).stays_undecided();
 }
+
+#[test]
+fn delays_that_a_library_tolerates_must_not_add_up() {
+    let delayed = |count, ms| {
+        (1..=count).fold(redis("renewal").grant(0, A), |script, n| {
+            script.delay_reply(1000 * n, 1000 * n + ms)
+        })
+    };
+    let lost_late = |ms| delayed(6, ms).refuse(5500, C).grant(7000, C);
+    lost_late(200).proves(Defect::RenewalStopped);
+    lost_late(200).on_a_busy_machine().stays_undecided();
+    lost_late(400).stays_undecided();
+    lost_late(200).fact(3000, A, Fact::Lost(0)).passes();
+    delayed(3, 200).refuse(3500, C).grant(5100, C).passes();
+}
+
+#[test]
+fn a_call_must_not_hang_once_its_faults_are_over() {
+    let hanging = |mut script: Script| {
+        script = script.refuse(1000, A);
+        script.0.calls.last_mut().unwrap().reply = None;
+        script
+    };
+    let free = || hanging(redis("").grant(500, C).release(510, 0));
+    let closed = |at| free().act(at, A, Action::ConnectionsClosed);
+    closed(0).proves(Defect::FailsOnHealthyServer);
+    closed(0).on_a_busy_machine().passes();
+    closed(1010).passes();
+    free().fail_command(1010).passes();
+    hanging(redis("").grant(500, B)).passes();
+}
+
+#[test]
+fn closed_connections_excuse_a_later_loss_but_no_overlap() {
+    let closed = |script: Script| script.act(100, A, Action::ConnectionsClosed);
+    closed(redis("").grant(0, B))
+        .grant(200, A)
+        .proves(Defect::Overlap);
+    closed(redis("renewal"))
+        .grant(9000, A)
+        .grant(11_500, C)
+        .passes();
+    closed(on(Backend::Postgres, "").grant(0, A))
+        .grant(200, C)
+        .passes();
+}

@@ -63,6 +63,7 @@ pub(crate) enum Action {
         command: String,
     },
     Disconnected,
+    ConnectionsClosed,
     Paused,
     Resumed,
     Killed,

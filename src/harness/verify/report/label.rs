@@ -232,6 +232,7 @@ fn action(action: &Action) -> Text {
         Action::Sent { command } => text!("verify-sent", command = command.as_str()),
         Action::RequestHeld { command } => text!("verify-request-held", command = command.as_str()),
         Action::ReplyHeld { command } => text!("verify-reply-held", command = command.as_str()),
+        Action::ConnectionsClosed => text!("verify-connections-closed"),
         Action::Disconnected => text!("verify-disconnected"),
         Action::Paused => text!("verify-paused"),
         Action::Resumed => text!("verify-resumed"),

@@ -100,6 +100,7 @@ impl Sequence {
     pub(crate) fn missing_capability(&self, declared: Capabilities) -> Option<&'static str> {
         self.ops().find_map(|op| match op {
             Op::Acquire { wait_ms: 0, .. } if !declared.try_once => Some("try_once"),
+            Op::DelayRenewals { .. } if !declared.renewal => Some("renewal"),
             Op::Extend { .. } if !declared.extend => Some("extend"),
             Op::Cancel { .. } if !declared.cancel => Some("cancel"),
             Op::RepeatRelease { .. } if !declared.repeat_release => Some("repeat_release"),
@@ -137,6 +138,9 @@ impl Step {
                 Some("the process must be A or B")
             }
             Op::Delete if backend.is_sql() => Some("locks cannot be deleted from a SQL database"),
+            Op::DelayRenewals { .. } if backend.has_sessions() => {
+                Some("ZooKeeper and etcd renew sessions, and not locks")
+            }
             Op::Partition if backend != Backend::Redlock => Some("it needs --backend redlock"),
             Op::StallReplication | Op::FailOver if !backend.has_replicas() => {
                 Some("it needs a backend with replicas")
