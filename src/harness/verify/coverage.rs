@@ -127,7 +127,9 @@ pub(super) fn volume(contract: Contract) -> Vec<Sequence> {
         let delay = |names| Step::from(Op::DelayRenewals { names, ms });
         // Spare timers of earlier holds could make up for a missed renewal, so they get time to end.
         let idle = sleep(patterns.leases(0.5));
-        sequences.push(vec![idle, take(A), delay(0), delay(NAMES_PER_RENEWAL)]);
+        // A runtime that has not warmed up releases too few locks within a delay, so this runs twice.
+        let many = delay(NAMES_PER_RENEWAL);
+        sequences.push(vec![idle, take(A), delay(0), many.clone(), many]);
     }
     // The first wait ends without the lock, and the second with it.
     sequences.push(vec![
