@@ -104,13 +104,14 @@ pub(super) fn volume(contract: Contract) -> Vec<Sequence> {
         let names = CHURN_NAMES;
         Step::from(Op::Churn { owner, names, ms })
     };
-    // The second churn fits into a lease that is not renewed.
+    // A lease that is not renewed ends during the first churn, so A then releases a stale hold. The
+    // second churn fits into such a lease.
     let mut sequences = vec![vec![
         take(A),
         churn(A, CHURN_MS),
         acquire(A2, ATTEMPT_WAIT_MS),
-        release(A2),
         release(A),
+        release(A2),
         take(A).on_second(),
         churn(A2, patterns.leases(0.5)),
         acquire(A2, ATTEMPT_WAIT_MS).on_second(),
