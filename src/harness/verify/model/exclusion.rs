@@ -56,11 +56,12 @@ fn cause(lock: &Lock, hold: &Hold, rival: &Hold, is_extension: bool) -> Defect {
     }
 }
 
-/// Returns whether another acquisition in the process of A could act on the lock between the grants.
+/// Returns whether a stale hold, or another acquisition in the process of A, could act on the lock
+/// between the grants.
 fn has_interference(lock: &Lock, hold: &Hold, rival: &Hold) -> bool {
     let between = hold.granted..rival.granted;
     let has_stale_hold = lock.holds.iter().any(|stale| {
-        stale.call.process.is_victim()
+        (stale.call.process.is_victim() || between.contains(&stale.released))
             && stale.granted < hold.granted
             && stale.released > hold.granted
     });

@@ -567,3 +567,13 @@ fn closed_connections_excuse_a_later_loss_but_no_overlap() {
         .grant(200, C)
         .passes();
 }
+
+#[test]
+fn a_stale_release_has_the_same_name_in_every_process() {
+    let taken_over = || redis("").grant(0, B).grant(2100, A);
+    taken_over()
+        .release(2200, 0)
+        .grant(2300, C)
+        .proves(Defect::ForeignRelease);
+    taken_over().grant(2300, C).proves(Defect::Overlap);
+}
