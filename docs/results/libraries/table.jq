@@ -1,5 +1,5 @@
 # Renders README.md from the reports of `flashlock verify`. $labels is the English catalogue, and
-# $known holds the track record.
+# $known holds known-defects.json, and $records their results.
 
 def row: "| " + (map(tostring | gsub("(?<c>[|<\\[*`])"; "\\\(.c)")) | join(" | ")) + " |";
 def table(headings; rows): (headings | row), (headings | map("---") | row), (rows | row), "";
@@ -11,7 +11,10 @@ def name: "\(.library.name) (\(.backend))";
 def reasons($verdict): [.checks[] | select(.verdict == $verdict).reason] | unique | join(", ");
 
 def result:
-  if .outcome == "held" then "no defect"
+  .library.name as $name
+  | if .outcome == "held" and any($known[0][]; .library == $name and .affected.argument and (.fixed | not))
+  then "no defect with these settings, but an unfixed one with others: see the track record"
+  elif .outcome == "held" then "no defect"
   elif .outcome == "violated" then "defect: " + reasons("defect")
   else "inconclusive" end;
 
@@ -28,50 +31,82 @@ def matrix:
   | table(["Fault"] + map(name);
       ([.[].faults[].fault] | distinct[]) as $fault | [($fault | fault_label), ($runs[] | cell($fault))]);
 
-def server: .environment | del(.machine)[] | .redis_version // .zk_version // .etcdserver // .server_version // .version | split("[- ,]"; "")[0];
+def server: .environment | del(.machine)[] | .valkey_version // .redis_version // .zk_version // .etcdserver // .server_version // .version | split("[- ,]"; "")[0];
 
-def defects: [.findings[] | select(.verdict == "defect").reason] | unique;
 def is_reproduced: .reproduction | startswith("Reproduced");
-def version: .version + (if .argument == "safe-update" then " with `safeUpdate`" else "" end);
+def version:
+  .version + (if .argument == "safe-update" then " with `safeUpdate`" elif .is_control then " (a later release)" else "" end);
+def kinds: map(split(":")[0]) | unique | join(", ");
+
+# The findings of a version that are the defect itself. The entry's `finding` is their name.
+def own($version): .finding as $own | [.[$version].defects[]? | select(. == $own)];
+def counts: .affected | .is_tried and is_reproduced;
+def is_caught: own("affected") != [] and own("fixed") == [];
 
 def affected_verdict:
-  if .is_tried | not then "not tried"
-  elif is_reproduced | not then "the defect does not reproduce"
-  elif .outcome == "violated" then "caught: " + (defects | join(", "))
-  elif .outcome == "held" then "**missed**"
-  else "**inconclusive**" end;
+  if .affected.is_tried | not then "not tried"
+  elif counts | not then "the defect does not reproduce"
+  elif is_caught then "caught: `\(own("affected")[0])`"
+  elif .affected.defects != [] then "**missed**; other defects: " + (.affected.defects | kinds)
+  elif .affected.outcome == "held" then "**missed**"
+  else "**missed**; inconclusive" end;
 
 def fixed_verdict:
   if . == null then "–"
   elif .is_tried | not then "not tried"
   elif is_reproduced then "**not fixed**"
-  elif .outcome == "violated" then "other defects: " + (defects | join(", "))
+  elif .outcome == "violated" then "other defects: " + (.defects | kinds)
   elif .outcome == "held" then "no defect"
   else "inconclusive" end;
 
+def score(is_found): map(select(counts)) | "\(map(select(is_found)) | length) of \(length)";
+
+def defect_table:
+  "| Library | Defect | Affected | First attempt | Verdict | Fixed in | Verdict | Backend, adapter and argument |",
+  "| --- | --- | --- | --- | --- | --- | --- | --- |",
+  (.[] | [
+    .library, .defect + (if .reference then " (\(.reference))" else "" end),
+    (.affected | version), .first_attempt // "–", affected_verdict,
+    (.fixed | (if . then version else "–" end), fixed_verdict),
+    "`\([.backend, .adapter, .affected.argument // empty] | join(" "))`"
+  ] | "| " + join(" | ") + " |"),
+  "";
+
 def track_record:
-  ($known[0] | map(select(.affected | .is_tried and is_reproduced))) as $counted
-  | ($counted | map(select(.affected.outcome == "violated")) | length) as $caught
-  | "`verify` catches \($caught) of these \($counted | length) defects, which come from trackers, changelogs and our own trials. The checks were",
-    "written with this list in hand, so it shows what they cover, and not the odds of finding an unknown defect.",
-    "Each one is [reproduced without flashlock](defects.md), and traced in the library's source.\n",
-    "The affected version runs the check in the last column, and the fixed version runs all checks. To repeat a row:\n",
+  ($records[0] | INDEX(.id)) as $results
+  | $known[0] | map(. * ($results[.id] // {}))
+  | map(select(.unseen)) as $unseen
+  | "**On its first attempt, a default run caught \($unseen | score(.first_attempt == "caught")) defects that it had never been shown.** They were chosen from",
+    "trackers and changelogs before any of them was run. That score estimates",
+    "the odds of finding an unknown defect. Today a default run catches \(score(is_caught)) defects on this page, but we knew most of those when we wrote it.\n",
+    "Each one is [reproduced without flashlock](defects.md), and traced in the library's source. It counts as caught only if the run shows",
+    "that defect's own timeline, and the fixed version's run does not. A run is inconclusive if its time limit ended it, as on a busy",
+    "machine. To repeat a row:\n",
     "```sh",
-    "flashlock verify --backend BACKEND --only CHECK -- $(examples/adapters/build.sh ADAPTER VERSION) [ARGUMENT]",
+    "flashlock verify --backend BACKEND -- $(examples/adapters/build.sh ADAPTER VERSION) [ARGUMENT]",
     "```\n",
-    "| Library | Defect | Affected | Verdict | Fixed in | Verdict | Backend, check, adapter and argument |",
-    "| --- | --- | --- | --- | --- | --- | --- |",
-    ($known[0][] | [
-      .library, .defect + (if .reference then " (\(.reference))" else "" end),
-      (.affected | version, affected_verdict), (.fixed | (if . then version else "–" end), fixed_verdict),
-      "`\([.backend, .check, .adapter, .affected.argument // empty] | join(" "))`"
-    ] | "| " + join(" | ") + " |"),
-    "";
+    "### Unseen defects\n",
+    "Exploration was extended after the first attempt, so only that column is an independent test.\n",
+    ($unseen | defect_table),
+    "### Defects that we knew\n",
+    "A first attempt in this table is that of release 850ab16, which did not explore. The checks were written for the other rows.\n",
+    (map(select(.unseen | not)) | defect_table);
+
+def findings: if .outcome == "violated" then "defect: " + (.defects | kinds) elif .outcome == "held" then "no defect" else "inconclusive" end;
+
+def on_newest_servers:
+  INDEX(.id) as $runs
+  | [["redis", "Redis"], ["valkey", "Valkey"]] as $products
+  | table(["Library", "Version"] + [$products[] as [$id, $title] | "\($title) \(first(.[] | select(.id | startswith($id + "/")) | server) // "")"];
+      .[] | select($runs["redis/" + .id] or $runs["valkey/" + .id])
+      | [name, ($runs["redis/" + .id] // $runs["valkey/" + .id]).library.version, ($products[][0] as $product | $runs["\($product)/\(.id)"] | if . then findings else "not run" end)]);
+
+. as $all | map(select(.id | contains("/") | not)) |
 
 "# Lock libraries under faults\n",
 "`make results-libraries` generates this page, [results.json](results.json) and [track-record.json](track-record.json) from one run of",
 "[`flashlock verify`](../../verify.md) per library.",
-(.[0].environment.machine | "The machine had \(.cores) cores (\(.cpu)).\n"),
+(.[0].environment.machine | "The machine had \(.cores) cores (\(.cpu)), and both files record its load at the start of each run.\n"),
 
 "## Track record\n",
 track_record,
@@ -79,9 +114,15 @@ track_record,
 "## Current releases\n",
 "Each [defect](../../verify.md#defects-and-limits) is [reproduced without flashlock](defects.md). Settings that are not listed have their defaults. Faults of",
 "servers and clocks use a lease of 6,000 ms.\n",
+(map(select(.defects == null) | name) | select(. != [])
+  | "These results come from release 850ab16, which did not explore: \(join(", ")).\n"),
 table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
   .[] | [name, .library.version, result, (reasons("limit") | dash), untested, server, .lease_ms,
     (if .library.capabilities.renewal then "yes" else "no" end), .tokens_issued_by, .library.settings]),
+
+"## The newest Redis and Valkey\n",
+"Each cell is a run of the checks and the exploration, with `--server` naming the newest build of conda-forge.\n",
+($all | on_newest_servers),
 
 "## Faults\n",
 "Each cell shows the sale without / with a fence. ✓: nothing was oversold. L: oversold, as a limit of leases.",

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Runs verify and the reproduction on both versions of each entry of known-defects.json, and stores
-# the results as RUNS/ID.json.
-# Usage, from the root of the repository: track-record.sh FLASHLOCK RUNS ID…
+# Runs the reproduction and a default verify on both versions of an entry of known-defects.json, and
+# stores the results as RUNS/ID.json.
+# Usage, from the root of the repository: track-record.sh FLASHLOCK RUNS ID
 set -euo pipefail
 
 flashlock=$1
 runs=$2
+id=$3
 here=$(dirname "$0")
 
 field() {
@@ -25,7 +26,7 @@ reproduce() {
     bash -c 'exec "$0" "$1" "${!2}" $3' "$1.reproduce" "$(field .reproduction)" $variable "$2" || true
 }
 
-# Usage: try_version affected|fixed CHECKS
+# Usage: try_version affected|fixed
 try_version() {
   local out=$runs/$id/$1 version argument program status=0
   version=$(field ".$1 | select(.is_installed | not).version")
@@ -35,25 +36,21 @@ try_version() {
     echo '{"is_tried": false}' >"$out.json"
     return
   fi
+  [ $status = 0 ]
 
   # The directory holds a server if the defect is in one.
   local -x PATH=$PWD/$program.d:$PATH
-  reproduce "$program" "$argument" >"$out.log" 2>&1 &
-  "$flashlock" verify --keep-going --out "$out" --backend "$(field .backend)" --only "$2" -- "$program" $argument || true
-  wait
+  reproduce "$program" "$argument" >"$out.log" 2>&1
+  "$flashlock" verify --out "$out" --backend "$(field .backend)" -- "$program" $argument || true
 
-  jq --arg reproduction "$(grep -Ei '^(not )?reproduced: ' "$out.log")" '{
-    is_tried: true, outcome, $reproduction, server: .environment.etcd.etcdserver,
-    findings: [.checks[] | select(.verdict != "pass") | {check, verdict, reason}] | unique
-  }' "$out/report.json" >"$out.json"
+  jq --arg reproduction "$(grep -Ei '^(not )?reproduced: ' "$out.log")" \
+    '{is_tried: true, $reproduction, outcome, is_finished, defects, machine: .environment.machine}' \
+    "$out/report.json" >"$out.json"
 }
 
-for id in "${@:3}"; do
-  rm -rf "${runs:?}/$id" "$runs/$id.json"
-  mkdir -p "$runs/$id"
-  try_version affected "$(field .check)"
-  echo null >"$runs/$id/fixed.json"
-  [ -z "$(field .fixed)" ] || try_version fixed checks
-  field . | jq --slurpfile affected "$runs/$id/affected.json" --slurpfile fixed "$runs/$id/fixed.json" \
-    '.affected += $affected[0] | .fixed += $fixed[0]' >"$runs/$id.json"
-done
+rm -rf "${runs:?}/$id" "$runs/$id.json"
+mkdir -p "$runs/$id"
+try_version affected
+echo null >"$runs/$id/fixed.json"
+[ -z "$(field .fixed)" ] || try_version fixed
+jq -s --arg id "$id" '{$id, affected: .[0], fixed: .[1]}' "$runs/$id"/{affected,fixed}.json >"$runs/$id.json"
