@@ -81,7 +81,7 @@ def track_record:
     "the odds of finding an unknown defect. Today a default run catches \(score(is_caught)) defects on this page, but we knew most of those when we wrote it.\n",
     "Each one is [reproduced without flashlock](defects.md), and traced in the library's source. It counts as caught only if the run shows",
     "that defect's own timeline, and the fixed version's run does not. A run is inconclusive if its time limit ended it, as on a busy",
-    "machine. To repeat a row:\n",
+    "machine, which can also make it miss a defect of a Java library. To repeat a row:\n",
     "```sh",
     "flashlock verify --backend BACKEND -- $(examples/adapters/build.sh ADAPTER VERSION) [ARGUMENT]",
     "```\n",
@@ -104,7 +104,7 @@ def on_newest_servers:
 . as $all | map(select(.id | contains("/") | not)) |
 
 "# Lock libraries under faults\n",
-"`make results-libraries` generates this page, [results.json](results.json) and [track-record.json](track-record.json) from one run of",
+"`make results-libraries` generates this page, [results.json](results.json) and [track-record.json](track-record.json) from the latest run of",
 "[`flashlock verify`](../../verify.md) per library.",
 (.[0].environment.machine | "The machine had \(.cores) cores (\(.cpu)), and both files record its load at the start of each run.\n"),
 
@@ -121,7 +121,8 @@ table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease 
     (if .library.capabilities.renewal then "yes" else "no" end), .tokens_issued_by, .library.settings]),
 
 "## The newest Redis and Valkey\n",
-"Each cell is a run of the checks and the exploration, with `--server` naming the newest build of conda-forge.\n",
+"Each cell is a run of the checks and the exploration, with `--server` naming the newest build of conda-forge.",
+"A race shows in only some runs, so two cells can differ although the servers do not, [as with Redisson on a cluster](defects.md#redisson).\n",
 ($all | on_newest_servers),
 
 "## Faults\n",
