@@ -54,20 +54,25 @@ impl Throughput<'_> {
         };
         let mut outclassed = Vec::new();
         leg.standings = Standings::default();
-        self.reset(&leg.select(options.slices(1))).await?;
+        let mut warm_ups = leg.select(options.warm_up_slices());
+        self.reset(&warm_ups).await?;
 
         self.run_fitting_slices(leg, share).await?;
         let progress = leg.progress(text!("progress-throughput"), blocks.into());
         for block in 0..blocks {
+            let is_open = |trial: &Trial| {
+                selection.as_ref().is_none_or(|it| it.is_open(trial))
+                    && !outclassed.contains(&trial.name())
+            };
             let mut slices = leg.select(options.slices(block));
-            slices.retain(|trial| selection.as_ref().is_none_or(|it| it.is_open(trial)));
-            slices.retain(|trial| !outclassed.contains(&trial.name()));
+            slices.retain(is_open);
             if slices.is_empty() {
                 progress.abandon(&text!("progress-decided"));
                 return Ok(());
             }
             if block > 0 && block.is_multiple_of(BLOCKS_PER_RESET) {
-                self.reset(&slices).await?;
+                warm_ups.retain(is_open);
+                self.reset(&warm_ups).await?;
             }
 
             let started = Instant::now();
@@ -140,8 +145,9 @@ impl Throughput<'_> {
         Ok((record, started.elapsed()))
     }
 
-    /// Empties the tables. Then it opens connections and fills caches, with one slice for each
-    /// configuration of `slices`, which is not recorded.
+    /// Restarts the services on empty tables. Then it opens connections and fills caches, with one
+    /// slice for each configuration of `slices`, which is not recorded. A cold connection would
+    /// prepare its statements while it holds the stock, and each takes a round trip.
     async fn reset(&self, slices: &[Trial]) -> Result<(), LabError> {
         self.deployment.reset().await?;
         let mut warm = Vec::new();

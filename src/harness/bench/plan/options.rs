@@ -228,6 +228,12 @@ impl CompareOptions {
         [slices, delayed].concat()
     }
 
+    /// Returns the slices with which to warm restarted services. They are those of the first block,
+    /// because no other block is sure to have every configuration.
+    pub(crate) fn warm_up_slices(&self) -> Vec<Trial> {
+        self.slices(0)
+    }
+
     /// Returns the slices of a block that only serve to fit the round trips, and to advise on a
     /// longer delay.
     pub(crate) fn fitting_slices(&self, block: u16) -> Vec<Trial> {
@@ -386,6 +392,26 @@ mod tests {
             let slices = options(arguments).slices(0);
             let has_delay = slices.iter().any(|trial| trial.rtt_ms > 0.0);
             assert_eq!(has_delay, is_added, "{arguments}");
+        }
+    }
+
+    #[test]
+    fn every_configuration_that_has_a_slice_is_warmed_up() {
+        for arguments in [
+            "",
+            "--profile standard",
+            "--profile standard --blocks 20",
+            "--vary rtt_ms=1,2,5 --blocks 20",
+        ] {
+            let options = options(arguments);
+            let warm: Vec<_> = options.warm_up_slices().iter().map(Trial::way).collect();
+            assert!(warm.iter().any(|way| way.contains("update-first")));
+
+            for block in 0..options.slice_blocks() {
+                for trial in [options.slices(block), options.fitting_slices(block)].concat() {
+                    assert!(warm.contains(&trial.way()), "{arguments}: {}", trial.way());
+                }
+            }
         }
     }
 
