@@ -12,7 +12,7 @@ use super::leg::Leg;
 use super::selection::Selection;
 use super::slice;
 use crate::harness::bench::metrics;
-use crate::harness::bench::plan::{CompareOptions, Trial, Variant};
+use crate::harness::bench::plan::{CompareOptions, Profile, Trial, Variant};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::stats::{LOOKS, RANKED_BLOCKS_MIN};
 use crate::harness::lab::LabError;
@@ -22,8 +22,8 @@ use crate::harness::text::text;
 /// larger database.
 const BLOCKS_PER_RESET: u16 = 25;
 /// A slice lasts until each client has bought once. One that takes this long is bound by round trips,
-/// and so precise that a fit needs no second. Neither does the ordinary version column, whose retries
-/// put it far behind.
+/// and so precise that a quick run fits it without a second. Nor does it repeat the ordinary version
+/// column, whose retries put it far behind.
 const LONG_SLICE: Duration = Duration::from_millis(600);
 const FITTING_BLOCKS: u16 = 3;
 
@@ -113,6 +113,7 @@ impl Throughput<'_> {
         let count = usize::from(FITTING_BLOCKS) * slices(0).len();
         let progress = leg.progress(text!("progress-round-trips"), count);
         let mut spent: HashMap<String, Duration> = HashMap::new();
+        let is_quick = self.options.plan.profile == Profile::Quick;
 
         for block in 0..FITTING_BLOCKS {
             let name = format!("fit-{block:03}");
@@ -122,7 +123,7 @@ impl Throughput<'_> {
                     return Ok(());
                 }
                 let spent = spent.entry(trial.name()).or_default();
-                if *spent < LONG_SLICE {
+                if !is_quick || *spent < LONG_SLICE {
                     *spent += self.measure(trial, &name, index).await?.1;
                 }
                 progress.advance();
