@@ -125,12 +125,13 @@ fn achievements(ranking: &Ranking, best: Candidate) -> Vec<Text> {
     match best.requirements.p99_ms {
         Some(limit) => sentences.push(text!("own-sale-met-p99", limit = format_number(limit))),
         None if p99_ms > SLOW_P99_MS => {
+            let seconds = format_number(p99_ms / 1e3);
+            sentences.push(text!("own-sale-slow", seconds = seconds));
+
             let undecided = best.row.figure("undecided_buyers").unwrap_or_default();
-            sentences.push(text!(
-                "own-sale-slow",
-                seconds = format_number(p99_ms / 1e3),
-                count = format_number(undecided)
-            ));
+            if undecided > 0.0 {
+                sentences.push(text!("own-sale-gave-up", count = format_number(undecided)));
+            }
         }
         None => {}
     }
