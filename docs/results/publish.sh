@@ -62,10 +62,10 @@ for name in "${!runs[@]}"; do
   prepare "$name" "${runs[$name]}" "$([ "$name" = faults ] && echo faults.json || echo report.json)"
 done
 
-# README.zh.md shows the bar charts in Chinese.
+# README.zh.md shows these bar charts in Chinese.
 if [ -d compare ]; then
   "$flashlock" report run/results/compare --lang zh >/dev/null
-  for chart in throughput batched; do
+  for chart in ordinary batched; do
     cp "run/results/compare/charts/$chart.svg" "compare/charts/$chart.zh.svg"
   done
 fi
