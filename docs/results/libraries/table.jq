@@ -112,8 +112,9 @@ def on_newest_servers:
 track_record,
 
 "## Current releases\n",
-"Each [defect](../../verify.md#defects-and-limits) is [reproduced without flashlock](defects.md). Settings that are not listed have their defaults. Faults of",
-"servers and clocks use a lease of 6,000 ms.\n",
+"Each row is one run, with the calls that its adapter makes. [The defects page](defects.md) explains these [defects](../../verify.md#defects-and-limits), and says which",
+"were reproduced without flashlock. For [Redisson](defects.md#redisson), it also has a defect in another call of `RFencedLock`, and a race that a run can miss.",
+"Settings that are not listed have their defaults. Faults of servers and clocks use a lease of 6,000 ms.\n",
 (map(select(.defects == null) | name) | select(. != [])
   | "These results come from release 850ab16, which did not explore: \(join(", ")).\n"),
 table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
