@@ -19,7 +19,12 @@ def result:
   else "inconclusive" end;
 
 def dash: if . == "" then "–" else . end;
-def untested: .untested + [.checks[] | select(.verdict == "untested").check] | join(", ") | dash;
+# A check has a result per command, so it may have been tested at the others.
+def untested:
+  [.checks[] | select(.verdict != "untested").check] as $tested
+  | [.checks[] | select(.verdict == "untested")
+    | if .command and (.check | IN($tested[])) then "\(.check) at command \(.command) of \(.operation)" else .check end] as $gaps
+  | .untested + $gaps | distinct | join(", ") | dash;
 
 def cell($fault):
   {safe: "✓", "lease-limit": "L", "server-limit": "S", unexplained: "✗", inconclusive: "?", untested: "not tested"} as $marks
