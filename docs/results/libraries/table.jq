@@ -120,8 +120,6 @@ track_record,
 "Each row is one run, with the calls that its adapter makes. [The defects page](defects.md) explains these [defects](../../verify.md#defects-and-limits), and says which",
 "were reproduced without flashlock. For [Redisson](defects.md#redisson), it also has a defect in another call of `RFencedLock`, and a race that a run can miss.",
 "Settings that are not listed have their defaults. Faults of servers and clocks use a lease of 6,000 ms.\n",
-(map(select(.defects == null) | name) | select(. != [])
-  | "These results come from release 850ab16, which did not explore: \(join(", ")).\n"),
 table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
   .[] | [name, .library.version, result, (reasons("limit") | dash), untested, server, .lease_ms,
     (if .library.capabilities.renewal then "yes" else "no" end), .tokens_issued_by, .library.settings]),
