@@ -162,6 +162,29 @@ fn a_stored_run_is_checked_again_from_its_histories() {
     assert_eq!(run.column("checks", "reason"), ["foreign-release"]);
 }
 
+/// A renewal can pass for a further command of `acquire`, which later calls then do not send.
+#[test]
+fn a_command_that_was_not_sent_hides_neither_the_other_results_nor_the_stall() {
+    let run = verify("--backend redis --only lost-reply", &super::TEXTBOOK, 0);
+    let stall = run.report()["stall_after_lost_reply_ms"].as_f64().unwrap();
+
+    let record = run.file("verify.json");
+    let mut stored: serde_json::Value = serde_json::from_str(&read(&record)).unwrap();
+    let absent = serde_json::json!({
+        "check": "lost-reply", "operation": "acquire", "command": 2, "lease_ms": 2000,
+        "verdict": "untested", "reason": "the call sent fewer commands this time", "timeline": []
+    });
+    stored["checks"].as_array_mut().unwrap().push(absent);
+    std::fs::write(record, stored.to_string()).unwrap();
+
+    let mut report = std::process::Command::new(super::FLASHLOCK);
+    let report = report.arg("report").arg(run.file("")).output().unwrap();
+    let output = String::from_utf8(report.stdout).unwrap();
+    assert!(output.contains("? partly tested"), "{output}");
+    assert!(output.contains("command 2 of acquire"), "{output}");
+    assert_eq!(run.report()["stall_after_lost_reply_ms"], stall);
+}
+
 #[test]
 fn a_lock_that_only_a_long_wait_takes_over_expires() {
     let run = run(

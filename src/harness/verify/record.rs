@@ -160,7 +160,7 @@ impl Search {
         self.sequences += 1;
         if matches!(finding, Finding::Inconclusive(_)) {
             self.undecided += 1;
-        } else if !matches!(finding, Finding::Untested(_))
+        } else if !finding.is_untested()
             && let Some(coverage) = self.coverage.iter_mut().find(|it| it.area == area)
         {
             coverage.decided += 1;

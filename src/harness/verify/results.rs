@@ -191,13 +191,14 @@ fn outcome(record: &Record, faults: &[FaultResult]) -> Outcome {
     }
 }
 
-/// Returns `None` if a stall did not end. Checks that were repeated with a longer lease are ignored.
+/// Returns `None` if a stall did not end. Checks whose fault could not be injected are ignored, as are
+/// those that were repeated with a longer lease.
 fn longest_stall_ms(record: &Record, group: Group) -> Option<f64> {
     let stalls: Option<Vec<f64>> = record
         .checks
         .iter()
         .filter(|result| result.check.group() == group && result.lease_ms == record.lease_ms)
-        .filter(|result| !result.keeps_lock_after_fault())
+        .filter(|result| !result.finding.is_untested() && !result.keeps_lock_after_fault())
         .map(|result| result.stall_ms())
         .collect();
     stalls?.into_iter().max_by(f64::total_cmp)

@@ -104,6 +104,7 @@ verify-exits = a failed request ends the process
 verify-needs-clocks = needs synchronized clocks
 verify-lost-in-failover = a failover can lose the lock
 verify-untested = not tested
+verify-partly-tested = partly tested
 verify-not-run = not run
 verify-is-accepted = accepted defect
 verify-sale-defect = oversold { $units }: defect

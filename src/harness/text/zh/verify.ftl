@@ -104,6 +104,7 @@ verify-exits = 请求失败会导致进程退出
 verify-needs-clocks = 需要时钟同步
 verify-lost-in-failover = 故障转移可能丢锁
 verify-untested = 未测试
+verify-partly-tested = 部分已测试
 verify-not-run = 未运行
 verify-is-accepted = 已接受的缺陷
 verify-sale-defect = 超卖 { $units } 件：缺陷

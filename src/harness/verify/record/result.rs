@@ -98,6 +98,10 @@ impl Finding {
     pub(crate) fn is_defect(&self) -> bool {
         matches!(self, Self::Defect(_))
     }
+
+    pub(crate) fn is_untested(&self) -> bool {
+        matches!(self, Self::Untested(_))
+    }
 }
 
 impl CheckResult {

@@ -186,6 +186,7 @@ fn overview(record: &Record) -> Table {
             .checks
             .iter()
             .filter(|result| result.check.group() == group);
+        let has_pass = checks.clone().any(|result| result.finding == Finding::Pass);
         let worst = checks.max_by_key(|result| (&result.finding, !record.accepts(result)));
         let cell = match worst {
             Some(result) if record.accepts(result) => {
@@ -194,6 +195,9 @@ fn overview(record: &Record) -> Table {
             Some(result) if result.finding.is_defect() => label::finding(&result.finding),
             _ if record.not_run.contains(&group) => {
                 Cell::status(Status::Unknown, text!("verify-not-run"))
+            }
+            Some(result) if has_pass && result.finding.is_untested() => {
+                Cell::status(Status::Unknown, text!("verify-partly-tested"))
             }
             _ => label::finding(&worst?.finding),
         };
@@ -239,7 +243,7 @@ fn sales(results: &Verification, guard: Guard) -> Option<Text> {
 fn notes(results: &Verification) -> Vec<Text> {
     let checks = results.record.checks.iter();
     let mut notes: Vec<_> = checks
-        .filter(|result| matches!(result.finding, Finding::Untested(_)))
+        .filter(|result| result.finding.is_untested())
         .map(explain)
         .collect();
     if !results.untested.is_empty() {
