@@ -365,6 +365,29 @@ fn a_published_report_gives_the_same_advice_as_its_journals() {
 }
 
 #[test]
+fn a_slow_sale_mentions_buyers_who_gave_up_only_if_there_are_any() {
+    let page = |buyers: u32| {
+        let slow = Sale {
+            lasts_ms: Some(1000),
+            ..Sale::sold_out(SIMPLEST).with_ms_per_order(2000.0)
+        };
+        let dir = run_of(&[slow, Sale::oversold("no-lock")]);
+        let rate = format!(r#""rate":{buyers}"#);
+        replace(dir.path(), SIMPLEST, &[(r#""rate":null"#, &rate)]);
+        let requirements = json!({"stock": 2, "buyers": buyers});
+        write_plan(dir.path(), &json!({ "requirements": requirements }));
+        report(&dir).markdown
+    };
+
+    // Three buyers receive a response, the last after six seconds.
+    let served = page(3);
+    assert!(served.contains("But its p99 was 6"), "{served}");
+    assert!(!served.contains("of the buyers gave up"), "{served}");
+    let abandoned = page(5);
+    assert!(abandoned.contains("2 of the buyers gave up"), "{abandoned}");
+}
+
+#[test]
 fn runs_under_different_conditions_are_not_comparable() {
     let [run, baseline] = [1, 2].map(|seed| sliced_run(seed, |_| 1.0));
     let [run_dir, baseline_dir] = [&run, &baseline].map(|dir| dir.path().to_str().unwrap());
