@@ -82,6 +82,14 @@ fn a_safe_row_is_ok_and_has_no_failure_text() {
 }
 
 #[test]
+fn the_java_method_for_a_fenced_lock_is_said_to_have_no_token() {
+    let output = Recorded::new().command(&["advise", "--run"]).output;
+    let advice = output.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(advice.contains("See redisLock() in"), "{output}");
+    assert!(advice.contains("instead of a fencing token"), "{output}");
+}
+
+#[test]
 fn stalls_follow_the_defaults_and_not_the_lease_of_the_scenario() {
     let stall = &Recorded::new().json()["results"][1]["stall"];
     assert_eq!(stall["before_write"]["seconds"], 10.0);

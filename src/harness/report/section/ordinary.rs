@@ -2,6 +2,7 @@
 
 use super::decision::rate_cell;
 use super::overview::{marked_rate_cell, rate, round_trips_cell};
+use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::plan::{Trial, Variant};
@@ -96,7 +97,12 @@ pub(super) fn cheapest_fixes(run: &Run) -> Option<Text> {
 
 /// Names the method of the Java reference shop that has the design of `row`, if there is one.
 pub(in crate::harness::report) fn java_reference(row: &Row) -> Option<Text> {
-    java_method(&row.trial).map(|method| text!("ordinary-java", method = method, file = JAVA_FILE))
+    let method = java_method(&row.trial)?;
+    Some(if row.trial.has_guard(Guard::Fence) {
+        text!("ordinary-java-unfenced", method = method, file = JAVA_FILE)
+    } else {
+        text!("ordinary-java", method = method, file = JAVA_FILE)
+    })
 }
 
 const ONE_REQUEST: &str = "oneRequest";

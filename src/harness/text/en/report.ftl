@@ -135,6 +135,7 @@ ordinary-trusts-redis = oversells if Redis loses data
 ordinary-fix = Updating last makes update-first { $last }× as fast.
 ordinary-fixes = Updating last makes update-first { $last }× as fast, and one request { $request }×.
 ordinary-java = See { $method }() in { $file }.
+ordinary-java-unfenced = See { $method }() in { $file }, which uses a conditional update instead of a fencing token.
 
 ## Decision table
 
