@@ -39,7 +39,13 @@ fn cause(lock: &Lock, hold: &Hold, rival: &Hold, is_extension: bool) -> Defect {
         .holds
         .iter()
         .any(|inner| inner.outer == Some(hold.id) && inner.released < rival.granted);
-    let waited = hold.granted.saturating_sub(hold.call.sent);
+    let has_waited_long =
+        |it: &Hold| it.granted.saturating_sub(it.call.sent) > lock.contract.leases(1.0);
+    // If one release let both in, either reply can arrive first.
+    let is_same_turn = lock.holds.iter().any(|previous| {
+        hold.call.span().contains(&previous.released)
+            && rival.call.span().contains(&previous.released)
+    });
 
     if is_partitioned {
         Defect::SmallQuorum
@@ -49,7 +55,7 @@ fn cause(lock: &Lock, hold: &Hold, rival: &Hold, is_extension: bool) -> Defect {
         Defect::ForeignRelease
     } else if is_extension {
         Defect::FalseExtension
-    } else if waited > lock.contract.leases(1.0) {
+    } else if has_waited_long(hold) || (is_same_turn && has_waited_long(rival)) {
         Defect::ExpiredGrant
     } else {
         Defect::Overlap

@@ -284,6 +284,19 @@ fn a_waiters_lease_begins_when_its_predecessor_leaves() {
 }
 
 #[test]
+fn an_expired_grant_has_its_name_whichever_waiter_replies_first() {
+    let granted_at = |at| {
+        let script = redis("renewal").grant(0, B).release(3000, 0);
+        script.grant(100, A).until(at)
+    };
+    for at in [3008, 3012] {
+        let both_wait = granted_at(at).grant(2500, C).until(3010);
+        both_wait.proves(Defect::ExpiredGrant);
+    }
+    granted_at(3500).grant(3100, C).proves(Defect::Overlap);
+}
+
+#[test]
 fn a_session_outlasts_one_failed_message_by_half_a_lease() {
     let failed = || on(Backend::Etcd, "").fail_command(1100);
     let lost = |script: Script, at| script.grant(1200, A).grant(at, C);
