@@ -43,8 +43,9 @@ def version:
   .version + (if .argument == "safe-update" then " with `safeUpdate`" elif .is_control then " (a later release)" else "" end);
 def kinds: map(split(":")[0]) | unique | join(", ");
 
-# The findings of a version that are the defect itself. The entry's `finding` is their name.
-def own($version): .finding as $own | [.[$version].defects[]? | select(. == $own)];
+# The findings of a version that are the defect itself. The entry's `finding` is their name. As with `--accept`,
+# a name without a trigger matches every trigger, which suits a race that several sequences can provoke.
+def own($version): .finding as $own | [.[$version].defects[]? | select($own == (., split(":")[0]))];
 def counts: .affected | .is_tried and is_reproduced;
 def is_caught: own("affected") != [] and own("fixed") == [];
 
