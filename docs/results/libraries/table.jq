@@ -127,7 +127,7 @@ table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease 
 
 "## The newest Redis and Valkey\n",
 "Each cell is a run of the checks and the exploration, with `--server` naming the newest build of conda-forge.",
-"A race shows in only some runs, so two cells can differ although the servers do not, [as with Redisson on a cluster](defects.md#redisson).\n",
+"Exploration is partly random, and [a race](defects.md#redisson) shows in only some runs, so two cells can differ although the servers do not.\n",
 ($all | on_newest_servers),
 
 "## Faults\n",
