@@ -84,7 +84,8 @@ def track_record:
   | map(select(.unseen)) as $unseen
   | "**On its first attempt, a default run caught \($unseen | score(.first_attempt == "caught")) defects that it had never been shown.** They were chosen from",
     "trackers and changelogs before any of them was run. That score estimates",
-    "the odds of finding an unknown defect. Today a default run catches \(score(is_caught)) defects on this page, but we knew most of those when we wrote it.\n",
+    "the odds of finding an unknown defect. With one default run each, it now catches \(score(is_caught)) defects on this page, but we knew most of those when we wrote it.",
+    "Some are races, so another run can score differently.\n",
     "Each one is [reproduced without flashlock](defects.md), and traced in the library's source. It counts as caught only if the run shows",
     "that defect's own timeline, and the fixed version's run does not. A run is inconclusive if its time limit ended it, as on a busy",
     "machine, which can also make it miss a defect of a Java library. To repeat a row:\n",
