@@ -6,6 +6,7 @@
 
 mod connection;
 pub(crate) mod field;
+mod patience;
 mod queue;
 mod reconcile;
 mod restock;
@@ -22,6 +23,7 @@ use crate::domain::activity::{Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
 pub use connection::{Redis, Server};
+pub(crate) use patience::with_patience;
 pub(crate) use queue::{Delivery, Queue, Totals};
 #[cfg(test)]
 pub(crate) use reconcile::Reading;
@@ -88,7 +90,8 @@ pub enum Admission {
     SoldOut(Sku),
     /// The gate has no count for a SKU, so the database has to decide.
     Unknown,
-    /// The activity already has [`HOLDS_MAX`] reservations, or its queue is full.
+    /// The activity already has [`HOLDS_MAX`] reservations, its queue is full, or the gate is too
+    /// contended to decide.
     Full,
 }
 

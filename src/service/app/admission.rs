@@ -3,9 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
-
-use tokio::time::timeout;
+use std::time::Duration;
 
 use super::backlog::Backlog;
 use super::batch::Batcher;
@@ -19,6 +17,7 @@ use crate::service::store::Store;
 
 const BATCH_SIZE: usize = 512;
 const WORKERS: usize = 2;
+/// How long one command may go without a reply.
 const GATE_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long the gate is bypassed after an error or a timeout.
 const BYPASS_TIME: Duration = Duration::from_secs(1);
@@ -30,8 +29,14 @@ pub(super) struct GateClient {
     pub gate: Gate,
     /// Present with async booking.
     pub backlog: Option<Arc<Backlog>>,
-    admissions: Batcher<Arc<NewOrder>, Admission>,
-    timeout: Duration,
+    /// A result of `None` means that the gate is unavailable.
+    admissions: Batcher<Arc<NewOrder>, Option<Admission>>,
+    breaker: Arc<Breaker>,
+}
+
+#[derive(Debug)]
+struct Breaker {
+    backlog: Option<Arc<Backlog>>,
     bypass: Deadline,
     has_failed: AtomicBool,
 }
@@ -41,7 +46,7 @@ struct Admitter {
     gate: Gate,
     backlog: Option<Arc<Backlog>>,
     store: Store,
-    timeout: Duration,
+    breaker: Arc<Breaker>,
 }
 
 impl GateClient {
@@ -51,14 +56,17 @@ impl GateClient {
         method: &'static dyn Enqueue,
         store: Store,
     ) -> Self {
-        // A backlog rules out the bypass, so giving up early would only turn buyers away.
-        let timeout = backlog.as_ref().map_or(GATE_TIMEOUT, |_| REDIS_TIMEOUT);
+        let breaker = Arc::new(Breaker {
+            backlog: backlog.clone(),
+            bypass: Deadline::expired(),
+            has_failed: AtomicBool::new(false),
+        });
         let admitter = Arc::new(Admitter {
             method,
             gate: gate.clone(),
             backlog: backlog.clone(),
             store,
-            timeout,
+            breaker: Arc::clone(&breaker),
         });
         let admissions = Batcher::new("admission", BATCH_SIZE, WORKERS, move |orders| {
             Arc::clone(&admitter).admit(orders)
@@ -67,27 +75,27 @@ impl GateClient {
             gate,
             backlog,
             admissions,
-            timeout,
-            bypass: Deadline::expired(),
-            has_failed: AtomicBool::new(false),
+            breaker,
         }
     }
 
     /// Tries to reserve the order's units. Returns `None` while the gate is unavailable.
     pub async fn admit(&self, order: &Arc<NewOrder>) -> Option<Admission> {
-        let admission = async {
-            match self.admissions.submit(Arc::clone(order)).await {
-                // Overload in this process says nothing about Redis.
-                Err(Refusal::Busy) if self.backlog.is_some() => Ok(Admission::Full),
-                result => result,
-            }
-        };
-        self.call(admission).await
+        if self.breaker.is_open() {
+            return None;
+        }
+        match self.admissions.submit(Arc::clone(order)).await {
+            Ok(admission) => admission,
+            // Overload in this process says nothing about Redis.
+            Err(Refusal::Busy) => Some(Admission::Full),
+            Err(_) => None,
+        }
     }
 
     /// Returns whether each order has a reservation, or nothing while the gate is unavailable.
     pub async fn reservations(&self, orders: &[Arc<NewOrder>]) -> Vec<bool> {
-        self.call(self.gate.are_held(orders))
+        self.breaker
+            .call(self.gate.are_held(orders))
             .await
             .unwrap_or_default()
     }
@@ -99,6 +107,7 @@ impl GateClient {
             ..=0 => 0,
             // Units may have been returned since the refusal.
             most => self
+                .breaker
                 .call(self.gate.count(sku))
                 .await
                 .map_or(0, |count| count.clamp(0, most)),
@@ -111,26 +120,35 @@ impl GateClient {
         let Some(backlog) = &self.backlog else {
             return Ok(false);
         };
-        match self.call(async { Ok(backlog.depth().await?) }).await {
+        match self
+            .breaker
+            .call(async { Ok(backlog.depth().await?) })
+            .await
+        {
             Some(depth) => Ok(depth > 0),
             None => backlog.is_known().await,
         }
     }
+}
 
+impl Breaker {
+    fn is_open(&self) -> bool {
+        self.bypass.is_pending()
+    }
+
+    /// Runs `request` unless the breaker is open, and opens it if the request fails.
     async fn call<T>(&self, request: impl Future<Output = Result<T, Refusal>>) -> Option<T> {
-        if self.bypass.is_pending() {
+        if self.is_open() {
             return None;
         }
-        let can_bypass = self
-            .backlog
-            .as_ref()
-            .is_none_or(|backlog| !backlog.was_seen());
-        let limit = if can_bypass && self.has_failed.load(Ordering::Relaxed) {
-            GATE_TIMEOUT
-        } else {
-            self.timeout
+        let patience = match &self.backlog {
+            // A backlog rules out the bypass, so giving up early would only turn buyers away.
+            Some(backlog) if backlog.was_seen() || !self.has_failed.load(Ordering::Relaxed) => {
+                REDIS_TIMEOUT
+            }
+            _ => GATE_TIMEOUT,
         };
-        let response = timeout(limit, request).await.ok().and_then(Result::ok);
+        let response = gate::with_patience(patience, request).await.ok();
         self.has_failed.store(response.is_none(), Ordering::Relaxed);
         if response.is_none() {
             self.bypass.set(BYPASS_TIME);
@@ -140,22 +158,37 @@ impl GateClient {
 }
 
 impl Admitter {
-    async fn admit(self: Arc<Self>, orders: Vec<Arc<NewOrder>>) -> Result<Vec<Admission>, Refusal> {
-        let started = Instant::now();
+    async fn admit(
+        self: Arc<Self>,
+        orders: Vec<Arc<NewOrder>>,
+    ) -> Result<Vec<Option<Admission>>, Refusal> {
+        let request = async {
+            match self.reconcile_and_admit(&orders).await {
+                // A reconciliation has found no free connection to the database.
+                Err(Refusal::Busy) => Ok(vec![Admission::Full; orders.len()]),
+                admissions => admissions,
+            }
+        };
+        Ok(match self.breaker.call(request).await {
+            Some(admissions) => admissions.into_iter().map(Some).collect(),
+            None => vec![None; orders.len()],
+        })
+    }
+
+    async fn reconcile_and_admit(
+        &self,
+        orders: &[Arc<NewOrder>],
+    ) -> Result<Vec<Admission>, Refusal> {
         for _ in 0..RECONCILIATIONS_MAX {
-            match self.try_admit(&orders).await? {
+            match self.try_admit(orders).await? {
                 None => self.reconcile_shard().await?,
-                // An async activity cannot sell without its counts, so it does not wait for the job.
-                Some(admissions) if self.backlog.is_some() && are_unknown(&admissions) => {
+                // The job would load the counts only after the first second of a spike.
+                Some(admissions) if are_unknown(&admissions) => {
                     if !gate::reconcile_one(&self.store, &self.gate).await?.sells {
                         break;
                     }
                 }
                 Some(admissions) => return Ok(admissions),
-            }
-            // After the timeout, the callers are already buying from the database.
-            if started.elapsed() >= self.timeout {
-                break;
             }
         }
         Ok(vec![Admission::Unknown; orders.len()])

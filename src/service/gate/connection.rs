@@ -1,6 +1,7 @@
 //! The Redis client of the gate and the event stream. It reconnects through the lock library's
 //! connection layer.
 
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use redis::{
 };
 use tokio::time::timeout;
 
+use super::patience;
 use crate::domain::error::Refusal;
 use crate::lock::CallError;
 use crate::lock::connection::{Connection, Session};
@@ -80,6 +82,25 @@ impl Redis {
             .map_err(|error| (ErrorKind::Io, "cannot connect", error.to_string()).into())
     }
 
+    /// Waits for `reply` until the task's [patience](patience::with_patience) runs out.
+    async fn await_reply<T>(&self, reply: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
+        tokio::select! {
+            biased;
+            reply = reply => reply,
+            () = patience::exhausted() => {
+                self.probe();
+                Err(io::Error::from(io::ErrorKind::TimedOut).into())
+            }
+        }
+    }
+
+    /// Replaces the connection if it stays silent for the full timeout. Closing it immediately
+    /// would let a later command overtake the unanswered one.
+    fn probe(&self) {
+        let mut redis = self.clone();
+        tokio::spawn(async move { redis::cmd("PING").exec_async(&mut redis).await });
+    }
+
     fn close_if_stale(&self, session: &Session<Transport>, outcome: Result<&[Value], &RedisError>) {
         let must_close = match **session {
             Transport::One(_) => is_stale(outcome),
@@ -119,15 +140,16 @@ async fn connect(server: Arc<Server>, limit: Duration) -> Result<Transport, Call
 
 impl ConnectionLike for Redis {
     fn req_packed_command<'a>(&'a mut self, cmd: &'a Cmd) -> RedisFuture<'a, Value> {
-        Box::pin(async move {
-            let session = self.session().await?;
+        let client = &*self;
+        Box::pin(client.await_reply(async move {
+            let session = client.session().await?;
             let reply = match Transport::clone(&session) {
                 Transport::One(mut one) => one.req_packed_command(cmd).await,
                 Transport::Cluster(mut cluster) => cluster.req_packed_command(cmd).await,
             };
-            self.close_if_stale(&session, reply.as_ref().map(std::slice::from_ref));
+            client.close_if_stale(&session, reply.as_ref().map(std::slice::from_ref));
             reply
-        })
+        }))
     }
 
     fn req_packed_commands<'a>(
@@ -136,17 +158,18 @@ impl ConnectionLike for Redis {
         offset: usize,
         count: usize,
     ) -> RedisFuture<'a, Vec<Value>> {
-        Box::pin(async move {
-            let session = self.session().await?;
+        let client = &*self;
+        Box::pin(client.await_reply(async move {
+            let session = client.session().await?;
             let replies = match Transport::clone(&session) {
                 Transport::One(mut one) => one.req_packed_commands(pipeline, offset, count).await,
                 Transport::Cluster(mut cluster) => {
                     cluster.req_packed_commands(pipeline, offset, count).await
                 }
             };
-            self.close_if_stale(&session, replies.as_deref());
+            client.close_if_stale(&session, replies.as_deref());
             replies
-        })
+        }))
     }
 
     fn get_db(&self) -> i64 {

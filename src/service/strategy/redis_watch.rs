@@ -15,7 +15,7 @@ use crate::service::gate::{
     Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, Redis, Totals, field, record, time_ms,
 };
 
-/// After this many conflicts, the database decides alone.
+/// After this many conflicts, the buyers are asked to retry. Contention is no reason to bypass Redis.
 const ATTEMPTS_MAX: u64 = 20;
 
 /// Reserves stock with a Redis transaction.
@@ -112,7 +112,7 @@ async fn admit_with_retries(
             }
         }
     }
-    Ok(Some(vec![Admission::Unknown; orders.len()]))
+    Ok(Some(vec![Admission::Full; orders.len()]))
 }
 
 async fn attempt(
@@ -225,9 +225,6 @@ impl State {
                 return Admission::Buyer(latest.parse().unwrap_or_default());
             }
         }
-        if self.capacity <= 0 {
-            return Admission::Full;
-        }
 
         for line in &order.lines {
             match self.counts.get(&*field::count(&line.sku)) {
@@ -237,6 +234,9 @@ impl State {
                 }
                 Some(_) => {}
             }
+        }
+        if self.capacity <= 0 {
+            return Admission::Full;
         }
         Admission::Admitted
     }
