@@ -25,6 +25,7 @@ mod logging;
 mod migration;
 mod operations;
 mod ordinary;
+mod overload;
 mod overview;
 mod proxy;
 mod queue;

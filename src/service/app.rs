@@ -4,6 +4,7 @@ mod admission;
 mod backlog;
 mod batch;
 mod booking;
+mod booking_queue;
 mod change;
 mod close;
 mod consumer;

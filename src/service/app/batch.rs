@@ -17,11 +17,11 @@ use super::lock;
 use crate::domain::error::Refusal;
 
 /// Callers receive `Busy` when this many items are queued.
-const QUEUE_MAX: usize = 10_000;
+pub(super) const QUEUE_MAX: usize = 10_000;
 /// They also receive it if their item has been queued for longer when its turn comes. Otherwise, an
 /// overloaded sale would book orders long after their buyers had timed out, retried and been told
 /// "sold out".
-const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 /// A batch that times out after this long may be too large for the statement timeout, which is
 /// longer than the database's lock timeout. Later batches are then smaller, and grow again while
 /// they take less than half of this time.
@@ -107,26 +107,22 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     }
 }
 
-/// One batcher per key, so that a blocked key delays no other. A batcher lives only while requests
-/// use it, so unknown keys occupy no memory.
+/// One batcher `B` per key, so that a blocked key delays no other. A batcher lives only while
+/// requests use it, so unknown keys occupy no memory.
 #[derive(Debug)]
-pub struct Batchers<K, T, R>(std::sync::Mutex<HashMap<K, Weak<Batcher<T, R>>>>);
+pub struct Batchers<K, B>(std::sync::Mutex<HashMap<K, Weak<B>>>);
 
-pub type PerActivity<T, R> = Batchers<Uuid, T, R>;
+pub type PerActivity<T, R> = Batchers<Uuid, Batcher<T, R>>;
 
-impl<K, T, R> Default for Batchers<K, T, R> {
+impl<K, B> Default for Batchers<K, B> {
     fn default() -> Self {
         Self(std::sync::Mutex::default())
     }
 }
 
-impl<K: Eq + Hash, T, R> Batchers<K, T, R> {
+impl<K: Eq + Hash, B> Batchers<K, B> {
     /// Returns the key's batcher, calling `start` if it has none.
-    pub fn get_or_start(
-        &self,
-        key: K,
-        start: impl FnOnce() -> Batcher<T, R>,
-    ) -> Arc<Batcher<T, R>> {
+    pub fn get_or_start(&self, key: K, start: impl FnOnce() -> B) -> Arc<B> {
         let mut batchers = lock(&self.0);
         if let Some(batcher) = batchers.get(&key).and_then(Weak::upgrade) {
             return batcher;

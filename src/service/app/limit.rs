@@ -1,5 +1,6 @@
 //! The per-process limit on an activity's concurrent purchases.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::domain::error::Refusal;
@@ -17,19 +18,19 @@ pub struct Limits {
 /// Counts one purchase as in flight until it is dropped. A finished purchase holds nothing, so the
 /// limit cannot keep buyers from units that have been returned.
 #[derive(Debug)]
-pub struct InFlight<'a>(&'a AtomicU64);
+pub struct InFlight(Arc<Limits>);
 
 impl Limits {
-    /// Admits a purchase that is about to compete for stock.
-    pub fn enter(&self) -> Result<InFlight<'_>, Refusal> {
+    /// Admits a purchase that is about to compete for stock. `wait_s` is called only for a refusal.
+    pub fn enter(self: &Arc<Self>, wait_s: impl FnOnce() -> u64) -> Result<InFlight, Refusal> {
         let quota = self.in_flight_max.load(Ordering::Relaxed);
         let others = self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let in_flight = InFlight(&self.in_flight);
+        let in_flight = InFlight(Arc::clone(self));
         if others >= quota {
             return Err(Refusal::Limited {
                 limit: "activity",
                 quota,
-                wait_s: 1,
+                wait_s: wait_s(),
             });
         }
         Ok(in_flight)
@@ -48,8 +49,8 @@ impl Limits {
     }
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlight {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use super::admission::GateClient;
 use super::backlog::{Backlog, QueueOptions};
 use super::batch::{Batcher, Batchers};
+use super::booking_queue::BookingQueue;
 use super::limit::Limits;
 use super::payments::Deductions;
-use super::precheck::Precheck;
+use super::precheck::{LastRead, Precheck};
 use super::rate_limit::RateLimiter;
 use crate::domain::activity::{Activity, Booking, Deduct, LockScope, Sku};
 use crate::domain::error::Refusal;
@@ -22,14 +23,11 @@ use crate::service::strategy::{Applied, Servers, Strategy};
 const BATCHED_WORKERS: usize = 2;
 const UNBATCHED_WORKERS: usize = 16;
 
-/// Writes orders. A result of `None` means that the order was not written; a pre-check tells why.
-type Bookings = Batcher<Arc<NewOrder>, Option<Order>>;
-
 #[derive(Debug)]
 enum BookingQueues {
-    One(Arc<Bookings>),
+    One(Arc<BookingQueue>),
     /// Only carts with the same SKUs share a batch, so that none waits for a lock it does not need.
-    PerLockSet(Batchers<Vec<Sku>, Arc<NewOrder>, Option<Order>>),
+    PerLockSet(Batchers<Vec<Sku>, BookingQueue>),
 }
 
 #[derive(Debug)]
@@ -54,6 +52,7 @@ struct StockWriter {
     activity: Arc<Activity>,
     store: Store,
     strategy: Arc<dyn Strategy>,
+    last_read: Arc<LastRead>,
     gate_client: Option<Arc<GateClient>>,
 }
 
@@ -68,11 +67,18 @@ impl OpenSale {
         let store = store.isolated(Workload::Stock(activity.id));
         let limits = Arc::new(Limits::default());
         let gate_client = open_gate(&activity, &store, servers, options)?;
+        let precheck = Precheck::new(
+            &activity,
+            store.clone(),
+            gate_client.clone(),
+            Arc::clone(&limits),
+        );
 
         let writer = Arc::new(StockWriter {
             activity: Arc::clone(&activity),
             store: store.clone(),
             strategy: activity.strategy.open(servers)?,
+            last_read: Arc::clone(precheck.last_read()),
             gate_client: gate_client.clone(),
         });
         let bookings = match activity.lock_scope() {
@@ -83,12 +89,6 @@ impl OpenSale {
         };
         let deductions =
             (activity.deduct == Deduct::OnPayment).then(|| Arc::clone(&writer).start_deducting());
-        let precheck = Precheck::new(
-            &activity,
-            store.clone(),
-            gate_client.clone(),
-            Arc::clone(&limits),
-        );
 
         Ok(Self {
             rate_limiter: RateLimiter::new(&activity, servers.redis.as_ref()),
@@ -105,7 +105,7 @@ impl OpenSale {
     }
 
     /// Returns the queue that books `order`.
-    pub fn bookings(&self, order: &NewOrder) -> Arc<Bookings> {
+    pub fn bookings(&self, order: &NewOrder) -> Arc<BookingQueue> {
         match &self.bookings {
             BookingQueues::One(queue) => Arc::clone(queue),
             BookingQueues::PerLockSet(queues) => {
@@ -113,6 +113,14 @@ impl OpenSale {
                 queues.get_or_start(skus, || Arc::clone(&self.writer).start_booking())
             }
         }
+    }
+
+    /// Schedules the retry of a purchase that was refused for overload, and returns the seconds
+    /// until then.
+    pub fn schedule_retry(&self, order: &NewOrder) -> u64 {
+        let last_read = self.precheck.last_read();
+        self.bookings(order)
+            .schedule_retry(|rate_per_s| last_read.sells_out_in(order, rate_per_s))
     }
 
     /// Returns the stock reservations in Redis, if the strategy uses them.
@@ -176,13 +184,16 @@ impl StockWriter {
             .await
     }
 
-    fn start_booking(self: Arc<Self>) -> Bookings {
-        Batcher::new(
+    fn start_booking(self: Arc<Self>) -> BookingQueue {
+        // Each worker has one batch in progress and one ready.
+        let slots_min = 2 * UNBATCHED_WORKERS.max(self.workers() * self.batch_size());
+        let batcher = Batcher::new(
             "booking",
             self.batch_size(),
             self.workers(),
             move |orders| Arc::clone(&self).book_batch(orders),
-        )
+        );
+        BookingQueue::new(batcher, slots_min)
     }
 
     fn start_deducting(self: Arc<Self>) -> Deductions {
@@ -215,6 +226,11 @@ impl StockWriter {
     }
 
     async fn book_batch(self: Arc<Self>, orders: Vec<Arc<NewOrder>>) -> Applied {
+        // After the sell-out, queued purchases share a fresh pre-check instead of each taking the lock.
+        if orders.iter().all(|order| self.last_read.rules_out(order)) {
+            return Ok(vec![None; orders.len()]);
+        }
+
         let booked = match self.apply(&Change::Book(&orders)).await {
             // These refusals do not apply to replays in the batch, so each purchase is checked on
             // its own.

@@ -4,6 +4,7 @@
 //! an order is therefore found, and the buyer of the last unit is never told that it is sold out.
 
 mod buyer_index;
+mod last_read;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,6 +24,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::service::store::{Stock, Store};
 use buyer_index::BuyerIndex;
+pub(super) use last_read::LastRead;
 
 const BATCH_SIZE: usize = 512;
 /// Purchases skip the pre-check for this long after one has found the activity open and in stock.
@@ -57,6 +59,7 @@ struct Reader {
     gate: Option<Arc<GateClient>>,
     limits: Arc<Limits>,
     skip: Deadline,
+    last_read: Arc<LastRead>,
     buyers: Mutex<BuyerIndex>,
 }
 
@@ -77,6 +80,7 @@ impl Precheck {
             gate,
             limits,
             skip: skip.clone(),
+            last_read: Arc::default(),
             buyers: Mutex::new(BuyerIndex::new(activity.id)),
         });
         // "look" is the released value of the metric's label.
@@ -98,9 +102,13 @@ impl Precheck {
         self.reader.is_outdated.load(Ordering::Relaxed)
     }
 
-    /// Returns whether purchases are likely to succeed, so that a pre-check would be wasted.
-    pub fn can_skip(&self) -> bool {
-        self.skip.is_pending()
+    /// Returns whether the purchase is likely to succeed, so that a pre-check would be wasted.
+    pub fn can_skip(&self, order: &NewOrder) -> bool {
+        self.skip.is_pending() && !self.last_read().rules_out(order)
+    }
+
+    pub fn last_read(&self) -> &Arc<LastRead> {
+        &self.reader.last_read
     }
 
     /// Checks a purchase against a read that starts after this call.
@@ -163,6 +171,7 @@ impl Reader {
             self.is_outdated.store(true, Ordering::Relaxed);
             return Err(Refusal::Busy);
         }
+        self.last_read.record(&stock);
         let orders = self.existing_orders(&purchases, &stock).await?;
 
         self.limits.resize(&stock);

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::App;
 use super::booking::{Outcome, Reservation};
+use super::booking_queue::Ticket;
 use super::open_sale::OpenSale;
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
@@ -53,7 +54,7 @@ impl Handler for Checkout {
 
         // The pre-check also refuses an id that the database cannot store, before Redis could
         // accept it. It keeps replays and refusals from using up a SKU's rate limit, too.
-        let can_skip = sale.precheck.can_skip()
+        let can_skip = sale.precheck.can_skip(&order)
             && (sale.is_async() || !sale.rate_limiter.limits_skus())
             && app.store.can_encode(order.user.as_ref());
         if !can_skip && let Some(original) = sale.precheck.check_on_arrival(&order).await? {
@@ -61,7 +62,7 @@ impl Handler for Checkout {
         }
         sale.rate_limiter.check_skus(&order.lines).await?;
 
-        let result = app.spawn_purchase(Arc::clone(&sale), order).await;
+        let result = app.spawn_purchase(Arc::clone(&sale), order)?.await;
         if let Ok(Ok(Outcome::Accepted(_))) = result {
             app.wake_consumer(&sale);
         }
@@ -74,7 +75,11 @@ impl App {
     ///
     /// Cancelling the future does not cancel a purchase that has passed its pre-check.
     pub async fn purchase(&self, order: NewOrder) -> Result<Outcome, Refusal> {
-        let order = Arc::new(order);
+        self.purchase_shared(Arc::new(order)).await
+    }
+
+    /// Does the same as [`Self::purchase`], for a caller that keeps the order.
+    pub(crate) async fn purchase_shared(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
         let mut sale = self.sale(order.id.activity).await?;
         let mut result = self.buy_in_time(&sale, &order).await;
         if matches!(result, Err(Refusal::Busy)) && sale.precheck.is_outdated() {
@@ -100,6 +105,12 @@ impl App {
         result
     }
 
+    /// Schedules the retry of a purchase that has received `Busy`, and returns the seconds until
+    /// then. The released variant cannot carry them.
+    pub(crate) fn schedule_retry(&self, order: &NewOrder) -> Option<u64> {
+        Some(self.cached_sale(order.id.activity)?.schedule_retry(order))
+    }
+
     async fn buy_in_time(
         &self,
         sale: &Arc<OpenSale>,
@@ -111,14 +122,23 @@ impl App {
             .unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 
-    /// Units may be reserved from here on, so the purchase must finish even if the buyer
-    /// disconnects.
+    /// Queues a purchase, unless the sale is overloaded. Units may be reserved from here on, so it
+    /// must finish even if the buyer disconnects.
     fn spawn_purchase(
         &self,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
-    ) -> JoinHandle<Result<Outcome, Refusal>> {
-        self.tasks.spawn(in_current_request(sale.buy(order)))
+    ) -> Result<JoinHandle<Result<Outcome, Refusal>>, Refusal> {
+        let enter = || sale.limits.enter(|| sale.schedule_retry(&order));
+        let in_flight = sale.activity.limits.then(enter).transpose()?;
+        // With async booking, the purchase waits in Redis instead.
+        let join = || sale.bookings(&order).join();
+        let ticket = (!sale.is_async()).then(join).transpose()?;
+
+        Ok(self.tasks.spawn(in_current_request(async move {
+            let _in_flight = in_flight;
+            sale.buy(order, ticket).await
+        })))
     }
 }
 
@@ -143,12 +163,20 @@ pub(super) fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Re
 }
 
 impl OpenSale {
-    async fn buy(self: Arc<Self>, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
-        let _in_flight = self
-            .activity
-            .limits
-            .then(|| self.limits.enter())
-            .transpose()?;
+    async fn buy(&self, order: Arc<NewOrder>, ticket: Option<Ticket>) -> Result<Outcome, Refusal> {
+        let mut slot = None;
+        if let Some(ticket) = ticket {
+            slot = Some(ticket.slot().await?);
+            // A purchase that has lost while it waited passes its slot on, so that the whole queue
+            // shares a few reads.
+            if self.precheck.last_read().rules_out(&order) {
+                slot = None;
+                if let Some(original) = self.precheck.check_on_arrival(&order).await? {
+                    return Ok(Outcome::Replayed(original));
+                }
+            }
+        }
+
         let Some(gate) = &self.gate_client else {
             return self.bypass_gate(order).await;
         };
@@ -156,6 +184,9 @@ impl OpenSale {
             return self.fall_back(order).await;
         };
 
+        if matches!(admission, Admission::SoldOut(_)) {
+            drop(slot);
+        }
         match admission {
             Admission::Admitted if self.is_async() => {
                 let accepted = order.into_order(OrderState::Accepted, jiff::Timestamp::now());

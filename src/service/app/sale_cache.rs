@@ -21,17 +21,19 @@ const CHECK_SIZE: usize = 500;
 impl App {
     /// Returns the cached state of an activity, loading it on first use.
     pub(super) async fn sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
-        let known = self
-            .open_sales
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&id)
-            .cloned();
-        match known {
+        match self.cached_sale(id) {
             Some(sale) => Ok(sale),
             // Boxing this rare path keeps the future of every purchase small.
             None => Box::pin(self.load_sale(id)).await,
         }
+    }
+
+    pub(super) fn cached_sale(&self, id: Uuid) -> Option<Arc<OpenSale>> {
+        self.open_sales
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&id)
+            .cloned()
     }
 
     async fn load_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {

@@ -28,7 +28,16 @@ pub struct Access {
     /// Limits the number of concurrent requests.
     in_flight: Semaphore,
     /// Prevents one activity from taking all permits of `in_flight`.
-    per_activity: Bulkhead<Option<Uuid>>,
+    per_activity: Bulkhead<Target>,
+}
+
+/// What a request addresses. Orders have their own reserve, so that queued purchases cannot keep
+/// the winners from paying.
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum Target {
+    Activity(Uuid),
+    OrderOf(Uuid),
+    Other,
 }
 
 /// A request that has passed the checks. It counts as in flight until this is dropped.
@@ -75,7 +84,7 @@ impl Access {
             scope,
             _activity_permit: self
                 .per_activity
-                .try_acquire(|| activity_of(request.uri().path()))
+                .try_acquire(|| target_of(request.uri().path()))
                 .ok_or(Refusal::Busy)?,
             _permit: self
                 .in_flight
@@ -135,9 +144,14 @@ fn is_loopback(name: &str) -> bool {
     )
 }
 
-/// Returns the activity in `/v1/activities/{id}/…` or in `/v1/orders/{activity}.{purchase}/…`.
-fn activity_of(path: &str) -> Option<Uuid> {
-    path.split(['/', '.']).nth(3)?.parse().ok()
+/// Recognizes `/v1/activities/{id}/…` and `/v1/orders/{activity}.{purchase}/…`.
+fn target_of(path: &str) -> Target {
+    let mut segments = path.split(['/', '.']).skip(2);
+    match (segments.next(), segments.next().map(str::parse)) {
+        (Some("orders"), Some(Ok(activity))) => Target::OrderOf(activity),
+        (_, Some(Ok(activity))) => Target::Activity(activity),
+        _ => Target::Other,
+    }
 }
 
 /// Runs the handler if the request passes all checks and its token grants the required scope. The
@@ -153,4 +167,20 @@ pub(super) async fn check(
     };
     request.extensions_mut().insert(admitted.scope);
     Ok(next.run(request).await)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn purchases_cannot_take_the_reserve_of_payments() {
+        let id = Uuid::nil();
+        let bulkhead = Bulkhead::new(3, 1);
+        let enter = |path: String| bulkhead.try_acquire(|| target_of(&path));
+        let purchases: Vec<_> =
+            std::iter::from_fn(|| enter(format!("/v1/activities/{id}/orders"))).collect();
+        assert_eq!(purchases.len(), 4);
+        assert!(enter(format!("/v1/orders/{id}.{id}/payments")).is_some());
+    }
 }

@@ -1,5 +1,7 @@
 //! Routes that create, read, list and cancel orders.
 
+use std::sync::Arc;
+
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -95,7 +97,15 @@ pub(super) async fn purchase(
 pub(super) async fn buy(app: &App, order: NewOrder) -> Result<Response, Refusal> {
     let id = order.id;
     let location = || [(header::LOCATION, format!("/v1/orders/{id}"))];
-    let response = match app.purchase(order).await? {
+    let order = Arc::new(order);
+    let outcome = app.purchase_shared(Arc::clone(&order)).await;
+    if let Err(Refusal::Busy) = outcome
+        && let Some(wait_s) = app.schedule_retry(&order)
+    {
+        return Ok(([(header::RETRY_AFTER, wait_s)], Refusal::Busy).into_response());
+    }
+
+    let response = match outcome? {
         Outcome::Booked(order) => (StatusCode::CREATED, location(), Json(order)).into_response(),
         Outcome::Accepted(order) => (StatusCode::ACCEPTED, location(), Json(order)).into_response(),
         Outcome::Replayed(order) => ([("idempotent-replay", "true")], Json(order)).into_response(),

@@ -1,0 +1,67 @@
+//! What the pre-check last read of the stock. It may be stale, so it chooses a purchase's path and
+//! never its outcome.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use super::unavailable_sku;
+use crate::domain::order::{Line, NewOrder};
+use crate::service::app::lock;
+use crate::service::store::Stock;
+
+/// Reads that are closer together say little about the rate of the sale.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub(in crate::service::app) struct LastRead(Mutex<Option<Reads>>);
+
+#[derive(Debug)]
+struct Reads {
+    latest: Stock,
+    /// The two most recent samples, the older one first.
+    samples: [Stock; 2],
+}
+
+impl LastRead {
+    pub(super) fn record(&self, stock: &Stock) {
+        let mut reads = lock(&self.0);
+        let reads = reads.get_or_insert_with(|| Reads {
+            latest: stock.clone(),
+            samples: [stock.clone(), stock.clone()],
+        });
+        reads.latest = stock.clone();
+        if stock.asked_at - reads.samples[1].asked_at >= SAMPLE_INTERVAL {
+            reads.samples[0] = std::mem::replace(&mut reads.samples[1], stock.clone());
+        }
+    }
+
+    /// Returns whether the activity was not open, or had too few units for the purchase.
+    pub fn rules_out(&self, purchase: &NewOrder) -> bool {
+        lock(&self.0)
+            .as_ref()
+            .is_some_and(|reads| unavailable_sku(purchase, &reads.latest).is_some())
+    }
+
+    /// Estimates when the first of the purchase's SKUs sells out. All processes together are taken
+    /// to sell at least `units_per_s_min`.
+    pub fn sells_out_in(&self, purchase: &NewOrder, units_per_s_min: f64) -> Duration {
+        let reads = lock(&self.0);
+        let Some(Reads {
+            latest,
+            samples: [earlier, _],
+        }) = &*reads
+        else {
+            return Duration::MAX;
+        };
+        let period = (latest.asked_at - earlier.asked_at).max(SAMPLE_INTERVAL);
+        let lasts = |line: &Line| {
+            let left = latest.left_of(&line.sku);
+            let units_per_s = (earlier.left_of(&line.sku) - left) as f64 / period.as_secs_f64();
+            Duration::try_from_secs_f64(left as f64 / units_per_s.max(units_per_s_min)).ok()
+        };
+        let shortest = purchase.lines.iter().filter_map(lasts).min();
+        shortest
+            .unwrap_or(Duration::MAX)
+            .saturating_sub(latest.asked_at.elapsed())
+    }
+}
