@@ -19,6 +19,8 @@ mod flow;
 mod generator;
 #[path = "speed/grow.rs"]
 mod grow;
+#[path = "speed/http.rs"]
+mod http;
 #[path = "speed/java_shop.rs"]
 mod java_shop;
 #[path = "speed/load.rs"]
@@ -29,8 +31,12 @@ mod lock_worker;
 mod locks;
 #[path = "speed/one_request.rs"]
 mod one_request;
+#[path = "speed/open_loop.rs"]
+mod open_loop;
 #[path = "speed/ordinary.rs"]
 mod ordinary;
+#[path = "speed/overload.rs"]
+mod overload;
 #[path = "speed/refuse.rs"]
 mod refuse;
 #[path = "speed/round_trips.rs"]
@@ -59,6 +65,7 @@ pub type Outcome<T> = Result<T, Box<dyn Error>>;
 #[derive(Clone, Copy, ValueEnum)]
 enum Benchmark {
     Flow,
+    Overload,
     RoundTrips,
     Generator,
     Designs,
@@ -82,13 +89,15 @@ struct Options {
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_values_t = flow::Work::value_variants().to_vec())]
     rows: Vec<flow::Work>,
+    #[command(flatten)]
+    overload: overload::OverloadOptions,
     /// Databases of `round-trips`, separated by commas
     #[arg(long, value_delimiter = ',', default_values = ["postgres", "mariadb"])]
     #[arg(value_parser = ["postgres", "mariadb", "mysql"])]
     databases: Vec<String>,
     #[command(flatten)]
     locks: locks::LockOptions,
-    /// Number of rounds per measurement [default: 3 for flow and ordinary, 33 for console, otherwise 5]
+    /// Number of rounds per measurement [default: 3 for flow, overload and ordinary, 33 for console, otherwise 5]
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Number of orders in the large database of `grow`
@@ -128,6 +137,7 @@ async fn main() -> Outcome<()> {
     for benchmark in &options.only {
         rows.extend(match benchmark {
             Benchmark::Flow => flow::flow(&options.rows, rounds(3)).await?,
+            Benchmark::Overload => overload::overload(&options.overload, rounds(3)).await?,
             Benchmark::RoundTrips => {
                 round_trips::round_trips(&options.databases, rounds(5)).await?
             }

@@ -9,11 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::Outcome;
+use super::http::Connection;
 
 /// How long the last responses may take after the load has ended.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -100,8 +99,7 @@ impl Load {
     }
 
     async fn run(self, server: SocketAddr, requests: Requests) -> io::Result<Tally> {
-        let streams =
-            try_join_all((0..self.connections).map(|_| TcpStream::connect(server))).await?;
+        let streams = try_join_all((0..self.connections).map(|_| Connection::open(server))).await?;
         let next = Arc::new(AtomicU64::new(0));
         let started = Instant::now();
 
@@ -126,34 +124,13 @@ impl Load {
 }
 
 /// Sends the requests one at a time, and returns the status of each response.
-async fn client(stream: TcpStream, requests: impl Iterator<Item = String>) -> io::Result<Vec<u16>> {
-    stream.set_nodelay(true)?;
-    let mut stream = BufReader::new(stream);
+async fn client(
+    mut connection: Connection,
+    requests: impl Iterator<Item = String>,
+) -> io::Result<Vec<u16>> {
     let mut statuses = Vec::new();
-    let mut line = String::new();
-    let mut body = Vec::new();
-
     for request in requests {
-        stream.write_all(request.as_bytes()).await?;
-        body.clear();
-        while line != "\r\n" {
-            line.clear();
-            if stream.read_line(&mut line).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-            if let Some(status) = line
-                .strip_prefix("HTTP/1.1 ")
-                .and_then(|rest| rest.get(..3))
-            {
-                statuses.push(status.parse().map_err(io::Error::other)?);
-            } else if let Some((name, length)) = line.split_once(':')
-                && name.eq_ignore_ascii_case("content-length")
-            {
-                body.resize(length.trim().parse().map_err(io::Error::other)?, 0);
-            }
-        }
-        line.clear();
-        stream.read_exact(&mut body).await?;
+        statuses.push(connection.exchange(&request).await?.status);
     }
     Ok(statuses)
 }

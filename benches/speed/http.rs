@@ -1,0 +1,72 @@
+//! The HTTP/1.1 client of the load generators. It parses little, because it shares the processor
+//! with the service.
+
+use std::io;
+use std::net::SocketAddr;
+
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+/// A persistent connection.
+pub struct Connection {
+    stream: BufReader<TcpStream>,
+    line: String,
+    body: Vec<u8>,
+}
+
+#[derive(Debug, Default)]
+pub struct Response {
+    pub status: u16,
+    pub retry_after_s: Option<u32>,
+    pub location: Option<String>,
+}
+
+impl Connection {
+    pub async fn open(server: SocketAddr) -> io::Result<Self> {
+        let stream = TcpStream::connect(server).await?;
+        stream.set_nodelay(true)?;
+        Ok(Self {
+            stream: BufReader::with_capacity(2048, stream),
+            line: String::new(),
+            body: Vec::new(),
+        })
+    }
+
+    /// Sends a request and reads its response.
+    pub async fn exchange(&mut self, request: &str) -> io::Result<Response> {
+        self.stream.write_all(request.as_bytes()).await?;
+        let status = self
+            .read_line()
+            .await?
+            .split(' ')
+            .nth(1)
+            .unwrap_or_default();
+        let mut response = Response {
+            status: status.parse().map_err(io::Error::other)?,
+            ..Response::default()
+        };
+
+        let mut length = 0;
+        while let Some((name, value)) = self.read_line().await?.split_once(':') {
+            let value = value.trim();
+            if name.eq_ignore_ascii_case("content-length") {
+                length = value.parse().map_err(io::Error::other)?;
+            } else if name.eq_ignore_ascii_case("retry-after") {
+                response.retry_after_s = value.parse().ok();
+            } else if name.eq_ignore_ascii_case("location") {
+                response.location = Some(value.to_string());
+            }
+        }
+        self.body.resize(length, 0);
+        self.stream.read_exact(&mut self.body).await?;
+        Ok(response)
+    }
+
+    async fn read_line(&mut self) -> io::Result<&str> {
+        self.line.clear();
+        if self.stream.read_line(&mut self.line).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok(&self.line)
+    }
+}
