@@ -26,5 +26,13 @@ pub fn http_client() -> reqwest::ClientBuilder {
 }
 
 fn install_crypto_provider() {
-    let _already_installed = rustls::crypto::ring::default_provider().install_default();
+    let _already_installed = crypto_provider().install_default();
+}
+
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but the server clients are all built with it"
+)]
+fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }

@@ -5,6 +5,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
+use super::crypto_provider;
 use super::query::option;
 
 pub(super) const OPTIONS: [&str; 3] = ["sslrootcert", "sslcert", "sslkey"];
@@ -54,7 +55,10 @@ impl Certificates {
             return Err("no CA certificate was found; name one with ?sslrootcert=FILE".to_string());
         }
 
-        let config = ClientConfig::builder().with_root_certificates(roots);
+        let config = ClientConfig::builder_with_provider(crypto_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(roots);
         let Some(client) = &self.client else {
             return Ok(config.with_no_client_auth());
         };
