@@ -1,4 +1,4 @@
-//! The sale of releases a54a5ab and 850ab16, with a queue backlog, buckets, deductions and a gate
+//! The sale of the releases since a54a5ab, with a queue backlog, buckets, deductions and a gate
 //! before a lock.
 //!
 //! `tests/fixtures/record/designs.sh` shows how each of its orders came about.
@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Sale, sell_out};
-use crate::service::fixture::{Fixture, RELEASE_850AB16, RELEASE_A54A5AB};
+use crate::service::fixture::{Fixture, RELEASE_1BC9CDD, RELEASE_850AB16, RELEASE_A54A5AB};
 use crate::service::operations::{balance, refund};
 use crate::service::shop::{DATABASES, Shop};
 
@@ -77,6 +77,28 @@ async fn a_sale_of_a54a5ab_reads_as_before_and_finishes_with_exact_books() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_of_850ab16_reads_as_before_and_finishes_with_exact_books() {
     assert_sale_continues(RELEASE_850AB16).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sale_of_1bc9cdd_reads_as_before_and_finishes_with_exact_books() {
+    assert_sale_continues(RELEASE_1BC9CDD).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_with_a_tombstone_of_1bc9cdd_stays_rejected() {
+    join_all(DATABASES.map(async |database| {
+        let mut sale = Sale::restore(RELEASE_1BC9CDD, database, "").await;
+        restore_streams(&mut sale).await;
+        sale.move_deadlines_to_today().await;
+        sale.shop.start_service(&[]).await;
+        let shop = &sale.shop;
+
+        assert_eq!(shop.number("SELECT COUNT(*) FROM order_tombstone").await, 1);
+        let replay = shop.buy(0, QUEUED, "refused", "k1", "tea").await;
+        assert_eq!(replay, "200 REJECTED", "{database}");
+        assert_eq!(shop.rest(QUEUED).await, [5], "{database}");
+    }))
+    .await;
 }
 
 async fn assert_sale_continues(release: Fixture) {

@@ -1,12 +1,16 @@
 //! The run directories that releases wrote. `tests/fixtures/record/run.sh` has the latest commands.
 
+use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Command;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::assert_includes;
-use crate::service::fixture::{Fixture, RELEASE_222D87D, RELEASE_850AB16, RELEASE_A54A5AB};
+use crate::service::fixture::{
+    Fixture, RELEASE_1BC9CDD, RELEASE_222D87D, RELEASE_850AB16, RELEASE_A54A5AB,
+};
 
 /// A working directory with copies of stored runs, because `report` writes into a run.
 struct Workspace(TempDir);
@@ -102,6 +106,52 @@ fn the_other_runs_of_850ab16_give_the_recorded_results() {
 }
 
 #[test]
+fn a_comparison_of_1bc9cdd_gives_the_recorded_results() {
+    assert_recorded_results(RELEASE_1BC9CDD, &RELEASE_1BC9CDD.json("report.json"));
+}
+
+#[test]
+fn the_histories_of_1bc9cdd_give_the_recorded_results() {
+    for run in ["verify", "audit"] {
+        let report = Workspace::with(RELEASE_1BC9CDD, &[run]).report(run, 1);
+        let recorded = RELEASE_1BC9CDD.json(&format!("{run}-report.json"));
+        assert_includes(&report, &recorded, run);
+    }
+}
+
+#[test]
+fn a_shop_file_and_a_replay_file_of_1bc9cdd_show_their_defect_only_in_the_broken_shop() {
+    let workspace = Workspace::with(RELEASE_1BC9CDD, &["audit"]);
+    let directory = workspace.0.path();
+    let shop = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/shops/python");
+    let installed = Command::new(shop.join("install.sh")).status();
+    assert!(installed.expect("the script runs").success());
+    for name in ["install.sh", "packages", "shop.py"] {
+        symlink(shop.join(name), directory.join(name)).expect("the link is created");
+    }
+    std::fs::copy(
+        RELEASE_1BC9CDD.path("shop.toml"),
+        directory.join("shop.toml"),
+    )
+    .expect("the file is copied");
+
+    let replay = |design: &str, code| {
+        let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
+            .current_dir(directory)
+            .args(["audit", "shop.toml", "--replay", "audit/replay-1.json"])
+            .args(["--time-max-s", "900", "--out", design])
+            .env("DESIGN", design)
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .output()
+            .expect("the binary runs");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        workspace.report(design, code)["findings"].take()
+    };
+    assert_eq!(replay("no-lock", 1)[0]["symptom"], "oversold");
+    assert_eq!(replay("for-update", 0), json!([]));
+}
+
+#[test]
 fn a_replay_file_of_850ab16_shows_its_defect_only_in_the_broken_lock() {
     let file = RELEASE_850AB16.path("verify/replay.json");
     let replay = |adapter: &[&str], code| {
@@ -179,6 +229,7 @@ fn a_verification_of_a54a5ab_gives_the_recorded_results() {
 fn stored_runs_keep_their_exit_codes() {
     assert_recorded_exit_codes(RELEASE_A54A5AB, &["run", "faults", "verify"]);
     assert_recorded_exit_codes(RELEASE_850AB16, &["run", "sale", "faults", "verify"]);
+    assert_recorded_exit_codes(RELEASE_1BC9CDD, &["run", "verify", "audit"]);
 }
 
 fn assert_recorded_exit_codes(release: Fixture, runs: &[&str]) {
@@ -202,6 +253,7 @@ fn stored_comparisons_are_baselines_for_limits() {
         (RELEASE_A54A5AB, RELEASE_222D87D),
         (RELEASE_A54A5AB, RELEASE_A54A5AB),
         (RELEASE_850AB16, RELEASE_850AB16),
+        (RELEASE_1BC9CDD, RELEASE_1BC9CDD),
     ] {
         let workspace = Workspace::with(current, &["run"]);
         let baseline = release.release;
