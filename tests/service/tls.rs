@@ -1,51 +1,18 @@
 //! Tests mutual TLS with each server, and the service's checks of Redis's version and settings.
 
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
-use std::path::Path;
+mod certificates;
 
 use flashlock::lab::{Lab, Node};
 use flashlock::server::{mariadb::MARIADB, postgres::POSTGRES, redis::REDIS};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 
+use self::certificates::write;
+pub use self::certificates::write_certificates;
 use super::edge::{Service, refusal};
 use super::shop::eventually;
-
-/// Writes server and client certificates, their CA and an unrelated CA to the server's directory.
-pub fn write_certificates(node: &Node) {
-    let authority = |name: &str| {
-        let mut settings = CertificateParams::default();
-        settings.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        settings.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate().expect("a key");
-        let ca = settings.self_signed(&key).expect("a certificate");
-        write(&node.dir, &format!("{name}.pem"), &ca.pem());
-        Issuer::new(settings, key)
-    };
-    let (ca, _other) = (authority("ca"), authority("other"));
-    for (file, name) in [
-        ("server", node.ip.to_string()),
-        ("client", "flashlock".to_string()),
-    ] {
-        let mut settings = CertificateParams::new([name.clone()]).expect("a name");
-        settings.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate().expect("a key");
-        let certificate = settings.signed_by(&key, &ca).expect("a certificate");
-        write(&node.dir, &format!("{file}.pem"), &certificate.pem());
-        write(&node.dir, &format!("{file}.key"), &key.serialize_pem());
-    }
-}
-
-/// Writes a file that only the server's user can read.
-fn write(dir: &Path, name: &str, text: &str) {
-    let (path, owner) = (dir.join(name), dir.metadata().expect("a directory"));
-    std::fs::write(&path, text).expect("the write succeeds");
-    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).expect("is private");
-    chown(&path, Some(owner.uid()), Some(owner.gid())).expect("is the server's");
-}
 
 pub async fn start(kind: &'static flashlock::server::ServerKind) -> Node {
     let node = Lab::of_process()
@@ -189,6 +156,30 @@ async fn postgres_works_over_mutual_tls() {
         let stderr = refusal(&stub_system_cas(&node), &["--database-url", &url]).await;
         assert!(stderr.contains(why), "{stderr}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_at_a_hostaddr_is_verified_before_and_after_its_ca_is_replaced() {
+    let node = start(&POSTGRES).await;
+    let conf = "ssl = on\nssl_cert_file = '../server.pem'\nssl_key_file = '../server.key'\n";
+    write(&node.dir, "conf", &format!("{}\n{conf}", POSTGRES.conf));
+    node.restart().await.expect("PostgreSQL takes TLS");
+    let url = format!(
+        "postgres:///flashlock?user=flashlock&hostaddr={}&sslmode=verify-full&sslrootcert={}/ca.pem",
+        node.ip,
+        node.dir.display()
+    );
+    let service = Service::start(&stub_system_cas(&node), &["--database-url", &url]).await;
+    check_sale(&service, &["db-conditional-update"]).await;
+
+    write_certificates(&node);
+    node.restart().await.expect("PostgreSQL starts again");
+    eventually("the service reconnects", async || {
+        let list = service.send(Method::GET, "/v1/activities", "", Value::Null);
+        list.await.0 == 200
+    })
+    .await;
+    check_sale(&service, &["db-conditional-update", "db-unique-insert"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

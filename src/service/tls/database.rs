@@ -174,6 +174,14 @@ impl DatabaseUrl {
         if option(url, "host").is_some_and(|host| host.contains(',')) {
             return Err("host: list several hosts as postgres://USER@HOST,HOST/DATABASE".into());
         }
+        // Without a host, sqlx would prefer a local server's socket to `hostaddr`, and verify the
+        // certificate for `localhost`.
+        if let Some(address) = option(url, "hostaddr")
+            && url.host().is_none()
+            && option(url, "host").is_none()
+        {
+            url.query_pairs_mut().append_pair("host", &address);
+        }
         Ok(())
     }
 }
