@@ -15,4 +15,5 @@ mod rolling_upgrade;
 mod server_changes;
 mod server_limits;
 mod sinks;
+mod sockets;
 mod standby;

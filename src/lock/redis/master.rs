@@ -18,12 +18,8 @@ pub struct Master {
 impl Master {
     /// Uses the server at `url`, without connecting yet. Fails if the URL is invalid.
     pub fn new(url: impl IntoConnectionInfo) -> Result<Self, RedisError> {
-        // Callers share a connection. With Nagle's algorithm, a request would wait for the response
-        // to the previous one.
-        let info = url.into_connection_info()?;
-        let tcp = info.tcp_settings().clone().set_nodelay(true);
         Ok(Self {
-            info: info.set_tcp_settings(tcp),
+            info: with_nodelay(url)?,
             sentinels: Vec::new(),
         })
     }
@@ -38,10 +34,7 @@ impl Master {
         mut self,
         sentinels: &[impl IntoConnectionInfo + Clone],
     ) -> Result<Self, RedisError> {
-        let sentinels = sentinels
-            .iter()
-            .cloned()
-            .map(IntoConnectionInfo::into_connection_info);
+        let sentinels = sentinels.iter().cloned().map(with_nodelay);
         self.sentinels = sentinels.collect::<Result<_, _>>()?;
         Ok(self)
     }
@@ -138,6 +131,14 @@ impl Master {
     }
 }
 
+/// Parses `url`, and sets `TCP_NODELAY`. With Nagle's algorithm, a request on a shared connection
+/// would wait for the response to the previous one.
+fn with_nodelay(url: impl IntoConnectionInfo) -> Result<ConnectionInfo, RedisError> {
+    let info = url.into_connection_info()?;
+    let tcp = info.tcp_settings().clone().set_nodelay(true);
+    Ok(info.set_tcp_settings(tcp))
+}
+
 /// Returns `info` with a different address but the same credentials and TLS settings.
 pub(crate) fn with_address(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
     let address = match info.addr().clone() {
@@ -170,4 +171,17 @@ pub(crate) fn with_credentials(
         settings = settings.set_password(password);
     }
     info.clone().set_redis_settings(settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A connection to a sentinel closes too soon for a test to inspect its socket.
+    #[test]
+    fn sentinels_are_queried_with_tcp_nodelay() {
+        let master = Master::new("redis://name").unwrap();
+        let master = master.known_to(&["redis://sentinel:26379"]).unwrap();
+        assert!(master.sentinels[0].tcp_settings().nodelay());
+    }
 }

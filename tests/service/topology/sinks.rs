@@ -12,6 +12,7 @@ use redis::streams::StreamRangeReply;
 use serde_json::{Value, json};
 
 use super::fixture::*;
+use super::sockets::assert_nodelay;
 use crate::service::shop::{Shop, eventually, text};
 
 const ORDERS: usize = 60;
@@ -43,6 +44,7 @@ pub async fn assert_conforms(destination: &impl Destination) {
     for n in 0..ORDERS {
         if n == ORDERS / 3 {
             wait_for_outbox(&shop, "TRUE", 0).await;
+            assert_nodelay(&shop.services[0]).await;
         } else if n == ORDERS * 2 / 3 {
             destination.fail();
         }
