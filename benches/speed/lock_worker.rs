@@ -12,6 +12,8 @@ use etcd_client::LockOptions as EtcdOptions;
 use flashlock::bench::journal::{Event, LockStep, Step, What, now};
 use flashlock::lock::{self, LockClient, redis::Redis, redlock::RedLock, zookeeper::ZooKeeper};
 use futures::future::{BoxFuture, FutureExt, try_join_all};
+use redis::ConnectionInfo;
+use redis::io::tcp::TcpSettings;
 use zookeeper_client::{Acls, CreateMode, LockPrefix};
 
 use super::Outcome;
@@ -177,11 +179,14 @@ async fn open(lock: &str, urls: &[String], retry: Retry) -> Outcome<Acquire> {
 }
 
 fn rslock(urls: &[String], retry: Retry) -> Outcome<Acquire> {
-    let nodes: Result<_, _> = urls
-        .iter()
-        .map(|url| redis::Client::open(url.as_str()))
-        .collect();
-    let mut locks = rslock::LockManager::from_clients(nodes?);
+    // Our locks set `TCP_NODELAY`, and both sides of a ratio have the same settings.
+    let tcp = TcpSettings::default().set_nodelay(true);
+    let mut nodes = Vec::new();
+    for url in urls {
+        let node: ConnectionInfo = url.parse()?;
+        nodes.push(node.set_tcp_settings(tcp.clone()));
+    }
+    let mut locks = rslock::LockManager::new(nodes);
     if retry == Retry::Tuned {
         locks.set_retry(3, RETRY);
     }
