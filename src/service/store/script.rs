@@ -16,6 +16,9 @@ use crate::lock::database::is_one_of;
 const DUPLICATE_KEY: &[&str] = &["1062"];
 const OUT_OF_RANGE: &[&str] = &["1690"];
 const NO_SUCH_SAVEPOINT: &[&str] = &["1305"];
+/// The punctuation of ids and of compact JSON. None of it is special between single quotes, whatever
+/// the session's SQL mode and character set.
+const PLAIN_PUNCTUATION: &[u8] = br#"-._@{}[]":,"#;
 
 /// Statements that are sent together.
 #[derive(Debug, Clone, Default)]
@@ -56,8 +59,8 @@ pub(super) enum Stop {
     Error(Refusal),
 }
 
-/// Text as an SQL literal. Anything but letters, digits and `-._` is written in hexadecimal, which
-/// needs no escaping, whatever the session's SQL mode and character set.
+/// Text as an SQL literal. If it has anything but letters, digits and [`PLAIN_PUNCTUATION`], it is
+/// written in hexadecimal, which needs no escaping but doubles its size.
 pub(super) struct Literal<T>(pub T);
 
 impl Script {
@@ -165,7 +168,7 @@ impl<T: AsRef<str>> Display for Literal<T> {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
         let text = self.0.as_ref();
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || PLAIN_PUNCTUATION.contains(&byte);
         if text.bytes().all(is_plain) {
             return write!(f, "'{text}'");
         }
@@ -188,6 +191,9 @@ mod tests {
         for (text, literal) in [
             ("tea-1.a_B", "'tea-1.a_B'"),
             ("", "''"),
+            (r#"[{"a":1,"b":"c@d"}]"#, r#"'[{"a":1,"b":"c@d"}]'"#),
+            (r#""\"""#, "_utf8mb4 X'225c2222'"),
+            ("'", "_utf8mb4 X'27'"),
             ("a'; b", "_utf8mb4 X'61273b2062'"),
             ("\\", "_utf8mb4 X'5c'"),
             ("茶", "_utf8mb4 X'e88cb6'"),
