@@ -9,6 +9,8 @@ mod backlog;
 mod baseline;
 #[path = "speed/book.rs"]
 mod book;
+#[path = "../tests/service/tls/certificates.rs"]
+mod certificates;
 #[path = "speed/console.rs"]
 mod console;
 #[path = "speed/designs.rs"]
@@ -29,6 +31,8 @@ mod load;
 mod lock_worker;
 #[path = "speed/locks.rs"]
 mod locks;
+#[path = "speed/mysql.rs"]
+mod mysql;
 #[path = "speed/one_request.rs"]
 mod one_request;
 #[path = "speed/open_loop.rs"]
@@ -43,10 +47,14 @@ mod refuse;
 mod round_trips;
 #[path = "speed/sale.rs"]
 mod sale;
+#[path = "speed/service.rs"]
+mod service;
 #[path = "speed/shop.rs"]
 mod shop;
 #[path = "speed/testbed.rs"]
 mod testbed;
+#[path = "speed/tls.rs"]
+mod tls;
 
 use std::error::Error;
 use std::num::NonZeroUsize;
@@ -71,6 +79,8 @@ enum Benchmark {
     Designs,
     Refuse,
     Book,
+    Mysql,
+    Tls,
     Grow,
     Locks,
     Backlog,
@@ -145,6 +155,8 @@ async fn main() -> Outcome<()> {
             Benchmark::Designs => designs::designs(rounds(5)).await?,
             Benchmark::Refuse => refuse::refuse(&testbed().await?).await?,
             Benchmark::Book => book::book(&testbed().await?).await?,
+            Benchmark::Mysql => mysql::mysql(rounds(5)).await?,
+            Benchmark::Tls => tls::tls(rounds(5)).await?,
             Benchmark::Grow => grow::grow(&testbed().await?).await?,
             Benchmark::Locks => locks::locks(&options.locks, rounds(5)).await?,
             Benchmark::Console => console::console(rounds(33)).await?,

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::{Outcome, Row, Testbed};
 
 const CART: &str = r#"[{"sku":"tea","quantity":1}]"#;
-const BATCH: u64 = 64;
+pub const BATCH: u64 = 64;
 const ROUND: Duration = Duration::from_secs(1);
 
 /// A pgbench script with the statements of one purchase. Keep it in step with `src/service/store`.
@@ -120,35 +120,8 @@ pub async fn raw_rate(connection: &mut sqlx::PgConnection, activity: &Activity) 
     let started = Instant::now();
     let mut booked = 0;
     while started.elapsed() < ROUND {
-        let ids: Vec<Uuid> = (0..BATCH).map(|_| Uuid::new_v4()).collect();
-        let id = activity.id;
-        let order = |purchase: &Uuid| {
-            format!(
-                "('{purchase}', '{id}', '{purchase}', '{purchase}', 'PENDING_PAYMENT', '{CART}', \
-                 1, 9000000000000, 9000000000000)"
-            )
-        };
-        let event = |purchase: &Uuid| {
-            format!(
-                "('{purchase}', '{id}.{purchase}', '{}', 9000000000000)",
-                "x".repeat(420)
-            )
-        };
-        let orders = ids.iter().map(order).collect::<Vec<_>>().join(", ");
-        let events = ids.iter().map(event).collect::<Vec<_>>().join(", ");
-
         let mut tx = connection.begin().await?;
-        for statement in [
-            format!(
-                "INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at, \
-                 pay_deadline, due_at) VALUES {orders}"
-            ),
-            format!("INSERT INTO outbox (id, order_id, payload, next_at) VALUES {events}"),
-            format!(
-                "UPDATE activity_sku SET available = available - {BATCH} \
-                 WHERE activity_id = '{id}'"
-            ),
-        ] {
+        for statement in plain_booking(activity.id, BATCH) {
             sqlx::raw_sql(AssertSqlSafe(statement))
                 .execute(&mut *tx)
                 .await?;
@@ -157,6 +130,37 @@ pub async fn raw_rate(connection: &mut sqlx::PgConnection, activity: &Activity) 
         booked += BATCH;
     }
     Ok(booked as f64 / started.elapsed().as_secs_f64())
+}
+
+/// Returns the plain statements that write `count` orders, their events and the stock.
+pub fn plain_booking(activity: Uuid, count: u64) -> [String; 3] {
+    let ids: Vec<Uuid> = (0..count).map(|_| Uuid::new_v4()).collect();
+    let order = |purchase: &Uuid| {
+        format!(
+            "('{purchase}', '{activity}', '{purchase}', '{purchase}', 'PENDING_PAYMENT', '{CART}', \
+             1, 9000000000000, 9000000000000)"
+        )
+    };
+    let event = |purchase: &Uuid| {
+        format!(
+            "('{purchase}', '{activity}.{purchase}', '{}', 9000000000000)",
+            "x".repeat(420)
+        )
+    };
+    let orders = ids.iter().map(order).collect::<Vec<_>>().join(", ");
+    let events = ids.iter().map(event).collect::<Vec<_>>().join(", ");
+
+    [
+        format!(
+            "INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at, \
+             pay_deadline, due_at) VALUES {orders}"
+        ),
+        format!("INSERT INTO outbox (id, order_id, payload, next_at) VALUES {events}"),
+        format!(
+            "UPDATE activity_sku SET available = available - {count} \
+             WHERE activity_id = '{activity}'"
+        ),
+    ]
 }
 
 /// Compares sequential purchases over HTTP with pgbench on one connection.

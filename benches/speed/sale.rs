@@ -96,19 +96,9 @@ impl Sale {
             .await
     }
 
-    /// Sends purchases of one unit, each by a new user with a random id. The SKUs take turns.
+    /// Sends [`purchases`].
     pub async fn buy(&self, load: Load) -> Outcome<Tally> {
-        let path = format!("/v1/activities/{}/orders", self.activity);
-        let skus = self.skus;
-        let purchase = move |n| {
-            let user: u64 = rand::random();
-            let lines = format!(r#"[{{"sku":"tea{}","quantity":1}}]"#, n % skus);
-            load::post(
-                &path,
-                &format!(r#"{{"user_id":"{user:016x}","lines":{lines}}}"#),
-            )
-        };
-        self.send(load, Arc::new(purchase)).await
+        self.send(load, purchases(&self.activity, self.skus)).await
     }
 
     /// Books `count` orders, and returns their paths in random order.
@@ -150,4 +140,18 @@ impl Sale {
         let mut connection = client.get_multiplexed_async_connection().await?;
         Ok(command.query_async(&mut connection).await?)
     }
+}
+
+/// Returns purchases of one unit, each by a new user with a random id. The SKUs take turns.
+pub fn purchases(activity: &str, skus: u64) -> Requests {
+    let path = format!("/v1/activities/{activity}/orders");
+    let purchase = move |n| {
+        let user: u64 = rand::random();
+        let lines = format!(r#"[{{"sku":"tea{}","quantity":1}}]"#, n % skus);
+        load::post(
+            &path,
+            &format!(r#"{{"user_id":"{user:016x}","lines":{lines}}}"#),
+        )
+    };
+    Arc::new(purchase)
 }
