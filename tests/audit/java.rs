@@ -4,7 +4,7 @@ use std::process::Command;
 
 use super::audit;
 
-const DESIGNS: [&str; 8] = [
+const DESIGNS: [&str; 10] = [
     "update-first",
     "update-last",
     "for-update",
@@ -12,6 +12,8 @@ const DESIGNS: [&str; 8] = [
     "buckets",
     "redis-lock",
     "lua",
+    "read-first",
+    "lua-gate",
     "one-request",
 ];
 

@@ -3,7 +3,7 @@
 
 CREATE TABLE products (
     id      BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,
-    stock   INT    NOT NULL CHECK (stock >= 0), -- 0 if the stock is in `buckets` or in Redis
+    stock   INT    NOT NULL CHECK (stock >= 0), -- 0 if the stock is in `buckets` or only in Redis
     version BIGINT NOT NULL DEFAULT 0           -- only for the `version` design
 ) ENGINE = InnoDB;
 

@@ -13,6 +13,7 @@ final class Database {
     /** MariaDB's write conflict under {@code innodb_snapshot_isolation}. */
     private static final int ER_CHECKREAD = 1020;
     private static final long RETRY_S = 10;
+    private static final long POOL_WAIT_MS = 5000;
 
     interface Work<T> {
         T run() throws SQLException;
@@ -28,6 +29,7 @@ final class Database {
         HikariConfig config = new HikariConfig();
         config.setJdbcUrl(jdbcUrl);
         config.setMaximumPoolSize(poolSize);
+        config.setConnectionTimeout(POOL_WAIT_MS);
         config.setAutoCommit(false);
         // Without this, Connector/J queries the session's read-only flag before each write.
         config.addDataSourceProperty("useLocalSessionState", "true");
@@ -84,6 +86,11 @@ final class Database {
         /** Returns the first column of the query's first row. */
         Optional<Long> number(String sql, Object... values) throws SQLException {
             return query(row -> row.getLong(1), sql, values);
+        }
+
+        /** Rolls back, and keeps the connection for a new transaction. */
+        void restart() throws SQLException {
+            connection.rollback();
         }
 
         /** If this throws, the transaction may still have committed. */

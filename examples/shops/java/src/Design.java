@@ -3,7 +3,7 @@ import java.util.Locale;
 
 /** The ways to sell a unit. Each has a method in {@link Designs}. */
 enum Design {
-    UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, REDIS_LOCK, LUA, ONE_REQUEST;
+    UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, REDIS_LOCK, LUA, READ_FIRST, LUA_GATE, ONE_REQUEST;
 
     static Design parse(String name) {
         for (Design design : values()) {
@@ -15,7 +15,16 @@ enum Design {
     }
 
     boolean needsRedis() {
-        return this == REDIS_LOCK || this == LUA;
+        return this == REDIS_LOCK || reservesInRedis();
+    }
+
+    boolean reservesInRedis() {
+        return this == LUA || this == LUA_GATE;
+    }
+
+    /** Returns whether the design reports "sold out" only to a user who has no live order. */
+    boolean checksUser() {
+        return this == READ_FIRST || reservesInRedis();
     }
 
     @Override

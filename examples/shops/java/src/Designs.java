@@ -8,7 +8,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Eight ways to sell one unit. Leaving a {@code try} block without a commit rolls its transaction back.
+ * Ten ways to sell one unit. Leaving a {@code try} block without a commit rolls its transaction back.
  * A user's second live order violates a unique key, which {@link Shop#buy} handles.
  */
 final class Designs {
@@ -44,12 +44,7 @@ final class Designs {
     /** The same statements, but the row lock lasts only for the commit. A refusal rolls back two inserts. */
     Purchase updateLast(Order order) throws SQLException {
         try (var tx = db.begin()) {
-            insertOrderAndEvent(tx, order);
-            if (tx.update(TAKE_UNIT, order.product()) == 0) {
-                return Purchase.SOLD_OUT;
-            }
-            tx.commit();
-            return Purchase.created(order);
+            return insertThenDeduct(tx, order);
         }
     }
 
@@ -158,6 +153,49 @@ final class Designs {
     }
 
     /**
+     * {@link #updateLast} after a read without a lock, which is all that a loser costs. The stock and the user's
+     * order come from one snapshot, so the buyer of the last unit never receives "sold out" on a retry.
+     */
+    Purchase readFirst(Order order) throws SQLException {
+        record Snapshot(long stock, String orderId) {}
+
+        try (var tx = db.begin()) {
+            Snapshot read = tx.query(row -> new Snapshot(row.getLong(1), row.getString(2)), """
+                    SELECT stock, (SELECT id FROM orders WHERE product_id = ? AND user_id = ? AND live = 1)
+                    FROM products WHERE id = ?""", order.product(), order.user(), order.product())
+                    .orElse(new Snapshot(0, null));
+            if (read.orderId() != null) {
+                return Purchase.existing(read.orderId());
+            }
+            if (read.stock() == 0) {
+                return Purchase.SOLD_OUT;
+            }
+            // MariaDB refuses to update a row that has changed since the transaction's snapshot.
+            tx.restart();
+            return insertThenDeduct(tx, order);
+        }
+    }
+
+    /**
+     * A Lua script admits one buyer per unit, and only those run {@link #updateLast}. The database still checks
+     * the stock, so this cannot oversell. If it has no unit, Redis counted one too many, and keeping the
+     * reservation corrects that.
+     */
+    Purchase luaGate(Order wanted) throws SQLException {
+        Optional<Order> reserved = redisStock.reserve(wanted);
+        if (reserved.isEmpty()) {
+            return Purchase.SOLD_OUT;
+        }
+        Order order = reserved.get();
+        try {
+            return updateLast(order);
+        } catch (SQLException failure) {
+            LOG.warn("Settling order {} after: {}", order.id(), failure.toString());
+            return settle(order);
+        }
+    }
+
+    /**
      * {@link #updateFirst} in one request, so the row lock spans no round trip. Each insert depends on the row
      * count of the statement before it. After an error, the server skips the remaining statements and the commit.
      */
@@ -174,6 +212,15 @@ final class Designs {
 
     static long homeBucket(Order order) {
         return Math.floorMod(order.user(), BUCKETS);
+    }
+
+    private static Purchase insertThenDeduct(Database.Transaction tx, Order order) throws SQLException {
+        insertOrderAndEvent(tx, order);
+        if (tx.update(TAKE_UNIT, order.product()) == 0) {
+            return Purchase.SOLD_OUT;
+        }
+        tx.commit();
+        return Purchase.created(order);
     }
 
     private static void insertOrderAndEvent(Database.Transaction tx, Order order) throws SQLException {

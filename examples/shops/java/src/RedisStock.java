@@ -5,7 +5,7 @@ import org.redisson.api.RedissonClient;
 import org.redisson.client.codec.StringCodec;
 
 /**
- * The stock of the {@code lua} design: a counter, and a hash from each user to the order that holds a unit.
+ * The stock in Redis: a counter, and a hash from each user to the order that holds a unit.
  * Both scripts are idempotent, because Redisson resends a command whose reply is lost.
  */
 final class RedisStock {

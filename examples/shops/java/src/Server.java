@@ -4,10 +4,13 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
+import java.sql.SQLTransientConnectionException;
 import java.util.Locale;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.redisson.Redisson;
@@ -19,7 +22,11 @@ import org.slf4j.LoggerFactory;
 /** Reads the configuration and serves the shop over HTTP. README.md lists the variables and the routes. */
 public final class Server {
     private static final Logger LOG = LoggerFactory.getLogger(Server.class);
+    /** This is Tomcat's default. */
     private static final int THREADS = 200;
+    /** A request that has waited this long for a thread receives 503. */
+    private static final long QUEUE_WAIT_NS = TimeUnit.SECONDS.toNanos(5);
+    private static final ThreadLocal<Long> QUEUED_AT_NS = new ThreadLocal<>();
     private static final int BACKLOG = 1024;
     /** The longest time for which a dead process keeps a Redis lock. Redisson's default is 30 seconds. */
     private static final long LOCK_LEASE_MS = 5000;
@@ -28,6 +35,7 @@ public final class Server {
 
     private record Response(int status, String json) {
         static final Response NOT_FOUND = of(404, "error", "not found");
+        static final Response TRY_AGAIN = of(503, "error", "try again");
 
         /** The key and the value must not need escaping. */
         static Response of(int status, String key, String value) {
@@ -66,12 +74,26 @@ public final class Server {
 
         // Without this, Nagle's algorithm delays each response's body by about 40 ms.
         System.setProperty("sun.net.httpserver.nodelay", "true");
+        // The default of 200 would close most keep-alive connections during a spike.
+        System.setProperty("sun.net.httpserver.maxIdleConnections", "10000");
         int port = Integer.parseInt(env("PORT", "8080"));
         HttpServer http = HttpServer.create(new InetSocketAddress("127.0.0.1", port), BACKLOG);
         http.createContext("/", server::handle);
-        http.setExecutor(Executors.newFixedThreadPool(THREADS));
+        http.setExecutor(requestThreads());
         http.start();
         LOG.info("Selling with {} on http://127.0.0.1:{}", design, http.getAddress().getPort());
+    }
+
+    /** Returns a thread pool that records when each request was queued. */
+    private static Executor requestThreads() {
+        Executor threads = Executors.newFixedThreadPool(THREADS);
+        return request -> {
+            long queuedAt = System.nanoTime();
+            threads.execute(() -> {
+                QUEUED_AT_NS.set(queuedAt);
+                request.run();
+            });
+        };
     }
 
     private static RedissonClient connectToRedis(String url) {
@@ -92,7 +114,10 @@ public final class Server {
     private void handle(HttpExchange exchange) throws IOException {
         Response response;
         try {
-            response = route(exchange);
+            boolean isOverdue = System.nanoTime() - QUEUED_AT_NS.get() > QUEUE_WAIT_NS;
+            response = isOverdue ? Response.TRY_AGAIN : route(exchange);
+        } catch (SQLTransientConnectionException noConnection) {
+            response = Response.TRY_AGAIN;
         } catch (BadRequest failure) {
             response = Response.of(400, "error", failure.getMessage());
         } catch (SQLException | RuntimeException failure) {
@@ -103,6 +128,9 @@ public final class Server {
         try (exchange) {
             byte[] body = response.json().getBytes(StandardCharsets.UTF_8);
             exchange.getResponseHeaders().set("Content-Type", "application/json");
+            if (response.equals(Response.TRY_AGAIN)) {
+                exchange.getResponseHeaders().set("Retry-After", "1");
+            }
             exchange.sendResponseHeaders(response.status(), body.length);
             exchange.getResponseBody().write(body);
         }
@@ -139,7 +167,7 @@ public final class Server {
             case CREATED -> Response.of(201, "order", purchase.orderId());
             case EXISTING -> Response.of(200, "order", purchase.orderId());
             case SOLD_OUT -> Response.of(409, "error", "sold out");
-            case TRY_AGAIN -> Response.of(503, "error", "try again");
+            case TRY_AGAIN -> Response.TRY_AGAIN;
         };
     }
 

@@ -36,9 +36,8 @@ final class Shop {
             purchase = Purchase.TRY_AGAIN;
         }
 
-        // Redis knows who holds a unit, so its refusal needs no query.
-        boolean refusedByRedis = design == Design.LUA && purchase.equals(Purchase.SOLD_OUT);
-        if (purchase.orderId() != null || refusedByRedis) {
+        boolean isLoser = design.checksUser() && purchase.equals(Purchase.SOLD_OUT);
+        if (purchase.orderId() != null || isLoser) {
             return purchase;
         }
 
@@ -59,6 +58,8 @@ final class Shop {
             case BUCKETS -> designs.buckets(order);
             case REDIS_LOCK -> designs.redisLock(order);
             case LUA -> designs.lua(order);
+            case READ_FIRST -> designs.readFirst(order);
+            case LUA_GATE -> designs.luaGate(order);
             case ONE_REQUEST -> designs.oneRequest(order);
         };
     }
@@ -80,7 +81,7 @@ final class Shop {
         });
 
         // A repeated cancellation releases too, because the first may have failed after its commit.
-        if (design == Design.LUA && stored.isPresent() && stored.get().state() == State.CANCELLED) {
+        if (design.reservesInRedis() && stored.isPresent() && stored.get().state() == State.CANCELLED) {
             redisStock.release(stored.get().order());
         }
         return stored.map(StoredOrder::state);
@@ -136,7 +137,7 @@ final class Shop {
             }
             tx.commit();
         }
-        if (design == Design.LUA) {
+        if (design.reservesInRedis()) {
             redisStock.create(product, stock);
         }
         return product;
@@ -144,13 +145,18 @@ final class Shop {
 
     /** Returns a product's books, or nothing if it does not exist. */
     Optional<Books> books(long product) throws SQLException {
-        long inRedis = design == Design.LUA ? redisStock.left(product) : 0;
+        long inRedis = design.reservesInRedis() ? redisStock.left(product) : 0;
         try (var tx = db.begin()) {
-            return tx.query(row -> new Books(inRedis + row.getLong(1), row.getLong(2), row.getLong(3)), """
+            return tx.query(row -> new Books(left(inRedis, row.getLong(1)), row.getLong(2), row.getLong(3)), """
                     SELECT p.stock + (SELECT COALESCE(SUM(stock), 0) FROM buckets WHERE product_id = p.id),
                            (SELECT COUNT(*) FROM orders WHERE product_id = p.id AND live = 1),
                            (SELECT COUNT(*) FROM payments JOIN orders o ON o.id = order_id WHERE o.product_id = p.id)
                     FROM products p WHERE p.id = ?""", product);
         }
+    }
+
+    /** Behind a gate, a unit can be sold only if both Redis and the database have it. */
+    private long left(long inRedis, long inDatabase) {
+        return design == Design.LUA_GATE ? Math.min(inRedis, inDatabase) : inRedis + inDatabase;
     }
 }
