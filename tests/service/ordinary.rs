@@ -13,7 +13,11 @@ async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
     let servers = [lab::option(&redis)];
     let shop = Shop::open_on("postgres", 1, "--ordinary-statements 0", &servers).await;
 
-    for (design, after_loss) in [(Variant::Lua, 201), (Variant::RedisLock, 409)] {
+    for (design, after_loss) in [
+        (Variant::Lua, 201),
+        (Variant::RedisLock, 409),
+        (Variant::LuaGate, 409),
+    ] {
         // The id of an activity names its design.
         let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design as u8);
         let activity = shop

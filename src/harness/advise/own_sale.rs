@@ -21,8 +21,13 @@ const STOCK_MAX: f64 = 1_000_000.0;
 /// The buyers per unit if the requirements do not say.
 const DEFAULT_DEMAND: f64 = 5.0;
 /// The safe designs that could win. The others hold the same row for longer than the first does.
-const ORDINARY_CANDIDATES: [Variant; 3] =
-    [Variant::UpdateFirst, Variant::UpdateLast, Variant::Buckets];
+const ORDINARY_CANDIDATES: [Variant; 5] = [
+    Variant::UpdateFirst,
+    Variant::UpdateLast,
+    Variant::Buckets,
+    Variant::ReadFirst,
+    Variant::LuaGate,
+];
 
 /// Makes `options` run the sale that `file` describes.
 pub(crate) fn plan_own_sale(options: &mut CompareOptions, file: &Path) -> io::Result<()> {
@@ -100,6 +105,9 @@ fn choose_ordinary(
     if !options.is_ordinary_named {
         let designs = requirements.is_ordinary().then_some(ORDINARY_CANDIDATES);
         options.ordinary = designs.into_iter().flatten().collect();
+        options
+            .ordinary
+            .retain(|design| !design.needs_redis() || requirements.operates("redis"));
         options.is_ordinary_named = requirements.is_ordinary();
     }
     if options.ordinary.is_empty() == requirements.is_ordinary() {
@@ -168,6 +176,10 @@ impl SaleRequirements {
             .collect()
     }
 
+    fn operates(&self, server: &str) -> bool {
+        self.servers.iter().any(|name| name == server)
+    }
+
     /// Returns one strategy for each design that could win: the simplest, the fastest in the
     /// database alone, a gate, and a lock on a server that is already in operation.
     pub(crate) fn candidates(&self) -> Vec<StrategyKind> {
@@ -175,7 +187,6 @@ impl SaleRequirements {
         if self.is_ordinary() {
             return vec![StrategyKind::DbConditionalUpdate];
         }
-        let operates = |server: &str| self.servers.iter().any(|name| name == server);
         let locks = [
             ("redis", StrategyKind::RedisSetNx),
             ("zookeeper", StrategyKind::Zookeeper),
@@ -184,7 +195,7 @@ impl SaleRequirements {
         ];
         let (_, lock) = locks
             .into_iter()
-            .find(|(server, _)| operates(server))
+            .find(|(server, _)| self.operates(server))
             .unwrap_or(locks[0]);
         let second = if self.fairness {
             StrategyKind::DbForUpdate

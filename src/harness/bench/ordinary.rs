@@ -1,26 +1,30 @@
 //! Sells with *ordinary transactions*, as JDBC, MyBatis or GORM do: autocommit is off, each statement
 //! is a round trip, and the isolation level is the server's default.
 //!
-//! The designs mirror `examples/shops/java/src/Designs.java`. They run inside the service processes
-//! of a comparison and use its tables, so that they meet the same load and the same checks.
+//! The designs mirror `examples/shops/java/src/Designs.java`, with that shop's statements, threads
+//! and timeouts. They run inside the service processes of a comparison and use its tables, so that
+//! they meet the same load and the same checks.
 
 mod buyer_set;
 mod transaction;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 pub(super) use self::buyer_set::write_stock_back;
-use self::transaction::{Pool, Transaction};
+use self::transaction::{Outcome, Pool, Transaction, wait_for};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::Variant;
 use crate::harness::bench::services::design_of;
-use crate::lock::LockName;
+use crate::lock::{LockName, LockOptions};
 use crate::service::store::Store;
 use crate::service::strategy::{Applied, Servers, Substitute};
 
@@ -29,20 +33,26 @@ const TAKE_UNIT: &str = "UPDATE activity_sku SET available = available - 1, vers
 const READ_STOCK: &str =
     "SELECT available, version FROM activity_sku WHERE activity_id = ? AND sku = ?";
 
+/// Two processes together have the 200 request threads of the Java shop.
+const THREADS: usize = 100;
+/// How long a buyer waits for the Redis lock, or retries after version conflicts.
+const CONTENTION_WAIT: Duration = Duration::from_secs(10);
+
 /// Books the purchases of the activities whose id names a design.
 #[derive(Debug)]
 pub(crate) struct Ordinary {
+    threads: Semaphore,
     pool: Pool,
     extra_statements: u8,
 }
 
-/// The order, or `None` if it is a duplicate or the database has no unit for it.
-type Booked = Result<Option<Order>, Refusal>;
+type Booked = Result<Outcome, Refusal>;
 
 impl Ordinary {
     /// Each transaction runs `extra_statements` before its inserts.
     pub(crate) fn new(database_url: &str, extra_statements: u8) -> std::io::Result<Self> {
         Ok(Self {
+            threads: Semaphore::new(THREADS),
             pool: Pool::new(database_url)?,
             extra_statements,
         })
@@ -71,22 +81,24 @@ impl Substitute for Ordinary {
             activity,
             order,
         };
-        let booked = match design_of(activity.id) {
-            Some(Variant::UpdateFirst) => purchase.update_first().await,
-            Some(Variant::UpdateLast) => purchase.update_last().await,
-            Some(Variant::ForUpdate) => purchase.for_update().await,
-            Some(Variant::Version) => purchase.version().await,
-            Some(Variant::Buckets) => purchase.buckets().await,
-            Some(Variant::RedisLock) => purchase.redis_lock().await,
-            Some(Variant::Lua) => purchase.lua().await,
-            _ => Err(Refusal::Internal),
-        };
-        Ok(vec![booked?])
+        let _thread = wait_for(&self.threads).await?;
+        match purchase.buy().await? {
+            Outcome::Created(order) => Ok(vec![Some(order)]),
+            // The service looks up the user's earlier order for the response.
+            Outcome::Duplicate => Ok(vec![None]),
+            Outcome::SoldOut => Err(Refusal::SoldOut {
+                sku: order.lines[0].sku.clone(),
+                left: 0,
+            }),
+        }
     }
 
-    /// The activity's strategy has returned the unit to the database, which only `lua` ignores.
+    /// The activity's strategy has returned the unit to the database, but not to Redis.
     async fn cancelled(&self, servers: &Servers, order: &Order) -> Result<(), Refusal> {
-        if design_of(order.activity_id) == Some(Variant::Lua) {
+        if matches!(
+            design_of(order.activity_id),
+            Some(Variant::Lua | Variant::LuaGate)
+        ) {
             buyer_set::remove(servers.redis(StrategyKind::RedisLua)?, order).await?;
         }
         Ok(())
@@ -102,26 +114,49 @@ struct Purchase<'a> {
 }
 
 impl Purchase<'_> {
+    async fn buy(&self) -> Booked {
+        let outcome = match design_of(self.activity.id) {
+            Some(Variant::UpdateFirst) => self.update_first().await?,
+            Some(Variant::UpdateLast) => self.update_last().await?,
+            Some(Variant::ForUpdate) => self.for_update().await?,
+            Some(Variant::Version) => self.version().await?,
+            Some(Variant::Buckets) => self.buckets().await?,
+            Some(Variant::RedisLock) => self.redis_lock().await?,
+            // These designs know whether the user has an order before they refuse.
+            Some(Variant::Lua) => return self.lua().await,
+            Some(Variant::ReadFirst) => return self.read_first().await,
+            Some(Variant::LuaGate) => return self.lua_gate().await,
+            _ => return Err(Refusal::Internal),
+        };
+        if !matches!(outcome, Outcome::SoldOut) {
+            return Ok(outcome);
+        }
+
+        // A user who bought the last unit must not receive "sold out" on a retry.
+        let mut tx = self.begin().await?;
+        if tx.has_live_order().await? {
+            return tx.finish(Outcome::Duplicate).await;
+        }
+        tx.finish(outcome).await
+    }
+
     async fn update_first(&self) -> Booked {
         let mut tx = self.begin().await?;
         if !tx.update(TAKE_UNIT, &[]).await? {
-            return tx.finish(None).await;
+            return tx.finish(Outcome::SoldOut).await;
         }
         self.insert_and_commit(tx).await
     }
 
     async fn update_last(&self) -> Booked {
-        let mut tx = self.begin().await?;
-        let order = self.insert(&mut tx).await?;
-        let has_unit = order.is_some() && tx.update(TAKE_UNIT, &[]).await?;
-        tx.finish(order.filter(|_| has_unit)).await
+        self.insert_then_deduct(self.begin().await?).await
     }
 
     async fn for_update(&self) -> Booked {
         let mut tx = self.begin().await?;
         let read = tx.read(&format!("{READ_STOCK} FOR UPDATE")).await?;
         let Some([(1..), _]) = read else {
-            return tx.finish(None).await;
+            return tx.finish(Outcome::SoldOut).await;
         };
         tx.update(TAKE_UNIT, &[]).await?;
         self.insert_and_commit(tx).await
@@ -130,16 +165,18 @@ impl Purchase<'_> {
     /// Each attempt needs a new transaction, because REPEATABLE READ would return the old version.
     async fn version(&self) -> Booked {
         let update = format!("{TAKE_UNIT} AND version = ?");
-        loop {
+        let started = Instant::now();
+        while started.elapsed() < CONTENTION_WAIT {
             let mut tx = self.begin().await?;
             let Some([(1..), version]) = tx.read(READ_STOCK).await? else {
-                return tx.finish(None).await;
+                return tx.finish(Outcome::SoldOut).await;
             };
             if tx.update(&update, &[version]).await? {
                 return self.insert_and_commit(tx).await;
             }
-            tx.finish(None).await?;
+            tx.finish(Outcome::SoldOut).await?;
         }
+        Err(Refusal::Busy)
     }
 
     /// Each bucket needs a new transaction. Under REPEATABLE READ, an update keeps its lock even on
@@ -156,9 +193,9 @@ impl Purchase<'_> {
                 return self.insert_and_commit(tx).await;
             }
             next = tx.read(fullest).await?;
-            tx.finish(None).await?;
+            tx.finish(Outcome::SoldOut).await?;
         }
-        Ok(None)
+        Ok(Outcome::SoldOut)
     }
 
     /// The update stays conditional, because a pause can give the lock to two buyers.
@@ -167,14 +204,18 @@ impl Purchase<'_> {
         let name = name
             .parse::<LockName>()
             .map_err(|_invalid| Refusal::Internal)?;
-        let client = self.servers.lock(StrategyKind::RedisSetNx)?;
+        let options = LockOptions {
+            wait: CONTENTION_WAIT,
+            ..LockOptions::default()
+        };
+        let client = self.servers.lock(StrategyKind::RedisSetNx)?.with(options);
         let lock = client.acquire(&name).await.map_err(|_busy| Refusal::Busy)?;
 
         let under_lock = async {
             let mut tx = self.begin().await?;
             let is_in_stock = matches!(tx.read(READ_STOCK).await?, Some([(1..), _]));
             if !is_in_stock || !tx.update(TAKE_UNIT, &[]).await? {
-                return tx.finish(None).await;
+                return tx.finish(Outcome::SoldOut).await;
             }
             self.insert_and_commit(tx).await
         };
@@ -190,6 +231,25 @@ impl Purchase<'_> {
         self.insert_and_commit(self.begin().await?).await
     }
 
+    /// The read ends its transaction, because MariaDB refuses to update a row that has changed since
+    /// the transaction's snapshot.
+    async fn read_first(&self) -> Booked {
+        let mut tx = self.begin().await?;
+        if let Some(refusal) = tx.check_stock_and_user().await? {
+            return tx.finish(refusal).await;
+        }
+        tx.roll_back().await?;
+        self.insert_then_deduct(tx).await
+    }
+
+    /// If the database has no unit, Redis counted one too many, and keeping the reservation corrects
+    /// that.
+    async fn lua_gate(&self) -> Booked {
+        let redis = self.servers.redis(StrategyKind::RedisLua)?;
+        buyer_set::add(redis, self.activity, self.order).await?;
+        self.update_last().await
+    }
+
     async fn begin(&self) -> Result<Transaction<'_>, Refusal> {
         self.shop.pool.begin(self.activity, self.order).await
     }
@@ -202,7 +262,15 @@ impl Purchase<'_> {
     }
 
     async fn insert_and_commit(&self, mut tx: Transaction<'_>) -> Booked {
-        let order = self.insert(&mut tx).await?;
-        tx.finish(order).await
+        let outcome = self.insert(&mut tx).await?;
+        tx.finish(outcome).await
+    }
+
+    async fn insert_then_deduct(&self, mut tx: Transaction<'_>) -> Booked {
+        let outcome = self.insert(&mut tx).await?;
+        if matches!(outcome, Outcome::Created(_)) && !tx.update(TAKE_UNIT, &[]).await? {
+            return tx.finish(Outcome::SoldOut).await;
+        }
+        tx.finish(outcome).await
     }
 }

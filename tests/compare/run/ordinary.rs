@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use super::{Finished, ON_DISK, finish, flashlock, report_json};
 
-const ALL: &str = "update-first,update-last,for-update,version,buckets,redis-lock,lua";
+const ALL: &str =
+    "update-first,update-last,for-update,version,buckets,redis-lock,lua,read-first,lua-gate";
 
 fn compare(options: &str, out: &Path) -> String {
     let mut arguments = vec!["compare", "--out", out.to_str().unwrap()];
@@ -104,7 +105,7 @@ fn a_readers_own_sale_runs_with_ordinary_transactions() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("sale.toml");
     let sale = "stock = '40'\nbuyers = 100\nskus = 2\ntransactions = 'Ordinary'\n\
-        extra_statements = 1\ntolerated_loss = 'all'";
+        extra_statements = 1\ntolerated_loss = 'all'\nservers = ['redis']";
     std::fs::write(&file, sale).unwrap();
     let out = dir.path().join("run");
     compare(&format!("--requirements {}", file.display()), &out);
@@ -114,7 +115,13 @@ fn a_readers_own_sale_runs_with_ordinary_transactions() {
     let rows = report["results"].as_array().unwrap();
     let sales: Vec<_> = rows.iter().filter(|it| it["name"] != "no-lock").collect();
     let names: Vec<_> = sales.iter().map(|row| &row["name"]).collect();
-    let designs = ["update-first", "update-last", "buckets"];
+    let designs = [
+        "lua-gate",
+        "read-first",
+        "update-first",
+        "update-last",
+        "buckets",
+    ];
     assert_eq!(
         names,
         designs

@@ -81,7 +81,7 @@ impl Candidate<'_> {
         let order_ms = match self.row.trial.variant {
             _ if extra == 0.0 || !self.row.trial.is_ordinary() => return rate,
             // The statements run before the row is locked.
-            Some(Variant::UpdateLast) => return rate,
+            Some(Variant::UpdateLast | Variant::ReadFirst | Variant::LuaGate) => return rate,
             // Orders run concurrently, and each occupies its row and its connection for longer.
             Some(Variant::Buckets | Variant::Lua) => {
                 order_ms * (1.0 + extra / (BUCKET_ROUND_TRIPS + f64::from(measured)))

@@ -4,11 +4,13 @@
 
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AnyConnection, Connection, Row};
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
 
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
@@ -18,12 +20,28 @@ use crate::service::store::{Dialect, EventRow, Statement};
 
 /// Two processes together have the 32 connections of the Java shop.
 const CONNECTIONS_MAX: usize = 16;
+/// The Java shop's limit on the wait for a thread, and on that for a connection.
+const QUEUE_WAIT: Duration = Duration::from_secs(5);
+/// The Java shop's `socketTimeout`.
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(20);
 
 const INSERT_ORDER: &str = "INSERT INTO orders \
     (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at) \
     VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
 const INSERT_EVENT: &str =
     "INSERT INTO outbox (id, order_id, payload, next_at) VALUES (?, ?, ?, ?)";
+const FIND_ORDER: &str = "SELECT id FROM orders WHERE activity_id = ? AND live_key = ?";
+const READ_STOCK_AND_ORDERS: &str = "SELECT available, \
+    (SELECT COUNT(*) FROM orders WHERE activity_id = ? AND live_key = ?) \
+    FROM activity_sku WHERE activity_id = ? AND sku = ?";
+
+/// The result of a purchase in the database.
+pub(super) enum Outcome {
+    Created(Order),
+    /// The order exists, or its user has another.
+    Duplicate,
+    SoldOut,
+}
 
 #[derive(Debug)]
 pub(super) struct Pool {
@@ -59,7 +77,7 @@ impl Pool {
         activity: &'a Activity,
         order: &'a NewOrder,
     ) -> Result<Transaction<'a>, Refusal> {
-        let permit = self.permits.acquire().await;
+        let permit = wait_for(&self.permits).await?;
         let idle = self.idle().pop();
         let is_new = idle.is_none();
         let mut tx = Transaction {
@@ -68,9 +86,9 @@ impl Pool {
             order,
             connection: match idle {
                 Some(connection) => connection,
-                None => AnyConnection::connect(&self.url).await?,
+                None => in_time(AnyConnection::connect(&self.url)).await?,
             },
-            _permit: permit.map_err(|_closed| Refusal::Internal)?,
+            _permit: permit,
         };
         if is_new {
             tx.send(self.autocommit_off().start).await?;
@@ -108,7 +126,7 @@ struct Boundaries {
 
 impl Transaction<'_> {
     pub(super) async fn send(&mut self, sql: &'static str) -> Result<(), Refusal> {
-        sqlx::raw_sql(sql).execute(&mut self.connection).await?;
+        in_time(sqlx::raw_sql(sql).execute(&mut self.connection)).await?;
         Ok(())
     }
 
@@ -117,7 +135,7 @@ impl Transaction<'_> {
         &mut self,
         sql: &str,
     ) -> Result<Option<[i64; N]>, Refusal> {
-        let rows = self.of_sku(sql).fetch_all(&mut self.connection).await?;
+        let rows = in_time(self.of_sku(sql).fetch_all(&mut self.connection)).await?;
         let Some(row) = rows.first() else {
             return Ok(None);
         };
@@ -134,11 +152,32 @@ impl Transaction<'_> {
             .iter()
             .copied()
             .fold(self.of_sku(sql), Statement::bind);
-        Ok(update.execute(&mut self.connection).await?.rows_affected() == 1)
+        let result = in_time(update.execute(&mut self.connection)).await?;
+        Ok(result.rows_affected() == 1)
     }
 
-    /// Returns `None` if the order exists, or if its user has another.
-    pub(super) async fn insert_order_and_event(&mut self) -> Result<Option<Order>, Refusal> {
+    pub(super) async fn has_live_order(&mut self) -> Result<bool, Refusal> {
+        let rows = in_time(self.of_user(FIND_ORDER).fetch_all(&mut self.connection)).await?;
+        Ok(!rows.is_empty())
+    }
+
+    /// Returns the reason to refuse the purchase, if one read without a lock shows any.
+    pub(super) async fn check_stock_and_user(&mut self) -> Result<Option<Outcome>, Refusal> {
+        let query = self
+            .of_user(READ_STOCK_AND_ORDERS)
+            .bind(self.activity.id.to_string())
+            .bind(self.order.lines[0].sku.to_string());
+        let rows = in_time(query.fetch_all(&mut self.connection)).await?;
+        let row = rows.first().ok_or(Refusal::Internal)?;
+        let available: i64 = row.try_get(0)?;
+        let live_orders: i64 = row.try_get(1)?;
+        if live_orders > 0 {
+            return Ok(Some(Outcome::Duplicate));
+        }
+        Ok((available == 0).then_some(Outcome::SoldOut))
+    }
+
+    pub(super) async fn insert_order_and_event(&mut self) -> Result<Outcome, Refusal> {
         let now = Timestamp::now().as_millisecond();
         let created_at = Timestamp::from_millisecond(now).map_err(|_range| Refusal::Internal)?;
         let deadline = created_at + SignedDuration::from_secs(self.activity.pay_window_s);
@@ -161,8 +200,10 @@ impl Transaction<'_> {
             .bind(now)
             .bind(deadline.as_millisecond())
             .bind(deadline.as_millisecond());
-        match insert.execute(&mut self.connection).await {
-            Err(sqlx::Error::Database(error)) if error.is_unique_violation() => return Ok(None),
+        match in_time(insert.execute(&mut self.connection)).await {
+            Err(sqlx::Error::Database(error)) if error.is_unique_violation() => {
+                return Ok(Outcome::Duplicate);
+            }
             inserted => inserted?,
         };
 
@@ -173,23 +214,32 @@ impl Transaction<'_> {
             .bind(order.id.to_string())
             .bind(event.payload)
             .bind(now);
-        insert.execute(&mut self.connection).await?;
-        Ok(Some(order))
+        in_time(insert.execute(&mut self.connection)).await?;
+        Ok(Outcome::Created(order))
     }
 
-    /// Commits if there is an `order`, and otherwise rolls back.
-    pub(super) async fn finish(mut self, order: Option<Order>) -> Result<Option<Order>, Refusal> {
-        let Boundaries {
-            commit, rollback, ..
-        } = self.pool.autocommit_off();
-        if order.is_some() {
-            let committed = self.send(commit).await;
+    /// Commits a created order, and otherwise rolls back.
+    pub(super) async fn finish(mut self, outcome: Outcome) -> Result<Outcome, Refusal> {
+        if matches!(outcome, Outcome::Created(_)) {
+            let committed = self.send(self.pool.autocommit_off().commit).await;
             committed.map_err(|_failure| Refusal::OutcomeUnknown)?;
         } else {
-            self.send(rollback).await?;
+            self.roll_back().await?;
         }
         self.pool.idle().push(self.connection);
-        Ok(order)
+        Ok(outcome)
+    }
+
+    /// Rolls back, and keeps the connection for a new transaction.
+    pub(super) async fn roll_back(&mut self) -> Result<(), Refusal> {
+        self.send(self.pool.autocommit_off().rollback).await
+    }
+
+    fn of_user(&self, sql: &str) -> Statement {
+        let statement = self.pool.dialect.sql(sql);
+        statement
+            .bind(self.activity.id.to_string())
+            .bind(self.order.user.to_string())
     }
 
     fn of_sku(&self, sql: &str) -> Statement {
@@ -197,5 +247,29 @@ impl Transaction<'_> {
         statement
             .bind(self.activity.id.to_string())
             .bind(self.order.lines[0].sku.to_string())
+    }
+}
+
+/// Takes a permit, or fails with [`Refusal::Busy`] after [`QUEUE_WAIT`].
+pub(super) async fn wait_for(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Refusal> {
+    let permit = timeout(QUEUE_WAIT, permits.acquire()).await;
+    permit.ok().and_then(Result::ok).ok_or(Refusal::Busy)
+}
+
+async fn in_time<T>(request: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
+    timeout(SOCKET_TIMEOUT, request)
+        .await
+        .map_err(io::Error::from)?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_wait_for_an_exhausted_pool_ends_with_a_refusal() {
+        let permits = Semaphore::new(1);
+        let _held = wait_for(&permits).await.unwrap();
+        assert!(matches!(wait_for(&permits).await, Err(Refusal::Busy)));
     }
 }

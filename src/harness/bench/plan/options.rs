@@ -419,12 +419,12 @@ mod tests {
     fn ordinary_transactions_run_unless_the_options_narrow_the_run() {
         let names: Vec<_> = Variant::ordinary().map(|it| it.to_string()).collect();
         for (arguments, count) in [
-            ("", 7),
-            ("--database mysql --vary skus=1,4", 7),
+            ("", 9),
+            ("--database mysql --vary skus=1,4", 9),
             ("--strategies etcd", 0),
             (
                 &format!("--strategies etcd --ordinary {}", names.join(",")),
-                7,
+                9,
             ),
             ("--ordinary none", 0),
             ("--rate 100", 0),

@@ -30,6 +30,8 @@ fn names() -> PossibleValuesParser {
         "buckets",
         "redis-lock",
         "lua",
+        "read-first",
+        "lua-gate",
         NONE,
     ])
 }

@@ -51,6 +51,10 @@ pub enum Variant {
     RedisLock,
     /// A Lua script deducts in Redis, and the database only inserts the order.
     Lua,
+    /// A read of the stock that refuses losers without a lock, and then [`Self::UpdateLast`].
+    ReadFirst,
+    /// A Lua script admits one buyer per unit, and only those run [`Self::UpdateLast`].
+    LuaGate,
 }
 
 impl Variant {
@@ -69,7 +73,9 @@ impl Variant {
             | Self::UpdateFirst
             | Self::UpdateLast
             | Self::RedisLock
-            | Self::Lua => StrategyKind::DbConditionalUpdate,
+            | Self::Lua
+            | Self::ReadFirst
+            | Self::LuaGate => StrategyKind::DbConditionalUpdate,
         }
     }
 
@@ -77,7 +83,7 @@ impl Variant {
         self >= Self::UpdateFirst
     }
 
-    /// Returns the designs of ordinary transactions, starting with the simplest.
+    /// Returns the designs of ordinary transactions.
     pub(crate) fn ordinary() -> impl Iterator<Item = Self> {
         Self::iter().filter(|variant| variant.is_ordinary())
     }
@@ -85,7 +91,7 @@ impl Variant {
     pub(crate) fn needs_redis(self) -> bool {
         matches!(
             self,
-            Self::Gate | Self::SharedLimits | Self::RedisLock | Self::Lua
+            Self::Gate | Self::SharedLimits | Self::RedisLock | Self::Lua | Self::LuaGate
         )
     }
 

@@ -117,6 +117,8 @@ fn java_method(trial: &Trial) -> Option<&'static str> {
         (Some(Variant::Buckets), _) | (None, StrategyKind::DbBuckets) => Some("buckets"),
         (Some(Variant::RedisLock), _) | (None, StrategyKind::RedisSetNx) => Some("redisLock"),
         (Some(Variant::Lua), _) => Some("lua"),
+        (Some(Variant::ReadFirst), _) => Some("readFirst"),
+        (Some(Variant::LuaGate), _) => Some("luaGate"),
         (None, StrategyKind::DbConditionalUpdate) => Some(ONE_REQUEST),
         _ => None,
     }
