@@ -18,7 +18,7 @@ use self::connection::Connections;
 pub(super) use self::counters::{Counters, count_own_cpu};
 pub(crate) use self::response::Limits;
 use self::response::{
-    Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
+    Attempt, Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
 };
 use self::terms::activity_terms;
 pub(super) use self::terms::sku_name;
@@ -263,7 +263,8 @@ impl Services {
         via: usize,
         purchase: &Purchase<'_>,
     ) -> (Answer, Option<String>) {
-        self.attempt_since(now(), sale, via, purchase).await
+        let attempt = self.attempt_since(now(), sale, via, purchase).await;
+        (attempt.answer, attempt.order)
     }
 
     /// Like [`Self::attempt`], for a request that has waited for a connection since `sent`.
@@ -273,7 +274,7 @@ impl Services {
         sale: &Sale<'_>,
         via: usize,
         purchase: &Purchase<'_>,
-    ) -> (Answer, Option<String>) {
+    ) -> Attempt {
         let &Purchase {
             user,
             key,
@@ -295,18 +296,18 @@ impl Services {
             let service = SocketAddrV4::new(node.ip, node.kind.port);
             self.connections.post(service, &path, key, &body).await.ok()
         };
-        let (answer, order) = purchase_outcome(response, self.limits);
+        let attempt = purchase_outcome(response, self.limits);
 
         let call = Call {
             due,
             sent,
             user: user.to_string(),
             key,
-            answer,
-            order: order.clone(),
+            answer: attempt.answer,
+            order: attempt.order.clone(),
         };
         sale.journal.add("buyer", EventKind::Call(call));
-        (answer, order)
+        attempt
     }
 
     fn url(&self, via: usize) -> String {

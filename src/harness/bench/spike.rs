@@ -20,7 +20,7 @@ use crate::harness::lab::Node;
 pub(crate) const SALE_LIMIT: Duration = Duration::from_secs(45);
 /// A buyer gives up this long after arriving.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
-/// The first retry follows the service's `Retry-After`, and each later one waits twice as long.
+/// Each retry waits twice as long as the one before, and at least for the response's `Retry-After`.
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
 /// Buyers share this many connections, as they would behind a gateway. The wait for one counts
@@ -121,19 +121,20 @@ impl Spike<'_> {
                 queued
             };
             let sale = self.record.sale();
-            let (answer, order) = self
+            let attempt = self
                 .services
                 .attempt_since(sent, &sale, via, &purchase)
                 .await;
             drop(connection);
 
-            if let (Answer::Accepted, Some(order)) = (answer, order) {
+            if let (Answer::Accepted, Some(order)) = (attempt.answer, attempt.order) {
                 // Sending cannot fail, because the receiver outlives all purchases.
                 let _ = self.accepted.unbounded_send((attempts, order));
             }
+            let pause = delay.max(attempt.retry_after.unwrap_or_default());
             // Jitter keeps buyers who were refused together from returning together.
-            let pause = delay.mul_f64(rand::random_range(1.0..1.5));
-            if !answer.is_retryable() || Instant::now() + pause >= give_up_at {
+            let pause = pause.mul_f64(rand::random_range(1.0..1.5));
+            if !attempt.answer.is_retryable() || Instant::now() + pause >= give_up_at {
                 return;
             }
             sleep(pause).await;

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::response::Response;
+use super::response::{Response, parse_retry_after};
 use crate::harness::bench::remote::IDLE_MAX;
 
 const HEADERS_MAX: usize = 24;
@@ -39,6 +39,7 @@ struct Head {
     status: StatusCode,
     /// The offsets of the body within the response.
     body: std::ops::Range<usize>,
+    retry_after: Option<Duration>,
     closes: bool,
 }
 
@@ -94,6 +95,7 @@ impl Connections {
         bytes.drain(..head.body.start);
         Ok(Response {
             status: head.status,
+            retry_after: head.retry_after,
             body: bytes,
         })
     }
@@ -136,7 +138,23 @@ impl Head {
             status: StatusCode::from_u16(response.code.unwrap_or_default())
                 .map_err(io::Error::other)?,
             body: start..start + length as usize,
+            retry_after: header("retry-after").and_then(parse_retry_after),
             closes: header("connection") == Some("close"),
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_is_read_in_seconds() {
+        for (value, seconds) in [("7", Some(7)), ("-1", None), ("soon", None)] {
+            let head =
+                format!("HTTP/1.1 503 \r\nRetry-After: {value}\r\ncontent-length: 0\r\n\r\n");
+            let head = Head::parse(head.as_bytes()).unwrap().unwrap();
+            assert_eq!(head.retry_after, seconds.map(Duration::from_secs));
+        }
     }
 }

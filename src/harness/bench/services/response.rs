@@ -3,6 +3,8 @@
 //! These types are separate from the service's own, so that an accidental API change shows up as a
 //! contract violation.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use reqwest::{RequestBuilder, StatusCode};
 use serde::Deserialize;
@@ -132,10 +134,25 @@ pub(super) async fn send_change(request: RequestBuilder) -> reqwest::Result<Body
     request.send().await?.error_for_status()?.json().await
 }
 
-/// The status and the body of a response.
+/// The parts of a response that a buyer reads.
 pub(super) struct Response {
     pub status: StatusCode,
+    pub retry_after: Option<Duration>,
     pub body: Vec<u8>,
+}
+
+/// The result of one attempt at a purchase.
+pub(crate) struct Attempt {
+    pub answer: Answer,
+    /// The id of the order.
+    pub order: Option<String>,
+    pub retry_after: Option<Duration>,
+}
+
+/// Parses a `Retry-After` header in seconds, which is the form that the service sends.
+pub(super) fn parse_retry_after(header: &str) -> Option<Duration> {
+    let seconds: u32 = header.parse().ok()?;
+    Some(Duration::from_secs(seconds.into()))
 }
 
 /// Sends a purchase with a general HTTP client, and returns the response if one arrives.
@@ -148,22 +165,27 @@ pub(super) async fn send_purchase(
         .header("idempotency-key", u16::from(key))
         .header("content-type", "application/json");
     let response = request.body(body).send().await.ok()?;
+    let header = response.headers().get("retry-after");
     Some(Response {
+        retry_after: header.and_then(|value| parse_retry_after(value.to_str().ok()?)),
         status: response.status(),
         body: response.bytes().await.ok()?.into(),
     })
 }
 
-/// Returns the outcome of a purchase and its order id. Without a readable response, it is open.
-pub(super) fn purchase_outcome(
-    response: Option<Response>,
-    limits: Limits,
-) -> (Answer, Option<String>) {
-    let outcome = response.and_then(|Response { status, body }| {
+/// Returns the outcome of a purchase. Without a readable response, it is open.
+pub(super) fn purchase_outcome(response: Option<Response>, limits: Limits) -> Attempt {
+    let retry_after = response.as_ref().and_then(|it| it.retry_after);
+    let outcome = response.and_then(|Response { status, body, .. }| {
         let body: Body = serde_json::from_slice(&body).ok()?;
         Some((body.purchase_outcome(status, limits), body.id))
     });
-    outcome.unwrap_or((Answer::Open, None))
+    let (answer, order) = outcome.unwrap_or((Answer::Open, None));
+    Attempt {
+        answer,
+        order,
+        retry_after,
+    }
 }
 
 /// Returns whether a reconciliation report shows no reservations, a gate that agrees with the
