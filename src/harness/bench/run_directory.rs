@@ -28,6 +28,8 @@ pub(crate) const STAND_IN_FIELD: &str = "stands_in_for";
 
 /// The field of the section `machine` that holds the time for which the servers' disk syncs a write.
 pub(crate) const FSYNC_FIELD: &str = "fsync_ms";
+/// The field of a server's section that says whether its connections were encrypted: `on` or `off`.
+pub(crate) const TLS_FIELD: &str = "tls";
 /// The copy of the file that `--requirements` named.
 pub(crate) const REQUIREMENTS_FILE: &str = "requirements.toml";
 /// The field of `plan.json` that is true until a run on a target has finished. Other runs show that

@@ -13,7 +13,9 @@ use crate::harness::bench::plan::{
     CompareOptions, Database, Parameter, Plan, Product, Servers, Trial, kinds_of, servers_of,
 };
 use crate::harness::bench::record::Record;
-use crate::harness::bench::run_directory::{Environment, FSYNC_FIELD, describe_with, section_of};
+use crate::harness::bench::run_directory::{
+    Environment, FSYNC_FIELD, TLS_FIELD, describe_with, section_of,
+};
 use crate::harness::bench::services::Limits;
 use crate::harness::bench::spike;
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
@@ -76,11 +78,26 @@ impl Deployment {
         }
 
         let testbed = Testbed::start(&lab, topology).await?;
+        let link = link(&testbed)?;
+        for kind in required_servers(options) {
+            let is_encrypted = match link.as_ref().filter(|_| kind.option == DATABASE_URL) {
+                Some(link) => link.is_encrypted(plan.database).await,
+                None => Some(probe::requires_tls(&value_of(
+                    &testbed.addresses,
+                    kind.option,
+                ))),
+            };
+            if let Some(is_encrypted) = is_encrypted {
+                let state = if is_encrypted { "on" } else { "off" };
+                let section = environment.entry(section_of(kind)).or_default();
+                section.insert(TLS_FIELD.to_string(), state.to_string());
+            }
+        }
         describe_with(out, &testbed.servers.nodes, environment).await?;
         let local = Local {
             lab,
             tables: Tables::new(plan.database, &testbed.servers.database_url())?,
-            link: link(&testbed)?,
+            link,
         };
         Ok(Self {
             testbed,

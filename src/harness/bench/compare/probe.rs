@@ -1,4 +1,4 @@
-//! Measures the two delays that decide most results: a round trip and an fsync.
+//! Observes the conditions that decide most results: a round trip, an fsync and encryption.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -10,7 +10,9 @@ use sqlx::any::AnyPoolOptions;
 use crate::harness::bench::final_state::driver_url;
 use crate::harness::bench::journal::{EventKind, Journal};
 use crate::harness::bench::metrics::{NETWORK, ROUND_TRIP_COUNTER};
+use crate::harness::bench::plan::Database;
 use crate::harness::bench::stats;
+use crate::service::store::text;
 
 const PINGS: usize = 5;
 const SYNCS: usize = 51;
@@ -40,6 +42,20 @@ impl Link {
         Ok(())
     }
 
+    /// Returns whether the server reports this connection as encrypted. The URL cannot tell, because
+    /// both protocols negotiate TLS by default.
+    pub(super) async fn is_encrypted(&self, database: Database) -> Option<bool> {
+        let sql = match database {
+            Database::Postgres => {
+                r#"SELECT COALESCE(cipher, '') AS "Value" FROM pg_stat_ssl WHERE pid = pg_backend_pid()"#
+            }
+            Database::Mariadb => "SHOW SESSION STATUS LIKE 'Ssl_cipher'",
+            Database::Sqlite => return None,
+        };
+        let row = sqlx::raw_sql(sql).fetch_one(&self.0).await.ok()?;
+        Some(!text(&row, "Value").ok()?.is_empty())
+    }
+
     /// Returns the milliseconds of each of a few queries that do no work.
     async fn ping(&self) -> io::Result<Vec<f64>> {
         let mut connection = self.0.acquire().await.map_err(io::Error::other)?;
@@ -52,6 +68,19 @@ impl Link {
         }
         Ok(times_ms)
     }
+}
+
+/// Returns whether all comma-separated `urls` of Redis, etcd or ZooKeeper require TLS. Those clients
+/// negotiate nothing, so a connection that works has the encryption of its scheme.
+pub(super) fn requires_tls(urls: &str) -> bool {
+    let mut schemes = urls
+        .split(',')
+        .filter_map(|url| url.split_once("://"))
+        .peekable();
+    schemes.peek().is_some()
+        && schemes.all(|(scheme, _)| {
+            scheme.starts_with("rediss") || ["https", "tcp+tls"].contains(&scheme)
+        })
 }
 
 /// Returns the median milliseconds to overwrite and sync a page in `dir`, as a commit does.
@@ -70,4 +99,23 @@ pub(super) fn fsync_ms(dir: &Path) -> io::Result<f64> {
     }
     std::fs::remove_file(path)?;
     Ok(stats::quantile(times_ms, 0.5))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_encrypted_only_if_all_its_urls_require_tls() {
+        for urls in [
+            "rediss://a",
+            "rediss-sentinel://a,b/main",
+            "https://a,https://b",
+        ] {
+            assert!(requires_tls(urls), "{urls}");
+        }
+        for urls in ["redis://a", "rediss://a,redis://b", "a:2181"] {
+            assert!(!requires_tls(urls), "{urls}");
+        }
+    }
 }

@@ -269,6 +269,7 @@ fn risks(run: &Run, row: &Row) -> Text {
 fn provenance(run: &Run) -> Text {
     let mut facts = Vec::from_iter(setup::machine_fact(run, "cpu").map(Text::from));
     facts.extend(setup::machine(run, &[Condition::BASE]));
+    facts.extend(setup::unknown_encryption(run));
     let mut sentences = vec![text!("own-sale-measured", facts = Text::List(facts))];
     sentences.extend(notes::flattery(run));
     Text::Sentences(sentences)

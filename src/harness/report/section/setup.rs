@@ -2,7 +2,7 @@
 
 use crate::harness::bench::metrics::ROUND_TRIP;
 use crate::harness::bench::plan::{Parameter, Product};
-use crate::harness::bench::run_directory::FSYNC_FIELD;
+use crate::harness::bench::run_directory::{FSYNC_FIELD, TLS_FIELD};
 use crate::harness::run::{Condition, Row, Run, format_number};
 use crate::harness::text::{Text, by_id, text};
 
@@ -17,6 +17,7 @@ pub(super) fn header(run: &Run) -> Text {
         deployment(run, &conditions),
         load(run, &conditions),
         machine(run, &conditions),
+        Vec::from_iter(unknown_encryption(run)),
     ];
     text!(
         "labelled",
@@ -73,7 +74,7 @@ pub(in crate::harness::report) fn load(run: &Run, conditions: &[Condition]) -> V
     facts
 }
 
-/// States the cores, and the measured times of an fsync and of a round trip to the database.
+/// States the cores, the time of an fsync, and the round trip and encryption of the database's link.
 pub(in crate::harness::report) fn machine(run: &Run, conditions: &[Condition]) -> Vec<Text> {
     let mut facts = Vec::new();
     if !run.is_remote() {
@@ -94,7 +95,18 @@ pub(in crate::harness::report) fn machine(run: &Run, conditions: &[Condition]) -
     if !times.is_empty() {
         facts.push(text!("setup-round-trip", ms = times.join(" / ")));
     }
+    match run.database_fact(TLS_FIELD) {
+        Some("on") => facts.push(text!("setup-tls-on")),
+        Some("off") => facts.push(text!("setup-tls-off")),
+        _ => {}
+    }
     facts
+}
+
+/// Says so if the run measured a database server without recording the encryption of its link.
+pub(super) fn unknown_encryption(run: &Run) -> Option<Text> {
+    let has_link = run.results.first()?.product != Product::Sqlite && !run.is_remote();
+    (has_link && run.database_fact(TLS_FIELD).is_none()).then(|| text!("setup-tls-unknown"))
 }
 
 pub(in crate::harness::report) fn machine_fact<'a>(run: &'a Run, name: &str) -> Option<&'a str> {
