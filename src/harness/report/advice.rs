@@ -109,7 +109,7 @@ fn provenance(run: &Run, ranking: &Ranking) -> Text {
 fn reasons(ranking: &Ranking, best: &Candidate) -> Vec<Text> {
     let mut reasons = best.reasons();
     reasons.extend(tie(ranking));
-    reasons.extend(java_reference(best.row));
+    reasons.extend(java_reference(best.run, best.row));
     vec![Text::Sentences(reasons)]
 }
 

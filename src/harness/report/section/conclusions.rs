@@ -98,7 +98,7 @@ impl Choice<'_> {
         let sentences = [
             self.standing(),
             ordinary::cheapest_fixes(run),
-            ordinary::java_reference(row),
+            ordinary::java_reference(run, row),
         ];
         let sentences = Text::Sentences(sentences.into_iter().flatten().collect());
         let mut reasons = vec![self.under_condition(sentences)];
@@ -133,7 +133,7 @@ impl Choice<'_> {
         );
         sentences.extend(tie(&self.ranking));
         sentences.extend(is_untested(&self.ranking).then(|| text!("summary-not-compared")));
-        sentences.extend(ordinary::java_reference(row));
+        sentences.extend(ordinary::java_reference(run, row));
 
         let mut reasons = Vec::new();
         if !sentences.is_empty() {

@@ -7,7 +7,7 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::plan::{Trial, Variant};
 use crate::harness::document::{Bar, Cell, Chart, Plot, Section, Status, Table};
-use crate::harness::run::{Condition, Row, Run};
+use crate::harness::run::{Condition, ROUND_TRIPS, Row, Run};
 use crate::harness::text::{Text, text};
 
 const JAVA_FILE: &str = "examples/shops/java/src/Designs.java";
@@ -96,12 +96,24 @@ pub(super) fn cheapest_fixes(run: &Run) -> Option<Text> {
 }
 
 /// Names the method of the Java reference shop that has the design of `row`, if there is one.
-pub(in crate::harness::report) fn java_reference(row: &Row) -> Option<Text> {
+///
+/// The shop's lock takes more round trips than the service's, so it is named with its own count.
+pub(in crate::harness::report) fn java_reference(run: &Run, row: &Row) -> Option<Text> {
     let method = java_method(&row.trial)?;
-    Some(if row.trial.has_guard(Guard::Fence) {
-        text!("ordinary-java-unfenced", method = method, file = JAVA_FILE)
-    } else {
-        text!("ordinary-java", method = method, file = JAVA_FILE)
+    if !row.trial.has_guard(Guard::Fence) {
+        return Some(text!("ordinary-java", method = method, file = JAVA_FILE));
+    }
+    let design = run
+        .ordinary()
+        .find(|it| java_method(&it.trial) == Some(method));
+    Some(match design.and_then(|it| it.figure(ROUND_TRIPS)) {
+        Some(count) => text!(
+            "ordinary-java-lock",
+            method = method,
+            file = JAVA_FILE,
+            count = format!("{count:.1}")
+        ),
+        None => text!("ordinary-java-unfenced", method = method, file = JAVA_FILE),
     })
 }
 

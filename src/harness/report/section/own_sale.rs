@@ -136,7 +136,7 @@ fn achievements(ranking: &Ranking, best: Candidate) -> Vec<Text> {
         None => {}
     }
     sentences.extend(tie(ranking));
-    sentences.extend(java_reference(best.row));
+    sentences.extend(java_reference(best.run, best.row));
     sentences
 }
 

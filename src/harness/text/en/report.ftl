@@ -138,7 +138,8 @@ ordinary-trusts-redis = oversells if Redis loses data
 ordinary-fix = Updating last makes update-first { $last }× as fast.
 ordinary-fixes = Updating last makes update-first { $last }× as fast, and one request { $request }×.
 ordinary-java = See { $method }() in { $file }.
-ordinary-java-unfenced = See { $method }() in { $file }, which uses a conditional update instead of a fencing token.
+ordinary-java-lock = In an ordinary transaction, it takes { $count } round trips: see { $method }() in { $file }.
+ordinary-java-unfenced = See { $method }() in { $file }, which takes more round trips, and has a conditional update instead of a fencing token.
 
 ## Decision table
 

@@ -138,7 +138,8 @@ ordinary-trusts-redis = Redis 丢失数据时会超卖
 ordinary-fix = 把更新移到最后，速度是 update-first 的 { $last } 倍。
 ordinary-fixes = 把更新移到最后，速度是 update-first 的 { $last } 倍；合并为一个请求则是 { $request } 倍。
 ordinary-java = 参见 { $file } 中的 { $method }()。
-ordinary-java-unfenced = 参见 { $file } 中的 { $method }()，它用条件更新代替防护令牌。
+ordinary-java-lock = 在普通事务中则需 { $count } 次往返：参见 { $file } 中的 { $method }()。
+ordinary-java-unfenced = 参见 { $file } 中的 { $method }()，它的往返次数更多，并用条件更新代替防护令牌。
 
 ## Decision table
 
