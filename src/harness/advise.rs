@@ -6,6 +6,7 @@ mod own_sale;
 mod prompt;
 mod ranking;
 mod requirements;
+mod spike;
 
 use serde::Serialize;
 use strum::IntoEnumIterator;
@@ -15,6 +16,7 @@ pub(crate) use self::own_sale::plan_own_sale;
 pub(crate) use self::ranking::{Field, Ranking, unmeasured};
 pub use self::requirements::{Loss, Requirements};
 pub(crate) use self::requirements::{SaleRequirements, Transactions};
+pub(crate) use self::spike::{redis_advice, redis_in_front};
 use crate::domain::strategy::Server;
 use crate::harness::run::{Outcome, Row, Run};
 use crate::harness::text::{Text, text};
@@ -98,6 +100,7 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
             let mut reasons = candidate.reasons();
             reasons.extend(unmeasured(run, requirements, ranking.condition));
             reasons.extend(tie(&ranking).filter(|_| position == 0));
+            reasons.extend(redis_advice(run, requirements).filter(|_| position == 0));
             choice(candidate.row, reasons)
         });
     Advice {

@@ -37,6 +37,7 @@ mod released;
 pub(crate) mod remote;
 pub(crate) mod run_directory;
 pub(crate) mod spike;
+mod statements;
 pub(crate) mod testbed;
 pub(crate) mod topology;
 

@@ -21,8 +21,9 @@ pub(crate) struct Summary {
     pub conclusions: Vec<Conclusion>,
     /// What went wrong or was left out, which the reader must see before the table.
     pub warnings: Vec<Text>,
-    /// The terminal omits rows of the last table if they do not fit.
     pub tables: Vec<Table>,
+    /// The terminal omits rows of the tables to stay within this many lines.
+    pub lines_max: usize,
     pub notes: Vec<Text>,
     /// A command to run next, with its purpose.
     pub next: Option<Text>,
@@ -161,6 +162,9 @@ impl Document {
 }
 
 impl Summary {
+    /// With the path of the report and the blank line before it, the output has at most 50 lines.
+    pub(crate) const LINES_MAX: usize = 48;
+
     /// Returns a summary with one conclusion and no chart.
     pub(crate) fn new(setup: Text, headline: Text, reasons: Vec<Text>) -> Self {
         Self {
@@ -172,6 +176,7 @@ impl Summary {
             }],
             warnings: Vec::new(),
             tables: Vec::new(),
+            lines_max: Self::LINES_MAX,
             notes: Vec::new(),
             next: None,
         }

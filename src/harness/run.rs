@@ -18,6 +18,7 @@ mod published;
 mod row;
 mod saturation;
 mod significance;
+mod spike;
 mod stall;
 pub(crate) mod timeline;
 mod value;
@@ -40,6 +41,7 @@ pub(crate) use self::published::load_run_or_report;
 pub use self::row::Row;
 pub(crate) use self::row::{NO_OVERSELLING, Point};
 pub(crate) use self::significance::{Incomparable, Standing};
+pub(crate) use self::spike::{LOSER_P99, Need, RedisInFront};
 pub(crate) use self::stall::Stall;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
@@ -68,7 +70,7 @@ pub struct Run {
     pub results: Vec<Row>,
     /// The steps towards saturation, the capacity ramps, and the latency, whole-flow and order
     /// expiry trials. The variants and the ordinary transactions are here too, and so are the slices
-    /// that only serve to fit the round trips.
+    /// that only serve to fit the round trips, and the sales of the spike.
     pub loads: Vec<Row>,
     /// The trials of the parameter sweep (`--vary`), or those with added latency in a default run.
     pub curves: Vec<Row>,
@@ -147,7 +149,7 @@ impl Run {
     /// Returns the ordinary transactions that ran beside the results, starting with the simplest.
     pub(crate) fn ordinary(&self) -> impl Iterator<Item = &Row> {
         Variant::ordinary().filter_map(|design| {
-            let mut rows = self.loads.iter();
+            let mut rows = self.loads.iter().filter(|row| !row.is_load_test());
             rows.find(|row| row.trial.variant == Some(design) && row.trial.varied.is_none())
         })
     }
@@ -161,8 +163,15 @@ impl Run {
     pub(crate) fn is_processor_bound(&self, row: &Row) -> bool {
         let machine = self.environment.get("machine");
         let cores = machine.and_then(|facts| facts.get("cores")?.parse::<f64>().ok());
-        let per_order = row.figure("cpu_us").zip(row.throughput());
-        let used = per_order.map(|(cpu_us, rate)| cpu_us * rate.value / 1e6);
+        // The spike has no throughput, and must do its work while the buyers arrive.
+        let orders_per_s = match row.trial.lasts_ms.filter(|_| row.trial.is_spike()) {
+            Some(ms) => row
+                .figure("units_sold")
+                .map(|units| units * 1e3 / ms as f64),
+            None => row.figure(THROUGHPUT),
+        };
+        let per_order = row.figure("cpu_us").zip(orders_per_s);
+        let used = per_order.map(|(cpu_us, rate)| cpu_us * rate / 1e6);
         let used = used.unwrap_or_default() + row.figure("buyers_cores").unwrap_or_default();
         cores.is_some_and(|cores| used >= cores * BUSY_SHARE_MIN) && !self.is_remote()
     }

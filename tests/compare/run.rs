@@ -5,6 +5,7 @@ mod faults;
 mod incident;
 mod ordinary;
 mod recorded;
+mod spike;
 mod stages;
 mod synthetic;
 mod target;

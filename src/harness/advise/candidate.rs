@@ -4,6 +4,7 @@ mod rate;
 mod speed;
 
 use super::requirements::{Loss, SaleRequirements};
+use super::spike;
 use crate::domain::activity::Booking;
 use crate::domain::strategy::Ordering;
 use crate::harness::bench::check::Verdict;
@@ -68,6 +69,7 @@ impl<'a> Candidate<'a> {
             reasons.push(text!("reason-survived", faults = Text::List(survived)));
         }
         reasons.extend(self.speed_reasons());
+        reasons.extend(spike::losers_wait(self.run, self.row));
         if let Some(cpu_us) = self.row.figure("cpu_us") {
             reasons.push(text!("reason-cpu", cpu = format!("{cpu_us:.0}")));
         }

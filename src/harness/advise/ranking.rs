@@ -2,6 +2,7 @@
 
 use super::candidate::Candidate;
 use super::requirements::SaleRequirements;
+use super::spike;
 use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
 use crate::harness::run::{Condition, Outcome, Row, Run};
 use crate::harness::text::{Text, by_id, text};
@@ -80,8 +81,19 @@ impl<'a> Ranking<'a> {
                 condition,
             })
             .partition(|candidate| candidate.objections().is_empty());
+
+        // Throughput says nothing about the losers, so the spike takes precedence where it applies.
+        let mut ranked = best_first(qualified);
+        if let Some(winner) = spike::winner(run, requirements) {
+            ranked.sort_by_key(|it| {
+                (
+                    !it.is_shown_fast_enough(),
+                    !it.row.has_configuration_of(winner),
+                )
+            });
+        }
         Self {
-            ranked: best_first(qualified),
+            ranked,
             ruled_out,
             condition,
         }

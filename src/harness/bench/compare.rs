@@ -1,9 +1,9 @@
 //! Runs a comparison.
 //!
 //! Sell-out trials check safety, slices measure throughput, and the finalists are driven to
-//! saturation. Depending on the options, whole-flow trials, latency trials or the reader's own sale
-//! follow. Faults and expiry trials come last, which is how a report knows that a run is complete.
-//! Within a stage, all strategies share the same service processes.
+//! saturation. Depending on the options, whole-flow trials, latency trials, and the spike or the
+//! reader's own sale follow. Faults and expiry trials come last, which is how a report knows that a
+//! run is complete. Within a stage, all strategies share the same service processes.
 
 mod deployment;
 mod expiry;

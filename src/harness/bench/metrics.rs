@@ -47,7 +47,7 @@ pub const SPEED: &[Metric] = &[
         Mean(throughput(history))
     }),
     row("time_to_sell_out_s", "Time to sell out (s)", |history| {
-        Mean(if history.trial.is_own_sale() {
+        Mean(if history.trial.has_fixed_buyers() {
             own_sale::sell_out_s(history)
         } else {
             history.selling_s()

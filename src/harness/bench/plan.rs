@@ -4,6 +4,7 @@ mod conditions;
 mod options;
 mod ordinary;
 mod product;
+mod spike;
 mod stages;
 mod target;
 mod trial;

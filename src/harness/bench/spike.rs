@@ -1,5 +1,5 @@
-//! The load of a reader's own sale: a fixed number of buyers arrive on schedule, whatever the service
-//! does, and each retries until it has a decision.
+//! The load of the spike and of a reader's own sale: a fixed number of buyers arrive on schedule,
+//! whatever the service does, and each retries until it has a decision.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,16 +8,20 @@ use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::{join, ready};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::harness::bench::buyers::{DUPLICATE_EVERY, POLLS_MAX, arrivals};
 use crate::harness::bench::journal::{Answer, Call, EventKind, Phase, now};
+use crate::harness::bench::plan::Trial;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Counters, Purchase, SALE_MAX, Services};
+use crate::harness::bench::statements;
 use crate::harness::lab::Node;
 
 /// No request is sent after this time. Those in flight still complete.
 pub(crate) const SALE_LIMIT: Duration = Duration::from_secs(45);
+/// The spike ends after this time, and abandons the requests that are in flight.
+pub(crate) const SPIKE_LIMIT: Duration = Duration::from_secs(10);
 /// A buyer gives up this long after arriving.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// Each retry waits twice as long as the one before, and at least for the response's `Retry-After`.
@@ -49,9 +53,19 @@ struct Attempts {
     due: u64,
 }
 
+/// Returns the time after which the sale of `trial` is stopped.
+pub(super) fn time_limit(trial: &Trial) -> Duration {
+    if trial.is_spike() {
+        SPIKE_LIMIT
+    } else {
+        SALE_LIMIT
+    }
+}
+
 /// Runs the sale of `record`, and records the resource counters of `servers` around it.
 pub(super) async fn run(services: &Services, record: &Record, servers: &[&Node]) {
     let Record { trial, journal, .. } = record;
+    statements::sample(journal, servers).await;
     services.count(journal, servers, Counters::CpuOnly).await;
     journal.add("buyers", EventKind::Phase(Phase::Selling));
 
@@ -61,7 +75,7 @@ pub(super) async fn run(services: &Services, record: &Record, servers: &[&Node])
         record,
         connections: Semaphore::new(connections_max()),
         lacks_connections: connections_max() < CONNECTIONS_MAX,
-        stop_at: Instant::now() + SALE_LIMIT,
+        stop_at: Instant::now() + time_limit(trial),
         accepted,
     };
     let purchases = async move {
@@ -82,7 +96,23 @@ pub(super) async fn run(services: &Services, record: &Record, servers: &[&Node])
     }
 
     services.count(journal, servers, Counters::CpuOnly).await;
+    statements::sample(journal, servers).await;
     journal.add("buyers", EventKind::Phase(Phase::Over));
+}
+
+impl Attempts {
+    /// Records that the outcome of the purchase is unknown.
+    fn leave_open(self, record: &Record, sent: u64, order: Option<String>) {
+        let call = Call {
+            due: self.due,
+            sent,
+            user: format!("u{}", self.buyer),
+            key: self.key,
+            answer: Answer::Open,
+            order,
+        };
+        record.journal.add("buyer", EventKind::Call(call));
+    }
 }
 
 impl Spike<'_> {
@@ -121,10 +151,13 @@ impl Spike<'_> {
                 queued
             };
             let sale = self.record.sale();
-            let attempt = self
-                .services
-                .attempt_since(sent, &sale, via, &purchase)
-                .await;
+            let request = self.services.attempt_since(sent, &sale, via, &purchase);
+            let attempt = tokio::select! {
+                attempt = request => attempt,
+                () = sleep_until(self.stop_at), if self.record.trial.is_spike() => {
+                    return attempts.leave_open(self.record, sent, None);
+                }
+            };
             drop(connection);
 
             if let (Answer::Accepted, Some(order)) = (attempt.answer, attempt.order) {
@@ -147,20 +180,12 @@ impl Spike<'_> {
 /// has stopped, and the outcomes of the rest are left open.
 async fn poll(services: &Services, record: &Record, orders: UnboundedReceiver<(Attempts, String)>) {
     let has_stopped = AtomicBool::new(false);
-    let poll_one = async |(Attempts { buyer, key, due }, order): (Attempts, String)| {
-        let user = format!("u{buyer}");
+    let poll_one = async |(attempts, order): (Attempts, String)| {
         if has_stopped.load(Ordering::Relaxed) {
-            let answer = Answer::Open;
-            let call = Call {
-                due,
-                sent: due,
-                user,
-                key,
-                answer,
-                order: Some(order),
-            };
-            return record.journal.add("buyer", EventKind::Call(call));
+            return attempts.leave_open(record, attempts.due, Some(order));
         }
+        let Attempts { buyer, key, due } = attempts;
+        let user = format!("u{buyer}");
         let started = Instant::now();
         services
             .is_booked(&record.sale(), &user, key, due, &order)
@@ -175,4 +200,59 @@ fn connections_max() -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let usable = files.map_or(u64::MAX, |files| files.saturating_sub(OTHER_FILES) / 2);
     usable.clamp(1, CONNECTIONS_MAX as u64) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::http::StatusCode;
+    use clap::{Args, FromArgMatches};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::harness::bench::history::History;
+    use crate::harness::bench::plan::CompareOptions;
+    use crate::harness::bench::remote::Remote;
+
+    /// Sends the double click of one buyer of the spike to `routes`, and returns every outcome.
+    async fn outcomes(routes: Router) -> Vec<Answer> {
+        let options = |arguments: &[&str]| {
+            let command = CompareOptions::augment_args(clap::Command::new("compare"));
+            CompareOptions::from_arg_matches(&command.get_matches_from(arguments)).unwrap()
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        let target = options(&["compare", "--target", &url]).target.unwrap();
+
+        let record = Record::new(Trial {
+            rate: Some(1000.0),
+            lasts_ms: Some(1),
+            ..options(&["compare"]).spikes().remove(0)
+        });
+        run(&Services::at(Remote::new(&target).unwrap()), &record, &[]).await;
+        let events = record.journal.events();
+        let calls = History::new(&record.trial, &events).calls();
+        calls.map(|(_, _, call)| call.answer).collect()
+    }
+
+    #[tokio::test]
+    async fn a_buyer_does_not_return_before_retry_after() {
+        let busy = |seconds: &'static str| {
+            let body = r#"{"type":"/problems/busy"}"#;
+            Router::new().fallback((
+                StatusCode::SERVICE_UNAVAILABLE,
+                [("retry-after", seconds)],
+                body,
+            ))
+        };
+        assert_eq!(outcomes(busy("60")).await, [Answer::Busy; 2]);
+        assert_eq!(outcomes(busy("5")).await, [Answer::Busy; 4]);
+    }
+
+    #[tokio::test]
+    async fn a_request_that_outlasts_the_spike_has_an_unknown_outcome() {
+        let hang = Router::new().fallback(std::future::pending::<()>);
+        assert_eq!(outcomes(hang).await, [Answer::Open; 2]);
+    }
 }

@@ -3,11 +3,11 @@
 use serde_json::{Value as Json, json};
 
 use super::Presentation;
-use super::export::terminal;
+use super::export::{self, terminal};
 use super::section::{closest, java_reference, servers_cell, setup, shortlist};
 use crate::harness::advise::{
-    Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, tie, unmeasured,
-    variations,
+    Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, redis_advice,
+    redis_in_front, tie, unmeasured, variations,
 };
 use crate::harness::document::{Cell, Status, Summary, Table};
 use crate::harness::run::{Outcome, Run, format_number};
@@ -35,6 +35,8 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
     let ranking = Ranking::new(run, requirements);
     json["requirements"] = json!(requirements);
     json["assumption"] = json!(assumption(run, requirements).map(|it| it.to_string()));
+    json["redis_in_front"] =
+        json!(redis_in_front(run, requirements).map(export::json::redis_in_front));
     json["measured_on"] = provenance(run, &ranking).to_string().into();
 
     for (group, candidates) in [
@@ -58,7 +60,7 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
 
 fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
     let ranking = Ranking::new(run, requirements);
-    let (headline, reasons) = match ranking.ranked.first() {
+    let (headline, mut reasons) = match ranking.ranked.first() {
         Some(best) if best.is_shown_fast_enough() => (
             text!("advice-choice", row = best.row.label()),
             reasons(&ranking, best),
@@ -69,6 +71,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
         ),
         None => (text!("own-sale-none"), Vec::from_iter(closest(&ranking))),
     };
+    reasons.extend(redis_advice(run, requirements));
 
     let mut warnings = Vec::from_iter(assumption(run, requirements));
     warnings.extend(unmeasured(run, requirements, ranking.condition));

@@ -138,7 +138,7 @@ fn fixed_conditions(run: &Run) -> [(&'static str, f64); 4] {
 pub(super) fn section(run: &Run, baseline: &Run) -> Section {
     let pairs: Vec<_> = run
         .rows_without_faults()
-        .filter(|row| !row.trial.is_twin)
+        .filter(|row| !row.trial.is_twin && !row.trial.is_spike())
         .filter_map(|new| {
             Some(Pair {
                 new,

@@ -13,6 +13,7 @@ mod own_sale;
 mod performance;
 mod safety;
 pub(super) mod setup;
+mod spike;
 mod summary;
 mod sweep;
 
@@ -84,6 +85,7 @@ fn performance_sections(run: &Run) -> Vec<Section> {
         return own_sale::details(run).into_iter().collect();
     }
     let sections = [
+        spike::section(run),
         ordinary::section(run),
         sweep::section(run),
         latency::saturation(run),

@@ -16,6 +16,8 @@ impl Row {
         }
         if trial.is_saturation_step() {
             label = Text::list([label, text!("setup-clients", count = trial.crowd)]);
+        } else if trial.is_spike() {
+            label = text!("row-spike", row = label);
         } else if let Some(percent) = trial.load_percent {
             label = Text::list([label, format!("{percent} %").into()]);
         } else if trial.is_whole_flow {

@@ -23,6 +23,8 @@ struct Report {
     faults: Vec<StoredRow>,
     #[serde(default)]
     ordinary: Vec<StoredRow>,
+    #[serde(default)]
+    spike: Vec<StoredRow>,
 }
 
 #[derive(Deserialize)]
@@ -56,6 +58,7 @@ fn load_report(path: &Path) -> io::Result<Run> {
         report.results,
         report.loads,
         report.ordinary,
+        report.spike,
         report.curves,
         report.faults,
     ];

@@ -124,7 +124,7 @@ impl Row {
         let slip_max_ms = SCHEDULE_SLIP_MS.max(arrivals_ms * SCHEDULE_SLIP_SHARE_MAX);
 
         exceeds("buyers_cores", CLIENT_CORES_MAX)
-            || (self.trial.is_own_sale() && exceeds("late_p99_ms", slip_max_ms))
+            || (self.trial.has_fixed_buyers() && exceeds("late_p99_ms", slip_max_ms))
             || (!is_near_saturation && exceeds("late_p99_ms", delay_max_ms))
     }
 
@@ -271,7 +271,7 @@ impl Row {
         self.trial.batch_max > 1 || (self.trial.booking == Booking::Async && has_queue)
     }
 
-    /// Returns whether the row is a step towards saturation, a ramp or a latency trial.
+    /// Returns whether the row is a step towards saturation, a ramp, a latency trial or the spike.
     pub(crate) fn is_load_test(&self) -> bool {
         let trial = &self.trial;
         let is_ramp =

@@ -10,7 +10,7 @@ use super::{Finished, ON_DISK, finish, flashlock, report_json};
 const ALL: &str =
     "update-first,update-last,for-update,version,buckets,redis-lock,lua,read-first,lua-gate";
 
-fn compare(options: &str, out: &Path) -> String {
+pub(super) fn compare(options: &str, out: &Path) -> String {
     let mut arguments = vec!["compare", "--out", out.to_str().unwrap()];
     arguments.extend(options.split_whitespace());
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashlock"));

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod slices;
+mod spike;
 
 use std::path::Path;
 
@@ -109,7 +110,11 @@ impl Sale {
             fault: self.fault.map(String::from),
             ..Trial::default()
         };
-        let mut lines = vec![serde_json::to_string(&trial).unwrap()];
+        self.write_as(&trial, dir);
+    }
+
+    fn write_as(self, trial: &Trial, dir: &Path) {
+        let mut lines = vec![serde_json::to_string(trial).unwrap()];
         for event in self.events() {
             lines.push(serde_json::to_string(&event).unwrap());
         }
@@ -491,6 +496,12 @@ fn the_summary_says_when_to_choose_a_faster_strategy() {
 }
 
 #[test]
+fn encryption_is_unknown_unless_the_run_recorded_it() {
+    let report = Report::of(&[Sale::sold_out("db-version")]);
+    assert!(report.markdown.contains("database TLS unknown"));
+}
+
+#[test]
 fn the_summary_of_a_large_run_fits_one_screen() {
     let dir = ten_blocks(0.5, 1);
     for strategy in StrategyKind::iter().filter(|kind| *kind != StrategyKind::NoLock) {
@@ -510,7 +521,7 @@ fn the_summary_of_a_large_run_fits_one_screen() {
         let output = flashlock(&["report", dir.path().to_str().unwrap(), "--lang", lang]).output;
         let width = output.lines().map(textwrap::core::display_width).max();
         assert!(
-            output.lines().count() <= 50 && width <= Some(100),
+            output.lines().count() <= 45 && width <= Some(100),
             "{output}"
         );
         assert!(output.contains(batched), "{output}");

@@ -51,6 +51,7 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
         .map(|finding| replay_command(audit, finding, dir));
     Summary {
         setup,
+        lines_max: Summary::LINES_MAX,
         conclusions: conclusions(audit),
         warnings: Vec::new(),
         tables: Vec::new(),

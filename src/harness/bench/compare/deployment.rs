@@ -17,9 +17,9 @@ use crate::harness::bench::run_directory::{
     Environment, FSYNC_FIELD, TLS_FIELD, describe_with, section_of,
 };
 use crate::harness::bench::services::Limits;
-use crate::harness::bench::spike;
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
 use crate::harness::bench::topology::{Server, Service, Topology};
+use crate::harness::bench::{spike, statements};
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::ServerKind;
 use crate::harness::server::redis::REDIS;
@@ -49,7 +49,7 @@ impl Deployment {
         if let Some(target) = &options.target {
             describe_with(out, &[], environment).await?;
             return Ok(Self {
-                testbed: Testbed::connect(target, limits(options))?,
+                testbed: Testbed::connect(target, Limits::Off)?,
                 local: None,
             });
         }
@@ -133,6 +133,24 @@ impl Deployment {
         self.testbed.services.revive().await
     }
 
+    /// Stops the services, and makes the database count its statements from now on.
+    pub(super) async fn count_statements(&mut self) -> Result<(), LabError> {
+        let Some(local) = &mut self.local else {
+            return Ok(());
+        };
+        self.testbed.finish(&[]).await?;
+        for server in self.testbed.servers.nodes.iter().flatten() {
+            statements::enable(server).await?;
+        }
+        local.link = link(&self.testbed)?;
+        Ok(())
+    }
+
+    /// Sets the rate limits of the activities that are created from now on.
+    pub(super) fn set_limits(&mut self, limits: Limits) {
+        self.testbed.services = self.testbed.services.clone().with_limits(limits);
+    }
+
     /// Creates the activity of `trial`.
     pub(super) async fn open(&self, trial: Trial) -> Result<Record, LabError> {
         let record = Record::new(trial);
@@ -147,7 +165,7 @@ impl Deployment {
         self.measure_round_trip(&record).await?;
 
         let nodes = self.nodes_of(&record.trial);
-        if record.trial.is_own_sale() {
+        if record.trial.has_fixed_buyers() {
             spike::run(&services, &record, &nodes).await;
         } else {
             Buyers::new(&services, &record.sale(), &record.trial)
@@ -207,22 +225,12 @@ fn link(testbed: &Testbed) -> io::Result<Option<Link>> {
         .transpose()
 }
 
-/// A reader's own sale has the limits that it would have in production.
-fn limits(options: &CompareOptions) -> Limits {
-    if options.own_sale.is_some() {
-        Limits::On
-    } else {
-        Limits::Off
-    }
-}
-
 fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
     let CompareOptions { plan, product, .. } = options;
     let mut topology = Topology {
         services: vec![Service::default(); options.processes()],
         has_latency: options.conditions.rtt_ms > Some(0.0),
         has_hold: options.sets(Parameter::HoldMs),
-        limits: limits(options),
         ordinary_statements: (!options.ordinary.is_empty()).then_some(options.extra_statements),
         ..Topology::default()
     };

@@ -14,12 +14,13 @@ use super::finalists::Standings;
 use super::leg::{Leg, unless_interrupted};
 use super::throughput::Throughput;
 use super::{flow, latency, saturation, slice};
-use crate::harness::bench::plan::{CompareOptions, Parameter, Profile};
+use crate::harness::bench::plan::{CompareOptions, Parameter, Profile, Trial};
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
+use crate::harness::bench::services::Limits;
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 use crate::harness::lab::LabError;
-use crate::harness::text::text;
+use crate::harness::text::{Text, text};
 
 /// The share of a leg for sell-out trials and slices, if only saturation follows.
 const THROUGHPUT_SHARE: f64 = 0.85;
@@ -48,7 +49,8 @@ impl Comparison<'_> {
         let mut legs = vec![false, true];
         legs.retain(|has_latency| trials.iter().any(|it| (it.rtt_ms > 0.0) == *has_latency));
 
-        let budget = Duration::from_secs(self.options.plan.time_max_s);
+        let budget = Duration::from_secs(self.options.plan.time_max_s)
+            .saturating_sub(self.options.spike_time());
         let started = Instant::now();
         for (index, &has_latency) in legs.iter().enumerate() {
             self.deployment.reroute(has_latency).await?;
@@ -64,6 +66,10 @@ impl Comparison<'_> {
             };
             self.run_leg(&mut leg).await?;
         }
+        self.run_sales(self.options.own_sales(), text!("progress-own-sale"))
+            .await?;
+        self.run_sales(self.options.spikes(), text!("progress-spike"))
+            .await?;
         self.deployment.reroute(legs.first() == Some(&true)).await
     }
 
@@ -87,7 +93,6 @@ impl Comparison<'_> {
             }
         } else {
             self.run_sell_outs(leg, share).await?;
-            self.run_own_sales(leg).await?;
         }
 
         let flows = leg.select(self.options.flows());
@@ -220,13 +225,15 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Gives each candidate the reader's sale, on empty tables and warm services.
-    async fn run_own_sales(&self, leg: &Leg) -> Result<(), LabError> {
-        let trials = leg.select(self.options.own_sales());
+    /// Runs sales with a fixed number of buyers, each on empty tables and warm services, and with the
+    /// limits that it would have in production. They have the latency of the last leg.
+    async fn run_sales(&mut self, trials: Vec<Trial>, stage: Text) -> Result<(), LabError> {
         if trials.is_empty() {
             return Ok(());
         }
-        let progress = Progress::start(text!("progress-own-sale"), trials.len());
+        let progress = Progress::start(stage, trials.len());
+        self.deployment.count_statements().await?;
+        self.deployment.set_limits(Limits::On);
 
         for (index, trial) in trials.into_iter().enumerate() {
             self.deployment.reset().await?;
@@ -238,6 +245,7 @@ impl Comparison<'_> {
                 .await?;
             progress.advance();
         }
+        self.deployment.set_limits(Limits::Off);
         progress.finish();
         Ok(())
     }

@@ -1,14 +1,15 @@
-//! The metrics of a reader's own sale. They describe all of its buyers rather than a sample, so
-//! their percentiles need no minimum count.
+//! The metrics of the spike and of a reader's own sale. They describe all buyers rather than a
+//! sample, so their percentiles need no minimum count.
 
 use std::collections::HashMap;
 
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::Answer::{Accepted, Booked, Replayed, SoldOut};
+use crate::harness::bench::journal::Phase;
 use crate::harness::bench::metric::Part::{self, Mean};
 use crate::harness::bench::metric::{Metric, row};
-use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
-use crate::harness::bench::stats;
+use crate::harness::bench::spike::{PATIENCE, time_limit};
+use crate::harness::bench::{statements, stats};
 
 pub(crate) const OWN_SALE: &[Metric] = &[
     row("units_sold", "Units sold", |history| {
@@ -32,6 +33,11 @@ pub(crate) const OWN_SALE: &[Metric] = &[
     row("retried_share", "Share of 503s", |history| {
         of(history, |_| retried_share(history))
     }),
+    row(
+        "statements_per_buyer",
+        "SQL statements per buyer",
+        |history| Mean(statements_per_buyer(history)),
+    ),
 ];
 
 /// What the buyers experienced, each from their arrival.
@@ -65,7 +71,8 @@ impl Buyers {
             .trial
             .buyers()?
             .saturating_sub(winners.len() + losers.len());
-        let gave_up = std::iter::repeat_n(PATIENCE.as_secs_f64() * 1e3, undecided);
+        let limit = time_limit(history.trial);
+        let gave_up = std::iter::repeat_n(PATIENCE.min(limit).as_secs_f64() * 1e3, undecided);
         let sold_at_s = winners
             .values()
             .map(|(at, _)| at.saturating_sub(start) as f64 / 1e9);
@@ -73,9 +80,7 @@ impl Buyers {
             winners_ms: winners.values().map(latency_ms).collect(),
             losers_ms: losers.values().map(latency_ms).chain(gave_up).collect(),
             undecided,
-            sold_at_s: sold_at_s
-                .filter(|s| *s <= SALE_LIMIT.as_secs_f64())
-                .collect(),
+            sold_at_s: sold_at_s.filter(|s| *s <= limit.as_secs_f64()).collect(),
         })
     }
 }
@@ -90,15 +95,26 @@ pub(super) fn sell_out_s(history: &History) -> Option<f64> {
 
 /// Returns when each unit was sold, in ascending seconds since the first arrival.
 pub(crate) fn sales_s(history: &History) -> Vec<f64> {
-    let buyers = history.trial.is_own_sale().then(|| Buyers::of(history));
+    let buyers = history
+        .trial
+        .has_fixed_buyers()
+        .then(|| Buyers::of(history));
     let mut sold_at_s = buyers.flatten().map(|it| it.sold_at_s).unwrap_or_default();
     sold_at_s.sort_unstable_by(f64::total_cmp);
     sold_at_s
 }
 
 fn of(history: &History, metric: impl Fn(Buyers) -> Option<f64>) -> Part {
-    let buyers = history.trial.is_own_sale().then(|| Buyers::of(history));
+    let buyers = history
+        .trial
+        .has_fixed_buyers()
+        .then(|| Buyers::of(history));
     Mean(buyers.flatten().and_then(metric))
+}
+
+fn statements_per_buyer(history: &History) -> Option<f64> {
+    let count = history.work(Phase::Selling, &[statements::OBSERVER], statements::COUNTER)?;
+    Some(count / history.trial.buyers()? as f64)
 }
 
 fn quantile(samples: Vec<f64>, q: f64) -> Option<f64> {

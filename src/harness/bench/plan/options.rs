@@ -438,6 +438,32 @@ mod tests {
     }
 
     #[test]
+    fn the_spike_runs_only_finalists_that_have_a_rival() {
+        for (arguments, count) in [
+            ("", 5),
+            ("--profile standard", 5),
+            ("--database mysql --rtt-ms 2", 5),
+            ("--batch-max 1", 3),
+            ("--database sqlite", 2),
+            ("--ordinary read-first,buckets", 2),
+            ("--strategies redis-lua", 0),
+            ("--blocks 1", 0),
+            ("--time-max-s 30", 0),
+            ("--rate 100", 0),
+            ("--vary skus=1,4", 0),
+            ("--target http://127.0.0.1:1", 0),
+        ] {
+            assert_eq!(options(arguments).spikes().len(), count, "{arguments}");
+        }
+        for trial in options("").spikes() {
+            assert_eq!(
+                (trial.stock, trial.buyers(), trial.rtt_ms),
+                (100, Some(5000), 1.0)
+            );
+        }
+    }
+
+    #[test]
     fn contradictions_are_refused() {
         for arguments in [
             "--ordinary lua --database sqlite",

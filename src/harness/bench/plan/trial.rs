@@ -10,6 +10,8 @@ use crate::domain::strategy::{Server, StrategyKind};
 
 /// The value of [`Trial::load_percent`] that marks a slice as a step towards saturation.
 pub(crate) const SATURATION_PERCENT: u8 = 100;
+/// The value of [`Trial::load_percent`] that marks the spike, whose load is far beyond capacity.
+pub(super) const SPIKE_PERCENT: u8 = u8::MAX;
 
 /// The parameters of one sale. They form the first line of its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -116,6 +118,7 @@ impl Trial {
         let repeat = if self.is_twin { " (again)" } else { "" };
         let load = match self.load_percent {
             Some(_) if self.is_slice() => format!(", {} clients", self.crowd),
+            Some(SPIKE_PERCENT) => ", spike".to_string(),
             Some(percent) => format!(", {percent} %"),
             None if self.is_whole_flow => ", whole flow".to_string(),
             None if self.is_own_sale() => String::new(),
@@ -158,6 +161,16 @@ impl Trial {
             && self.arrivals != Arrivals::Stairs
             && self.load_percent.is_none()
             && self.fault.is_none()
+    }
+
+    /// Returns whether this is the *spike*: the oversubscribed sale of a default comparison.
+    pub(crate) fn is_spike(&self) -> bool {
+        self.load_percent == Some(SPIKE_PERCENT)
+    }
+
+    /// Returns whether a fixed number of buyers compete for a limited stock in an open loop.
+    pub(crate) fn has_fixed_buyers(&self) -> bool {
+        self.is_own_sale() || self.is_spike()
     }
 
     /// Returns the number of buyers that a timed open loop schedules.

@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 
 use crate::harness::advise::{Field, Ranking, SaleRequirements};
 use crate::harness::bench::check::{CHECKS, Verdict};
-use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, Row, Run};
+use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, RedisInFront, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
 
@@ -17,8 +17,11 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         .map(|row| result(run, row))
         .collect();
     let curves: Json = run.curves.iter().map(|row| result(run, row)).collect();
-    let (ordinary, loads): (Vec<_>, Vec<_>) =
-        run.loads.iter().partition(|row| row.trial.is_ordinary());
+    let (ordinary, loads): (Vec<_>, Vec<_>) = run
+        .loads
+        .iter()
+        .filter(|row| !row.trial.is_spike())
+        .partition(|row| row.trial.is_ordinary());
     let ordinary: Json = ordinary.iter().map(|row| result(run, row)).collect();
     let requirements = SaleRequirements::of(run);
     let recommended = |field| {
@@ -42,6 +45,8 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         "environment": run.environment,
         "results": results,
         "ordinary": ordinary,
+        "spike": run.spikes(),
+        "redis_in_front": run.redis_in_front().into_iter().map(redis_in_front).collect::<Json>(),
         "loads": loads,
         "curves": curves,
         "faults": run.faults,
@@ -51,6 +56,15 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
 /// Returns the content of `faults.json`. A journal that does not name its scenario yields `null`.
 pub(in crate::harness::report) fn faults(run: &Run) -> Json {
     run.faults.iter().map(scenario).collect()
+}
+
+pub(in crate::harness::report) fn redis_in_front(comparison: RedisInFront) -> Json {
+    json!({
+        "transactions": if comparison.with.is_batched() { "flashlock" } else { "ordinary" },
+        "need": comparison.need(),
+        "with": comparison.with.name,
+        "without": comparison.without.name,
+    })
 }
 
 fn recommendations(run: &Run, requirements: &SaleRequirements, condition: Condition) -> Json {

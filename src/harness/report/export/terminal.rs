@@ -9,24 +9,27 @@ use crate::harness::text::{Language, Text, text};
 const BORDERS: &str = "     ──            ";
 const WIDTH: u16 = 100;
 const FULL_TABLE_WIDTH: u16 = 160;
-/// With the path of the report and the blank line before it, the output has at most 50 lines.
-const SUMMARY_LINES_MAX: usize = 48;
 /// A table with more data columns is split, so that names and numbers do not wrap.
 const COLUMNS_MAX: usize = 5;
 
 /// Renders the summary on one screen, omitting the last rows of its tables if necessary.
 pub(in crate::harness::report) fn summary(summary: &Summary, language: Language) -> String {
-    let mut shown = summary.tables.iter().map(|table| table.rows.len()).sum();
+    let mut shown: Vec<_> = summary.tables.iter().map(|it| it.rows.len()).collect();
     loop {
-        let output = summary_with_rows(summary, shown, language);
-        if shown == 0 || output.lines().count() <= SUMMARY_LINES_MAX {
-            return output;
+        let output = summary_with_rows(summary, &shown, language);
+        // The longest table loses a row, but the first stays whole while another has any.
+        let next = (0..shown.len())
+            .filter(|index| shown[*index] > 0)
+            .max_by_key(|index| (*index > 0, shown[*index]));
+        match next {
+            Some(index) if output.lines().count() > summary.lines_max => shown[index] -= 1,
+            _ => return output,
         }
-        shown -= 1;
     }
 }
 
-fn summary_with_rows(summary: &Summary, mut shown: usize, language: Language) -> String {
+/// `shown` has the number of rows to render for each table.
+fn summary_with_rows(summary: &Summary, shown: &[usize], language: Language) -> String {
     let mut output = paragraph(&summary.setup, "", language) + "\n";
     for conclusion in &summary.conclusions {
         output += &paragraph(&conclusion.headline, "", language);
@@ -39,9 +42,8 @@ fn summary_with_rows(summary: &Summary, mut shown: usize, language: Language) ->
     }
 
     let mut omitted = 0;
-    for Table { headings, rows } in &summary.tables {
-        let (rows, rest) = rows.split_at(shown.min(rows.len()));
-        shown -= rows.len();
+    for (Table { headings, rows }, shown) in summary.tables.iter().zip(shown) {
+        let (rows, rest) = rows.split_at(*shown);
         omitted += rest.len();
         if !rows.is_empty() {
             let columns: Vec<usize> = (1..headings.len()).collect();

@@ -108,7 +108,10 @@ fn precision(run: &Run) -> Option<Text> {
 /// Explains the stars in the summary's tables.
 fn processor_bound(run: &Run) -> Option<Text> {
     let conditions = run.summary_conditions();
-    let mut rows = conditions.iter().flat_map(|it| run.rows_at(*it));
+    let mut rows = conditions
+        .iter()
+        .flat_map(|it| run.rows_at(*it))
+        .chain(run.spikes());
     rows.any(|row| row.is_candidate() && run.is_processor_bound(row))
         .then(|| text!("summary-processor-bound"))
 }

@@ -19,7 +19,18 @@ pub(super) fn table(run: &Run) -> Table {
         text!("round-trips-heading"),
         text!("ordinary-caveat"),
     ];
-    let rows = fastest_first(run).into_iter().map(|(row, measured)| {
+    // These two book as `update-last` does, so only the spike's table tells them apart.
+    let has_spike = run.spikes().iter().any(|row| row.trial.is_ordinary());
+    let mut designs = fastest_first(run);
+    designs.retain(|(row, _)| {
+        !has_spike
+            || !matches!(
+                row.trial.variant,
+                Some(Variant::ReadFirst | Variant::LuaGate)
+            )
+    });
+
+    let rows = designs.into_iter().map(|(row, measured)| {
         vec![
             Cell::Text(row.design_label()),
             marked_rate_cell(run, Some(measured)),

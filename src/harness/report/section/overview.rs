@@ -75,11 +75,15 @@ pub(super) fn table(run: &Run) -> Table {
     table
 }
 
-/// Shows a throughput, with a star if the machine's processor limits it.
 pub(super) fn marked_rate_cell(run: &Run, row: Option<&Row>) -> Cell {
-    match Cell::number(row.and_then(|row| row.figure(THROUGHPUT))) {
-        Cell::Number(rate) if row.is_some_and(|it| run.is_processor_bound(it)) => {
-            Cell::Starred(rate)
+    marked_cell(run, row, THROUGHPUT)
+}
+
+/// Shows a metric, with a star if the machine's processor limits it.
+pub(super) fn marked_cell(run: &Run, row: Option<&Row>, metric: &str) -> Cell {
+    match Cell::number(row.and_then(|row| row.figure(metric))) {
+        Cell::Number(value) if row.is_some_and(|it| run.is_processor_bound(it)) => {
+            Cell::Starred(value)
         }
         cell => cell,
     }

@@ -37,6 +37,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     notes.extend(assumption(run, &requirements));
     notes.push(provenance(run));
     Summary {
+        lines_max: Summary::LINES_MAX,
         setup: header(run, &requirements),
         conclusions: vec![conclusion],
         warnings: overload(&ranking).into_iter().collect(),
@@ -52,21 +53,39 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
 /// Tabulates every metric of the sale.
 pub(super) fn details(run: &Run) -> Option<Section> {
     let rows: Vec<_> = run.choices().collect();
-    let shown = ["offered_per_s", "accepted_p99_ms", "late_p99_ms"];
-    let mut metrics = OWN_SALE.to_vec();
-    metrics.extend(LATENCY.iter().filter(|metric| shown.contains(&metric.name)));
     let note = text!(
         "own-sale-note",
         patience = PATIENCE.as_secs(),
         limit = SALE_LIMIT.as_secs()
     );
-    (!rows.is_empty()).then(|| {
-        Section::new(
-            text!("own-sale-title"),
-            note,
-            metrics_table(&metrics, &rows),
-        )
-    })
+    (!rows.is_empty()).then(|| Section::new(text!("own-sale-title"), note, sale_table(&rows)))
+}
+
+pub(super) fn sale_table(rows: &[&Row]) -> Table {
+    let shown = ["offered_per_s", "accepted_p99_ms", "late_p99_ms"];
+    let mut metrics = OWN_SALE.to_vec();
+    metrics.extend(LATENCY.iter().filter(|metric| shown.contains(&metric.name)));
+    metrics_table(&metrics, rows)
+}
+
+pub(super) fn load_label(row: &Row) -> Option<Text> {
+    Some(text!(
+        "own-sale-load",
+        units = format_number(row.trial.stock.into()),
+        buyers = format_number(row.trial.buyers()? as f64),
+        seconds = format_number(row.trial.lasts_ms? as f64 / 1e3)
+    ))
+}
+
+/// Shows the time to sell out, or else the units that were sold.
+pub(super) fn sell_out_cell(row: &Row) -> Cell {
+    let units = row
+        .figure("units_sold")
+        .map_or(MISSING.to_string(), format_number);
+    match row.figure("time_to_sell_out_s") {
+        Some(seconds) => Cell::text(format!("{} s", format_number(seconds))),
+        None => Cell::Text(text!("own-sale-unsold", units = units)),
+    }
 }
 
 fn header(run: &Run, requirements: &SaleRequirements) -> Text {
@@ -76,14 +95,7 @@ fn header(run: &Run, requirements: &SaleRequirements) -> Text {
         Some(false) => text!("own-sale-unbatched"),
         Some(true) | None => text!("own-sale-batched"),
     });
-    let sale = run.choices().next().and_then(|row| {
-        Some(text!(
-            "own-sale-load",
-            units = format_number(row.trial.stock.into()),
-            buyers = format_number(row.trial.buyers()? as f64),
-            seconds = format_number(row.trial.lasts_ms? as f64 / 1e3)
-        ))
-    });
+    let sale = run.choices().next().and_then(load_label);
     Text::Clauses(sale.into_iter().chain([Text::List(deployment)]).collect())
 }
 
@@ -196,14 +208,10 @@ fn table(candidates: &[Candidate]) -> Table {
     let rows = candidates.iter().map(|Candidate { row, .. }| {
         let number = |name| row.figure(name).map_or(MISSING.to_string(), format_number);
         let latencies = |p50, p99| Cell::text(format!("{} / {}", number(p50), number(p99)));
-        let time = match row.figure("time_to_sell_out_s") {
-            Some(seconds) => format!("{} s", format_number(seconds)).into(),
-            None => text!("own-sale-unsold", units = number("units_sold")),
-        };
         let retried = row.figure("retried_share").unwrap_or_default();
         vec![
             Cell::Text(row.short_label()),
-            Cell::Text(time),
+            sell_out_cell(row),
             latencies("winner_p50_ms", "winner_p99_ms"),
             latencies("loser_p50_ms", "loser_p99_ms"),
             Cell::text(format!("{:.0}%", retried * 100.0)),

@@ -118,8 +118,8 @@ fn metrics_row(metrics: &[Metric], row: &Row) -> Vec<Cell> {
         sold_out.push(text!("void-trials", count = row.void));
     }
 
-    // An own sale has a metric for the units that it sold.
-    if row.trial.is_own_sale() {
+    // Such a sale has a metric for the units that it sold.
+    if row.trial.has_fixed_buyers() {
         sold_out.clear();
     }
 

@@ -1,7 +1,7 @@
 //! The first screen of a report on a comparison or a fault run.
 
 use super::decision::shortlist;
-use super::{conclusions, faults, notes, ordinary, overview, own_sale, setup};
+use super::{conclusions, faults, notes, ordinary, overview, own_sale, setup, spike};
 use crate::harness::advise::{Field, Ranking, SaleRequirements};
 use crate::harness::bench::check::Verdict;
 use crate::harness::document::Summary;
@@ -10,6 +10,8 @@ use crate::harness::text::{Text, text};
 
 /// The most names or objections that the summary lists at once.
 const LISTED_MAX: usize = 3;
+/// With the path of the report, a comparison prints at most 45 lines.
+const COMPARISON_LINES_MAX: usize = 44;
 
 /// `dir` is the run's directory, quoted for a shell.
 pub(super) fn summary(run: &Run, dir: &str) -> Summary {
@@ -47,7 +49,12 @@ fn of_comparison(run: &Run) -> Summary {
     };
     let mut summary = Summary {
         warnings: notes::client_bound(run).into_iter().collect(),
-        tables: vec![ordinary::table(run), overview::table(run)],
+        tables: vec![
+            spike::table(run),
+            ordinary::table(run),
+            overview::table(run),
+        ],
+        lines_max: COMPARISON_LINES_MAX,
         notes: notes::notes(run),
         next: Some(text!("summary-own-sale")),
         ..Summary::new(
@@ -60,6 +67,7 @@ fn of_comparison(run: &Run) -> Summary {
     if !conclusions.is_empty() {
         summary.conclusions = conclusions;
     }
+    summary.conclusions.extend(spike::conclusion(run));
     summary
 }
 

@@ -58,6 +58,7 @@ metric-loser_p50_ms = Losers p50 (ms)
 metric-loser_p99_ms = Losers p99 (ms)
 metric-undecided_buyers = Buyers who gave up
 metric-retried_share = Share of 503s
+metric-statements_per_buyer = SQL statements per buyer
 
 ## Invariants
 

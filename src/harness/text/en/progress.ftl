@@ -16,6 +16,7 @@ progress-trials = Trials
 progress-lock-checks = Lock checks
 progress-faults = Fault scenarios
 progress-own-sale = Your sale
+progress-spike = Spike
 progress-flow = Whole flow
 progress-starting = Starting
 progress-pauses = Process pauses

@@ -36,6 +36,7 @@ row-batch = { $row }, batch { $size }
 row-async = { $row }, async
 row-repeat = { $row } (A/A)
 row-ramp = { $row }, ramp
+row-spike = { $row }, spike
 row-flow = { $row }, whole flow
 row-fault = { $row }: { $fault }
 row-unpaid = { $row }, order expiry
@@ -138,8 +139,24 @@ ordinary-trusts-redis = oversells if Redis loses data
 ordinary-fix = Updating last makes update-first { $last }× as fast.
 ordinary-fixes = Updating last makes update-first { $last }× as fast, and one request { $request }×.
 ordinary-java = See { $method }() in { $file }.
-ordinary-java-lock = In an ordinary transaction, it takes { $count } round trips: see { $method }() in { $file }.
+ordinary-java-lock = An ordinary transaction without a token takes { $count } round trips: see { $method }() in { $file }.
 ordinary-java-unfenced = See { $method }() in { $file }, which takes more round trips, and has a conditional update instead of a fencing token.
+
+## The spike
+
+spike-question = Do I need Redis in front?
+spike-answer = For { $units } units and { $rate } buyers/s: { $answers }.
+spike-ordinary = in an ordinary transaction
+spike-batched = with batching
+spike-no = no { $kind }, where { $row } answers losers within { $seconds } s
+spike-yes = yes { $kind }, where { $row } cuts the losers' p99 from { $without } to { $with } ms
+spike-no-gain = no { $kind }, where Redis does not halve the losers' long wait
+spike-unknown = unknown { $kind }, because this machine could not complete the sale
+spike-processor-bound = { $answer } on this saturated machine
+spike-heading = Spike of { $buyers } buyers
+spike-title = The spike
+spike-note = Each finalist runs one open-loop sale: { $load }. Buyers honour Retry-After. The sale ends after { $limit } s, and a buyer without a decision counts as a loser with that latency. The database counts the statements, including commits, rollbacks and background jobs. With lua-gate, losers never reach the database. With read-first, each sends a read and a rollback, after waiting for a connection behind the winners. With buckets, each sends five statements. flashlock's strategies share one read among concurrent losers. Without Redis, those who arrive before the last commit first queue behind the winners.
+spike-other-sale = That may not hold for your sale, which flashlock compare --requirements measures.
 
 ## Decision table
 
@@ -311,6 +328,7 @@ reason-throughput = It books { $rate }.
 reason-client-bound = The load generator limited this measurement.
 reason-processor-bound = This machine's processor limited it.
 reason-audit = It ran under load only; "flashlock audit" tests your own code under faults.
+reason-losers = In the spike, its losers' p99 was { $ms } ms.
 reason-cpu = It used { $cpu } µs of CPU per order.
 reason-overtaken = Buyers per sale who lost their unit to a later one: { $count }.
 reason-booking-bound = Booking is a bottleneck at your peak. All processes write the same stock, so more of them are unlikely to help.

@@ -58,6 +58,7 @@ metric-loser_p50_ms = 未抢到者 p50（毫秒）
 metric-loser_p99_ms = 未抢到者 p99（毫秒）
 metric-undecided_buyers = 放弃的买家数
 metric-retried_share = 503 占比
+metric-statements_per_buyer = 每名买家的 SQL 语句数
 
 ## Invariants
 

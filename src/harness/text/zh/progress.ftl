@@ -16,6 +16,7 @@ progress-trials = 试验
 progress-lock-checks = 锁检查
 progress-faults = 故障场景
 progress-own-sale = 你的销售
+progress-spike = 瞬时高峰
 progress-flow = 完整流程
 progress-starting = 启动
 progress-pauses = 进程暂停

@@ -36,6 +36,7 @@ row-batch = { $row }，批量 { $size }
 row-async = { $row }，异步
 row-repeat = { $row }（A/A）
 row-ramp = { $row }，阶梯加压
+row-spike = { $row }，瞬时高峰
 row-flow = { $row }，全流程
 row-fault = { $row }：{ $fault }
 row-unpaid = { $row }，订单超时
@@ -138,8 +139,24 @@ ordinary-trusts-redis = Redis 丢失数据时会超卖
 ordinary-fix = 把更新移到最后，速度是 update-first 的 { $last } 倍。
 ordinary-fixes = 把更新移到最后，速度是 update-first 的 { $last } 倍；合并为一个请求则是 { $request } 倍。
 ordinary-java = 参见 { $file } 中的 { $method }()。
-ordinary-java-lock = 在普通事务中则需 { $count } 次往返：参见 { $file } 中的 { $method }()。
+ordinary-java-lock = 不带令牌的普通事务则需 { $count } 次往返：参见 { $file } 中的 { $method }()。
 ordinary-java-unfenced = 参见 { $file } 中的 { $method }()，它的往返次数更多，并用条件更新代替防护令牌。
+
+## 瞬时高峰
+
+spike-question = 需要在数据库前加 Redis 吗？
+spike-answer = 库存 { $units } 件、每秒 { $rate } 名买家时：{ $answers }。
+spike-ordinary = 普通事务
+spike-batched = 批量下单
+spike-no = { $kind }不需要，{ $row } 能在 { $seconds } 秒内答复未抢到者
+spike-yes = { $kind }需要，{ $row } 把未抢到者的 p99 从 { $without } 毫秒降到 { $with } 毫秒
+spike-no-gain = { $kind }不需要，未抢到者等待虽久，Redis 却不能使其减半
+spike-unknown = { $kind }无法判断，因为本机未能完成该活动
+spike-processor-bound = { $answer }（本机处理器已饱和）
+spike-heading = { $buyers } 名买家的瞬时高峰
+spike-title = 瞬时高峰
+spike-note = 每个入围方案运行一次开环活动：{ $load }。买家遵守 Retry-After。活动在 { $limit } 秒后结束，仍无结果的买家计为未抢到，延迟按该时长计。语句数由数据库统计，包括提交、回滚和后台任务。使用 lua-gate 时，未抢到者不会访问数据库。使用 read-first 时，每人排在抢到者之后等待连接，再发送一次读取和一次回滚。使用 buckets 时，每人发送五条语句。flashlock 的策略让并发的未抢到者共用一次读取；没有 Redis 时，在最后一次提交之前到达的人要先排在抢到者之后。
+spike-other-sale = 该结论未必适用于你的活动，可用 flashlock compare --requirements 实测。
 
 ## Decision table
 
@@ -311,6 +328,7 @@ reason-throughput = 吞吐量为{ $rate }。
 reason-client-bound = 该测量受压测客户端限制。
 reason-processor-bound = 它受本机处理器限制。
 reason-audit = 它只经过了负载测试；“flashlock audit” 可在故障下测试你自己的代码。
+reason-losers = 在瞬时高峰中，未抢到者的 p99 为 { $ms } 毫秒。
 reason-cpu = 每单消耗 CPU { $cpu } µs。
 reason-overtaken = 每场有 { $count } 名买家被后来者插队。
 reason-booking-bound = 在该峰值下，订单落库是瓶颈。所有进程写的是同一份库存，增加进程帮助不大。

@@ -1,0 +1,95 @@
+//! Plans the spike: one oversubscribed sale for each finalist, with and without Redis in front.
+
+use std::time::Duration;
+
+use super::trial::SPIKE_PERCENT;
+use super::{Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Parameter, Trial, Variant};
+use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX};
+use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
+
+/// The winners fit into the request threads of an ordinary shop, so they block no loser there.
+const STOCK_MAX: u32 = 100;
+/// Buyers arrive faster than an ordinary transaction books one row at 1 ms. At twice this rate, two
+/// shared cores saturate, and the answer would describe the machine instead of the designs.
+const BUYERS_PER_UNIT: u32 = 50;
+const ARRIVALS: Duration = Duration::from_secs(5);
+/// The usual time of one sale, including the restart of the services and their warm-up.
+const TIME_PER_SALE: Duration = Duration::from_secs(8);
+
+/// One transaction with and without Redis in front, and the design with the highest throughput.
+const DESIGNS: [Variant; 3] = [Variant::LuaGate, Variant::ReadFirst, Variant::Buckets];
+/// The service's conditional update, with and without its gate.
+const STRATEGIES: [StrategyKind; 2] = [StrategyKind::RedisLua, StrategyKind::DbConditionalUpdate];
+
+impl CompareOptions {
+    /// Returns the sales of the spike, under the condition of the summary. There are none if they
+    /// would take more than half of the time budget.
+    pub(crate) fn spikes(&self) -> Vec<Trial> {
+        let plan = &self.plan;
+        let is_ranked = plan.has_slices() && usize::from(plan.blocks) >= RANKED_BLOCKS_MIN;
+        if !is_ranked
+            || plan.vary.is_some()
+            || self.target.is_some()
+            || self.sets(Parameter::HoldMs)
+        {
+            return Vec::new();
+        }
+
+        let mut finalists = self.sell_outs(0);
+        finalists.retain(is_finalist);
+        let has_rival = |trial: &&Trial| {
+            finalists.iter().any(|other| {
+                other.is_ordinary() == trial.is_ordinary() && other.server() != trial.server()
+            })
+        };
+        let sales: Vec<_> = finalists
+            .iter()
+            .filter(has_rival)
+            .map(|trial| self.spike(trial))
+            .collect();
+        if 2 * time_for(&sales).as_secs() > plan.time_max_s {
+            return Vec::new();
+        }
+        sales
+    }
+
+    /// Returns the part of the time budget that is reserved for the spike.
+    pub(crate) fn spike_time(&self) -> Duration {
+        time_for(&self.spikes())
+    }
+
+    fn spike(&self, finalist: &Trial) -> Trial {
+        let stock = finalist.stock.min(STOCK_MAX);
+        let mut trial = Trial {
+            stock,
+            skus: finalist.skus.min(stock as u16),
+            rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS.as_secs_f64()),
+            arrivals: Arrivals::Poisson,
+            lasts_ms: Some(ARRIVALS.as_millis() as u64),
+            load_percent: Some(SPIKE_PERCENT),
+            ..finalist.clone()
+        };
+        if self.adds_cross_zone_rows() {
+            trial.rtt_ms = CROSS_ZONE_RTT_MS;
+            trial.varied = Some((Parameter::RttMs.to_string(), CROSS_ZONE_RTT_MS));
+        }
+        trial
+    }
+}
+
+fn is_finalist(trial: &Trial) -> bool {
+    match trial.variant {
+        Some(design) => DESIGNS.contains(&design),
+        None => {
+            STRATEGIES.contains(&trial.kind())
+                && trial.batch_max == DEFAULT_BATCH_MAX
+                && trial.booking == Booking::Sync
+                && !trial.is_twin
+        }
+    }
+}
+
+fn time_for(sales: &[Trial]) -> Duration {
+    TIME_PER_SALE * sales.len() as u32
+}

@@ -1,0 +1,116 @@
+//! The answer to "Do I need Redis in front?", and the advice that follows from it.
+
+use super::*;
+
+const SAME_SALE: &str = "stock = 2\nbuyers = 3\npeak_rate_per_s = 3";
+
+/// Creates a run with a spike, whose only loser waits for the given times without and with Redis.
+fn run_with_spike(without_ms: f64, with_ms: f64) -> TempDir {
+    let dir = ten_blocks(5.0, 1);
+    for (strategy, ms) in [
+        ("db-conditional-update", without_ms),
+        ("redis-lua", with_ms),
+    ] {
+        let sale = Sale {
+            batch_max: 64,
+            ..Sale::sold_out(strategy)
+        };
+        sale.write_ten_blocks(dir.path());
+
+        let trial = Trial {
+            strategy: strategy.to_string(),
+            guard: "none".to_string(),
+            batch_max: 64,
+            stock: 2,
+            rate: Some(3.0),
+            lasts_ms: Some(1000),
+            load_percent: Some(255),
+            ..Trial::default()
+        };
+        sale.with_ms_per_order(ms / 3.0)
+            .write_as(&trial, dir.path());
+    }
+    dir
+}
+
+#[test]
+fn redis_is_needed_only_if_it_halves_a_long_wait() {
+    for (without_ms, with_ms, need, english, chinese) in [
+        (900.0, 3.0, "no", "no with batching", "批量下单不需要"),
+        (3000.0, 300.0, "yes", "from 3,000 to 300 ms", "批量下单需要"),
+        (3000.0, 1800.0, "no_gain", "does not halve", "不能使其减半"),
+        (
+            3000.0,
+            60_000.0,
+            "unknown",
+            "unknown with batching",
+            "无法判断",
+        ),
+    ] {
+        let dir = run_with_spike(without_ms, with_ms);
+        for (language, answer) in [(Language::En, english), (Language::Zh, chinese)] {
+            let report = Report::new(dir.path(), language);
+            assert_eq!(report.json["redis_in_front"][0]["need"], need);
+            assert!(report.markdown.contains(answer), "{}", report.markdown);
+            assert!(report.html.contains(answer));
+        }
+    }
+}
+
+#[test]
+fn a_run_that_failed_gives_no_answer() {
+    let dir = run_with_spike(3000.0, 300.0);
+    Sale::oversold("db-version").write(dir.path());
+    let report = Report::new(dir.path(), Language::En);
+    assert_eq!(report.json["redis_in_front"], serde_json::json!([]));
+    assert!(!report.markdown.contains("Redis in front"));
+}
+
+#[test]
+fn advice_puts_redis_first_only_for_a_sale_as_hard_as_a_spike_that_needed_it() {
+    for (without_ms, sale, first) in [
+        (3000.0, SAME_SALE, "redis-lua"),
+        (3000.0, "stock = 20\nbuyers = 500", "redis-lua"),
+        (3000.0, "stock = 2\nbuyers = 3\npeak_rate_per_s = 1", "db-"),
+        (3000.0, "stock = 2\nbuyers = 3\nbatching = false", "db-"),
+        (3000.0, "stock = 2\nbuyers = 3\ndatabase = 'mysql'", "db-"),
+        (3000.0, "stock = 20", "db-"),
+        (900.0, SAME_SALE, "db-"),
+    ] {
+        let dir = run_with_spike(without_ms, 300.0);
+        let advice = advise(dir.path(), sale);
+        let name = advice["ranked"][0]["name"].as_str().unwrap();
+        assert!(name.starts_with(first), "{sale}: {advice}");
+    }
+}
+
+#[test]
+fn a_published_report_keeps_the_spike() {
+    let dir = run_with_spike(3000.0, 300.0);
+    Report::new(dir.path(), Language::En);
+    for journal in flashlock::bench::journal::files(dir.path()).unwrap() {
+        std::fs::remove_file(journal).unwrap();
+    }
+    assert_eq!(
+        advise(dir.path(), SAME_SALE)["redis_in_front"]["need"],
+        "yes"
+    );
+}
+
+#[test]
+fn the_spike_stays_out_of_released_arrays_and_of_a_strategys_limits() {
+    let dir = run_with_spike(3000.0, 3000.0);
+    let report = Report::new(dir.path(), Language::En);
+    for released in ["results", "ordinary", "curves", "loads"] {
+        assert!(!report.json[released].to_string().contains("spike"));
+    }
+    let csv = std::fs::read_to_string(dir.path().join("report.csv")).unwrap();
+    assert!(csv.contains("\nspike,\"redis-lua, batch 64, spike\""));
+
+    for (subject, expected) in [("redis-lua", 0), ("redis-lua, batch 64, spike", 4)] {
+        let limit = format!("{subject}.time_to_sell_out_s > 1");
+        let Finished { code, output } =
+            flashlock(&["report", dir.path().to_str().unwrap(), "--fail-if", &limit]);
+        assert_eq!(code, Some(expected), "{output}");
+    }
+}
