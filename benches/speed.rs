@@ -25,6 +25,8 @@ mod grow;
 mod http;
 #[path = "speed/java_shop.rs"]
 mod java_shop;
+#[path = "speed/java_spike.rs"]
+mod java_spike;
 #[path = "speed/load.rs"]
 mod load;
 #[path = "speed/lock_worker.rs"]
@@ -87,6 +89,7 @@ enum Benchmark {
     Console,
     Shop,
     Ordinary,
+    JavaSpike,
     OneRequest,
 }
 
@@ -162,6 +165,7 @@ async fn main() -> Outcome<()> {
             Benchmark::Console => console::console(rounds(33)).await?,
             Benchmark::Shop => shop::shop(rounds(5)).await?,
             Benchmark::Ordinary => ordinary::ordinary(rounds(3)).await?,
+            Benchmark::JavaSpike => ordinary::spike_only(rounds(3)).await?,
             Benchmark::OneRequest => one_request::one_request(rounds(5)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });

@@ -1,4 +1,6 @@
 //! Runs the Java reference shop on MySQL and Redis, both behind an adjustable delay.
+//!
+//! The shop and the service both reach MySQL over TLS, which is its default, and Redis without it.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::Stdio;
@@ -37,7 +39,8 @@ pub struct Servers {
 /// A warm process of the shop with one product.
 pub struct Shop<'a> {
     servers: &'a Servers,
-    address: SocketAddr,
+    pub address: SocketAddr,
+    products: u64,
     loads: u64,
     _process: Child,
 }
@@ -71,7 +74,8 @@ impl Servers {
     pub async fn service(&self, database: String) -> Outcome<Node> {
         let mysql = &self.nodes[0][0];
         let url = mysql.create_database(&database).await?;
-        let url = url.replace(&mysql.ip.to_string(), &self.delayed.to_string());
+        let url =
+            url.replace(&mysql.ip.to_string(), &self.delayed.to_string()) + "?ssl-mode=required";
         let env = [(MYSQL.option, url), ("FLASHLOCK_BIN", CURRENT.to_string())];
         Ok(self.lab.start(&FLASHLOCK, &env).await?.remove(0))
     }
@@ -84,6 +88,19 @@ impl Servers {
             FROM events_statements_summary_by_digest WHERE count_star > 1000 ORDER BY 1, 3 DESC;
             TRUNCATE events_statements_summary_by_digest";
         self.sql(sql.to_string()).await
+    }
+
+    /// Returns the number of statements that MySQL has executed.
+    pub async fn statements(&self) -> Outcome<f64> {
+        let table = self
+            .sql("SHOW GLOBAL STATUS LIKE 'Questions'".into())
+            .await?;
+        let count = table.split_whitespace().find_map(|word| word.parse().ok());
+        Ok(count.ok_or("MySQL did not report its statements")?)
+    }
+
+    pub fn set_delay(&self, ms: f64) {
+        self.distance.set_round_trip(ms);
     }
 
     async fn sql(&self, sql: String) -> Outcome<String> {
@@ -108,7 +125,7 @@ impl Servers {
             .env("PORT", address.port().to_string())
             .env(
                 "JDBC_URL",
-                format!("jdbc:mysql://{delayed}/flashlock?user=root&sslMode=DISABLED"),
+                format!("jdbc:mysql://{delayed}/flashlock?user=root&sslMode=REQUIRED"),
             )
             .env("REDIS_URL", format!("redis://{delayed}:6379"))
             .stderr(Stdio::null())
@@ -121,28 +138,35 @@ impl Servers {
         };
         timeout(START_MAX, listens).await?;
 
-        let once = Load {
-            connections: 1,
-            ..Load::of(1)
-        };
-        let create = Arc::new(|_| load::post("/products?stock=10000000", ""));
-        once.send(address, create).await?.expect_only(&[201])?;
-
         let mut shop = Shop {
             servers: self,
             address,
+            products: 0,
             loads: 0,
             _process: process,
         };
+        shop.create_product(10_000_000).await?;
         shop.orders_per_s(WARM_UP, 0.0).await?;
         Ok(shop)
     }
 }
 
 impl Shop<'_> {
+    /// Returns the id of a new product.
+    pub async fn create_product(&mut self, stock: u64) -> Outcome<u64> {
+        let once = Load {
+            connections: 1,
+            ..Load::of(1)
+        };
+        let create = Arc::new(move |_| load::post(&format!("/products?stock={stock}"), ""));
+        once.send(self.address, create).await?.expect_only(&[201])?;
+        self.products += 1;
+        Ok(self.products)
+    }
+
     /// A buyer whose retries take too long receives 503, and does not count.
     pub async fn orders_per_s(&mut self, load: Load, delay_ms: f64) -> Outcome<f64> {
-        self.servers.distance.set_round_trip(delay_ms);
+        self.servers.set_delay(delay_ms);
         self.loads += 1;
         let first_user = self.loads * 1_000_000;
         let buy = Arc::new(move |n| {

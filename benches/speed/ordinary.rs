@@ -11,9 +11,9 @@ use tokio::process::Command;
 use super::java_shop::Servers;
 use super::load::Load;
 use super::sale::CURRENT;
-use super::{Outcome, Row, median};
+use super::{Outcome, Row, java_spike, median};
 
-const DESIGNS: [&str; 7] = [
+const DESIGNS: [&str; 9] = [
     "update-first",
     "update-last",
     "for-update",
@@ -21,6 +21,8 @@ const DESIGNS: [&str; 7] = [
     "buckets",
     "redis-lock",
     "lua",
+    "read-first",
+    "lua-gate",
 ];
 /// The designs whose rate depends on their round trips alone.
 const SERIAL: [&str; 4] = ["update-first", "update-last", "for-update", "redis-lock"];
@@ -43,7 +45,7 @@ type Rates = [f64; 2];
 
 pub async fn ordinary(rounds: usize) -> Outcome<Vec<Row>> {
     let out = tempfile::tempdir()?;
-    let report = compare(&out.path().join("run")).await?;
+    let report = compare(&out.path().join("run"), &DESIGNS).await?;
     let advice = advise(out.path()).await?;
 
     let servers = Servers::start().await?;
@@ -67,7 +69,15 @@ pub async fn ordinary(rounds: usize) -> Outcome<Vec<Row>> {
     }
     rows.push(misranked(&ours, &java));
     rows.extend(check_advice(&advice, &java)?);
+    rows.extend(java_spike::check(&servers, &report, rounds).await?);
     Ok(rows)
+}
+
+/// Runs only the last part of [`ordinary`].
+pub async fn spike_only(rounds: usize) -> Outcome<Vec<Row>> {
+    let out = tempfile::tempdir()?;
+    let report = compare(out.path(), &["buckets", "read-first", "lua-gate"]).await?;
+    java_spike::check(&Servers::start().await?, &report, rounds).await
 }
 
 async fn measure(servers: &Servers, design: &str, rounds: usize) -> Outcome<Rates> {
@@ -138,17 +148,19 @@ fn rates(report: &Value, name: &str) -> Outcome<Rates> {
     Ok([rate(DELAYS_MS[0])?, rate(DELAYS_MS[1])?])
 }
 
-async fn compare(out: &Path) -> Outcome<Value> {
+async fn compare(out: &Path, designs: &[&str]) -> Outcome<Value> {
     let options = format!(
         "compare --database mysql --strategies db-conditional-update --batch-max 1 --ordinary {} \
          --out {}",
-        DESIGNS.join(","),
+        designs.join(","),
         out.display()
     );
     flashlock(&options).await?;
-    Ok(serde_json::from_slice(&std::fs::read(
-        out.join("report.json"),
-    )?)?)
+    let report: Value = serde_json::from_slice(&std::fs::read(out.join("report.json"))?)?;
+    if report["environment"]["mariadb"]["tls"] != "on" {
+        return Err("the Java shop uses TLS, but the comparison did not".into());
+    }
+    Ok(report)
 }
 
 async fn advise(dir: &Path) -> Outcome<Value> {
