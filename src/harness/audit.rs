@@ -20,6 +20,7 @@ mod history;
 mod invariant;
 mod learn;
 mod plan;
+mod port;
 mod remedy;
 pub(crate) mod report;
 mod results;

@@ -2,7 +2,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -16,6 +16,7 @@ use super::database::Database;
 use super::file::Launch;
 use super::file::template::{self, Context, Variables};
 use super::history::Lane;
+use super::port::Port;
 use super::secrets::Secrets;
 use super::traffic::Traffic;
 use crate::harness::bench::plan::Product;
@@ -29,8 +30,6 @@ use crate::service::logging::print_notice;
 const SETUP_MAX: Duration = Duration::from_secs(3600);
 const START_MAX: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// These are below the ports of outgoing connections, so none is taken before the shop binds it.
-const PORTS: std::ops::Range<u16> = 20_000..32_000;
 const DATABASE_NAME: &str = "flashlock";
 const LOG_BYTES_MAX: u64 = 256 << 10;
 const LOG_LINES_SHOWN: usize = 20;
@@ -59,7 +58,7 @@ pub(super) struct Servers {
     product: Product,
     database: Node,
     redis: Option<Node>,
-    ports: [u16; 2],
+    ports: [Port; 2],
     lab: Lab,
 }
 
@@ -78,20 +77,20 @@ impl Servers {
         let redis = OptionFuture::from(launch.redis.then(|| lab.start(&REDIS, &[])));
         let (database, redis) = tokio::join!(lab.start(kind, &[]), redis);
 
-        let first = free_port(None)?;
         Ok(Self {
             product,
             database: database?.remove(0),
             redis: redis.transpose()?.map(|mut nodes| nodes.remove(0)),
-            ports: [first, free_port(Some(first))?],
+            ports: [Port::reserve_any()?, Port::reserve_any()?],
             lab,
         })
     }
 
     pub(super) fn shop_urls(&self) -> Vec<String> {
         self.ports
-            .map(|port| format!("http://127.0.0.1:{port}"))
-            .into()
+            .iter()
+            .map(|port| format!("http://127.0.0.1:{}", port.number))
+            .collect()
     }
 
     /// Creates the shop's tables, and returns a connection to them.
@@ -187,7 +186,7 @@ impl Servers {
         };
         let address = format!("{database}:{}/{DATABASE_NAME}", self.database.kind.port);
         let mut values = vec![
-            ("port", self.ports[process].to_string()),
+            ("port", self.ports[process].number.to_string()),
             ("process", (process + 1).to_string()),
             ("tmp", self.lab.dir.join("shared").display().to_string()),
             ("database_url", format!("{scheme}://{user}@{address}")),
@@ -373,14 +372,6 @@ async fn run_to_end(command: Command) -> Result<(), String> {
             None => sleep(POLL_INTERVAL).await,
         }
     }
-}
-
-fn free_port(other_than: Option<u16>) -> io::Result<u16> {
-    let candidates = std::iter::repeat_with(|| rand::random_range(PORTS)).take(100);
-    candidates
-        .filter(|port| Some(*port) != other_than)
-        .find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok())
-        .ok_or_else(|| io::Error::other("no port is free for the shop"))
 }
 
 /// Starts at a whole line, so that no secret is cut in two.
