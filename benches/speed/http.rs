@@ -3,9 +3,24 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+/// Two full pools fit into 20,000 file descriptors.
+const CONNECTIONS_MAX: usize = 9_000;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Connections to one server. A request that finds none idle opens another.
+pub struct Pool {
+    server: SocketAddr,
+    idle: Mutex<Vec<Connection>>,
+    permits: Semaphore,
+}
 
 /// A persistent connection.
 pub struct Connection {
@@ -14,11 +29,35 @@ pub struct Connection {
     body: Vec<u8>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Response {
+    /// When the request was written, after any wait for a connection.
+    pub requested_at: Instant,
     pub status: u16,
     pub retry_after_s: Option<u32>,
     pub location: Option<String>,
+}
+
+impl Pool {
+    pub fn new(server: SocketAddr) -> Self {
+        Self {
+            server,
+            idle: Mutex::default(),
+            permits: Semaphore::new(CONNECTIONS_MAX),
+        }
+    }
+
+    pub async fn exchange(&self, request: &str) -> io::Result<Response> {
+        let _permit = self.permits.acquire().await.map_err(io::Error::other)?;
+        let idle = self.idle.lock().unwrap().pop();
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => timeout(TIMEOUT, Connection::open(self.server)).await??,
+        };
+        let response = timeout(TIMEOUT, connection.exchange(request)).await??;
+        self.idle.lock().unwrap().push(connection);
+        Ok(response)
+    }
 }
 
 impl Connection {
@@ -34,6 +73,7 @@ impl Connection {
 
     /// Sends a request and reads its response.
     pub async fn exchange(&mut self, request: &str) -> io::Result<Response> {
+        let requested_at = Instant::now();
         self.stream.write_all(request.as_bytes()).await?;
         let status = self
             .read_line()
@@ -42,8 +82,10 @@ impl Connection {
             .nth(1)
             .unwrap_or_default();
         let mut response = Response {
+            requested_at,
             status: status.parse().map_err(io::Error::other)?,
-            ..Response::default()
+            retry_after_s: None,
+            location: None,
         };
 
         let mut length = 0;

@@ -2,19 +2,17 @@
 //! that both agree on whether the sale needs Redis in front.
 
 use std::io;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flashlock::bench::plan::Trial;
 use flashlock::bench::stats::quantile;
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::http::Pool;
 use super::java_shop::{Servers, Shop};
 use super::load::{self, Load};
 use super::{Outcome, Row, median};
@@ -38,12 +36,6 @@ struct Sale {
     sell_out_s: f64,
     loser_p99_ms: f64,
     statements_per_buyer: f64,
-}
-
-/// Keep-alive connections to the shop. A request that finds none idle opens another.
-struct Client {
-    address: SocketAddr,
-    idle: Mutex<Vec<TcpStream>>,
 }
 
 pub async fn check(servers: &Servers, report: &Value, rounds: usize) -> Outcome<Vec<Row>> {
@@ -132,10 +124,7 @@ async fn sell(servers: &Servers, shop: &mut Shop<'_>, trial: &Trial) -> Outcome<
     let (rate, lasts_ms) = trial.rate.zip(trial.lasts_ms).ok_or("not an open loop")?;
     let buyers = (rate * lasts_ms as f64 / 1e3) as usize;
     let product = shop.create_product(trial.stock.into()).await?;
-    let client = Arc::new(Client {
-        address: shop.address,
-        idle: Mutex::default(),
-    });
+    let pool = Arc::new(Pool::new(shop.address));
 
     let statements = servers.statements().await?;
     let started = Instant::now();
@@ -144,7 +133,7 @@ async fn sell(servers: &Servers, shop: &mut Shop<'_>, trial: &Trial) -> Outcome<
     for user in 0..buyers {
         sleep_until(due).await;
         for _ in 0..=usize::from(user.is_multiple_of(DOUBLE_CLICK_EVERY)) {
-            let buy = Arc::clone(&client).buy(purchase(product, user as u64));
+            let buy = buy(Arc::clone(&pool), purchase(product, user as u64));
             purchases.spawn(async move {
                 (due, timeout_at(started + LIMIT, buy).await, Instant::now())
             });
@@ -177,36 +166,12 @@ fn purchase(product: u64, user: u64) -> String {
     load::post(&format!("/orders?product={product}&user={user}"), "")
 }
 
-impl Client {
-    /// Repeats `request` until its status is not 503.
-    async fn buy(self: Arc<Self>, request: String) -> io::Result<u16> {
-        loop {
-            match self.send(&request).await? {
-                503 => sleep(RETRY_AFTER.mul_f64(rand::random_range(1.0..1.5))).await,
-                status => return Ok(status),
-            }
+/// Repeats `request` until its status is not 503.
+async fn buy(pool: Arc<Pool>, request: String) -> io::Result<u16> {
+    loop {
+        match pool.exchange(&request).await?.status {
+            503 => sleep(RETRY_AFTER.mul_f64(rand::random_range(1.0..1.5))).await,
+            status => return Ok(status),
         }
-    }
-
-    async fn send(&self, request: &str) -> io::Result<u16> {
-        let idle = self.idle.lock().unwrap().pop();
-        let mut stream = match idle {
-            Some(stream) => stream,
-            None => TcpStream::connect(self.address).await?,
-        };
-        stream.write_all(request.as_bytes()).await?;
-
-        // Every body is a JSON object without nesting.
-        let mut response = Vec::with_capacity(512);
-        while !response.ends_with(b"}") {
-            if stream.read_buf(&mut response).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-        }
-        self.idle.lock().unwrap().push(stream);
-
-        let response = String::from_utf8_lossy(&response);
-        let status = response.split(' ').nth(1).unwrap_or_default();
-        status.parse().map_err(io::Error::other)
     }
 }

@@ -7,18 +7,16 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
+use tokio::sync::watch;
 use tokio::task::{JoinSet, LocalSet};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Outcome;
-use super::http::{Connection, Response};
+use super::http::{Pool, Response};
 use super::load::post;
 
 /// A buyer who has no final response this long after arriving gives up.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The connections to each process. Two such pools fit into 20,000 file descriptors.
-const CONNECTIONS_MAX: usize = 9_000;
 /// How often an order is paid, and how often the quiet sale has a buyer.
 const BYSTANDER_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -49,20 +47,12 @@ pub struct Observations {
     pub quiet_purchases_s: Vec<f64>,
 }
 
-struct Pool {
-    server: SocketAddr,
-    idle: RefCell<Vec<Connection>>,
-    permits: Semaphore,
-}
-
 struct Run {
     spike: Spike,
     started: Instant,
     pools: Vec<Pool>,
-    /// Payments and the quiet sale do not wait for the spike's connections.
-    bystander_pool: Pool,
-    /// The paths of unpaid orders.
-    unpaid: RefCell<Vec<String>>,
+    /// The path of the latest order.
+    latest_order: watch::Sender<Option<String>>,
     observations: RefCell<Observations>,
 }
 
@@ -76,36 +66,32 @@ pub fn purchase(activity: &str) -> String {
 }
 
 impl Spike {
-    /// Runs on one thread until every buyer has a final response or has given up.
+    /// Runs until every buyer has a final response or has given up.
     pub async fn send(self) -> Outcome<Observations> {
-        let thread = tokio::task::spawn_blocking(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()?;
-            LocalSet::new().block_on(&runtime, self.run())
-        });
-        Ok(thread.await??)
+        let (latest_order, orders) = watch::channel(None);
+        let server = self.servers[0];
+        let quiet_activity = self.quiet_activity.clone();
+        // On the buyers' thread, the bystanders would measure the load generator's own queue.
+        let (buyers, bystanders) = tokio::try_join!(
+            on_own_thread(move || self.run(latest_order)),
+            on_own_thread(move || send_bystanders(server, quiet_activity, orders)),
+        )?;
+        Ok(Observations {
+            payments_s: bystanders.payments_s,
+            quiet_purchases_s: bystanders.quiet_purchases_s,
+            ..buyers
+        })
     }
 
-    async fn run(self) -> io::Result<Observations> {
+    async fn run(self, latest_order: watch::Sender<Option<String>>) -> io::Result<Observations> {
         let run = Rc::new(Run {
             pools: self.servers.iter().copied().map(Pool::new).collect(),
-            bystander_pool: Pool::new(self.servers[0]),
             spike: self,
             started: Instant::now(),
-            unpaid: RefCell::default(),
+            latest_order,
             observations: RefCell::default(),
         });
-
-        let buyers = tokio::task::spawn_local(Rc::clone(&run).send_buyers());
-        let mut bystanders = JoinSet::new();
-        while !buyers.is_finished() {
-            bystanders.spawn_local(Rc::clone(&run).pay());
-            bystanders.spawn_local(Rc::clone(&run).buy_quietly());
-            sleep(BYSTANDER_INTERVAL).await;
-        }
-        buyers.await??;
-        join(bystanders).await?;
+        Rc::clone(&run).send_buyers().await?;
         Ok(run.observations.take())
     }
 }
@@ -120,23 +106,22 @@ impl Run {
             }
             buyers.spawn_local(Rc::clone(&self).buy(number as usize, arrival));
         }
-        join(buyers).await
+        join(buyers).await.map(drop)
     }
 
     async fn buy(self: Rc<Self>, number: usize, arrival: Instant) -> io::Result<()> {
         let request = purchase(&self.spike.activity);
         let pool = &self.pools[number % self.pools.len()];
         loop {
-            let sent_s = self.started.elapsed().as_secs_f64();
             let response = pool.exchange(&request).await?;
             self.observations.borrow_mut().purchases.push(Exchange {
-                sent_s,
+                sent_s: (response.requested_at - self.started).as_secs_f64(),
                 answered_s: self.started.elapsed().as_secs_f64(),
                 status: response.status,
             });
 
             match response.status {
-                200 | 201 => self.unpaid.borrow_mut().extend(response.location),
+                200 | 201 => drop(self.latest_order.send_replace(response.location)),
                 409 => {
                     let waited_s = arrival.elapsed().as_secs_f64();
                     self.observations.borrow_mut().losers_s.push(waited_s);
@@ -153,61 +138,43 @@ impl Run {
             return Ok(());
         }
     }
-
-    async fn pay(self: Rc<Self>) -> io::Result<()> {
-        let Some(order) = self.unpaid.borrow_mut().pop() else {
-            return Ok(());
-        };
-        let transaction: u64 = rand::random();
-        let body = format!(r#"{{"provider":"bank","provider_txn":"{transaction}"}}"#);
-        let took_s = self
-            .time(&post(&format!("{order}/payments"), &body))
-            .await?;
-        self.observations.borrow_mut().payments_s.push(took_s);
-        Ok(())
-    }
-
-    async fn buy_quietly(self: Rc<Self>) -> io::Result<()> {
-        let took_s = self.time(&purchase(&self.spike.quiet_activity)).await?;
-        self.observations
-            .borrow_mut()
-            .quiet_purchases_s
-            .push(took_s);
-        Ok(())
-    }
-
-    /// Returns the seconds until a bystander's request succeeds, or until the bystander gives up.
-    async fn time(&self, request: &str) -> io::Result<f64> {
-        let sent = Instant::now();
-        loop {
-            let response = self.bystander_pool.exchange(request).await?;
-            if response.status < 300 || sent.elapsed() > PATIENCE {
-                return Ok(sent.elapsed().as_secs_f64());
-            }
-            sleep(retry_delay(&response)?).await;
-        }
-    }
 }
 
-impl Pool {
-    fn new(server: SocketAddr) -> Self {
-        Self {
-            server,
-            idle: RefCell::default(),
-            permits: Semaphore::new(CONNECTIONS_MAX),
+/// Pays for new orders and buys in the quiet sale, until the spike has ended.
+async fn send_bystanders(
+    server: SocketAddr,
+    quiet_activity: String,
+    mut orders: watch::Receiver<Option<String>>,
+) -> io::Result<Observations> {
+    let pool = Rc::new(Pool::new(server));
+    let mut payments = JoinSet::new();
+    let mut purchases = JoinSet::new();
+    while let Ok(has_new_order) = orders.has_changed() {
+        if has_new_order && let Some(order) = &*orders.borrow_and_update() {
+            let transaction: u64 = rand::random();
+            let body = format!(r#"{{"provider":"bank","provider_txn":"{transaction}"}}"#);
+            let payment = post(&format!("{order}/payments"), &body);
+            payments.spawn_local(time(Rc::clone(&pool), payment));
         }
+        purchases.spawn_local(time(Rc::clone(&pool), purchase(&quiet_activity)));
+        sleep(BYSTANDER_INTERVAL).await;
     }
+    Ok(Observations {
+        payments_s: join(payments).await?,
+        quiet_purchases_s: join(purchases).await?,
+        ..Observations::default()
+    })
+}
 
-    async fn exchange(&self, request: &str) -> io::Result<Response> {
-        let _permit = self.permits.acquire().await.map_err(io::Error::other)?;
-        let idle = self.idle.borrow_mut().pop();
-        let mut connection = match idle {
-            Some(connection) => connection,
-            None => timeout(PATIENCE, Connection::open(self.server)).await??,
-        };
-        let response = timeout(PATIENCE, connection.exchange(request)).await??;
-        self.idle.borrow_mut().push(connection);
-        Ok(response)
+/// Returns the seconds until a bystander's request succeeds, or until the bystander gives up.
+async fn time(pool: Rc<Pool>, request: String) -> io::Result<f64> {
+    let sent = Instant::now();
+    loop {
+        let response = pool.exchange(&request).await?;
+        if response.status < 300 || sent.elapsed() > PATIENCE {
+            return Ok(sent.elapsed().as_secs_f64());
+        }
+        sleep(retry_delay(&response)?).await;
     }
 }
 
@@ -220,9 +187,18 @@ fn retry_delay(response: &Response) -> io::Result<Duration> {
     ))
 }
 
-async fn join(mut tasks: JoinSet<io::Result<()>>) -> io::Result<()> {
-    while let Some(result) = tasks.join_next().await {
-        result??;
-    }
-    Ok(())
+async fn on_own_thread<F: Future<Output = io::Result<Observations>>>(
+    start: impl FnOnce() -> F + Send + 'static,
+) -> io::Result<Observations> {
+    let thread = tokio::task::spawn_blocking(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        LocalSet::new().block_on(&runtime, start())
+    });
+    thread.await?
+}
+
+async fn join<T: 'static>(tasks: JoinSet<io::Result<T>>) -> io::Result<Vec<T>> {
+    tasks.join_all().await.into_iter().collect()
 }
