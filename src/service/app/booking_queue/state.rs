@@ -10,6 +10,11 @@ pub(super) const WINDOW: Duration = Duration::from_secs(1);
 /// The work that may wait for a slot, in windows. The margin to [`WAIT_MAX`] lets the rate fall
 /// without failing the purchases that have already waited.
 const WAITING_WINDOWS: usize = 3;
+/// A spike books slowly for this long, while its connections are opened. Refusals at that rate would
+/// take the processor from a sale that is about to keep up, and their retries would keep it slow.
+const WARM_UP: Duration = Duration::from_secs(3);
+/// The waiting work, in windows, that proves an overload even during the warm-up.
+const HOPELESS_WINDOWS: usize = 30;
 /// Refused buyers are asked back at this multiple of the rate, because some never return.
 const OVERBOOKING: f64 = 2.0;
 const RETRY_MAX: Duration = Duration::from_secs(30);
@@ -27,6 +32,8 @@ pub(super) struct State<W> {
     waiting: VecDeque<(W, Instant)>,
     /// The times of the bookings in the last window.
     bookings: VecDeque<Instant>,
+    /// The highest rate since the slots ran out. A stall does not show how fast the sale will resume.
+    peak_rate: usize,
     load: Load,
 }
 
@@ -41,12 +48,11 @@ pub(super) enum Place {
 enum Load {
     /// A slot is free, so the rate shows the demand and not the capacity.
     Light,
-    /// Every slot has been taken for less than a window.
-    Measuring { since: Instant },
-    Saturated {
+    /// Every slot is taken, but all waiters may still have their turn in time.
+    Queuing { since: Instant },
+    /// The queue has overflowed, and is kept short until it drains.
+    Shedding {
         since: Instant,
-        /// The highest rate since then. A stall does not show how fast the sale will resume.
-        peak_rate: usize,
         last_retry_at: Instant,
     },
 }
@@ -58,6 +64,7 @@ impl<W> State<W> {
             slots_taken: 0,
             waiting: VecDeque::new(),
             bookings: VecDeque::new(),
+            peak_rate: 0,
             load: Load::Light,
         }
     }
@@ -71,7 +78,8 @@ impl<W> State<W> {
         }
 
         if let Load::Light = self.load {
-            self.load = Load::Measuring { since: now };
+            self.load = Load::Queuing { since: now };
+            self.peak_rate = 0;
         }
         if self.waiting.len() >= self.waiting_max() {
             return Place::Refused;
@@ -111,16 +119,16 @@ impl<W> State<W> {
         sells_out_in: impl FnOnce(f64) -> Duration,
     ) -> Duration {
         self.advance_to(now);
-        let Load::Saturated {
+        // Another limit may have refused the buyer before this queue overflowed.
+        self.start_shedding(now);
+        let Load::Shedding {
             since,
-            peak_rate,
             last_retry_at,
         } = &mut self.load
         else {
             return Duration::ZERO;
         };
-        *peak_rate = self.bookings.len().max(*peak_rate);
-        let rate_per_s = *peak_rate as f64 / WINDOW.as_secs_f64();
+        let rate_per_s = self.peak_rate.max(1) as f64 / WINDOW.as_secs_f64();
         let age = now - *since;
 
         let limit = if self.bookings.is_empty() {
@@ -144,8 +152,8 @@ impl<W> State<W> {
     fn waiting_max(&self) -> usize {
         let room = QUEUE_MAX - self.slots_taken;
         match self.load {
-            Load::Light | Load::Measuring { .. } => room,
-            Load::Saturated { .. } => room.min(WAITING_WINDOWS * self.bookings.len()),
+            Load::Light | Load::Queuing { .. } => room,
+            Load::Shedding { .. } => room.min(WAITING_WINDOWS * self.bookings.len()),
         }
     }
 
@@ -161,16 +169,29 @@ impl<W> State<W> {
             .is_some()
         {}
 
-        if let Load::Measuring { since } = self.load
+        self.peak_rate = self.peak_rate.max(self.bookings.len());
+        if let Load::Queuing { since } = self.load {
+            let windows_max = if now - since < WARM_UP {
+                HOPELESS_WINDOWS
+            } else {
+                WAIT_MAX.div_duration_f64(WINDOW) as usize
+            };
+            if self.waiting.len() >= windows_max * self.bookings.len() {
+                self.start_shedding(now);
+            }
+        }
+    }
+
+    /// Refuses the latest arrivals, unless the rate is still unknown.
+    fn start_shedding(&mut self, now: Instant) {
+        if let Load::Queuing { since } = self.load
             && now - since >= WINDOW
         {
-            self.load = Load::Saturated {
+            self.load = Load::Shedding {
                 since,
-                peak_rate: 1,
                 last_retry_at: now,
             };
-            // These arrived before the rate was known. The earliest keep their places.
-            self.waiting.truncate(self.waiting_max());
+            self.waiting.truncate(WAITING_WINDOWS * self.peak_rate);
         }
     }
 }
@@ -238,6 +259,26 @@ mod tests {
         let mut sale = Simulation::after_a_burst(450);
         sale.book(450);
         assert_eq!(sale.admitted, Vec::from_iter(1..=450));
+    }
+
+    #[test]
+    fn a_slow_start_refuses_nobody() {
+        let mut sale = Simulation::after_a_burst(400);
+        for _ in 0..30 {
+            sale.now += Duration::from_millis(40);
+            sale.book(1);
+        }
+        sale.book(370);
+        assert_eq!(sale.admitted, Vec::from_iter(1..=400));
+    }
+
+    #[test]
+    fn a_moderate_overload_is_shed_after_the_warm_up() {
+        let mut sale = Simulation::after_a_burst(1000);
+        sale.book(299);
+        assert_eq!(sale.state.waiting.len(), 601);
+        sale.book(1);
+        assert_eq!(sale.state.waiting.len(), 299);
     }
 
     #[test]
