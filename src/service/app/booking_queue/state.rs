@@ -9,7 +9,7 @@ use crate::service::app::batch::{QUEUE_MAX, WAIT_MAX};
 pub(super) const WINDOW: Duration = Duration::from_secs(1);
 /// The work that may wait for a slot, in windows. The margin to [`WAIT_MAX`] lets the rate fall
 /// without failing the purchases that have already waited.
-const WAITING_WINDOWS: usize = 3;
+const WAITING_WINDOWS: usize = 4;
 /// A spike books slowly for this long, while its connections are opened. Refusals at that rate would
 /// take the processor from a sale that is about to keep up, and their retries would keep it slow.
 const WARM_UP: Duration = Duration::from_secs(3);
@@ -34,6 +34,9 @@ pub(super) struct State<W> {
     bookings: VecDeque<Instant>,
     /// The highest rate since the slots ran out. A stall does not show how fast the sale will resume.
     peak_rate: usize,
+    /// How many waiters can have their turn in time. It grows with the rate, but shrinks only when
+    /// a waiter times out: refusals lower the rate, and must not cause further refusals.
+    capacity: usize,
     load: Load,
 }
 
@@ -50,7 +53,7 @@ enum Load {
     Light,
     /// Every slot is taken, but all waiters may still have their turn in time.
     Queuing { since: Instant },
-    /// The queue has overflowed, and is kept short until it drains.
+    /// The queue has overflowed, and is kept within its capacity until it drains.
     Shedding {
         since: Instant,
         last_retry_at: Instant,
@@ -65,6 +68,7 @@ impl<W> State<W> {
             waiting: VecDeque::new(),
             bookings: VecDeque::new(),
             peak_rate: 0,
+            capacity: 0,
             load: Load::Light,
         }
     }
@@ -80,6 +84,7 @@ impl<W> State<W> {
         if let Load::Light = self.load {
             self.load = Load::Queuing { since: now };
             self.peak_rate = 0;
+            self.capacity = 0;
         }
         if self.waiting.len() >= self.waiting_max() {
             return Place::Refused;
@@ -153,7 +158,8 @@ impl<W> State<W> {
         let room = QUEUE_MAX - self.slots_taken;
         match self.load {
             Load::Light | Load::Queuing { .. } => room,
-            Load::Shedding { .. } => room.min(WAITING_WINDOWS * self.bookings.len()),
+            Load::Shedding { .. } if self.bookings.is_empty() => 0,
+            Load::Shedding { .. } => room.min(self.capacity),
         }
     }
 
@@ -167,16 +173,18 @@ impl<W> State<W> {
             .waiting
             .pop_front_if(|(_, at)| now - *at >= WAIT_MAX)
             .is_some()
-        {}
+        {
+            self.capacity = self.capacity.saturating_sub(1);
+        }
 
-        self.peak_rate = self.peak_rate.max(self.bookings.len());
+        let rate = self.bookings.len();
+        self.peak_rate = self.peak_rate.max(rate);
+        self.capacity = self.capacity.max(WAITING_WINDOWS * rate);
+
         if let Load::Queuing { since } = self.load {
-            let windows_max = if now - since < WARM_UP {
-                HOPELESS_WINDOWS
-            } else {
-                WAIT_MAX.div_duration_f64(WINDOW) as usize
-            };
-            if self.waiting.len() >= windows_max * self.bookings.len() {
+            let is_hopeless = self.waiting.len() >= HOPELESS_WINDOWS * rate;
+            let is_full = now - since >= WARM_UP && self.waiting.len() >= self.capacity;
+            if is_hopeless || is_full {
                 self.start_shedding(now);
             }
         }
@@ -191,7 +199,7 @@ impl<W> State<W> {
                 since,
                 last_retry_at: now,
             };
-            self.waiting.truncate(WAITING_WINDOWS * self.peak_rate);
+            self.waiting.truncate(self.capacity);
         }
     }
 }
@@ -278,7 +286,7 @@ mod tests {
         sale.book(299);
         assert_eq!(sale.state.waiting.len(), 601);
         sale.book(1);
-        assert_eq!(sale.state.waiting.len(), 299);
+        assert_eq!(sale.state.waiting.len(), 399);
     }
 
     #[test]
@@ -287,10 +295,10 @@ mod tests {
         sale.book(100);
         assert_eq!(
             (sale.state.slots_taken, sale.state.waiting.len()),
-            (100, 295)
+            (100, 394)
         );
         sale.book(1000);
-        assert_eq!(sale.admitted, Vec::from_iter(1..=495));
+        assert_eq!(sale.admitted, Vec::from_iter(1..=594));
     }
 
     #[test]
@@ -304,6 +312,20 @@ mod tests {
                 [sale.arrive(), sale.arrive()],
                 [Place::Waiting, Place::Refused]
             );
+        }
+    }
+
+    #[test]
+    fn the_queue_shrinks_with_a_lasting_slowdown_but_not_with_a_dip() {
+        let mut sale = Simulation::after_a_burst(5000);
+        sale.book(100);
+        for (orders, waiting) in [(100, 400), (1000, 200)] {
+            for _ in 0..orders {
+                sale.now += Duration::from_millis(10);
+                sale.book(1);
+                while sale.arrive() == Place::Waiting {}
+            }
+            assert_eq!(sale.state.waiting.len(), waiting);
         }
     }
 
