@@ -2,6 +2,7 @@
 
 use flashlock::lab::{Lab, Node};
 use flashlock::server::ServerKind;
+use flashlock::server::postgres::STANDBY;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -20,7 +21,13 @@ pub const DATABASE_STRATEGIES: [&str; 6] = [
 ];
 
 pub async fn start_all(kind: &'static ServerKind) -> Vec<Node> {
-    Lab::of_process().start(kind, &[]).await.unwrap()
+    let nodes = Lab::of_process().start(kind, &[]).await.unwrap();
+    if kind.name == STANDBY.name {
+        let connect = "psql -h $IP -U flashlock -Xc 'SELECT 1'";
+        let has_database = async || nodes[1].sh(connect).await.is_ok();
+        eventually("the standby has replayed CREATE DATABASE", has_database).await;
+    }
+    nodes
 }
 
 pub async fn start(kind: &'static ServerKind) -> Node {
