@@ -17,6 +17,7 @@ mod fixture;
 mod gate;
 mod input;
 mod isolation;
+mod late_commit;
 mod legacy;
 mod life;
 mod limit;

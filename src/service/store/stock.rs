@@ -174,6 +174,29 @@ impl Store {
         Ok(counts)
     }
 
+    /// Returns whether every transaction that has written the count of one of `skus` has provably
+    /// ended. It waits for their row locks, up to the database's lock timeout.
+    pub(crate) async fn have_writes_ended(&self, activity: Uuid, skus: &[&Sku]) -> bool {
+        if skus.is_empty() {
+            return true;
+        }
+        // Row locks are local to a node, and this query may reach another one.
+        if self.connector().multi_writer().is_some() {
+            return false;
+        }
+
+        let select = self.dialect.sql(&format!(
+            "SELECT version FROM activity_sku WHERE activity_id = ? AND sku IN ({}) ORDER BY sku {}",
+            placeholders(skus.len()),
+            self.dialect.for_update("activity_sku")
+        ));
+        let select = bind_all(select.bind(activity.to_string()), skus);
+        match self.begin().await {
+            Ok(mut tx) => tx.rows(select).await.is_ok(),
+            Err(_) => false,
+        }
+    }
+
     /// Returns each SKU's balance. It is a single statement, so stock and orders are consistent.
     pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
         let select = self.dialect.sql(&format!(

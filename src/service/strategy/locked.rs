@@ -16,16 +16,20 @@ pub mod plant {
 
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use metrics::{counter, histogram};
+use tokio::time::{sleep, timeout_at};
 
 use super::{Applied, Strategy};
 use crate::domain::activity::{Activity, Guard, LockScope};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::service::store::{FencedRows, StockRead, StockWrite, Store};
+
+/// The pause before the database is queried again about an unconfirmed commit.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The strategy that sells under the lock `L`.
 #[derive(Debug)]
@@ -57,6 +61,11 @@ pub trait Held: Send + Sync {
     /// Returns whether the lease is still valid by this process's clock.
     fn is_held(&self) -> bool {
         true
+    }
+
+    /// Returns the current deadline of the lease, if it is known.
+    fn valid_until(&self) -> Option<Instant> {
+        None
     }
 
     /// Releases the lock. If that fails, the lock expires with its lease.
@@ -118,8 +127,27 @@ async fn write(
 
     // This is the last chance to notice an expired lease. A pause after it defeats the lease guard.
     check_lease(lock)?;
-    tx.commit().await?;
-    Ok(orders)
+    let committed = tx.commit().await;
+    if matches!(committed, Err(Refusal::OutcomeUnknown)) {
+        outlast_commit(store, activity, change, lock).await;
+    }
+    committed.map(|()| orders)
+}
+
+/// Waits until an unconfirmed transaction has ended, or else until the lease's current deadline.
+/// Its `COMMIT` may still be in transit, and the next holder would then read the old stock.
+async fn outlast_commit(store: &Store, activity: &Activity, change: &Change<'_>, lock: &dyn Held) {
+    let ttl = activity.lock.unwrap_or_default().ttl();
+    let deadline = lock.valid_until().unwrap_or_else(|| Instant::now() + ttl);
+    let skus = Vec::from_iter(change.skus());
+    let ended = async {
+        while !store.have_writes_ended(activity.id, &skus).await {
+            sleep(RETRY_DELAY).await;
+        }
+    };
+    if timeout_at(deadline.into(), ended).await.is_err() {
+        tracing::warn!(activity = %activity.id, "a commit was still unconfirmed when its lease ended");
+    }
 }
 
 fn check_lease(lock: &dyn Held) -> Result<(), Refusal> {

@@ -60,6 +60,10 @@ impl Held for Lease {
         Instant::now() < self.until
     }
 
+    fn valid_until(&self) -> Option<Instant> {
+        Some(self.until)
+    }
+
     async fn release(self: Box<Self>) {
         self.taken.release().await;
     }

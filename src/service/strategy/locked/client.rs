@@ -1,6 +1,6 @@
 //! Adapts the lock library to the service's [`Lock`] trait.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 
@@ -50,6 +50,10 @@ impl Held for LockGuard {
 
     fn is_held(&self) -> bool {
         LockGuard::is_held(self)
+    }
+
+    fn valid_until(&self) -> Option<Instant> {
+        Some(LockGuard::valid_until(self).into_std())
     }
 
     async fn release(self: Box<Self>) {

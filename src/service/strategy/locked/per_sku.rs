@@ -130,4 +130,9 @@ impl Held for Locks<'_> {
     fn is_held(&self) -> bool {
         self.0.values().all(|lock| lock.is_held())
     }
+
+    /// Returns the latest deadline, because each lock protects its own SKU until its own deadline.
+    fn valid_until(&self) -> Option<Instant> {
+        self.0.values().filter_map(|lock| lock.valid_until()).max()
+    }
 }
