@@ -9,7 +9,7 @@ use futures::future::{join_all, try_join_all};
 use serde_json::json;
 
 use super::link::{Break, Link};
-use super::shop::{Answer, Shop, eventually, final_answer, strategies};
+use super::shop::{Shop, eventually, final_answer, strategies};
 use flashlock::bench::journal::{Event, Step, What};
 use flashlock::gate::share;
 use flashlock::lab::tap::{Point, Tap};
@@ -456,57 +456,6 @@ async fn silent_connections_are_given_up() {
         }
     }))
     .await;
-}
-
-/// A primary that became a replica: its connections are closed, and the next ones find the new
-/// primary.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_read_only_database_counts_as_unavailable() {
-    let shop = &Shop::open("postgres", 1, "").await;
-    let activity = &shop
-        .create("db-conditional-update", &[("tea", 100)], json!({}))
-        .await;
-    assert_eq!(
-        shop.buy(0, activity, "a", "1", "tea").await,
-        "201 PENDING_PAYMENT"
-    );
-    let name = shop.database_url();
-    let name = name
-        .rsplit('/')
-        .next()
-        .and_then(|name| name.split('?').next())
-        .expect("a name");
-    let postgres = Lab::of_process()
-        .shared(&POSTGRES)
-        .await
-        .expect("PostgreSQL");
-    let run = async |sql: &str| {
-        postgres[0]
-            .sh(&format!("psql -h $IP -U flashlock postgres -c \"{sql}\""))
-            .await
-            .unwrap()
-    };
-    run(&format!(
-        "ALTER DATABASE {name} SET default_transaction_read_only = on"
-    ))
-    .await;
-    run(&format!(
-        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{name}'"
-    ))
-    .await;
-    let click = async |n: usize| shop.click(0, activity, &format!("u{n}"), "1", "tea").await;
-    let answers: Vec<Answer> = join_all((0..30).map(click)).await;
-    assert!(
-        answers.iter().all(|answer| answer.status == 503),
-        "{answers:?}"
-    );
-    run(&format!("ALTER DATABASE {name} RESET ALL")).await;
-    join_all((0..30).map(async |n| {
-        let order = shop.buy(0, activity, &format!("u{n}"), "1", "tea").await;
-        assert!(order.status < 300, "{order:?}");
-    }))
-    .await;
-    assert_eq!(shop.check_books(activity).await, [69]);
 }
 
 const STOCK: usize = 120;

@@ -13,6 +13,7 @@ pub struct Link {
     at: Ipv4Addr,
     broken: watch::Sender<Break>,
     target: watch::Sender<(Ipv4Addr, u16)>,
+    connections: watch::Sender<usize>,
 }
 
 /// What happens to the connections that are there. New ones work.
@@ -31,13 +32,16 @@ impl Link {
             .expect("a port");
         let broken = watch::Sender::new(Break::Cut);
         let target = watch::Sender::new((server.ip, server.kind.port));
+        let connections = watch::Sender::new(0);
         let link = Self {
+            connections: connections.clone(),
             at,
             broken: broken.clone(),
             target: target.clone(),
         };
         tokio::spawn(async move {
             while let Ok((mut client, _)) = listener.accept().await {
+                connections.send_modify(|count| *count += 1);
                 let mut broken = broken.subscribe();
                 let server = *target.borrow();
                 tokio::spawn(async move {
@@ -57,6 +61,11 @@ impl Link {
     /// Sends new connections to another server, and leaves existing ones as they are.
     pub fn redirect(&self, server: &Node) {
         self.target.send_replace((server.ip, server.kind.port));
+    }
+
+    /// Returns the number of connections that have been opened.
+    pub fn connections(&self) -> usize {
+        *self.connections.borrow()
     }
 
     pub fn fail(&self, how: Break) {

@@ -11,6 +11,7 @@ mod kafka;
 mod mysql;
 mod postgres;
 mod rabbitmq;
+mod read_only;
 mod rolling_upgrade;
 mod server_changes;
 mod server_limits;

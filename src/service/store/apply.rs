@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::booking::BookingBatch;
+use super::error::may_have_run;
 use super::stock::StockWrite;
 use super::transaction::Commit;
 use super::{Dialect, Stock, Store, TRANSACTION_MAX, Tx};
@@ -47,7 +48,7 @@ impl Store {
             Ok(rows) => batch.into_booked(&rows),
             Err(Refusal::Conflict) => Err(write.rejected()),
             // The server may have committed before the connection failed.
-            Err(Refusal::Unavailable { .. }) => Err(Refusal::OutcomeUnknown),
+            Err(refusal) if may_have_run(&refusal) => Err(Refusal::OutcomeUnknown),
             Err(refusal) => Err(refusal),
         }
     }

@@ -9,6 +9,12 @@ use crate::lock::database::{code, is_cluster_conflict};
 
 const DATABASE: &str = "the database";
 pub(super) const UNAVAILABLE: Refusal = Refusal::Unavailable { server: DATABASE };
+const WRITE_ACCESS: &str = "write access to the database";
+/// The server has declined a statement because of its own state or the session's. The statement had
+/// no effect, and a smaller one would fail too.
+pub(super) const DECLINED: Refusal = Refusal::Unavailable {
+    server: WRITE_ACCESS,
+};
 /// A limit fails a write within this time. A later failure is a timeout.
 const LIMIT_DETECTION: Duration = Duration::from_secs(2);
 
@@ -45,11 +51,16 @@ impl From<sqlx::Error> for Refusal {
             _ if is_cluster_conflict(db) => Self::Conflict,
             // A lock was not granted in time, or a statement took too long.
             "55P03" | "57014" | "25P03" | "1205" | "1969" | "5" | "6" | "261" => Self::Busy,
-            // The server is out of resources, starting, stopping or read-only, or it closed an idle
-            // session. A Galera node has no quorum, or PgBouncer has no server.
-            "53100" | "53200" | "53300" | "57P01" | "57P02" | "57P03" | "57P05" | "25006" | "8"
-            | "13" | "1021" | "1040" | "1047" | "08P01" | "1053" | "1114" | "1203" | "1226"
-            | "1290" | "1317" | "1461" | "1792" | "1836" | "1927" | "4031"
+            // The server is read-only, or it is a Galera node without a quorum.
+            "25006" | "8" | "1290" | "1792" | "1836" | "1047" => {
+                tracing::warn!(%error, "the database accepts no writes");
+                DECLINED
+            }
+            // The server is out of resources, starting or stopping, or it closed an idle session.
+            // PgBouncer has no server.
+            "53100" | "53200" | "53300" | "57P01" | "57P02" | "57P03" | "57P05" | "13" | "1021"
+            | "1040" | "08P01" | "1053" | "1114" | "1203" | "1226" | "1317" | "1461" | "1927"
+            | "4031"
             // The server closes the connection after a packet that is too large.
             | "1153"
             // A commit has failed, or the node is not an online member of its replication group.
@@ -69,6 +80,11 @@ impl From<sqlx::Error> for Refusal {
 pub(super) fn unavailable(error: &sqlx::Error) -> Refusal {
     tracing::warn!(%error, "the database is unavailable");
     UNAVAILABLE
+}
+
+/// Returns whether a request may have run although it has failed, as when its connection is lost.
+pub(super) fn may_have_run(refusal: &Refusal) -> bool {
+    matches!(refusal, Refusal::Unavailable { server: DATABASE })
 }
 
 /// Returns whether a write that failed after `took` may have exceeded a limit on its size.

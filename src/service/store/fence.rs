@@ -138,8 +138,9 @@ impl Store {
             let script = script.clone();
             async move {
                 let reply = connection.script(&script).await;
-                // Closing the connection rolls back a script that has stopped early.
-                connection.is_reusable &= reply.is_ok();
+                if reply.is_err() && connection.is_reusable {
+                    let _closed_on_failure = connection.end("ROLLBACK").await;
+                }
                 match reply.map_err(Refusal::from) {
                     // A claim sells nothing, and is safe to repeat.
                     Err(Refusal::OutcomeUnknown) => Err(UNAVAILABLE),

@@ -20,7 +20,7 @@ use super::connector::{
     BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, TRUSTED_IDLE_MAX, is_at_limit, within,
 };
 use super::dialect::{Dialect, Statement};
-use super::error::{UNAVAILABLE, of_commit, unavailable};
+use super::error::{UNAVAILABLE, may_have_run, of_commit, unavailable};
 use super::script::{Reply, Script, Stop};
 use crate::domain::error::Refusal;
 
@@ -34,6 +34,9 @@ const MYSQL_IDLE_MAX: Duration = Duration::from_secs(10);
 const CLOSED_DETECTION: Duration = Duration::from_secs(1);
 /// The time for which the pool stays smaller after the server has refused a further connection.
 const SHRINK_TIME: Duration = Duration::from_secs(1);
+/// A session that declines writes is replaced, because a new one may reach a new primary. It is kept
+/// until it has this age, so that a read-only server does not receive a connection per request.
+const DECLINING_AGE_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
 pub(super) struct Pool {
@@ -62,6 +65,7 @@ struct Session {
     connection: AnyConnection,
     /// The connector's generation when the connection was opened.
     generation: u64,
+    opened_at: Instant,
 }
 
 /// A connection in use. Dropping it returns it to the pool if it is reusable, and closes it
@@ -260,6 +264,7 @@ impl Session {
         Self {
             connection,
             generation: connector.generation(),
+            opened_at: Instant::now(),
         }
     }
 }
@@ -398,7 +403,12 @@ impl Connection {
             .map_err(|elapsed| sqlx::Error::Io(elapsed.into()))
             .flatten();
         let result = result.map_err(Refusal::from);
-        self.is_reusable = !matches!(result, Err(Refusal::Unavailable { .. }));
+        let is_new = |session: &Session| session.opened_at.elapsed() < DECLINING_AGE_MAX;
+        self.is_reusable = match &result {
+            Err(refusal) if may_have_run(refusal) => false,
+            Err(Refusal::Unavailable { .. }) => self.session.as_ref().is_some_and(is_new),
+            Ok(_) | Err(_) => true,
+        };
         if let Some(session) = self.session.as_ref().filter(|_| !self.is_reusable) {
             // A restart, a failover or a change of the schema affects the other connections too.
             self.connector.retire(session.generation);

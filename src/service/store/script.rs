@@ -8,7 +8,7 @@ use std::fmt::{self, Display, Write};
 
 use sqlx::any::AnyRow;
 
-use super::error::of_commit;
+use super::error::{may_have_run, of_commit};
 use super::tag::COMMIT;
 use crate::domain::error::Refusal;
 use crate::lock::database::is_one_of;
@@ -138,7 +138,7 @@ impl Script {
             return refusal;
         };
         // A failed connection may have lost the results of further statements.
-        if completed > commit || matches!(refusal, Refusal::Unavailable { .. }) {
+        if completed > commit || may_have_run(&refusal) {
             Refusal::OutcomeUnknown
         } else if completed == commit {
             of_commit(refusal)

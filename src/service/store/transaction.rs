@@ -253,14 +253,17 @@ impl Drop for Tx {
             return;
         }
         // Closing the connection both rolls back and releases a session-level lock.
-        if std::mem::take(&mut connection.is_reusable) && self.release.is_none() {
+        if std::mem::take(&mut connection.is_reusable) {
             let rollback = match self.scripted_orders {
                 Some(_) => "ROLLBACK; SET autocommit = 1",
                 None => "ROLLBACK",
             };
             let permit = self.permit.take();
+            let release = self.release;
             tokio::spawn(async move {
-                let _closed_on_failure = connection.end(rollback).await;
+                if let (Ok(()), Some(release)) = (connection.end(rollback).await, release) {
+                    let _released_by_closing = connection.end(release).await;
+                }
                 drop(permit);
             });
         }

@@ -128,6 +128,13 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_read_only_server_causes_no_split() {
+        let server = "write access to the database";
+        let declined = |_| Err(Refusal::Unavailable { server });
+        assert_eq!(run(declined).await, (vec!["unavailable"; 16], 1));
+    }
+
+    #[tokio::test]
     async fn a_later_error_does_not_hide_an_unknown_outcome() {
         let fail = |items| match items {
             16 => Err(Refusal::OutcomeUnknown),
