@@ -176,8 +176,31 @@ impl Connector {
     /// Tries each host once, starting with the last known primary.
     pub(crate) async fn connect_once(&self) -> Result<AnyConnection, Error> {
         let url = self.current_url().await;
-        let hosts = &url.hosts;
-        if let [host] = hosts.as_slice() {
+        let connection = self.open_primary(&url.hosts).await?;
+        if self
+            .url_file
+            .as_ref()
+            .is_some_and(|file| file.note_login(&url))
+        {
+            tracing::info!("replacing the database sessions that have earlier credentials");
+            self.retire(self.generation());
+        }
+        Ok(connection)
+    }
+
+    /// Retires the open sessions if the URL's file has new credentials. They stay in use until the
+    /// server accepts those.
+    pub(super) async fn check_credentials(&self) {
+        if let Some(file) = &self.url_file
+            && file.has_changed().await
+            && let Ok(connection) = self.connect_once().await
+        {
+            let _dropped_anyway = connection.close().await;
+        }
+    }
+
+    async fn open_primary(&self, hosts: &[DatabaseHost]) -> Result<AnyConnection, Error> {
+        if let [host] = hosts {
             return self.open(host).await;
         }
 
@@ -217,13 +240,19 @@ impl Connector {
     /// Returns a lock backend on this database. It connects on first use.
     pub(crate) fn lock_backend(&self) -> Result<Database, Error> {
         let connector = self.clone();
+        let url_file = self.url_file.clone();
         let pool = AnyPoolOptions::new()
             .max_connections(LOCK_POOL_SIZE)
             .acquire_timeout(LOCK_POOL_TIMEOUT)
             // By default, a ping would precede every statement.
             .test_before_acquire(false)
-            .before_acquire(|connection, usage| {
+            .before_acquire(move |connection, usage| {
+                let file = url_file.as_ref();
+                let is_retired = file.is_some_and(|file| file.has_rotated_within(usage.age));
                 Box::pin(async move {
+                    if is_retired {
+                        return Ok(false);
+                    }
                     if usage.idle_for > TRUSTED_IDLE_MAX {
                         connection.ping().await?;
                     }
@@ -257,11 +286,13 @@ impl Connector {
         }
     }
 
-    /// Keeps the credentials of `pool` current, which opens its connections by itself.
+    /// Watches the URL's file, and passes new credentials to `pool`, which opens its connections by
+    /// itself.
     async fn follow_credentials(self, pool: AnyPool) {
         loop {
             sleep(BACKOFF_MAX).await;
             self.update_options(&pool).await;
+            self.check_credentials().await;
         }
     }
 

@@ -20,9 +20,10 @@ use super::connector::{
     BEGIN_BEHIND_POOLER, CONNECTION_WAIT, Connector, TRUSTED_IDLE_MAX, is_at_limit, within,
 };
 use super::dialect::{Dialect, Statement};
-use super::error::{UNAVAILABLE, may_have_run, of_commit, unavailable};
+use super::error::{DECLINED, UNAVAILABLE, may_have_run, of_commit, unavailable};
 use super::script::{Reply, Script, Stop};
 use crate::domain::error::Refusal;
+use crate::lock::database::{REVOKED, is_one_of};
 
 /// The client-side deadline of a statement. The server's own statement timeout is slightly shorter.
 pub const STATEMENT_MAX: Duration = Duration::from_secs(6);
@@ -297,14 +298,14 @@ impl Connection {
     pub(super) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
         let statement = self.enter(statement).await?;
         let rows = timeout(STATEMENT_MAX, statement.fetch_all(self.start()?)).await;
-        let rows = self.finish(rows);
+        let rows = self.finish(rows).await;
         self.leave(rows).await
     }
 
     pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
         let statement = self.enter(statement).await?;
         let done = timeout(STATEMENT_MAX, statement.execute(self.start()?)).await;
-        let done = self.finish(done);
+        let done = self.finish(done).await;
         Ok(self.leave(done).await?.rows_affected())
     }
 
@@ -332,7 +333,7 @@ impl Connection {
         let stop = timeout(STATEMENT_MAX, read_all).await;
         drop(results);
 
-        match self.finish(stop) {
+        match self.finish(stop).await {
             Ok(None) => Ok(reply),
             Ok(Some(stop)) => Err(stop),
             Err(refusal) => Err(script.outcome(reply.counts.len(), refusal).into()),
@@ -351,7 +352,7 @@ impl Connection {
     async fn check_cluster(&mut self) -> Result<(), Refusal> {
         let connector = self.connector.clone();
         let checked = timeout(STATEMENT_MAX, connector.check_cluster(self.start()?)).await;
-        self.finish(checked).map(drop)
+        self.finish(checked).await.map(drop)
     }
 
     /// Adapts a statement to the route, and starts its transaction if it needs one.
@@ -389,7 +390,7 @@ impl Connection {
 
     async fn raw(&mut self, sql: &'static str) -> Result<(), Refusal> {
         let done = timeout(STATEMENT_MAX, sqlx::raw_sql(sql).execute(self.start()?)).await;
-        self.finish(done).map(drop)
+        self.finish(done).await.map(drop)
     }
 
     fn start(&mut self) -> Result<&mut AnyConnection, Refusal> {
@@ -398,10 +399,28 @@ impl Connection {
         Ok(&mut session.connection)
     }
 
-    fn finish<T>(&mut self, result: Result<Result<T, sqlx::Error>, Elapsed>) -> Result<T, Refusal> {
+    /// Returns whether this session is due to be replaced, even if the credentials have only just
+    /// been rotated.
+    async fn is_retired(&mut self) -> bool {
+        let _keeps_the_error = timeout(CONNECTION_WAIT, self.connector.check_credentials()).await;
+        let generation = self.session.as_ref().map(|session| session.generation);
+        generation != Some(self.connector.generation())
+    }
+
+    async fn finish<T>(
+        &mut self,
+        result: Result<Result<T, sqlx::Error>, Elapsed>,
+    ) -> Result<T, Refusal> {
         let result = result
             .map_err(|elapsed| sqlx::Error::Io(elapsed.into()))
             .flatten();
+        let is_revoked = result
+            .as_ref()
+            .is_err_and(|error| is_one_of(error, REVOKED));
+        if is_revoked && Box::pin(self.is_retired()).await {
+            return Err(DECLINED);
+        }
+
         let result = result.map_err(Refusal::from);
         let is_new = |session: &Session| session.opened_at.elapsed() < DECLINING_AGE_MAX;
         self.is_reusable = match &result {

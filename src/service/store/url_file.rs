@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
@@ -19,13 +19,22 @@ pub(super) struct UrlFile {
 struct State {
     /// The last URL that was accepted.
     url: Arc<DatabaseUrl>,
+    /// The URL with which the latest connection was opened.
+    in_use: Arc<DatabaseUrl>,
+    /// When `in_use` last changed.
+    rotated_at: Option<Instant>,
     alarm: Option<String>,
 }
 
 impl UrlFile {
     /// `url` is what the file contained at startup.
     pub(super) fn new(path: PathBuf, url: Arc<DatabaseUrl>) -> Self {
-        let state = Mutex::new(State { url, alarm: None });
+        let state = Mutex::new(State {
+            in_use: Arc::clone(&url),
+            url,
+            rotated_at: None,
+            alarm: None,
+        });
         Self { path, state }
     }
 
@@ -53,6 +62,28 @@ impl UrlFile {
         Arc::clone(&state.url)
     }
 
+    /// Returns whether the file has other credentials than the latest connection.
+    pub(super) async fn has_changed(&self) -> bool {
+        let url = self.reread().await;
+        !is_same_login(&url, &self.lock().in_use)
+    }
+
+    /// Records that the server has accepted `url`, and returns whether its credentials are new.
+    pub(super) fn note_login(&self, url: &Arc<DatabaseUrl>) -> bool {
+        let mut state = self.lock();
+        let is_new = !is_same_login(url, &state.in_use);
+        if is_new {
+            state.in_use = Arc::clone(url);
+            state.rotated_at = Some(Instant::now());
+        }
+        is_new
+    }
+
+    /// Returns whether the credentials in use have changed within this time.
+    pub(super) fn has_rotated_within(&self, time: Duration) -> bool {
+        self.lock().rotated_at.is_some_and(|at| at.elapsed() < time)
+    }
+
     /// Returns why the file was ignored when it was last read.
     pub(super) fn alarm(&self) -> Option<String> {
         self.lock().alarm.clone()
@@ -61,6 +92,10 @@ impl UrlFile {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn is_same_login(one: &DatabaseUrl, other: &DatabaseUrl) -> bool {
+    one.hosts[0].url == other.hosts[0].url
 }
 
 /// The error never quotes the file, which contains a password.

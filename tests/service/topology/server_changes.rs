@@ -1,8 +1,9 @@
 //! An operator changes the database while the service runs.
 
 use std::fs;
+use std::path::Path;
 
-use flashlock::lab::Lab;
+use flashlock::lab::{Lab, Node};
 use flashlock::server::flashlock::FLASHLOCK;
 use flashlock::server::mariadb::MARIADB;
 use flashlock::server::postgres::POSTGRES;
@@ -52,6 +53,76 @@ async fn a_widened_column_needs_no_restart() {
     }
 }
 
+async fn open_with_url_file(node: &Node, file: &Path) -> Shop {
+    let variables = [
+        ("FLASHLOCK_BIN", env!("CARGO_BIN_EXE_flashlock").to_string()),
+        ("OPTIONS", format!("--database-url-file {}", file.display())),
+    ];
+    let mut shop = Shop::open_on("", 0, "", &[(DATABASE_URL, node.url())]).await;
+    let service = Lab::of_process().start(&FLASHLOCK, &variables).await;
+    shop.services.push(service.unwrap().remove(0).into());
+    shop
+}
+
+/// Vault creates a user for each lease, and drops it without ending its sessions.
+#[tokio::test(flavor = "multi_thread")]
+async fn sales_and_jobs_continue_after_the_previous_user_is_dropped() {
+    for (kind, heading, scheme, sessions, revoke) in [
+        (
+            &POSTGRES,
+            "PostgreSQL role",
+            "postgres",
+            "pg_stat_activity WHERE usename",
+            "DROP OWNED BY shop2; DROP ROLE shop2",
+        ),
+        (
+            &MARIADB,
+            "MariaDB and MySQL user",
+            "mysql",
+            "information_schema.processlist WHERE user",
+            "DROP USER shop2",
+        ),
+    ] {
+        let node = start(kind).await;
+        assert_run(&format!("migrate --database-url {}", node.url()), 0, &[]).await;
+        let create = async |user| sql(&node, &documented(heading).replace("shop", user)).await;
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let publish = |user: &str| {
+            let url = format!("{scheme}://{user}:{SECRET}@{}/flashlock", node.ip);
+            fs::write(&file, url).unwrap();
+        };
+        create("shop1").await;
+        publish("shop1");
+        let shop = &open_with_url_file(&node, file.path()).await;
+        let activity = &shop.create("db-version", &[("cup", 9)], json!({})).await;
+
+        create("shop2").await;
+        publish("shop2");
+        let old_sessions = format!("SELECT COUNT(*) FROM {sessions} = 'shop1'");
+        eventually("the old sessions end", async || {
+            shop.number(&old_sessions).await == 0
+        })
+        .await;
+        sell_out_each(shop, &["db-conditional-update", "db-unique-insert"]).await;
+
+        // This time, the service has no chance to notice the file before the user is dropped.
+        create("shop3").await;
+        shop.services[0].process.pause().await;
+        publish("shop3");
+        sql(&node, revoke).await;
+        shop.services[0].process.resume();
+        // Dropping the shop asserts that no statement has caused a 500.
+        sell_out_each(shop, &["db-conditional-update", "db-unique-insert"]).await;
+
+        shop.execute("UPDATE activity_sku SET available = 1 WHERE sku = 'cup'")
+            .await;
+        eventually("the stock audit repairs the count", async || {
+            shop.books(activity).await["stock"][0]["available"] == 9
+        })
+        .await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn new_connections_take_their_credentials_from_the_file() {
     for (kind, user, rotate, scheme) in [
@@ -82,16 +153,7 @@ async fn new_connections_take_their_credentials_from_the_file() {
         let (_, url) = link.option(&node, (DATABASE_URL, url));
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, &url).unwrap();
-        let variables = [
-            ("FLASHLOCK_BIN", env!("CARGO_BIN_EXE_flashlock").to_string()),
-            (
-                "OPTIONS",
-                format!("--database-url-file {}", file.path().display()),
-            ),
-        ];
-        let mut shop = Shop::open_on("", 0, "", &[(DATABASE_URL, node.url())]).await;
-        let service = Lab::of_process().start(&FLASHLOCK, &variables).await;
-        shop.services.push(service.unwrap().remove(0).into());
+        let shop = open_with_url_file(&node, file.path()).await;
 
         // This strategy also needs the pool of the database lock.
         let activity = &shop
