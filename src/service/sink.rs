@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::service::gate::Redis;
-use crate::service::store::Event;
+use crate::service::store::{EVENT_LEASE, Event};
 pub(crate) use amqp::{Amqp, AmqpError};
 pub(crate) use kafka::{Kafka, KafkaError};
 pub(crate) use stream::{STREAM, STREAM_ENTRY_BYTES};
@@ -39,11 +39,16 @@ impl Default for SinkOptions {
 /// A destination for events.
 #[async_trait]
 pub(crate) trait Sink: Debug + Send + Sync {
-    /// Sends one event. It must finish well within the outbox's 30-second lease.
+    /// Sends one event. It must finish well within [`Self::lease`].
     async fn send(&self, event: &Event) -> Result<(), SendError>;
 
     /// Returns the most events that one process may have in flight.
     fn concurrency_max(&self) -> usize;
+
+    /// Returns the time after which another process may send an event that is in flight.
+    fn lease(&self) -> Duration {
+        EVENT_LEASE
+    }
 }
 
 #[derive(Debug, Clone)]

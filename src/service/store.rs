@@ -67,7 +67,7 @@ pub(crate) use ledger::{LedgerEntry, LedgerPosition};
 pub(crate) use migration::Migrator;
 pub use migration::OpenError;
 pub use order::OrdersOf;
-pub(crate) use outbox::{ClaimedEvent, REJECTIONS_MAX};
+pub(crate) use outbox::{ClaimedEvent, EVENT_LEASE, REJECTIONS_MAX};
 pub use outbox::{DeadLetter, Event};
 pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
 pub use payment::{PaymentOutcome, Refund};

@@ -206,6 +206,47 @@ async fn an_orders_events_are_delivered_in_sequence() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_event_does_not_wait_for_the_lease_of_its_predecessors_retry() {
+    static POSTS: AtomicUsize = AtomicUsize::new(0);
+    static RESPONSE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    for database in DATABASES {
+        POSTS.store(0, Ordering::Relaxed);
+        let withheld = RESPONSE.lock().await;
+        let mut setup = Setup::new(database, |_| async {
+            if POSTS.fetch_add(1, Ordering::Relaxed) == 0 {
+                return StatusCode::SERVICE_UNAVAILABLE;
+            }
+            drop(RESPONSE.lock().await);
+            StatusCode::OK
+        })
+        .await;
+        let order = &setup.buy("u", 1).await[0];
+        setup.start_relay("secret").await;
+        eventually("the retry is in flight", async || {
+            setup.kinds("u0").len() == 2
+        })
+        .await;
+
+        // Only a claim can move `next_at` past this time, and the retry's lease ends much later.
+        setup.shop.pay(0, order, "u0", order).await;
+        let paid_at = Timestamp::now().as_millisecond();
+        let rechecked_soon = format!(
+            "payload LIKE '%order.paid%' AND next_at > {paid_at} \
+             AND next_at < (SELECT MAX(next_at) FROM outbox WHERE attempts = 1)"
+        );
+        setup.wait_for_outbox(&rechecked_soon, 1).await;
+
+        drop(withheld);
+        setup.wait_for_outbox("TRUE", 0).await;
+        assert_eq!(
+            setup.kinds("u0"),
+            ["order.created", "order.created", "order.paid"],
+            "{database}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn retry_after_is_honoured_with_jitter_and_is_no_rejection() {
     let mut setup = Setup::new("sqlite", |post| async move {
         (

@@ -124,21 +124,16 @@ impl Relay {
 
     /// Starts as many attempts as the pacer allows. Returns whether any event was due.
     async fn dispatch(&mut self, store: &Store) -> Result<bool, Refusal> {
-        let claim = match self.pacer.allowance(Instant::now()) {
-            Allowance::Events(count) => {
-                store
-                    .claim_sendable_events(count as i64, ClaimOrder::OldestFirst)
-                    .await?
-            }
+        let (limit, order) = match self.pacer.allowance(Instant::now()) {
+            Allowance::Events(count) => (count as i64, ClaimOrder::OldestFirst),
             // Events that make the receiver hang tend to be adjacent, so the probe comes from the
             // other end.
-            Allowance::Probe => {
-                store
-                    .claim_sendable_events(1, ClaimOrder::NewestFirst)
-                    .await?
-            }
+            Allowance::Probe => (1, ClaimOrder::NewestFirst),
             Allowance::Nothing => return Ok(false),
         };
+        let claim = store
+            .claim_sendable_events(limit, order, self.sink.lease())
+            .await?;
 
         for claimed in claim.events {
             let sink = Arc::clone(&self.sink);

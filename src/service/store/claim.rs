@@ -18,6 +18,8 @@ pub(super) struct Queue<'a> {
     pub filter: &'a str,
     /// A claimed row becomes due again after this time, in case its process dies.
     pub lease_ms: i64,
+    /// A column that a claim sets to NULL.
+    pub cleared_column: Option<&'a str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +42,7 @@ impl Store {
             due_column,
             filter,
             lease_ms,
+            cleared_column,
         } = queue;
         let due = format!("FROM {table} WHERE {due_column} <= (SELECT {{now}}) AND {filter}");
         let direction = match order {
@@ -47,7 +50,9 @@ impl Store {
             ClaimOrder::NewestFirst => "DESC",
         };
         let first_due = format!("{due} ORDER BY {due_column} {direction} LIMIT ?");
-        let lease = format!("UPDATE {table} SET {due_column} = (SELECT {{now}}) + {lease_ms}");
+        let clear = cleared_column.map_or(String::new(), |column| format!(", {column} = NULL"));
+        let lease =
+            format!("UPDATE {table} SET {due_column} = (SELECT {{now}}) + {lease_ms}{clear}");
 
         if self.dialect == Dialect::Postgres {
             let claim = format!(

@@ -184,6 +184,7 @@ impl Store {
             due_column: "due_at",
             filter,
             lease_ms: EXPIRY_LEASE_MS,
+            cleared_column: None,
         };
         Ok(self.decode_readable(
             &ORDER,

@@ -27,13 +27,8 @@ const DEAD_LETTER: Decoder<DeadLetter> = Decoder {
 };
 /// An event becomes a dead letter after this many rejections.
 pub(crate) const REJECTIONS_MAX: usize = 10;
-const QUEUE: Queue = Queue {
-    table: "outbox",
-    columns: "id, order_id, payload, attempts, refusals",
-    due_column: "next_at",
-    filter: "TRUE",
-    lease_ms: 30_000,
-};
+/// A claimed event becomes due again after this time, unless its sink needs longer.
+pub(crate) const EVENT_LEASE: Duration = Duration::from_secs(30);
 /// An event waits this long past its predecessor's next attempt before it is checked again.
 const PREDECESSOR_WAIT_MS: i64 = 500;
 /// An event behind a dead letter is checked this often. Replaying or discarding the dead letter
@@ -89,7 +84,7 @@ impl Store {
     /// an earlier event.
     pub async fn claim_events(&self, limit: i64) -> Result<Vec<Event>, Refusal> {
         let claim = self
-            .claim_sendable_events(limit, ClaimOrder::OldestFirst)
+            .claim_sendable_events(limit, ClaimOrder::OldestFirst, EVENT_LEASE)
             .await?;
         Ok(claim
             .events
@@ -104,8 +99,18 @@ impl Store {
         &self,
         limit: i64,
         order: ClaimOrder,
+        lease: Duration,
     ) -> Result<EventClaim, Refusal> {
-        let rows = self.claim_due(QUEUE, limit, order).await?;
+        let queue = Queue {
+            table: "outbox",
+            columns: "id, order_id, payload, attempts, refusals",
+            due_column: "next_at",
+            filter: "TRUE",
+            lease_ms: lease.as_millis() as i64,
+            // This shows whether `next_at` is the end of a lease or the time of a retry.
+            cleared_column: Some("last_error"),
+        };
+        let rows = self.claim_due(queue, limit, order).await?;
         let claimed = self.decode_readable(&EVENT, &rows);
         let predecessors: Vec<Uuid> = claimed
             .iter()
@@ -145,19 +150,18 @@ impl Store {
         if ids.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let select =
-            "SELECT id, next_at, attempts, (SELECT {now}) AS now_ms FROM outbox WHERE id {in_ids}";
+        let select = "SELECT id, next_at, last_error, (SELECT {now}) AS now_ms FROM outbox WHERE id {in_ids}";
 
         let mut times = BTreeMap::new();
         for row in self.rows(self.dialect.sql_with_ids(select, ids)).await? {
             let now: i64 = row.try_get("now_ms")?;
-            let has_failed = row.try_get::<i64, _>("attempts")? > 0;
+            let has_failed = row.try_get::<Option<String>, _>("last_error")?.is_some();
             let time = match row.try_get::<Option<i64>, _>("next_at")? {
                 None => now + DEAD_PREDECESSOR_WAIT_MS,
                 Some(retry_at) if has_failed => {
                     retry_at.max(now).saturating_add(PREDECESSOR_WAIT_MS)
                 }
-                // The first attempt is queued or in flight, and will usually finish long before its
+                // An attempt is queued or in flight, and will usually finish long before its
                 // lease ends.
                 Some(_) => now + PREDECESSOR_WAIT_MS,
             };
