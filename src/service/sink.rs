@@ -49,6 +49,11 @@ pub(crate) trait Sink: Debug + Send + Sync {
     fn lease(&self) -> Duration {
         EVENT_LEASE
     }
+
+    /// Returns whether concurrent events share a request, so that fewer would be no faster.
+    fn is_batching(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Debug, Clone)]

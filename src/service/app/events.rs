@@ -110,7 +110,8 @@ impl App {
 impl Relay {
     fn new(sink: Arc<dyn Sink>) -> Self {
         let now = Instant::now();
-        let pacer = Pacer::new(sink.concurrency_max(), now);
+        let mut pacer = Pacer::new(sink.concurrency_max(), now);
+        pacer.ignores_latency = sink.is_batching();
         Self {
             sink,
             pacer,

@@ -26,6 +26,8 @@ pub(crate) use error::KafkaError;
 use record::Record;
 
 const CONCURRENCY_MAX: usize = 2048;
+/// This outlasts the waits for metadata (5 s), in the producer's queue (8 s) and for the response (35 s).
+const LEASE: Duration = Duration::from_mins(1);
 /// A failed event is retried within a minute. If this process has not seen it again after this long,
 /// another one has delivered it.
 const FORGET_FAILURE_AFTER: Duration = Duration::from_secs(75);
@@ -117,6 +119,14 @@ impl Sink for Kafka {
 
     fn concurrency_max(&self) -> usize {
         CONCURRENCY_MAX
+    }
+
+    fn lease(&self) -> Duration {
+        LEASE
+    }
+
+    fn is_batching(&self) -> bool {
+        true
     }
 }
 

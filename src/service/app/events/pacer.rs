@@ -26,6 +26,8 @@ const OUTAGE_PAUSE_MAX: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(super) struct Pacer {
+    /// Whether only failures limit the window.
+    pub ignores_latency: bool,
     window: f64,
     window_max: usize,
     in_flight: usize,
@@ -61,6 +63,7 @@ pub(super) struct Ticket {
 impl Pacer {
     pub(super) fn new(window_max: usize, now: Instant) -> Self {
         Self {
+            ignores_latency: false,
             window: INITIAL_WINDOW,
             window_max,
             in_flight: 0,
@@ -137,6 +140,11 @@ impl Pacer {
             self.unloaded_latency = latency;
         }
 
+        let latency = if self.ignores_latency {
+            Duration::ZERO
+        } else {
+            latency
+        };
         let tolerated = self.unloaded_latency.mul_f64(LATENCY_TOLERANCE);
         if latency > tolerated.clamp(HIGH_LATENCY, 2 * HIGH_LATENCY) {
             return self.decrease(ticket, now);

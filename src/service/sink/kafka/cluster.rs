@@ -12,6 +12,7 @@ use rand::seq::SliceRandom;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::channel::Channel;
+use super::connection::HEDGE_DELAY;
 use super::error::KafkaError;
 use super::metadata::Metadata;
 use super::producer::Producer;
@@ -20,8 +21,6 @@ use crate::service::tls::KafkaCluster;
 
 /// Metadata that is older is refreshed on its next use.
 const METADATA_AGE_MAX: Duration = Duration::from_secs(1);
-/// If a broker has not responded after this long, the next one is queried as well.
-const HEDGE_DELAY: Duration = Duration::from_millis(250);
 /// Events wait this long for a refresh, and then use the previous metadata.
 const REFRESH_WAIT: Duration = Duration::from_millis(500);
 /// A refresh and then a query of the leaders fit into the 10 seconds of a server check.
@@ -198,6 +197,8 @@ impl Cluster {
         let request = Metadata::request(&self.topic);
         let response = broker.queries.call(&request, QUERY_TIMEOUT).await?;
         if response.brokers.is_empty() {
+            // The next connection may reach another broker with the same name.
+            self.state().brokers.remove(&address);
             return Err(KafkaError::unavailable(&address, "it knows no brokers yet"));
         }
         Ok(Metadata::new(&response))

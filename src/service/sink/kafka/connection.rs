@@ -1,8 +1,12 @@
 //! One authenticated connection to a broker, with one request at a time.
 
 use std::error::Error;
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
@@ -11,15 +15,19 @@ use kafka_protocol::messages::{
     SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, VersionRange};
+use rand::seq::SliceRandom;
 use rsasl::prelude::{Mechname, SASLClient, SASLConfig};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::service::tls::{KafkaCluster, KafkaLogin};
 
+/// If a broker has not responded after this long, the next one is tried as well.
+pub(super) const HEDGE_DELAY: Duration = Duration::from_millis(250);
 /// Quotas can name this id.
 const CLIENT_ID: &str = "flashlock";
 /// Our responses describe one topic, and are far smaller.
@@ -82,11 +90,35 @@ pub(super) struct Connection {
 }
 
 impl Connection {
+    /// Connects to whichever IP address of `address` first completes the handshake. One name can
+    /// stand for several brokers, and a broker that hangs still accepts TCP connections.
     pub(super) async fn open(
         address: &str,
         settings: &KafkaCluster,
     ) -> Result<Self, ConnectionError> {
-        let tcp = TcpStream::connect(address).await?;
+        let mut sockets: Vec<_> = lookup_host(address).await?.collect();
+        sockets.shuffle(&mut rand::rng());
+        let mut attempts = FuturesUnordered::new();
+        let mut failure = ConnectionError::from("the name has no IP address");
+        loop {
+            if let Some(socket) = sockets.pop() {
+                attempts.push(Self::open_at(socket, address, settings));
+            }
+            match timeout(HEDGE_DELAY, attempts.next()).await {
+                Ok(Some(Ok(connection))) => return Ok(connection),
+                Ok(Some(Err(error))) => failure = error,
+                Ok(None) => return Err(failure),
+                Err(_elapsed) => {}
+            }
+        }
+    }
+
+    async fn open_at(
+        socket: SocketAddr,
+        address: &str,
+        settings: &KafkaCluster,
+    ) -> Result<Self, ConnectionError> {
+        let tcp = TcpStream::connect(socket).await?;
         tcp.set_nodelay(true)?;
         let stream: Box<dyn Stream> = match &settings.tls {
             Some(config) => {

@@ -18,13 +18,14 @@ use super::record::{Record, encode_batch};
 
 /// Concurrent records share a request if they arrive within this time.
 const LINGER: Duration = Duration::from_millis(2);
+/// The same after a slow request. Records that miss the next request would be refused.
+const SLOW_LINGER: Duration = Duration::from_millis(500);
 /// A quarter of the brokers' default `message.max.bytes`.
 const REQUEST_BYTES_MAX: usize = 256 << 10;
 const ACKS_ALL: i16 = -1;
-/// How long the broker waits for its replicas.
-const REPLICATION_TIMEOUT_MS: i32 = 5000;
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
-/// With `REQUEST_TIMEOUT`, this keeps an attempt within half of the outbox's lease.
+/// How long the broker waits for its replicas. This is the default of Kafka's own producer.
+const REPLICATION_TIMEOUT_MS: i32 = 30_000;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(7);
 /// Records do not queue behind a request that has taken longer than this.
 const SLOW_REQUEST: Duration = Duration::from_secs(1);
@@ -51,6 +52,7 @@ struct Task {
     queue: mpsc::UnboundedReceiver<Pending>,
     /// A broker that enforces a quota ignores the connection until this time.
     throttled_until: Instant,
+    linger: Duration,
     next_log_at: Instant,
 }
 
@@ -62,6 +64,7 @@ impl Producer {
             topic,
             queue: receiver,
             throttled_until: Instant::now(),
+            linger: LINGER,
             next_log_at: Instant::now(),
         };
         tokio::spawn(task.run());
@@ -113,7 +116,7 @@ impl Task {
     /// Waits for records, and until the broker accepts another request.
     async fn next_batch(&mut self) -> Option<Vec<Pending>> {
         let first = self.next_in_time().await?;
-        sleep_until(self.throttled_until.max(Instant::now() + LINGER)).await;
+        sleep_until(self.throttled_until.max(Instant::now() + self.linger)).await;
 
         let mut bytes = first.record.bytes();
         let mut batch = vec![first];
@@ -145,8 +148,10 @@ impl Task {
         let request = request(&self.topic, batch)?;
         let mut call = std::pin::pin!(self.channel.call(&request, REQUEST_TIMEOUT));
         if let Ok(result) = tokio::time::timeout(SLOW_REQUEST, &mut call).await {
+            self.linger = LINGER;
             return result;
         }
+        self.linger = SLOW_LINGER;
         let busy = KafkaError::Busy(self.channel.address.clone());
         refuse_during(call, &mut self.queue, &busy).await
     }

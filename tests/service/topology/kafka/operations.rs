@@ -1,6 +1,8 @@
 //! The Kafka sink under quotas, changes to its topic, and the failure of any one broker.
 
 use std::collections::BTreeSet;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
 use flashlock::lab::Lab;
@@ -289,6 +291,64 @@ async fn discovered_brokers_replace_the_only_listed_one() {
     sale.wait_for_delivery().await;
     sale.wait_for_health().await;
     sale.assert_stored(&brokers[2]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka"]
+async fn late_acknowledgements_count_and_cause_no_duplicates() {
+    let broker = Broker::start().await;
+    broker.create_topic(TOPIC).await;
+    let mut sale = Sale::open().await;
+    sale.start_relay(&broker.address).await;
+    sale.buy(30).await;
+    sale.wait_for_delivery().await;
+
+    // The request waits in the socket, and the broker appends it when it resumes.
+    for delay_s in [9, 28] {
+        broker.node.process.pause().await;
+        sale.buy(1).await;
+        tokio::time::sleep(Duration::from_secs(delay_s)).await;
+        assert_eq!(sale.shop.number("SELECT attempts FROM outbox").await, 0);
+        broker.node.process.resume();
+        sale.wait_for_delivery().await;
+    }
+    assert_eq!(sale.assert_stored(&broker).await, 32);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka"]
+async fn one_responsive_ip_address_of_a_name_is_enough() {
+    let broker = Broker::start().await;
+    broker.create_topic(TOPIC).await;
+    // The resolver prefers the addresses that are closest to the client's own.
+    let hanging = tokio::net::TcpListener::bind("127.0.0.1:9092")
+        .await
+        .unwrap();
+    let ips = [hanging.local_addr().unwrap().ip(), broker.node.ip.into()];
+
+    // The relay runs in a mount namespace, where it has its own hosts file.
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let hosts = ips.map(|ip| format!("{ip} kafka.test\n")).concat();
+    fs::write(dir.path().join("hosts"), hosts).unwrap();
+    let program = dir.path().join("flashlock");
+    let script = format!(
+        "#!/bin/sh\nRESOLV_MULTI=on exec unshare -rm sh -c \
+         'mount --bind {}/hosts /etc/hosts && exec \"$0\" \"$@\"' {} \"$@\"",
+        dir.path().display(),
+        env!("CARGO_BIN_EXE_flashlock")
+    );
+    fs::write(&program, script).unwrap();
+    fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
+
+    let mut sale = Sale::open().await;
+    let variables = [
+        ("FLASHLOCK_BIN", program.display().to_string()),
+        ("OPTIONS", "--kafka-brokers kafka.test:9092".to_string()),
+    ];
+    sale.shop.start_service(&variables).await;
+    sale.buy(30).await;
+    sale.wait_for_delivery().await;
+    assert_eq!(sale.assert_stored(&broker).await, 30);
 }
 
 #[derive(Clone, Copy)]
