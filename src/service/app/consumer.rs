@@ -234,18 +234,35 @@ impl OpenSale {
             return Err(Refusal::Busy);
         }
 
-        // Some databases skip a refused row without an error, so only a read shows the result.
         let purchase = NewOrder::from(order);
-        let _read_below = self.store.reject(&purchase, &STUCK).await;
-        match self.store.order(order.id).await? {
-            None => self.store.insert_tombstone(&purchase, &STUCK).await?,
-            Some(stored) if stored.status == OrderState::Rejected => {}
-            Some(_booked) => return Ok(()),
+        self.reject(&[(&purchase, &STUCK)]).await?;
+        let stored = self.store.order(order.id).await?;
+        if stored.is_none_or(|stored| stored.status != OrderState::Rejected) {
+            return Ok(());
         }
 
         // The entry goes last. Without it, reconciliation would return the units a second time.
         queue.gate.ended(&[purchase]).await;
         let _left_to_the_consumer = queue.withdraw(order.id).await;
+        Ok(())
+    }
+
+    /// Stores the rejections of accepted orders, as tombstones if `orders` refuses them. It has no
+    /// effect on an order that is already stored.
+    async fn reject(&self, refused: &[(&NewOrder, &Refusal)]) -> Result<(), Refusal> {
+        match self.store.reject_all(self.activity.id, refused).await {
+            Err(error) if refused.len() > 1 || remedy(&error) == Remedy::Wait => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
+
+        // Some databases skip a refused row without an error, so only a read shows the result.
+        let ids: Vec<_> = refused.iter().map(|(order, _)| order.id).collect();
+        let stored = self.store.orders_by_id(&ids).await?;
+        for (&(order, reason), stored) in refused.iter().zip(stored) {
+            if stored?.is_none() {
+                self.store.insert_tombstone(order, reason).await?;
+            }
+        }
         Ok(())
     }
 
@@ -325,7 +342,7 @@ impl OpenSale {
         }
 
         if !refused.is_empty() {
-            self.store.reject_all(activity, &refused).await?;
+            self.reject(&refused).await?;
             release_refused(gate, &refused).await;
         }
         gate.ended(&ended).await;

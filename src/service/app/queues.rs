@@ -13,6 +13,7 @@ use super::open_sale::OpenSale;
 use super::stalls::Work;
 use super::{App, lock};
 use crate::domain::error::Refusal;
+use crate::domain::order::Order;
 use crate::service::store::QueuedActivity;
 
 /// The survey runs in every process, so it also reports a queue that no process consumes.
@@ -141,6 +142,28 @@ impl App {
             (!stuck.is_empty()).then_some((sale.activity.id, alarm))
         });
         alarms.collect()
+    }
+
+    /// Returns up to `limit` orders that the database keeps refusing, and whose purchase id starts
+    /// with `prefix`.
+    pub(crate) async fn stuck_orders(
+        &self,
+        prefix: &str,
+        limit: usize,
+    ) -> Result<Vec<Order>, Refusal> {
+        let mut ids = Vec::new();
+        for sale in lock(&self.queued_sales).iter() {
+            if let Some(backlog) = sale.backlog() {
+                ids.extend_from_slice(&lock(&backlog.stuck));
+            }
+        }
+        ids.retain(|id| id.purchase.to_string().starts_with(prefix));
+
+        let mut orders = Vec::new();
+        for id in ids.into_iter().take(limit) {
+            orders.extend(self.sale(id.activity).await?.accepted(id).await?);
+        }
+        Ok(orders)
     }
 
     /// Notices entries that other processes have queued, and queues that have drained.

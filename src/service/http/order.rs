@@ -256,7 +256,7 @@ pub(super) struct SearchQuery {
 
 /// Find orders by short id
 ///
-/// Returns up to 100 orders that are in the database, in all activities.
+/// Returns up to 100 orders that are in the database or that it keeps refusing, in all activities.
 #[utoipa::path(
     get,
     path = "/v1/orders/search",
@@ -277,7 +277,11 @@ pub(super) async fn search(
         ));
     }
     let prefix = short_id.to_lowercase();
-    let orders = app.store.orders_by_prefix(&prefix, MATCHES_MAX).await?;
+    let mut orders = app.store.orders_by_prefix(&prefix, MATCHES_MAX).await?;
+    let room = MATCHES_MAX as usize - orders.len();
+    let mut stuck = app.stuck_orders(&prefix, room).await?;
+    stuck.retain(|order| orders.iter().all(|stored| stored.id != order.id));
+    orders.extend(stuck);
     Ok(Json(orders))
 }
 

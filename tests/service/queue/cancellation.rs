@@ -248,3 +248,31 @@ async fn retention_deletes_the_tombstones_of_an_activity() {
     wait_for_deletion(&shop, &activity).await;
     assert_eq!(shop.number(TOMBSTONES).await, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_finds_stuck_orders_and_rejects_them_by_closing_the_activity() {
+    join_all(DATABASES.map(async |database| {
+        let mut sale = Sale::start(database).await;
+        let shop = &sale.fixture.shop;
+        for order in &sale.stuck {
+            let (_, purchase) = order.split_once('.').unwrap();
+            let search = format!("/v1/orders/search?short_id={}", &purchase[..8]);
+            let found = shop.get(0, &search).await.body;
+            assert_eq!(found[0]["id"], *order, "{database}");
+            assert_eq!(found[0]["status"], "ACCEPTED", "{database}");
+        }
+
+        assert_eq!(shop.set(0, &sale.activity, "close").await.status, 200);
+        sale.fixture
+            .wait_until(&sale.activity, "settled_at IS NOT NULL")
+            .await;
+        for order in &sale.stuck {
+            assert_eq!(shop.state(order).await, "200 REJECTED", "{database}");
+        }
+        sale.assert_listed().await;
+        eventually("no alarm", async || shop.alarms(0).await == "{}").await;
+        // The fixture takes a refused statement in a log for a defect.
+        sale.fixture.shop.services.clear();
+    }))
+    .await;
+}

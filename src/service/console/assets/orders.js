@@ -125,6 +125,9 @@ function actions(order, onDone) {
       button(t("cancel"), () => cancel(order, onDone)),
     ];
   }
+  if (order.status === "ACCEPTED") {
+    return button(t("cancel"), () => cancel(order, onDone));
+  }
   return order.status === "PAID" && button(t("refund"), () => refund(order, onDone));
 }
 
