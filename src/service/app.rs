@@ -79,7 +79,7 @@ pub struct App {
     gate_alarms: Mutex<BTreeMap<Uuid, String>>,
     /// The activities that the expiry job skips after a failure, and until when.
     expiry_backoff: Mutex<BTreeMap<Uuid, Instant>>,
-    audits: Mutex<HashMap<Uuid, reconcile::LastAudit>>,
+    audits: Mutex<HashMap<Uuid, reconcile::AuditState>>,
     /// Counts the runs of the gate reconciliation job.
     gate_runs: AtomicUsize,
     queue_options: QueueOptions,

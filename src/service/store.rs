@@ -7,6 +7,7 @@ mod activity;
 mod apply;
 mod backlog;
 mod booking;
+mod books;
 mod bucket;
 mod change;
 mod claim;
@@ -50,6 +51,7 @@ pub use crate::domain::order::Payment;
 use crate::service::bulkhead::Bulkhead;
 pub use activity::Watched;
 pub(crate) use backlog::QueuedActivity;
+pub use books::Book;
 pub(crate) use change::{ChangeKey, ChangeProgress, NewTimes};
 pub(crate) use claim::ClaimOrder;
 pub(crate) use cluster::MultiWriter;
@@ -75,7 +77,7 @@ use pool::Pool;
 pub use pool::STATEMENT_MAX;
 pub(crate) use settings::READER_VERSION;
 pub(crate) use stock::StockWrite;
-pub use stock::{Book, Fence, Stock, Units};
+pub use stock::{Fence, Stock, Units};
 pub use transaction::{TRANSACTION_MAX, Tx};
 pub use transition::Written;
 use unreadable::{Decoder, Reports};
@@ -87,6 +89,7 @@ pub struct Store {
     pool: Pool,
     /// SQLite allows one writer. Writers queue here, because SQLite's own busy handler is unfair.
     writer: Arc<Semaphore>,
+    long_scans: Arc<Semaphore>,
     bulkhead: Arc<Bulkhead<Workload>>,
     workload: Option<Workload>,
     /// Whether this handle books orders after `closes_at`.
@@ -134,6 +137,7 @@ impl Store {
             dialect,
             pool,
             writer: Arc::new(Semaphore::new(1)),
+            long_scans: Arc::new(Semaphore::new(books::LONG_SCANS_MAX)),
             bulkhead: Arc::new(isolation::bulkhead(connections_max)),
             workload: None,
             ignores_closing_time: false,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::future::join_all;
 use serde_json::json;
 
-use super::shop::{Shop, eventually, everywhere, final_answer};
+use super::shop::{DATABASES, Shop, eventually, everywhere, final_answer};
 use flashlock::lab::{self, Lab};
 use flashlock::server::{redis::REDIS, zookeeper::ZOOKEEPER};
 
@@ -54,6 +54,15 @@ async fn stock_edited_by_hand_is_reconciled_from_the_orders() {
     .await;
 }
 
+async fn insert_order_without_deduction(shop: &Shop, activity: &str) {
+    shop.execute(&format!(
+        r#"INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at)
+           VALUES ('{}', '{activity}', 'ann', 'ann', 'PAID', '[{{"sku":"tea","quantity":1}}]', 0)"#,
+        uuid::Uuid::new_v4()
+    ))
+    .await;
+}
+
 /// No count changes, so the audit has to notice by itself: in a running sale within the minute that
 /// `eventually` allows, and in one that ends before it is settled.
 #[tokio::test(flavor = "multi_thread")]
@@ -69,12 +78,7 @@ async fn orders_without_a_deduction_raise_the_alarm_of_the_audit() {
         eventually("an audit", async || corrections().await == 1.0).await;
         assert_eq!(shop.check_books(&later).await, [2]);
 
-        shop.execute(&format!(
-            r#"INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at)
-               VALUES ('{}', '{activity}', 'ann', 'ann', 'PAID', '[{{"sku":"tea","quantity":1}}]', 0)"#,
-            uuid::Uuid::new_v4()
-        ))
-        .await;
+        insert_order_without_deduction(shop, activity).await;
         if ends {
             shop.set(0, activity, "close").await;
         }
@@ -86,6 +90,124 @@ async fn orders_without_a_deduction_raise_the_alarm_of_the_audit() {
         ("postgres", "redis-lua", true),
     ];
     join_all(cases.map(check)).await;
+}
+
+/// Creates a sale with paid orders for all units but one. None of them has been deducted.
+async fn large_sale(shop: &Shop, database: &str, thousands: i64) -> String {
+    let stock = [("tea", 1000 * thousands + 1)];
+    let activity = shop
+        .create("db-conditional-update", &stock, json!({}))
+        .await;
+    let (id, user) = match database {
+        "sqlite" => ("lower(hex(randomblob(16)))", "a.n || '-' || b.n"),
+        _ => ("MD5(CONCAT(a.n, '-', b.n))", "CONCAT(a.n, '-', b.n)"),
+    };
+    shop.execute(&format!(
+        r#"INSERT INTO orders (id, activity_id, user_id, live_key, state, cart, created_at)
+           WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 1000)
+           SELECT {id}, '{activity}', {user}, {user}, 'PAID', '[{{"sku":"tea","quantity":1}}]', 0
+           FROM numbers a, numbers b WHERE a.n <= {thousands} ORDER BY 1"#
+    ))
+    .await;
+    activity
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_sale_is_audited_and_an_order_without_a_deduction_is_found_by_the_count() {
+    join_all(DATABASES.map(async |database| {
+        let mut shop = Shop::open(database, 1, "--without-jobs").await;
+        // At this size, the next sum is due later than `eventually` waits.
+        let activity = &large_sale(&shop, database, 25).await;
+        shop.start_service(&[("OPTIONS", String::new())]).await;
+        let corrections = async || shop.metric(1, "flashlock_stock_corrections_total").await;
+        eventually("the first audit", async || corrections().await == 1.0).await;
+        assert_eq!(shop.check_books(activity).await, [1], "{database}");
+
+        // A new process sums once. The correction of a small sale shows that it has started to.
+        shop.services[1].process.stop().await;
+        shop.create("db-version", &[("cup", 2)], json!({})).await;
+        shop.execute("UPDATE activity_sku SET available = 1 WHERE sku = 'cup'")
+            .await;
+        shop.services[1].restart().await.unwrap();
+        eventually("a new audit", async || corrections().await == 1.0).await;
+        assert_eq!(shop.check_books(activity).await, [1], "{database}");
+
+        insert_order_without_deduction(&shop, activity).await;
+        eventually("the alarm", async || corrections().await == 2.0).await;
+        assert_eq!(shop.check_books(activity).await, [0], "{database}");
+    }))
+    .await;
+}
+
+mod alone {
+    use std::time::Duration;
+
+    use flashlock::server::mysql::MYSQL;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs MySQL"]
+    async fn a_million_orders_are_audited_with_the_default_buffer_pool_of_mysql() {
+        let nodes = Lab::of_process().start(&MYSQL, &[]).await.unwrap();
+        let mut shop = Shop::open_on("", 1, "--without-jobs", &[lab::option(&nodes)]).await;
+        // A larger pool only speeds up the inserts. The restart restores the default.
+        shop.execute(
+            "SET GLOBAL innodb_buffer_pool_size = 2 << 30, innodb_redo_log_capacity = 2 << 30",
+        )
+        .await;
+        let activity = &large_sale(&shop, "mysql", 1000).await;
+        shop.execute("UPDATE activity_sku SET available = 1").await;
+        shop.execute("FLUSH TABLES orders FOR EXPORT").await;
+        nodes[0].restart().await.unwrap();
+
+        shop.start_service(&[("OPTIONS", String::new())]).await;
+        let url = format!(
+            "{}/v1/activities/{activity}/reconciliation",
+            shop.services[1].url()
+        );
+        let client = flashlock::tls::http_client().build().unwrap();
+        let report: serde_json::Value = client.get(url).send().await.unwrap().json().await.unwrap();
+        assert_eq!(report["stock"][0]["held"], 1_000_000, "{report}");
+
+        // The orders are counted every four minutes.
+        insert_order_without_deduction(&shop, activity).await;
+        let alarm = async {
+            while shop.metric(1, "flashlock_stock_corrections_total").await != 1.0 {
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        timeout(Duration::from_mins(10), alarm).await.unwrap();
+        assert_eq!(shop.alarms(1).await, "{}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_activity_is_settled_only_after_its_last_audit_has_succeeded() {
+    join_all(
+        ["db-conditional-update", "redis-lua"].map(async |strategy| {
+            let mut shop = Shop::open("postgres", 1, "--without-jobs").await;
+            let activity = &shop.create(strategy, &[("tea", 2)], json!({})).await;
+            insert_order_without_deduction(&shop, activity).await;
+            shop.set(0, activity, "close").await;
+
+            let mut blocker = shop.pool.begin().await.unwrap();
+            sqlx::query("LOCK TABLE correction")
+                .execute(&mut *blocker)
+                .await
+                .unwrap();
+            shop.start_service(&[("OPTIONS", String::new())]).await;
+            let has_failed = async || shop.services[1].log().contains("cannot audit the stock");
+            eventually("the audit fails", has_failed).await;
+            blocker.rollback().await.unwrap();
+
+            let settled = "SELECT COUNT(settled_at) FROM activity";
+            eventually("it is settled", async || shop.number(settled).await == 1).await;
+            assert_eq!(shop.check_books(activity).await, [1], "{strategy}");
+        }),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,7 @@
 //! the orders, and the counts in Redis from the database's.
 
 mod gates;
+mod schedule;
 mod stock;
 
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::Correction;
 use crate::service::gate::{self, Hold};
 use crate::service::store::Book;
-pub(super) use stock::LastAudit;
+pub(super) use stock::AuditState;
 
 pub(super) const AUDIT_JOB: &str = "stock audit";
 pub(super) const GATE_JOB: &str = "gate reconciliation";
@@ -69,7 +70,8 @@ impl App {
     /// Corrects an activity's stock counts now. Unlike the jobs, this also corrects a control such
     /// as `no-lock`.
     pub async fn reconcile(&self, id: Uuid) -> Result<Reconciliation, Refusal> {
-        self.correct_stock(id).await?;
+        let books = stock::checked_books(&self.store, id).await?;
+        self.correct_stock(id, books).await?;
         if let Some(gate) = self.sale(id).await?.gate() {
             let reconciled = gate::reconcile_one(&self.store, gate).await?;
             self.record_drift(id, &reconciled).await?;

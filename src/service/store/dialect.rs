@@ -156,7 +156,7 @@ impl Dialect {
     ///
     /// Only MariaDB runs `/*M! … */`, and only MySQL runs `/*!80000 … */`. MySQL has no idle
     /// transaction timeout, so it has to close every idle session to free the row locks of a paused
-    /// process.
+    /// process. Its statement timeout covers only reads.
     pub(super) fn session(self) -> &'static str {
         match self {
             Self::Sqlite => {
@@ -176,7 +176,7 @@ impl Dialect {
                  sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = \
                  18446744073709551615, innodb_lock_wait_timeout = 3, lock_wait_timeout = 3 /*M! \
                  , max_statement_time = 5, idle_transaction_timeout = 12 */ /*!80000 \
-                 , wait_timeout = 12 */"
+                 , max_execution_time = 5000, wait_timeout = 12 */"
             }
         }
     }
@@ -204,7 +204,7 @@ impl Dialect {
             Self::Postgres => "SET statement_timeout = 0",
             Self::Mariadb | Self::Mysql => {
                 "SET SESSION default_storage_engine = InnoDB /*M! , max_statement_time = 0 */ \
-                 /*!80000 , wait_timeout = DEFAULT */"
+                 /*!80000 , max_execution_time = 0, wait_timeout = DEFAULT */"
             }
         }
     }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::domain::activity::UserId;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Line, NewOrder, Order, OrderId};
+use crate::domain::order::{NewOrder, Order, OrderId};
 
 const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder {
     table: "orders",
@@ -192,22 +192,6 @@ impl Store {
                 .claim_due(queue, limit, ClaimOrder::OldestFirst)
                 .await?,
         ))
-    }
-
-    /// Fails, and reports the row, if a live order of the activity has an unreadable cart.
-    pub(crate) async fn check_live_carts(&self, activity: Uuid) -> Result<(), Refusal> {
-        let select = self.dialect.sql(
-            "SELECT MIN(id) AS id, activity_id, cart FROM orders \
-             WHERE activity_id = ? AND live_key IS NOT NULL GROUP BY activity_id, cart",
-        );
-        let cart = Decoder {
-            table: "orders",
-            decode: |row| json::<Vec<Line>>(row, "cart"),
-        };
-        for row in self.rows(select.bind(activity.to_string())).await? {
-            self.decode(&cart, &row)?;
-        }
-        Ok(())
     }
 
     /// Returns the creation time, purchase id and user of the orders after `since`, oldest first.

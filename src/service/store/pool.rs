@@ -302,6 +302,28 @@ impl Connection {
         self.leave(rows).await
     }
 
+    /// Runs a read with other `settings` and its own deadline, and then closes the connection, so
+    /// that no other request inherits them.
+    pub(super) async fn long_read(
+        mut self,
+        settings: &'static str,
+        statement: Statement,
+        limit: Duration,
+    ) -> Result<Vec<AnyRow>, Refusal> {
+        self.begin("BEGIN").await?;
+        let connection = self.start()?;
+        let read = async {
+            sqlx::raw_sql(settings).execute(&mut *connection).await?;
+            statement.persistent(false).fetch_all(connection).await
+        };
+        let rows = timeout(limit, read).await;
+        let rows = self.finish(rows).await;
+        if let Some(session) = self.session.take() {
+            let _dropped_anyway = timeout(CLOSED_DETECTION, session.connection.close()).await;
+        }
+        rows
+    }
+
     pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
         let statement = self.enter(statement).await?;
         let done = timeout(STATEMENT_MAX, statement.execute(self.start()?)).await;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use jiff::Timestamp;
-use serde::Serialize;
 use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
@@ -12,7 +11,7 @@ use uuid::Uuid;
 use super::bucket::{AVAILABLE, VERSION};
 use super::settings::check_reader_version;
 use super::tag::{LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
-use super::{Decoder, Dialect, Store, Template, Tx, Workload, bind_all, parse, placeholders, time};
+use super::{Decoder, Dialect, Store, Template, Tx, bind_all, parse, placeholders, time};
 use crate::domain::activity::{ActivityState, Deduct, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Line, Transition};
@@ -77,20 +76,6 @@ pub struct Units {
 pub struct Fence {
     pub generation: i64,
     pub token: i64,
-}
-
-/// The balance of one SKU. The invariant is `total = available + held`.
-#[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
-pub struct Book {
-    pub sku: Sku,
-    pub total: i64,
-    pub available: i64,
-    /// The units of paid orders, and of unpaid ones unless the activity deducts on payment.
-    pub held: i64,
-    /// The number of orders that hold those units.
-    pub live_orders: i64,
-    /// How often `available` was corrected.
-    pub corrections: i64,
 }
 
 impl Stock {
@@ -195,37 +180,6 @@ impl Store {
             Ok(mut tx) => tx.rows(select).await.is_ok(),
             Err(_) => false,
         }
-    }
-
-    /// Returns each SKU's balance. It is a single statement, so stock and orders are consistent.
-    pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
-        let select = self.dialect.sql(&format!(
-            "SELECT s.sku, total, {AVAILABLE} AS available, \
-             COALESCE(units, 0) AS held, COALESCE(live_orders, \
-             0) AS live_orders, (SELECT COUNT(*) FROM correction c WHERE c.activity_id = \
-             s.activity_id AND c.sku = s.sku AND kind = 'stock') AS corrections FROM \
-             activity_sku s LEFT JOIN (SELECT sku, CAST(SUM(quantity) AS {{bigint}}) AS units, \
-             COUNT(*) AS live_orders FROM live_line WHERE activity_id = ? GROUP BY sku) held ON \
-             held.sku = s.sku WHERE s.activity_id = ? ORDER BY s.sku",
-        ));
-        let _permit = self
-            .isolated(Workload::Audit(activity))
-            .workload_permit()
-            .await?;
-        let rows = self
-            .rows(select.bind(activity.to_string()).bind(activity.to_string()))
-            .await?;
-        let book = |row: &AnyRow| {
-            Ok(Book {
-                sku: parse(row, "sku")?,
-                total: row.try_get("total")?,
-                available: row.try_get("available")?,
-                held: row.try_get("held")?,
-                live_orders: row.try_get("live_orders")?,
-                corrections: row.try_get("corrections")?,
-            })
-        };
-        rows.iter().map(book).collect()
     }
 }
 

@@ -4,30 +4,45 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
+use super::schedule::{Due, LastAudit};
 use super::{AUDIT_JOB, CONCURRENCY};
+use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind};
 use crate::service::app::stalls::Work;
 use crate::service::app::{App, lock};
-use crate::service::store::Watched;
+use crate::service::store::{Book, Store, Watched};
 
-/// An audit sums all orders, so the next one waits this many times as long as the last one took.
-const COOLDOWN_FACTOR: u32 = 20;
-const COOLDOWN_MAX: Duration = Duration::from_secs(30);
-/// Unchanged stock is audited this often, because an order that lacks its deduction, or is edited by
-/// hand, does not change the stock.
-const IDLE_INTERVAL: Duration = Duration::from_secs(40);
+/// A scan that takes longer continues in the background, so that it delays no other activity.
+const SCAN_WAIT: Duration = Duration::from_secs(2);
+
+/// The progress of this process in auditing one activity.
+#[derive(Debug, Default)]
+pub(in crate::service::app) struct AuditState {
+    last: Option<LastAudit>,
+    running: Option<Audit>,
+}
 
 #[derive(Debug)]
-pub(in crate::service::app) struct LastAudit {
-    /// The stock that was audited, or `None` if the audit has to be retried.
-    stock: Option<Watched>,
-    /// Whether the activity had ended.
-    is_final: bool,
-    started: Instant,
-    cooldown: Duration,
+struct Audit {
+    /// The stock before the scan.
+    stock: Watched,
+    started_at: Instant,
+    scan: AbortOnDropHandle<Result<Scan, Refusal>>,
+}
+
+#[derive(Debug)]
+enum Scan {
+    /// The number of live orders has not changed.
+    SameCount,
+    Summed {
+        live_orders: i64,
+        books: Vec<Book>,
+    },
 }
 
 impl App {
@@ -43,11 +58,9 @@ impl App {
 
         stream::iter(&activities)
             .for_each_concurrent(CONCURRENCY, async |activity| {
-                if self.is_audit_due(activity) {
-                    self.audit(activity).await;
-                }
+                self.advance_audit(activity).await;
                 // An activity with reservations in Redis is settled once those are gone.
-                if activity.is_over && !gated.contains(&activity.id) {
+                if self.has_final_audit(activity.id) && !gated.contains(&activity.id) {
                     let _retried_on_next_run = self.store.settled(activity.id).await;
                 }
             })
@@ -55,63 +68,94 @@ impl App {
         Ok(false)
     }
 
-    fn is_audit_due(&self, activity: &Watched) -> bool {
-        match lock(&self.audits).get(&activity.id) {
-            // A settled activity is never audited again.
-            Some(last) if activity.is_over && !last.is_final => true,
-            Some(last) if last.stock.as_ref() == Some(activity) => {
-                last.started.elapsed() > IDLE_INTERVAL
+    /// Returns whether this process has audited the activity since it ended.
+    pub(super) fn has_final_audit(&self, id: Uuid) -> bool {
+        let audits = lock(&self.audits);
+        let last = audits.get(&id).and_then(|state| state.last.as_ref());
+        last.is_some_and(LastAudit::is_final)
+    }
+
+    fn with_audit_state<T>(&self, id: Uuid, action: impl FnOnce(&mut AuditState) -> T) -> T {
+        action(lock(&self.audits).entry(id).or_default())
+    }
+
+    /// Starts an audit if one is due, and finishes it if its scan has ended.
+    async fn advance_audit(&self, activity: &Watched) {
+        let Some(mut audit) = self.current_audit(activity).await else {
+            return;
+        };
+        let wait = SCAN_WAIT.saturating_sub(audit.started_at.elapsed());
+        match timeout(wait, &mut audit.scan).await {
+            Ok(joined) => {
+                self.finish_audit(audit, joined.unwrap_or(Err(Refusal::Internal)))
+                    .await
             }
-            Some(last) => last.started.elapsed() > last.cooldown,
-            None => true,
+            Err(_elapsed) => {
+                self.with_audit_state(activity.id, |state| state.running = Some(audit))
+            }
         }
     }
 
-    /// Returns whether this process has tried to audit the activity since it ended.
-    pub(super) fn has_final_audit(&self, id: Uuid) -> bool {
-        lock(&self.audits)
-            .get(&id)
-            .is_some_and(|last| last.is_final)
+    /// Takes the running audit, or starts the one that is due.
+    async fn current_audit(&self, activity: &Watched) -> Option<Audit> {
+        let id = activity.id;
+        if let Some(running) = self.with_audit_state(id, |state| state.running.take()) {
+            return Some(running);
+        }
+        let started_at = Instant::now();
+        let due = self.with_audit_state(id, |state| match &state.last {
+            Some(last) => last.next(activity, started_at),
+            None => Some(Due::Sum),
+        })?;
+
+        let sale = self.sale(id).await;
+        let store = self.store.clone();
+        let scan = tokio::spawn(async move { scan(&store, &sale?.activity, due).await });
+        Some(Audit {
+            stock: activity.clone(),
+            started_at,
+            scan: AbortOnDropHandle::new(scan),
+        })
     }
 
-    async fn audit(&self, activity: &Watched) {
-        let started = Instant::now();
-        let result = match self.sale(activity.id).await {
-            Ok(sale) if sale.activity.is_control() => Ok(()),
-            Ok(_) => self.correct_stock(activity.id).await,
+    async fn finish_audit(&self, audit: Audit, scan: Result<Scan, Refusal>) {
+        let id = audit.stock.id;
+        let result = match scan {
+            Ok(Scan::SameCount) => {
+                return self.with_audit_state(id, |state| {
+                    if let Some(last) = &mut state.last {
+                        last.counted_at = audit.started_at;
+                    }
+                });
+            }
+            Ok(Scan::Summed { live_orders, books }) => {
+                self.correct_stock(id, books).await.map(|()| live_orders)
+            }
             Err(refusal) => Err(refusal),
         };
-        self.stalls
-            .record(Work::For(AUDIT_JOB, activity.id), &result);
-        if let Err(error) = &result {
-            tracing::warn!(activity = %activity.id, %error, "cannot audit the stock");
-        }
+        self.stalls.record(Work::For(AUDIT_JOB, id), &result);
 
-        let is_decided = result.err().is_none_or(|refusal| refusal.is_final());
-        let audit = LastAudit {
-            stock: is_decided.then(|| activity.clone()),
-            is_final: activity.is_over,
-            started,
-            cooldown: (started.elapsed() * COOLDOWN_FACTOR).min(COOLDOWN_MAX),
+        let live_orders = match result {
+            Ok(live_orders) => Some(live_orders),
+            Err(error) => {
+                tracing::warn!(activity = %id, %error, "cannot audit the stock");
+                // A retry cannot help, for example because this process lacks the strategy's server.
+                error.is_final().then_some(0)
+            }
         };
-        lock(&self.audits).insert(activity.id, audit);
+        let last = LastAudit {
+            stock: audit.stock,
+            live_orders,
+            started_at: audit.started_at,
+            took: audit.started_at.elapsed(),
+            counted_at: audit.started_at,
+        };
+        self.with_audit_state(id, |state| state.last = Some(last));
     }
 
     /// Sets each SKU's available stock to its total minus the units that orders hold.
-    pub(super) async fn correct_stock(&self, id: Uuid) -> Result<(), Refusal> {
-        let books = self.store.books(id).await;
-        // An unreadable cart fails the sum or is missing from it. Its units must not be sold again.
-        let suspects_carts = match &books {
-            Ok(books) => books
-                .iter()
-                .any(|book| book.available + book.held < book.total),
-            Err(refusal) => matches!(refusal, Refusal::Internal),
-        };
-        if suspects_carts {
-            self.store.check_live_carts(id).await?;
-        }
-
-        for book in books? {
+    pub(super) async fn correct_stock(&self, id: Uuid, books: Vec<Book>) -> Result<(), Refusal> {
+        for book in books {
             let expected = (book.total - book.held).max(0);
             // Processes that find the same mismatch derive the same id, so only one corrects it.
             let mismatch = if book.available != expected {
@@ -141,4 +185,38 @@ impl App {
         }
         Ok(())
     }
+}
+
+async fn scan(store: &Store, activity: &Activity, due: Due) -> Result<Scan, Refusal> {
+    // A control is meant to oversell.
+    if activity.is_control() {
+        return Ok(Scan::Summed {
+            live_orders: 0,
+            books: Vec::new(),
+        });
+    }
+
+    // The count comes first, so that it includes no order that the sum has missed.
+    let live_orders = store.count_live_orders(activity.id).await?;
+    if due == Due::Count(live_orders) {
+        return Ok(Scan::SameCount);
+    }
+    let books = checked_books(store, activity.id).await?;
+    Ok(Scan::Summed { live_orders, books })
+}
+
+/// Returns balances from which the stock may be corrected.
+pub(super) async fn checked_books(store: &Store, id: Uuid) -> Result<Vec<Book>, Refusal> {
+    let books = store.books(id).await;
+    // An unreadable cart fails the sum or is missing from it. Its units must not be sold again.
+    let suspects_carts = match &books {
+        Ok(books) => books
+            .iter()
+            .any(|book| book.available + book.held < book.total),
+        Err(refusal) => matches!(refusal, Refusal::Internal),
+    };
+    if suspects_carts {
+        store.check_live_carts(id).await?;
+    }
+    books
 }

@@ -5,6 +5,8 @@ import { t, translated } from "./text.js";
 const TOKEN_KEY = "flashlock.token";
 /** This exceeds the service's own deadlines, so that its response arrives first. */
 const TIMEOUT_MS = 15_000;
+/** A reconciliation sums all orders of its activity. */
+const RECONCILIATION_TIMEOUT_MS = 300_000;
 
 /** A failed request. */
 export class Problem extends Error {
@@ -54,7 +56,8 @@ export async function exchange(path, options, token = storedToken()) {
   }
 
   try {
-    const signal = AbortSignal.timeout(TIMEOUT_MS);
+    const limitMs = path.endsWith("/reconciliation") ? RECONCILIATION_TIMEOUT_MS : TIMEOUT_MS;
+    const signal = AbortSignal.timeout(limitMs);
     const response = await fetch(path, { ...options, headers, signal });
     return { response, text: await response.text() };
   } catch {
