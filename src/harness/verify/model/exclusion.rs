@@ -18,14 +18,20 @@ pub(super) fn holds_do_not_overlap(lock: &Lock) -> Vec<Violation> {
                 lease.start <= rival.call.sent
                     || others.first().is_some_and(|it| it.end > lease.start)
             };
-            let overlapped = lock.leases(hold).iter().position(|lease| {
+            let meets_grant = |lease: &Range<Micros>| {
                 (lease.contains(&rival.granted) && is_recent(lease))
-                    || others.iter().any(|other| intersect(lease, other))
-            });
-            violations.extend(overlapped.map(|lease| {
-                let is_extension = lease > 0;
-                Violation::defect(cause(lock, hold, rival, is_extension), rival.granted)
-            }));
+                    || others.first().is_some_and(|other| intersect(lease, other))
+            };
+            let own = lock.leases(hold);
+            if own.iter().any(|lease| {
+                meets_grant(lease) || others.iter().any(|other| intersect(lease, other))
+            }) {
+                let is_extension = !meets_grant(&own[0]);
+                violations.push(Violation::defect(
+                    cause(lock, hold, rival, is_extension),
+                    rival.granted,
+                ));
+            }
         }
     }
     violations
@@ -51,7 +57,9 @@ fn cause(lock: &Lock, hold: &Hold, rival: &Hold, is_extension: bool) -> Defect {
         Defect::SmallQuorum
     } else if has_left_inner_hold {
         Defect::InnerRelease
-    } else if rival.call.process == Process::C && has_interference(lock, hold, rival) {
+    } else if follows_stale_release(lock, hold, rival)
+        || (rival.call.process == Process::C && has_interference(lock, hold, rival))
+    {
         Defect::ForeignRelease
     } else if is_extension {
         Defect::FalseExtension
@@ -60,6 +68,20 @@ fn cause(lock: &Lock, hold: &Hold, rival: &Hold, is_extension: bool) -> Defect {
     } else {
         Defect::Overlap
     }
+}
+
+/// Returns whether a hold that had already been lost was released between the grants.
+fn follows_stale_release(lock: &Lock, hold: &Hold, rival: &Hold) -> bool {
+    let between = hold.call.sent..rival.granted;
+    let has_expired = |earlier: &Hold| {
+        !lock.contract.capabilities.renewal
+            && earlier.call.sent + lock.contract.leases(1.0) < hold.granted
+    };
+    let others = lock.holds.iter().filter(|it| it.id != hold.id);
+    others
+        .filter(|it| (it.granted..it.released).contains(&hold.granted) || has_expired(it))
+        .flat_map(|stale| lock.calls_of(Request::Release(stale.id)))
+        .any(|release| intersect(&release.span(), &between))
 }
 
 /// Returns whether a stale hold, or another acquisition in the process of A, could act on the lock

@@ -26,6 +26,7 @@ fn explain_loss(lock: &Lock, hold: &Hold, successor: &Hold) -> Option<Violation>
         .collect();
     let violation = match faults[..] {
         [] if had_a_bad_start(lock, hold) => return None,
+        [] if follows_inner_release(lock, hold, at) => Violation::defect(Defect::InnerRelease, at),
         [] if process.is_victim() && !is_any_control_lost(lock) => {
             Violation::defect(Defect::RenewalStopped, at)
         }
@@ -45,6 +46,13 @@ fn explain_loss(lock: &Lock, hold: &Hold, successor: &Hold) -> Option<Violation>
         return Some(Violation::inconclusive(TOO_BUSY, at));
     }
     Some(violation)
+}
+
+/// Returns whether the lock was lost too soon after an inner release for it to have expired since.
+fn follows_inner_release(lock: &Lock, hold: &Hold, lost: u64) -> bool {
+    let recent = lost.saturating_sub(lock.contract.leases(0.5))..lost;
+    let mut holds = lock.holds.iter();
+    holds.any(|inner| inner.outer == Some(hold.id) && recent.contains(&inner.released))
 }
 
 /// Returns whether an earlier fault can have kept the first renewal of `hold` from being on time.

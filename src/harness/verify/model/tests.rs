@@ -590,3 +590,31 @@ fn a_stale_release_has_the_same_name_in_every_process() {
         .proves(Defect::ForeignRelease);
     taken_over().grant(2300, C).proves(Defect::Overlap);
 }
+
+#[test]
+fn a_stale_release_has_the_same_name_whoever_acquires_next() {
+    for next in [A, A2, C] {
+        let taken_over = redis("").grant(0, A).grant(2100, B);
+        taken_over
+            .release(2200, 0)
+            .grant(2300, next)
+            .proves(Defect::ForeignRelease);
+        let delayed = redis("").grant(0, A).release(100, 0).until(2200);
+        delayed
+            .grant(2100, B)
+            .grant(2300, next)
+            .proves(Defect::ForeignRelease);
+    }
+    let handed_over = redis("").grant(0, A).release(100, 0).until(110);
+    handed_over
+        .grant(105, B)
+        .grant(107, A2)
+        .proves(Defect::Overlap);
+}
+
+#[test]
+fn an_inner_release_has_the_same_name_after_a_renewal() {
+    let left = || redis("renewal").grant(0, A).grant(10, A).release(4000, 1);
+    left().grant(4010, C).proves(Defect::InnerRelease);
+    left().grant(6000, C).proves(Defect::RenewalStopped);
+}
