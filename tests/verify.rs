@@ -170,6 +170,19 @@ fn the_textbook_lock_passes_every_check() {
     assert!(verdicts.iter().all(|it| it == "pass"), "{}", run.output);
 }
 
+#[test]
+fn advisory_locks_pass_although_they_end_with_their_connection() {
+    let installed = Command::new("examples/shops/python/install.sh").status();
+    assert!(installed.unwrap().success());
+    let drivers = "PYTHONPATH=examples/shops/python/packages";
+    let adapter = ["env", drivers, "python3", "examples/adapters/advisory.py"];
+    for backend in ["postgres", "mysql"] {
+        let checks = "contention,crash,stale-holder,lost-reply,failed-request";
+        let run = verify(&format!("--backend {backend} --only {checks}"), &adapter, 0);
+        run.assert_prints("Stall after the holder crashes");
+    }
+}
+
 fn assert_our_lock_passes_every_check(backend: &str) -> Run {
     let options = format!("--backend {backend} --only checks");
     verify(&options, &[FLASHLOCK, "adapter"], 0)

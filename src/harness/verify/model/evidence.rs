@@ -404,12 +404,10 @@ impl<'h> Lock<'h> {
             self.faults_of(process, hold.granted..*reported)
                 .find(|fault| fault.kind != FaultKind::Pause || contract.backend.has_sessions())
         });
-        // A database ties an advisory lock to its connection.
-        let disconnect = self
-            .faults_of(process, hold.call.sent..hold.released)
-            .find(|fault| fault.kind == FaultKind::Disconnect && contract.backend.is_sql());
-        let ends = given_up.into_iter().chain(disconnect);
-        let ended = ends.fold(hold.released, |end, fault| end.min(fault.span.start));
+        let ended = given_up
+            .map_or(NEVER, |fault| fault.span.start)
+            .min(hold.released)
+            .min(self.next_disconnect(hold));
         let is_unreplicated = self
             .faults_of(process, hold.call.span())
             .any(|fault| fault.kind == FaultKind::ReplicationStall);
@@ -428,6 +426,22 @@ impl<'h> Lock<'h> {
             leases.extend(successful.map(|call| lease(call, call.sent)));
         }
         leases
+    }
+
+    /// Returns when `hold` may have lost its connection to a database, which ends an advisory lock.
+    fn next_disconnect(&self, hold: &Hold) -> Micros {
+        if !self.contract.backend.is_sql() {
+            return NEVER;
+        }
+        let faults = self.faults_of(hold.call.process, hold.call.sent..hold.released);
+        let times = faults.filter_map(|fault| match fault.kind {
+            FaultKind::Disconnect | FaultKind::Kill => Some(fault.span.start),
+            FaultKind::Message { .. } if !fault.is_delivered && fault.span.end > hold.granted => {
+                Some(fault.span.end)
+            }
+            _ => None,
+        });
+        times.min().unwrap_or(NEVER)
     }
 
     /// Returns the time up to which the session of `hold` had its usual heartbeats: `start`, or the

@@ -618,3 +618,27 @@ fn an_inner_release_has_the_same_name_after_a_renewal() {
     left().grant(4010, C).proves(Defect::InnerRelease);
     left().grant(6000, C).proves(Defect::RenewalStopped);
 }
+
+#[test]
+fn a_lock_in_a_database_may_end_with_its_connection() {
+    let held = |backend| on(backend, "").grant(0, A).until(50);
+    for backend in [Backend::Postgres, Backend::Mysql] {
+        held(backend)
+            .act(100, A, Action::Killed)
+            .grant(110, B)
+            .passes();
+        held(backend).fail_command(100).grant(110, B).passes();
+        held(backend)
+            .fail_command(10)
+            .grant(110, B)
+            .proves(Defect::Overlap);
+        held(backend)
+            .delay_reply(60, 100)
+            .grant(110, B)
+            .proves(Defect::Overlap);
+    }
+    held(Backend::Redis)
+        .act(100, A, Action::Killed)
+        .grant(110, B)
+        .proves(Defect::Overlap);
+}
