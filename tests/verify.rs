@@ -85,8 +85,8 @@ fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
     let checks = "load,contention,crash,renewal,stale-holder,stale-release,lost-reply,interleaving";
     let options = format!("--backend redis --only {checks},holder_pause");
     let run = verify(&options, &TEXTBOOK, 0);
-    // Seven fixed checks, and three for the one command of each of acquire, renew and release.
-    assert_eq!(run.column("checks", "verdict"), ["pass"; 16]);
+    // Eight fixed checks, and three for the one command of each of acquire, renew and release.
+    assert_eq!(run.column("checks", "verdict"), ["pass"; 17]);
     assert_eq!(run.column("faults", "verdict"), ["lease-limit", "safe"]);
     assert_eq!(run.column("faults", "oversold"), [1, 0]);
     run.assert_prints("limit of leases");

@@ -355,3 +355,45 @@ fn limits_are_reported_without_failing() {
     let correct = run(UNUSUAL, "Extends extend no-renewal", "extend,long-wait", 0);
     assert_eq!(correct.column("checks", "verdict"), ["pass"; 4]);
 }
+
+#[test]
+fn a_renewal_that_adds_a_lease_is_caught_after_a_long_hold() {
+    let run = run(UNUSUAL, "AddsALeasePerRenewal", "crash", 1);
+    assert_eq!(run.column("checks", "check")[1], "late-crash");
+    assert_eq!(run.column("checks", "reason")[1], "wrong-lease");
+}
+
+/// A delay of a fifth of a second can move a measured lease across the threshold.
+mod alone {
+    use super::{UNUSUAL, verify};
+
+    #[test]
+    fn a_lease_is_wrong_from_one_and_a_half_times_the_declared_one() {
+        let check = |factor: f64| {
+            let setting = format!("FACTOR={factor}");
+            let adapter = [
+                "env",
+                &setting,
+                "python3",
+                UNUSUAL,
+                "ScalesItsLease",
+                "no-renewal",
+            ];
+            let is_wrong = factor > 1.5;
+            let run = verify("--backend redis --only crash", &adapter, is_wrong.into());
+            assert_eq!(
+                run.column("checks", "reason") == ["wrong-lease"],
+                is_wrong,
+                "{factor}"
+            );
+        };
+        for factor in [1.4, 1.6] {
+            check(factor);
+        }
+        std::thread::scope(|threads| {
+            for factor in [2.0, 4.0, 5.0] {
+                threads.spawn(move || check(factor));
+            }
+        });
+    }
+}

@@ -366,6 +366,18 @@ class Counting(Hashed):
         return hold
 
 
+class ScalesItsLease(Extends):
+    def __init__(self, url: str, name: str, lease_s: float) -> None:
+        super().__init__(url, name, lease_s * float(os.environ["FACTOR"]))
+
+
+class AddsALeasePerRenewal(Hashed):
+    ADD = IF_OWNER.format("'PEXPIRE', KEYS[1], redis.call('PTTL', KEYS[1]) + ARGV[2]")
+
+    def renew(self) -> bool:
+        return self.call("EVAL", self.ADD, 1, self.key, self.owner, self.lease_ms) == "1"
+
+
 name, *changes = sys.argv[1:]
 declared = {change.removeprefix("no-"): not change.startswith("no-") for change in changes}
 serve_lock(name, globals()[name], **declared)

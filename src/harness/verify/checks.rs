@@ -61,6 +61,7 @@ pub(super) fn fixed(contract: Contract) -> Vec<Check> {
         waiter(WaiterFault::Kill),
     ];
     checks.extend((!capabilities.renewal).then_some(Check::StaleRelease { owner: A }));
+    checks.extend(capabilities.renewal.then_some(Check::LateCrash));
     let states = [LockState::Taken, LockState::Released, LockState::Held];
     checks.extend(states.map(|lock| Check::Extend { lock }));
     // Only an owner that renews can outlast the pause of a waiter.
@@ -110,6 +111,7 @@ pub(super) fn sequence(check: Check, contract: Contract) -> Sequence {
             require(A, Excludes),
         ]],
         Check::Crash => vec![vec![take(A), Op::Kill.into(), take(B)]],
+        Check::LateCrash => vec![vec![take(A), patterns.keep(), Op::Kill.into(), take(B)]],
         Check::Renewal => vec![vec![take(A), patterns.keep()]],
         Check::StaleHolder => vec![vec![
             take(A),

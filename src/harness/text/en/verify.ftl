@@ -53,6 +53,7 @@ verify-method = Checks drive three adapter processes directly. Fault scenarios r
 verify-load = Mutual exclusion under load
 verify-contention = Acquiring a held lock
 verify-crash = Expiry after a crash
+verify-late-crash = Expiry after a long hold and a crash
 verify-renewal = Renewal
 verify-stale-holder = Resuming after expiry
 verify-stale-release = Releasing after expiry

@@ -53,6 +53,7 @@ verify-method = 各项检查直接驱动三个适配器进程。故障场景在�
 verify-load = 负载下的互斥
 verify-contention = 获取已被持有的锁
 verify-crash = 崩溃后过期
+verify-late-crash = 长时间持锁并崩溃后过期
 verify-renewal = 续期
 verify-stale-holder = 过期后恢复运行
 verify-stale-release = 过期后释放

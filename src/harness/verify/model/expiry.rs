@@ -82,20 +82,49 @@ fn outlasts_crash(lock: &Lock) -> Option<Violation> {
     let killed = lock.next_fault(FaultKind::Kill, 0)?.span.start;
     let hold = lock.holds.iter().rfind(|hold| hold.granted < killed)?;
     let next = lock.next_grant(killed);
-    if !hold.call.process.is_victim() || hold.released < killed || next == NEVER {
+    if !hold.call.process.is_victim() || hold.released < killed {
         return None;
     }
-    let blocked = lock.refusals(killed..next).last()?.sent;
+    let refusal = lock.refusals(killed..next).last()?;
+    let blocked = taken_until(lock, refusal);
+    let is_fresh = killed < hold.granted + contract.leases(0.25);
+    let last_renewal = if is_fresh { hold.granted } else { killed };
 
     let end = if contract.backend.is_redis() {
         let (at, keys) = lock.keys(killed..next).next()?;
         let expiry = at + shortest_time_to_live(keys)?;
-        (expiry.min(blocked) > killed + contract.longest_time_to_live()).then_some(expiry)?
+        let limit = last_renewal + contract.longest_time_to_live();
+        let is_the_lock = match next {
+            NEVER => blocked > limit && keys.iter().all(|key| key.time_to_live.is_some()),
+            // One call can wait from before the limit until the expiry, without any refusal.
+            _ => blocked > limit || next + contract.leases(0.1) > expiry,
+        };
+        (expiry > limit && is_the_lock).then_some(expiry)?
     } else {
         // Other servers expire sessions in ticks, so only a large excess counts.
-        (blocked > killed + contract.overdue()).then_some(next)?
+        (next != NEVER && blocked > killed + contract.overdue()).then_some(next)?
     };
-    Some(wrong_lease(end - hold.granted, next))
+    let start = if contract.capabilities.renewal {
+        last_renewal
+    } else {
+        hold.granted
+    };
+    let proven_at = if next == NEVER {
+        refusal.returned()
+    } else {
+        next
+    };
+    Some(wrong_lease(end - start, proven_at))
+}
+
+/// Returns the latest time at which `refusal` shows the lock to have been taken.
+fn taken_until(lock: &Lock, refusal: &Call) -> Micros {
+    match refusal.wait() {
+        Some(wait) if lock.is_responsive(refusal.process, refusal.span()) => {
+            refusal.returned().min(refusal.sent + wait)
+        }
+        _ => refusal.sent,
+    }
 }
 
 /// Counters and queues may outlast the lock, so the key that expires first is taken for it.

@@ -1,5 +1,7 @@
 //! Each verdict has a history that proves it, and a similar one that does not.
 
+mod thresholds;
+
 use super::check;
 use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
 use crate::harness::verify::history::{

@@ -45,6 +45,7 @@ pub(crate) enum Check {
     Load,
     Contention { owner: Process },
     Crash,
+    LateCrash,
     Renewal,
     StaleHolder,
     StaleRelease { owner: Process },
@@ -193,7 +194,7 @@ impl Check {
         match self {
             Self::Load => Group::Load,
             Self::Contention { .. } => Group::Contention,
-            Self::Crash => Group::Crash,
+            Self::Crash | Self::LateCrash => Group::Crash,
             Self::Renewal => Group::Renewal,
             Self::StaleHolder => Group::StaleHolder,
             Self::StaleRelease { .. } => Group::StaleRelease,

@@ -70,6 +70,7 @@ fn check(check: Check) -> Text {
         Check::Contention { owner: Process::A } | Check::StaleRelease { owner: Process::A } => {
             text!("verify-same-process", check = name)
         }
+        Check::LateCrash => text!("verify-late-crash"),
         Check::LostReply(at) => text!("verify-lost-reply-at", position = position(at)),
         Check::PauseBefore(at) => text!("verify-pause-before", position = position(at)),
         Check::PauseAfter(at) => text!("verify-pause-after", position = position(at)),
