@@ -363,6 +363,22 @@ fn a_renewal_that_adds_a_lease_is_caught_after_a_long_hold() {
     assert_eq!(run.column("checks", "reason")[1], "wrong-lease");
 }
 
+#[test]
+fn faults_reach_the_cleanup_of_a_refused_call() {
+    let run = run(
+        UNUSUAL,
+        "KeepsTicketAfterFailedCleanup",
+        "failed-request",
+        1,
+    );
+    run.assert_prints("never-expires:failed-request");
+    run.assert_prints("command 4 of refusal");
+    assert!(
+        run.column("checks", "operation")
+            .contains(&"timeout".into())
+    );
+}
+
 /// A delay of a fifth of a second can move a measured lease across the threshold.
 mod alone {
     use super::{UNUSUAL, verify};

@@ -162,8 +162,9 @@ fn a_defect_of_one_operation_does_not_hide_the_commands_of_the_others() {
         1,
     );
     // Five faults at one command of each of six operations, a cancellation of the two that wait, and
-    // two delays during a hand-over for each of a wait and a release.
-    assert_eq!(run.report()["search"]["coverage"][2]["planned"], 36);
+    // two delays during a hand-over for each of a wait and a release. Three more hit each of a
+    // timeout and a refusal.
+    assert_eq!(run.report()["search"]["coverage"][2]["planned"], 42);
 }
 
 #[test]

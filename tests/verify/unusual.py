@@ -378,6 +378,20 @@ class AddsALeasePerRenewal(Hashed):
         return self.call("EVAL", self.ADD, 1, self.key, self.owner, self.lease_ms) == "1"
 
 
+class KeepsTicketAfterFailedCleanup(Hashed):
+    """Takes a ticket only once it has been refused, and tries just once to delete it."""
+
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        if self.call("EXISTS", self.key + "t") == "1":
+            time.sleep(attempt.wait_s)
+            return None
+        if self.call("EXISTS", self.key) == "1" and not attempt.wait_s:
+            self.call("SET", self.key + "t", self.owner)
+            self.call("DEL", self.key + "t")
+            return None
+        return super().acquire(attempt)
+
+
 name, *changes = sys.argv[1:]
 declared = {change.removeprefix("no-"): not change.startswith("no-") for change in changes}
 serve_lock(name, globals()[name], **declared)

@@ -78,15 +78,19 @@ pub(super) fn at(position: Position, contract: Contract) -> Vec<Check> {
         LockOperation::Acquire => &[Check::LateReply, Check::Deadline, Check::Cancel],
         LockOperation::Release => &[Check::LateReply, Check::RepeatRelease],
         LockOperation::Renew if position.command == 1 => &[Check::Abandon],
-        LockOperation::Renew => &[],
+        LockOperation::Renew | LockOperation::Timeout | LockOperation::Refusal => &[],
         _ => return Vec::new(),
     };
-    let common = [
-        Check::PauseBefore,
-        Check::PauseAfter,
-        Check::LostReply,
-        Check::DroppedRequest,
-    ];
+    let common: &[fn(Position) -> Check] = if position.operation.is_unsuccessful() {
+        &[Check::DroppedRequest]
+    } else {
+        &[
+            Check::PauseBefore,
+            Check::PauseAfter,
+            Check::LostReply,
+            Check::DroppedRequest,
+        ]
+    };
     let mut checks: Vec<_> = common.iter().chain(own).map(|it| it(position)).collect();
     // The proxy cannot make up an error in the binary protocols of ZooKeeper and etcd.
     checks.extend((!contract.backend.has_sessions()).then_some(Check::ErrorReply(position)));

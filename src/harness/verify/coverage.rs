@@ -51,7 +51,11 @@ pub(super) fn under_faults(contract: Contract, positions: &[Position]) -> Vec<Se
         sequences.extend(positions.iter().filter_map(|at| patterns.race(*at, kind)));
     }
     for kind in [LateRequest, LateReply] {
-        sequences.extend(positions.iter().map(|at| patterns.overtake(*at, kind)));
+        // The rival of an unsuccessful call has the lock from the start.
+        let overtaken = positions
+            .iter()
+            .filter(|at| !at.operation.is_unsuccessful());
+        sequences.extend(overtaken.map(|at| patterns.overtake(*at, kind)));
     }
     sequences.into_iter().map(Sequence).collect()
 }

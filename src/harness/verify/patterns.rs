@@ -91,7 +91,7 @@ impl Patterns {
     pub(super) fn prepare(self, operation: LockOperation) -> Vec<Step> {
         match operation {
             LockOperation::Acquire | LockOperation::TryOnce => Vec::new(),
-            LockOperation::Wait => vec![take(B)],
+            LockOperation::Wait | LockOperation::Timeout | LockOperation::Refusal => vec![take(B)],
             LockOperation::Leave => vec![take(A), acquire(A, INTERRUPTED_WAIT_MS)],
             _ => vec![take(A)],
         }
@@ -103,7 +103,8 @@ impl Patterns {
             LockOperation::Acquire | LockOperation::Wait | LockOperation::Reenter => {
                 acquire(A, wait_ms)
             }
-            LockOperation::TryOnce => acquire(A, 0),
+            LockOperation::Timeout => acquire(A, ATTEMPT_WAIT_MS),
+            LockOperation::TryOnce | LockOperation::Refusal => acquire(A, 0),
             LockOperation::Renew => Op::Renew.into(),
             LockOperation::Release | LockOperation::Leave => release(A),
             LockOperation::Extend => extend(A),

@@ -1,6 +1,6 @@
 //! Learns which commands a library sends, from a history without faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use strum::IntoEnumIterator;
 
@@ -15,6 +15,8 @@ use super::sequence::steps::{await_return, sleep};
 const CYCLES: usize = 3;
 /// A waiter may poll, so only its first commands count.
 const WAIT_COMMANDS_MAX: usize = 3;
+/// An unsuccessful call begins like any other, so only its last distinct commands count.
+const CLEANUP_COMMANDS_MAX: usize = 2;
 const TRACED_WAIT_MS: u64 = 400;
 const RETURN_WAIT_MS: u64 = 5000;
 
@@ -97,11 +99,27 @@ impl Trace {
             commands.resize(length, String::new());
             // `WAIT` changes nothing, so its failure is like a lost reply to the command before it.
             let numbered = (1..).zip(commands);
-            let effective = numbered.filter(|(_, text)| !text.to_uppercase().starts_with("WAIT"));
-            positions.extend(effective.map(|(command, _)| Position { operation, command }));
+            let mut effective: Vec<_> = numbered
+                .filter(|(_, text)| !text.to_uppercase().starts_with("WAIT"))
+                .collect();
+            if operation.is_unsuccessful() {
+                keep_cleanup(&mut effective);
+            }
+            positions.extend(
+                effective
+                    .into_iter()
+                    .map(|(command, _)| Position { operation, command }),
+            );
         }
         positions
     }
+}
+
+/// Keeps the last commands that are not repetitions. Two polls may differ in their later arguments.
+fn keep_cleanup(commands: &mut Vec<(usize, String)>) {
+    let mut seen = HashSet::new();
+    commands.retain(|(_, text)| seen.insert(text.split(' ').take(2).collect::<String>()));
+    commands.drain(..commands.len().saturating_sub(CLEANUP_COMMANDS_MAX));
 }
 
 /// Returns the number of commands in one renewal or poll, given those of several: the distinct ones,

@@ -9,6 +9,8 @@ use crate::harness::verify::record::{Action, Defect, Limit, Process};
 
 const REDLOCK_MAJORITY: usize = 3;
 const BACKGROUND_RELEASE: Micros = 50 * MS;
+/// A refused call may leave its queue this long after it has returned.
+const BACKGROUND_CLEANUP: Micros = 500 * MS;
 const TOO_LONG: &str = "the lock outlasted lease_ms, but may have a longer lease";
 
 /// After a release that reported success, the lock is free long before it would have expired.
@@ -43,7 +45,10 @@ fn outlives_release(lock: &Lock, hold: &Hold) -> Option<Micros> {
         Request::Acquire { .. } => {
             call.is_refusal()
                 && (call.sent > hold.released || call.returned() < call.sent + grace)
-                && lock.is_undisturbed(call.process, call.span())
+                && lock.is_undisturbed(
+                    call.process,
+                    call.sent..call.returned() + BACKGROUND_CLEANUP,
+                )
         }
         Request::Cancel(_) => false,
         Request::Extend(_) | Request::IsHeld(_) => true,
@@ -91,7 +96,8 @@ fn outlasts_crash(lock: &Lock) -> Option<Violation> {
     let last_renewal = if is_fresh { hold.granted } else { killed };
 
     let end = if contract.backend.is_redis() {
-        let (at, keys) = lock.keys(killed..next).next()?;
+        let at_kill = killed..next.min(killed + contract.leases(0.5));
+        let (at, keys) = lock.keys(at_kill).next()?;
         let expiry = at + shortest_time_to_live(keys)?;
         let limit = last_renewal + contract.longest_time_to_live();
         let is_the_lock = match next {

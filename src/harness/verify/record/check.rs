@@ -137,17 +137,26 @@ pub(crate) enum LockOperation {
     Wait,
     TryOnce,
     IsHeld,
+    /// A wait that ends without the lock.
+    Timeout,
+    /// A single try of a lock that another owner holds.
+    Refusal,
 }
 
 impl LockOperation {
+    /// Returns whether the call ends without the lock, and so may have to clean up.
+    pub(crate) fn is_unsuccessful(self) -> bool {
+        matches!(self, Self::Timeout | Self::Refusal)
+    }
+
     pub(crate) fn is_supported_by(self, backend: Backend, capabilities: Capabilities) -> bool {
         match self {
-            Self::Acquire | Self::Release | Self::Wait => true,
+            Self::Acquire | Self::Release | Self::Wait | Self::Timeout => true,
             // The proxy ignores the heartbeats of a session.
             Self::Renew => capabilities.renewal && !backend.has_sessions(),
             Self::Extend => capabilities.extend,
             Self::Reenter | Self::Leave => capabilities.reentrancy,
-            Self::TryOnce => capabilities.try_once,
+            Self::TryOnce | Self::Refusal => capabilities.try_once,
             Self::IsHeld => capabilities.is_held,
         }
     }
