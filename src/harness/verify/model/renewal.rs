@@ -1,10 +1,15 @@
 //! A library that renews keeps the lock of a responsive owner.
 
+use std::collections::HashSet;
+
 use super::evidence::{Fault, FaultKind, Hold, Lock, Violation};
+use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::history::{CallId, Fact, NEVER, NOTICE_WAIT, Request};
-use crate::harness::verify::record::{Defect, Limit, Process};
+use crate::harness::verify::record::{Defect, Finding, Limit, Process};
 use crate::harness::verify::sequence::{FAULTS_MAX, Name};
 
+/// Only the volume steps make a process hold more locks.
+const FEW_LOCKS_MAX: usize = 16;
 const NOT_RENEWED: &str = "the adapter declares renewal, but its lease expired";
 const TOO_BUSY: &str = "the machine was too busy to rely on renewals";
 
@@ -45,7 +50,33 @@ fn explain_loss(lock: &Lock, hold: &Hold, successor: &Hold) -> Option<Violation>
     if violation.finding.is_defect() && !lock.is_responsive(process, hold.granted..at) {
         return Some(Violation::inconclusive(TOO_BUSY, at));
     }
+    if violation.finding == Finding::Defect(Defect::RenewalStopped)
+        && holds_many_slots(lock, hold, at)
+    {
+        return Some(Violation::limit(Limit::TooManyLocks, at));
+    }
     Some(violation)
+}
+
+/// On a cluster, one command renews the locks of only one slot. A library that sends these in turn
+/// can miss the short lease of a test, although it would keep its default one.
+fn holds_many_slots(lock: &Lock, hold: &Hold, lost: u64) -> bool {
+    if lock.contract.backend != Backend::RedisCluster {
+        return false;
+    }
+    let mut held = HashSet::new();
+    let calls = lock.history.calls.iter().enumerate();
+    for (id, call) in calls.filter(|(_, it)| it.process.is_victim() && it.sent < lost) {
+        if call.is_grant() {
+            held.insert(id);
+        } else if let Request::Release(released) = call.request {
+            held.remove(&released);
+        }
+        if id >= hold.id && held.len() > FEW_LOCKS_MAX {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns whether the lock was lost too soon after an inner release for it to have expired since.

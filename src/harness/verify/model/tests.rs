@@ -644,3 +644,27 @@ fn a_lock_in_a_database_may_end_with_its_connection() {
         .grant(110, B)
         .proves(Defect::Overlap);
 }
+
+#[test]
+fn a_loss_among_many_locks_is_a_limit_only_on_a_cluster() {
+    let lost = |backend, others| {
+        let mut script = on(backend, "renewal").grant(0, A);
+        for number in 1..=others {
+            script = script.grant(10, A2);
+            script.0.calls.last_mut().unwrap().lock.number = number;
+        }
+        script.grant(3000, C)
+    };
+    lost(Backend::RedisCluster, 16).shows(Limit::TooManyLocks);
+    lost(Backend::RedisCluster, 15).proves(Defect::RenewalStopped);
+    lost(Backend::Redis, 16).proves(Defect::RenewalStopped);
+}
+
+#[test]
+fn a_grant_that_has_expired_in_transit_is_stale_too() {
+    let late = || redis("extend").grant(0, A).until(2600).grant(2500, B);
+    let extended = late().on_hold(2700, 0, Request::Extend, Answer::Yes);
+    extended.proves(Defect::FalseExtension);
+    let released = late().release(2700, 0).grant(2800, A2);
+    released.proves(Defect::ForeignRelease);
+}

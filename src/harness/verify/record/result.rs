@@ -59,6 +59,8 @@ pub(crate) enum Limit {
     NeedsSynchronizedClocks,
     /// The promoted replica lacks the lock, or the holder does not find it in time to renew.
     LostInFailover,
+    /// On a cluster, the library cannot renew many locks within so short a lease.
+    TooManyLocks,
 }
 
 #[derive(

@@ -131,6 +131,7 @@ fn limit(limit: Limit) -> Text {
         Limit::LostAfterOneFailure => text!("verify-fragile"),
         Limit::ExitsOnFailure => text!("verify-exits"),
         Limit::NeedsSynchronizedClocks => text!("verify-needs-clocks"),
+        Limit::TooManyLocks => text!("verify-too-many-locks"),
         Limit::LostInFailover => text!("verify-lost-in-failover"),
     }
 }
@@ -145,6 +146,7 @@ pub(super) fn explanation(result: &CheckResult) -> Text {
         Finding::Limit(Limit::LostAfterOneFailure) => text!("verify-why-fragile"),
         Finding::Limit(Limit::ExitsOnFailure) => text!("verify-why-exits"),
         Finding::Limit(Limit::NeedsSynchronizedClocks) => text!("verify-why-clocks"),
+        Finding::Limit(Limit::TooManyLocks) => text!("verify-why-too-many-locks"),
         Finding::Limit(Limit::LostInFailover) => text!("verify-why-failover"),
         Finding::Inconclusive(reason) => text!("verify-why-unknown", reason = reason.as_str()),
         Finding::Defect(found) => defect(*found, result),

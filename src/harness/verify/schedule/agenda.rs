@@ -16,7 +16,7 @@ use crate::harness::verify::generator::Generator;
 use crate::harness::verify::history::Contract;
 use crate::harness::verify::lane::Stored;
 use crate::harness::verify::record::{
-    Area, Check, CheckResult, Coverage, Defect, Finding, Group, Position, Record, Search,
+    Area, Check, CheckResult, Coverage, Defect, Finding, Group, Limit, Position, Record, Search,
 };
 use crate::harness::verify::sequence::Sequence;
 
@@ -376,7 +376,7 @@ impl<'a> Agenda<'a> {
                 .sequence
                 .write(&self.dir.join(&file), self.contract.backend)?;
             result.replay = Some(file);
-        } else {
+        } else if !self.is_new_limit(&result.finding) {
             return Ok(());
         }
         self.record.checks.push(result);
@@ -387,6 +387,12 @@ impl<'a> Agenda<'a> {
             exploration.coverage_until = exploration.coverage_until.max(later);
         }
         Ok(())
+    }
+
+    /// The scripted checks report the other limits.
+    fn is_new_limit(&self, finding: &Finding) -> bool {
+        *finding == Finding::Limit(Limit::TooManyLocks)
+            && self.record.checks.iter().all(|it| it.finding != *finding)
     }
 
     fn update_not_run(&mut self) {
