@@ -168,6 +168,12 @@ fn the_textbook_lock_passes_every_check() {
     let run = verify("--backend redis --only checks", &TEXTBOOK, 0);
     let verdicts = run.column("checks", "verdict");
     assert!(verdicts.iter().all(|it| it == "pass"), "{}", run.output);
+    assert_eq!(
+        run.report()["unexplained_errors"]["count"],
+        0,
+        "{}",
+        run.output
+    );
 }
 
 #[test]

@@ -14,6 +14,7 @@ pub(crate) mod builtin;
 mod checks;
 mod clock;
 mod coverage;
+mod errors;
 mod execution;
 mod faults;
 mod generator;

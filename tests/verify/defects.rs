@@ -379,6 +379,16 @@ fn faults_reach_the_cleanup_of_a_refused_call() {
     );
 }
 
+#[test]
+fn errors_without_a_fault_cause_a_warning() {
+    let run = run(UNUSUAL, "FailsEveryTenthRelease", "load,lost-reply", 0);
+    let errors = &run.report()["unexplained_errors"];
+    assert_eq!(errors["texts"]["KeyError('<timer>')"], errors["count"]);
+    run.assert_prints("errors that no injected fault explains");
+    run.assert_prints("× KeyError('<timer>')");
+    assert!(!read(run.file("report.html")).contains("<timer>"));
+}
+
 /// A delay of a fifth of a second can move a measured lease across the threshold.
 mod alone {
     use super::{UNUSUAL, verify};

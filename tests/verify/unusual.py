@@ -1,6 +1,7 @@
 """Variants of the textbook lock with hashed key names: `unusual.py CLASS [CAPABILITY…]`."""
 
 import hashlib
+import itertools
 import os
 import sys
 import time
@@ -390,6 +391,15 @@ class KeepsTicketAfterFailedCleanup(Hashed):
             self.call("DEL", self.key + "t")
             return None
         return super().acquire(attempt)
+
+
+class FailsEveryTenthRelease(Hashed):
+    releases = itertools.count(1)
+
+    def release(self) -> None:
+        super().release()
+        if next(self.releases) % 10 == 0:
+            raise KeyError("<timer>")
 
 
 name, *changes = sys.argv[1:]

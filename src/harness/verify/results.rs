@@ -7,6 +7,7 @@ use std::path::Path;
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
+use super::errors::UnexplainedErrors;
 use super::history::History;
 use super::record::{Finding, Group, PlannedScenario, Record};
 use super::verdict;
@@ -32,6 +33,7 @@ pub(crate) struct Verification {
     pub untested: Vec<Group>,
     /// The name of each distinct defect, as `--accept` takes it.
     pub defects: BTreeSet<String>,
+    pub unexplained_errors: UnexplainedErrors,
     pub environment: BTreeMap<String, Facts>,
 }
 
@@ -78,7 +80,11 @@ impl Verification {
         let Some(mut record) = Record::read(dir)? else {
             return Ok(None);
         };
-        check_again(&mut record, dir)?;
+        let mut unexplained_errors = UnexplainedErrors::default();
+        History::for_each(dir, |line, history| {
+            check_again(&mut record, line, history);
+            unexplained_errors.add(history);
+        })?;
         record.checks.sort_by_key(|result| result.check);
         let run = run::load(dir)?;
         let mut faults: Vec<_> = record
@@ -124,6 +130,7 @@ impl Verification {
             record,
             faults,
             untested,
+            unexplained_errors,
             environment: run.environment,
         }))
     }
@@ -164,17 +171,15 @@ impl FaultResult {
     }
 }
 
-/// Replaces each stored verdict that has a history with the one that the model gives today.
-fn check_again(record: &mut Record, dir: &Path) -> io::Result<()> {
-    History::for_each(dir, |line, history| {
-        for result in &mut record.checks {
-            if let Some(source) = result.history.filter(|source| source.line == line) {
-                let current = verdict::of(result.check, history, source);
-                result.finding = current.finding;
-                result.timeline = current.timeline;
-            }
+/// Replaces each verdict on the history at `line` with the one that the model gives today.
+fn check_again(record: &mut Record, line: usize, history: &History) {
+    for result in &mut record.checks {
+        if let Some(source) = result.history.filter(|source| source.line == line) {
+            let current = verdict::of(result.check, history, source);
+            result.finding = current.finding;
+            result.timeline = current.timeline;
         }
-    })
+    }
 }
 
 fn outcome(record: &Record, faults: &[FaultResult]) -> Outcome {

@@ -89,6 +89,7 @@ fn reasons(results: &Verification) -> Vec<Text> {
     }));
 
     reasons.extend(defect_names(results));
+    reasons.extend(error_warning(results));
     reasons.extend(record.search.iter().flat_map(search));
     let files: Vec<_> = record
         .checks
@@ -110,6 +111,15 @@ fn reasons(results: &Verification) -> Vec<Text> {
         ));
     }
     reasons
+}
+
+fn error_warning(results: &Verification) -> Vec<Text> {
+    let errors = &results.unexplained_errors;
+    let texts = errors.by_frequency().into_iter().take(REASONS_MAX);
+    let texts = texts
+        .map(|(error, count)| text!("verify-error-count", count = *count, error = error.as_str()));
+    let warning = (errors.count > 0).then(|| text!("verify-errors", count = errors.count));
+    warning.into_iter().chain(texts).collect()
 }
 
 /// Lists the defects by the names that `--accept` takes.
