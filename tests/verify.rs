@@ -68,6 +68,20 @@ impl Run {
         );
     }
 
+    /// Returns `NAME:RESULT` for each test in `junit.xml`, as Python's XML parser reads it.
+    fn junit(&self) -> String {
+        let script = "import sys, xml.etree.ElementTree as xml
+print(*(case.get('name') + ':' + case[0].tag for case in xml.parse(sys.argv[1]).iter('testcase')), end='')";
+        let mut python = Command::new("python3");
+        let parsed = python
+            .args(["-c", script])
+            .arg(self.file("junit.xml"))
+            .output()
+            .unwrap();
+        assert!(parsed.status.success(), "{parsed:?}");
+        String::from_utf8(parsed.stdout).unwrap()
+    }
+
     /// Returns a field of each element of a list in the report.
     fn column(&self, list: &str, field: &str) -> Vec<Value> {
         let report = self.report();
@@ -135,6 +149,10 @@ fn a_librarys_tokens_fence_a_sale_and_the_stored_run_can_be_checked() {
     let run = verify("--backend redis --only redis_empty", &adapter, 0);
     assert_eq!(run.column("faults", "verdict"), ["server-limit", "safe"]);
     run.assert_prints("library's tokens");
+    assert_eq!(
+        run.junit(),
+        "sales-unfenced:system-out sales-fenced:system-out"
+    );
 
     let statuses = || {
         ["report", "check"].map(|name| {
@@ -249,6 +267,7 @@ fn what_the_time_limit_cuts_off_is_not_run() {
     let run = verify("--backend redis --time-limit-s 1", &TEXTBOOK, 3);
     run.assert_prints("--time-limit-s");
     run.assert_prints("sales under faults were not run");
+    assert!(run.junit().contains("crash:error"));
     assert!(!run.output.contains("were safe"), "{}", run.output);
     assert!(
         run.report()["not_run"]

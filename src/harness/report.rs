@@ -71,6 +71,8 @@ pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
     // The files come first, so that they exist even if standard output is closed early.
     let (document, outcome) = if let Some(results) = Verification::load(dir)? {
         write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
+        let suite = verify::report::test_suite(&results);
+        write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
         evidence = verify::report::evidence(&results);
         (verify::report::document(&results), results.outcome)
     } else if let Some(results) = Audit::load(dir)? {

@@ -96,6 +96,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
         library: adapter.library.clone(),
         only: plan.selection(),
         is_finished: false,
+        seconds: 0.0,
         not_run: groups.clone(),
         accepted: plan.accept.clone(),
         bypasses_clock: false,
@@ -150,6 +151,7 @@ pub(crate) async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Err
     };
     let time_limit = plan.time_limit();
     let result = timeout_at(start + time_limit, stages).await;
+    record.seconds = start.elapsed().as_secs_f64();
     record.is_finished = matches!(result, Ok(Ok(true)));
     record.write(out)?;
     match result {

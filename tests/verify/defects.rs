@@ -144,6 +144,7 @@ fn an_accepted_defect_hides_no_other() {
 
     let other = verify(&format!("{options},interleaving"), &adapter, 1);
     other.assert_prints("--accept takes: foreign-release:interleaving.");
+    assert_eq!(other.junit(), "stale-release:skipped interleaving:failure");
     verify("--backend redis --accept late", &adapter, 2).assert_prints("is not one of");
 }
 

@@ -28,6 +28,9 @@ pub(crate) struct Record {
     pub library: Library,
     pub only: Vec<String>,
     pub is_finished: bool,
+    /// The duration of the run, or 0 if its release did not record it.
+    #[serde(default)]
+    pub seconds: f64,
     /// The selected checks that have no result, or lack some.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_run: Vec<Group>,

@@ -1,8 +1,10 @@
 //! The report of `flashlock verify`.
 
 mod label;
+mod suite;
 mod summary;
 
+pub(crate) use self::suite::test_suite;
 pub(crate) use self::summary::summary;
 use crate::domain::activity::Guard;
 use crate::harness::document::{Cell, Chapter, Document, Plot, Section, Table, Visibility};

@@ -63,7 +63,7 @@ fn reason(subject: Text, finding: Text) -> Text {
     text!("verify-reason", check = subject, finding = finding)
 }
 
-fn explain(result: &CheckResult) -> Text {
+pub(super) fn explain(result: &CheckResult) -> Text {
     reason(label::subject(result), label::explanation(result))
 }
 
@@ -217,7 +217,7 @@ fn overview(record: &Record) -> Table {
 }
 
 /// Counts the sales with `guard` by their verdicts.
-fn sales(results: &Verification, guard: Guard) -> Option<Text> {
+pub(super) fn sales(results: &Verification, guard: Guard) -> Option<Text> {
     let faults = || results.faults.iter().filter(|fault| fault.guard == guard);
     let count = |verdict| faults().filter(|fault| fault.verdict == verdict).count();
     let finished = faults().count() - count(SaleVerdict::NotRun);

@@ -1,0 +1,71 @@
+//! Presents a run as tests: one for each group of checks, and one for the sales with each guard.
+
+use strum::IntoEnumIterator;
+
+use super::{label, summary};
+use crate::domain::activity::Guard;
+use crate::harness::document::{Status, TestCase, TestSuite};
+use crate::harness::text::{Text, text};
+use crate::harness::verify::record::{CheckResult, Finding, Group, Record};
+use crate::harness::verify::results::{FaultResult, SaleVerdict, Verification};
+
+pub(crate) fn test_suite(results: &Verification) -> TestSuite {
+    let record = &results.record;
+    let mut cases: Vec<_> = Group::iter()
+        .filter_map(|group| checks(record, group))
+        .collect();
+    cases.extend(sales(results, "sales-unfenced", Guard::None));
+    cases.extend(sales(results, "sales-fenced", Guard::Fence));
+    TestSuite {
+        name: text!("verify-title", name = record.library.name.as_str()),
+        seconds: record.seconds,
+        cases,
+    }
+}
+
+/// An accepted defect counts as skipped, so that the tests agree with the exit status.
+fn checks(record: &Record, group: Group) -> Option<TestCase> {
+    let results = record.checks.iter().filter(|it| it.check.group() == group);
+    let is_new_defect = |it: &&CheckResult| it.finding.is_defect() && !record.accepts(it);
+    let is_undecided = |it: &&CheckResult| matches!(it.finding, Finding::Inconclusive(_));
+
+    let (status, message) = if let Some(defect) = results.clone().find(is_new_defect) {
+        (Some(Status::Bad), summary::explain(defect))
+    } else if let Some(undecided) = results.clone().find(is_undecided) {
+        (Some(Status::Unknown), summary::explain(undecided))
+    } else if record.not_run.contains(&group) {
+        (Some(Status::Unknown), text!("verify-unfinished"))
+    } else {
+        let worst = results
+            .clone()
+            .max_by_key(|it| (!it.finding.is_untested(), &it.finding))?;
+        match worst.finding {
+            Finding::Defect(_) => (None, text!("verify-is-accepted")),
+            Finding::Untested(_) => (None, label::explanation(worst)),
+            _ => (Some(Status::Good), label::explanation(worst)),
+        }
+    };
+    Some(TestCase {
+        id: group.into(),
+        status,
+        message,
+        details: results.map(summary::explain).collect(),
+    })
+}
+
+fn sales(results: &Verification, id: &'static str, guard: Guard) -> Option<TestCase> {
+    let faults = results.faults.iter().filter(|it| it.guard == guard);
+    let is_open = |it: &FaultResult| it.is_undecided() || it.verdict == SaleVerdict::NotRun;
+    let status = if faults.clone().any(is_open) {
+        Status::Unknown
+    } else {
+        Status::Good
+    };
+    let describe = |it| Text::List(vec![label::scenario(results, it), label::sale(it).1]);
+    Some(TestCase {
+        id,
+        status: Some(status),
+        message: summary::sales(results, guard)?,
+        details: faults.map(describe).collect(),
+    })
+}
