@@ -96,7 +96,7 @@ enum Command {
         #[command(flatten)]
         options: report::Options,
     },
-    /// Test any lock library for defects, and put it through the fault matrix
+    /// Check a lock for known mistakes with leases and ownership, and sell under it with faults
     ///
     /// COMMAND is an adapter: a small program that wraps the library and speaks JSON lines, as
     /// described in docs/verify.md. Exits with status 0 without defects, 1 with a defect, 2 if the

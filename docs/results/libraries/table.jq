@@ -53,15 +53,14 @@ def affected_verdict:
   if .affected.is_tried | not then "not tried"
   elif counts | not then "the defect does not reproduce"
   elif is_caught then "caught: `\(own("affected")[0])`"
-  elif .affected.defects != [] then "**missed**; other defects: " + (.affected.defects | kinds)
-  elif .affected.outcome == "held" then "**missed**"
+  elif .affected.outcome | IN("held", "violated") then "**missed**"
   else "**missed**; inconclusive" end;
 
 def fixed_verdict:
   if . == null then "–"
   elif .is_tried | not then "not tried"
   elif is_reproduced then "**not fixed**"
-  elif .outcome == "violated" then "other defects: " + (.defects | kinds)
+  elif .outcome == "violated" then "other findings"
   elif .outcome == "held" then "no defect"
   else "inconclusive" end;
 
@@ -78,22 +77,27 @@ def defect_table:
   ] | "| " + join(" | ") + " |"),
   "";
 
+# The first attempts that known-defects.json does not list.
+def unlisted: {tried: 8, caught: 1};
+
 def track_record:
   ($records[0] | INDEX(.id)) as $results
   | $known[0] | map(. * ($results[.id] // {}))
   | map(select(.unseen)) as $unseen
-  | "**On its first attempt, a default run caught \($unseen | score(.first_attempt == "caught")) defects that it had never been shown.** They were chosen from",
-    "trackers and changelogs before any of them was run. That score estimates",
+  | map(select(.first_attempt and counts)) as $attempts
+  | "**On first attempts, `verify` caught \(($attempts | map(select(.first_attempt == "caught")) | length) + unlisted.caught) of \(($attempts | length) + unlisted.tried) defects that it had never been shown.**",
+    "The tables list \($attempts | length) of them. The other \(unlisted.tried), of which it caught \(unlisted.caught), ran on a busy machine and mostly without the sales, and none of them",
+    "breaks mutual exclusion. That score estimates",
     "the odds of finding an unknown defect. With one default run each, it now catches \(score(is_caught)) defects on this page, but we knew most of those when we wrote it.",
     "Some are races, so another run can score differently.\n",
     "Each one is [reproduced without flashlock](defects.md), and traced in the library's source. It counts as caught only if the run shows",
     "that defect's own timeline, and the fixed version's run does not. A run is inconclusive if its time limit ended it, as on a busy",
-    "machine, which can also make it miss a defect of a Java library. To repeat a row:\n",
+    "machine, which can also make it miss a defect of a Java library. *Other findings* count as defects only where the defects page reproduces them. To repeat a row:\n",
     "```sh",
     "flashlock verify --backend BACKEND -- $(examples/adapters/build.sh ADAPTER VERSION) [ARGUMENT]",
     "```\n",
     "### Unseen defects\n",
-    "Exploration was extended after the first attempt, so only that column is an independent test.\n",
+    "These were chosen from trackers and changelogs before any of them was run. Exploration was extended after the first attempt, so only that column is an independent test.\n",
     ($unseen | defect_table),
     "### Defects that we knew\n",
     "A first attempt in this table is that of release 850ab16, which did not explore. The checks were written for the other rows.\n",
@@ -113,14 +117,15 @@ def on_newest_servers:
 "# Lock libraries under faults\n",
 "`make results-libraries` generates this page, [results.json](results.json) and [track-record.json](track-record.json) from the latest run of",
 "[`flashlock verify`](../../verify.md) per library.",
-(.[0].environment.machine | "The machine had \(.cores) cores (\(.cpu)), and both files record its load at the start of each run.\n"),
+($all | map(.environment.machine | "\(.cores) cores (\(.cpu))") | unique
+  | "The runs had \(join(" or ")). Both files record the load at the start of each run.\n"),
 
 "## Track record\n",
 track_record,
 
 "## Current releases\n",
-"Each row is one run, with the calls that its adapter makes. [The defects page](defects.md) explains these [defects](../../verify.md#defects-and-limits), and says which",
-"were reproduced without flashlock. For [Redisson](defects.md#redisson), it also has a defect in another call of `RFencedLock`, and a race that a run can miss.",
+"Each row is one run, with the calls that its adapter makes. [The defects page](defects.md) explains these [defects](../../verify.md#defects-and-limits), and reproduces",
+"each without flashlock. For [Redisson](defects.md#redisson), it also has a defect in another call of `RFencedLock`, and a race that a run can miss.",
 "Settings that are not listed have their defaults. Faults of servers and clocks use a lease of 6,000 ms.\n",
 table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
   .[] | [name, .library.version, result, (reasons("limit") | dash), untested, server, .lease_ms,
