@@ -367,6 +367,13 @@ class Counting(Hashed):
         return hold
 
 
+class ConstantToken(Hashed):
+    def acquire(self, attempt: Attempt) -> Hold | None:
+        if hold := super().acquire(attempt):
+            hold.token = 1
+        return hold
+
+
 class ScalesItsLease(Extends):
     def __init__(self, url: str, name: str, lease_s: float) -> None:
         super().__init__(url, name, lease_s * float(os.environ["FACTOR"]))

@@ -1,5 +1,6 @@
 //! Each verdict has a history that proves it, and a similar one that does not.
 
+mod catches;
 mod thresholds;
 
 use super::check;
