@@ -1,15 +1,20 @@
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.IntStream;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
-/** Reproduces Redisson's defects with its default settings. The last two cases need two servers. */
+/** Reproduces Redisson's defects with its default settings. */
 public final class RedissonDefects {
     private static final long LEASE_MS = new Config().getLockWatchdogTimeout();
     /** For a race that has one chance per renewal. */
     private static final long SHORT_LEASE_MS = 3000;
+    /** The hash tag of a cluster's first slot. */
+    private static final String SLOT_ZERO = "{06S}";
+    private static final int MANY_LOCKS = 3000;
 
     public static void main(String[] args) throws Exception {
         String[] servers = args[1].split(",");
@@ -27,6 +32,11 @@ public final class RedissonDefects {
             case "release-during-renewal" -> RedissonRaces.releaseDuringRenewal(single(servers[0], SHORT_LEASE_MS));
             case "resend-single" -> resend(servers[0], warmUp(single(servers[0]).getLock(Reproduction.NAME)));
             case "resend" -> resend(servers[0], replicated(servers));
+            case "resend-sentinel" -> resend(servers[0], warmUp(sentinel(servers[1], args[2]).getLock(Reproduction.NAME)));
+            case "resend-cluster" ->
+                resend(servers[0], warmUp(cluster(servers[0], LEASE_MS).getLock(SLOT_ZERO + Reproduction.NAME)));
+            case "many-slots" -> manyLocks(cluster(servers[0], Long.parseLong(args[2])), "");
+            case "one-slot" -> manyLocks(cluster(servers[0], Long.parseLong(args[2])), SLOT_ZERO);
             case "ignored-wait" -> ignoredWait(servers);
             default -> throw new IllegalArgumentException(args[0]);
         }
@@ -40,6 +50,19 @@ public final class RedissonDefects {
         Config config = new Config();
         config.setLockWatchdogTimeout(leaseMs);
         config.useSingleServer().setAddress(url);
+        return Redisson.create(config);
+    }
+
+    private static RedissonClient sentinel(String url, String masterName) {
+        Config config = new Config();
+        config.useSentinelServers().setMasterName(masterName).addSentinelAddress(url);
+        return Redisson.create(config);
+    }
+
+    private static RedissonClient cluster(String url, long leaseMs) {
+        Config config = new Config();
+        config.setLockWatchdogTimeout(leaseMs);
+        config.useClusterServers().addNodeAddress(url);
         return Redisson.create(config);
     }
 
@@ -120,6 +143,16 @@ public final class RedissonDefects {
             lock.unlock();
         }
         Reproduction.report(isGranted && lock.isLocked(), "after a late reply, one unlock does not free the lock");
+    }
+
+    private static void manyLocks(RedissonClient client, String prefix) throws Exception {
+        List<RLock> locks = IntStream.range(0, MANY_LOCKS)
+                .mapToObj(number -> client.getLock(prefix + Reproduction.NAME + "-" + number))
+                .toList();
+        locks.forEach(RLock::lock);
+        Thread.sleep(2 * client.getConfig().getLockWatchdogTimeout());
+        long lost = locks.stream().filter(lock -> !lock.isLocked()).count();
+        Reproduction.report(lost > 0, lost + " of " + MANY_LOCKS + " held locks have expired");
     }
 
     private static void ignoredWait(String[] servers) throws Exception {

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import builtins
 import json
+import socket
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -140,6 +141,30 @@ def timeout_leaves_znode(servers: list[str]) -> bool:
 def lost_reply_leaves_znode(servers: list[str]) -> bool:
     """a lost reply to create leaves its znode"""
     return asyncio.run(leaves_znode(servers, 5, loses_reply=True))
+
+
+def failed_cleanup(servers: list[str]) -> bool:
+    """a connection that fails while a wait times out leaves a node that blocks everyone"""
+    from kazoo.client import KazooClient
+    from kazoo.exceptions import LockTimeout
+
+    holder, waiter = (KazooClient(servers[0]) for _ in range(2))
+    holder.start()
+    waiter.start()
+    submit = waiter._connection._submit
+
+    def disconnect_at_delete(request: object, *arguments: object) -> object:
+        if type(request).__name__ == "Delete":
+            waiter._connection._submit = submit
+            waiter._connection._socket.shutdown(socket.SHUT_RDWR)
+        return submit(request, *arguments)
+
+    waiter._connection._submit = disconnect_at_delete
+    with holder.Lock(NAME), suppress(LockTimeout):
+        waiter.Lock(NAME).acquire(timeout=1)
+    # The default session timeout is 10 s.
+    time.sleep(15)
+    return not holder.Lock(NAME).acquire(blocking=False)
 
 
 def expired_waiter(servers: list[str]) -> bool:
