@@ -300,11 +300,19 @@ async fn redis_cluster_that_changes() {
     let from = nodes[0].sh("redis-cli -h $IP cluster myid").await.unwrap();
     let reshard = format!(
         "redis-cli --cluster reshard $IP:6379 --cluster-from {} --cluster-to {} \
-         --cluster-slots 2000 --cluster-yes",
+         --cluster-slots 500 --cluster-yes >&2",
         from.trim(),
         to.trim()
     );
-    let move_slots = async { nodes[0].sh(&reshard).await.unwrap() };
+    // On a busy machine, one command for all 2,000 slots could exceed the lab's time limit. Each step
+    // needs the nodes to agree on their slots.
+    let move_slots = async {
+        for _ in 0..4 {
+            let agreement = "until redis-cli --cluster check $IP:6379; do sleep 0.2; done";
+            nodes[0].sh(agreement).await.unwrap();
+            nodes[0].sh(&reshard).await.unwrap();
+        }
+    };
     let work_on = async {
         for _ in 0..50 {
             work().await;
