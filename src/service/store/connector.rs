@@ -190,13 +190,23 @@ impl Connector {
 
     /// Retires the open sessions if the URL's file has new credentials. They stay in use until the
     /// server accepts those.
-    pub(super) async fn check_credentials(&self) {
+    async fn check_credentials(&self) {
         if let Some(file) = &self.url_file
             && file.has_changed().await
             && let Ok(connection) = self.connect_once().await
         {
             let _dropped_anyway = connection.close().await;
         }
+    }
+
+    /// Returns whether the URL's file may have changed since a session took its credentials, which
+    /// was up to [`CONNECTION_WAIT`] before `opened_at`.
+    pub(super) async fn has_newer_credentials(&self, opened_at: Instant) -> bool {
+        let Some(file) = &self.url_file else {
+            return false;
+        };
+        // In this order, a concurrent login with the new credentials cannot hide the change.
+        file.has_changed().await || file.has_rotated_within(opened_at.elapsed() + CONNECTION_WAIT)
     }
 
     async fn open_primary(&self, hosts: &[DatabaseHost]) -> Result<AnyConnection, Error> {

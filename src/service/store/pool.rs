@@ -421,12 +421,11 @@ impl Connection {
         Ok(&mut session.connection)
     }
 
-    /// Returns whether this session is due to be replaced, even if the credentials have only just
-    /// been rotated.
-    async fn is_retired(&mut self) -> bool {
-        let _keeps_the_error = timeout(CONNECTION_WAIT, self.connector.check_credentials()).await;
-        let generation = self.session.as_ref().map(|session| session.generation);
-        generation != Some(self.connector.generation())
+    async fn may_have_old_credentials(&mut self) -> bool {
+        let Some(opened_at) = self.session.as_ref().map(|session| session.opened_at) else {
+            return false;
+        };
+        self.connector.has_newer_credentials(opened_at).await
     }
 
     async fn finish<T>(
@@ -439,7 +438,7 @@ impl Connection {
         let is_revoked = result
             .as_ref()
             .is_err_and(|error| is_one_of(error, REVOKED));
-        if is_revoked && Box::pin(self.is_retired()).await {
+        if is_revoked && Box::pin(self.may_have_old_credentials()).await {
             return Err(DECLINED);
         }
 
