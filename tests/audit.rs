@@ -6,6 +6,7 @@ mod java;
 mod lifecycle;
 mod own_service;
 mod report;
+mod symptoms;
 mod target;
 
 use std::path::{Path, PathBuf};
@@ -20,7 +21,6 @@ const FLASHLOCK: &str = env!("CARGO_BIN_EXE_flashlock");
 const PYTHON_SHOP: &str = "examples/shops/python/shop.toml";
 const QUEUED_SHOP: &str = "tests/audit/queued/shop.toml";
 const INCONCLUSIVE: i32 = 3;
-const ATTEMPTS_MAX: usize = 3;
 
 /// A finished command.
 struct Run {
@@ -46,26 +46,32 @@ fn command(dir: &TempDir, file: &Path, options: &str) -> Command {
     command
 }
 
-/// Repeats an inconclusive run, because that is how a machine that is too busy shows. Any other
-/// unexpected status fails immediately.
 #[track_caller]
 fn audit(file: impl AsRef<Path>, env: &[(&str, &str)], options: &str, status: i32) -> Run {
-    let mut attempts = 1;
-    loop {
-        let dir = tempfile::tempdir().unwrap();
-        let result = command(&dir, file.as_ref(), options)
-            .envs(env.iter().copied())
-            .output()
-            .unwrap();
-        let output = String::from_utf8([result.stdout, result.stderr].concat()).unwrap();
-        let actual = result.status.code();
-        if actual == Some(status) || actual != Some(INCONCLUSIVE) || attempts == ATTEMPTS_MAX {
-            assert_eq!(actual, Some(status), "{env:?} {options}: {output}");
-            return Run { dir, output };
-        }
-        eprintln!("Attempt {attempts} was inconclusive: {output}");
-        attempts += 1;
-    }
+    let dir = tempfile::tempdir().unwrap();
+    let result = command(&dir, file.as_ref(), options)
+        .envs(env.iter().copied())
+        .output()
+        .unwrap();
+    let output = String::from_utf8([result.stdout, result.stderr].concat()).unwrap();
+    let actual = result.status.code();
+    assert_eq!(actual, Some(status), "{env:?} {options}: {output}");
+    Run { dir, output }
+}
+
+/// Audits a design of `more_designs.py`, with a changed copy of the Python shop's file.
+#[track_caller]
+fn audit_variant(design: &str, changes: &[(&str, &str)], options: &str, status: i32) -> Run {
+    let launch = [
+        ("python3 shop.py mig", "DESIGN=no-lock python3 shop.py mig"),
+        (
+            "shop.py {{port}}",
+            "$CARGO_MANIFEST_DIR/tests/audit/more_designs.py {{port}}",
+        ),
+        ("\"packages\"", "\".:packages\""),
+    ];
+    let variant = Variant::of(PYTHON_SHOP, &[&launch, changes].concat());
+    audit(variant.path(), &[("DESIGN", design)], options, status)
 }
 
 #[track_caller]
@@ -135,6 +141,14 @@ impl Run {
             .iter()
             .map(describe)
             .collect()
+    }
+
+    /// Expects a finding whose description starts with `expected`.
+    #[track_caller]
+    fn assert_finds(&self, expected: &str) {
+        let findings = self.findings();
+        let is_found = findings.iter().any(|it| it.starts_with(expected));
+        assert!(is_found, "{expected}: {findings:?} {}", self.output);
     }
 
     /// Ignores how the output is wrapped.
