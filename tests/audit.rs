@@ -63,10 +63,14 @@ fn audit(file: impl AsRef<Path>, env: &[(&str, &str)], options: &str, status: i3
 #[track_caller]
 fn audit_variant(design: &str, changes: &[(&str, &str)], options: &str, status: i32) -> Run {
     let launch = [
-        ("python3 shop.py mig", "DESIGN=no-lock python3 shop.py mig"),
+        // The migration runs in `shop.py`, which knows only its own designs.
+        (
+            "python3 shop.py migrate",
+            "DESIGN=no-lock python3 shop.py migrate",
+        ),
         (
             "shop.py {{port}}",
-            "$CARGO_MANIFEST_DIR/tests/audit/more_designs.py {{port}}",
+            r#"\"$CARGO_MANIFEST_DIR/tests/audit/more_designs.py\" {{port}}"#,
         ),
         ("\"packages\"", "\".:packages\""),
     ];

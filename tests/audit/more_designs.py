@@ -30,7 +30,7 @@ def swallowed_error(user):
         return conditional_update(user)
     except Refused:
         raise
-    except Exception:  # noqa: BLE001
+    except Exception:  # noqa: BLE001 (this handler is the seeded bug)
         return str(uuid.uuid4())
 
 
@@ -40,7 +40,7 @@ def exit_on_error(user):
         return conditional_update(user)
     except Refused:
         raise
-    except Exception:  # noqa: BLE001
+    except Exception:  # noqa: BLE001 (this handler is the seeded bug)
         os._exit(1)
 
 
