@@ -4,9 +4,10 @@
 //! |---|---|---|
 //! | Start | [`mod@file`], [`testbed`] | Read the shop file, and start the servers, proxies and processes |
 //! | Learn | [`setup`], [`learn`] | Test the file, and find the positions at which a buyer can be held |
-//! | Run | [`schedule`], [`runner`], [`experiment`] | Run the trials, and write the [`history`] |
+//! | Run | [`experiment`], [`schedule`], [`runner`], [`interpreter`] | Run the [`script`] of each trial, and write the [`history`] |
 //! | Check | [`invariant`], [`finding`], [`results`] | Compute the verdicts from that history alone |
 
+mod broker;
 mod buyer;
 mod cache;
 mod client;
@@ -17,8 +18,10 @@ mod experiment;
 mod file;
 mod finding;
 mod history;
+mod interpreter;
 mod invariant;
 mod learn;
+mod logs;
 mod plan;
 mod port;
 mod remedy;
@@ -26,6 +29,7 @@ pub(crate) mod report;
 mod results;
 mod runner;
 mod schedule;
+mod script;
 mod secrets;
 mod setup;
 mod statement;
@@ -44,7 +48,8 @@ use std::rc::Rc;
 use tokio::time::Instant;
 
 use self::file::ShopFile;
-use self::history::{Header, Writer};
+use self::history::{Behavior, FORMAT, Header, Writer};
+use self::logs::Logs;
 pub(crate) use self::plan::AuditPlan;
 pub(crate) use self::results::Audit;
 use self::secrets::Secrets;
@@ -68,8 +73,24 @@ pub(crate) async fn run(plan: &AuditPlan, out: &Path) -> Result<End, Box<dyn Err
         return Ok(End::Printed(Outcome::Held));
     }
     let secrets = Rc::new(Secrets::default());
-    let ended = audit(plan, out, Rc::clone(&secrets)).await;
-    ended.map_err(|error| secrets.mask(&error.to_string()).into())
+    let logs = Rc::new(Logs::default());
+    let ended = audit(plan, out, Rc::clone(&secrets), Rc::clone(&logs)).await;
+    if let Ok(End::Recorded) = ended {
+        logs.save(out, &secrets)?;
+    }
+    ended.map_err(|error| {
+        let mut message = secrets.mask(&error.to_string());
+        if is_unused(out) && logs.save(out, &secrets).unwrap_or(false) {
+            message += &format!("\nThe logs are in {}.", out.display());
+        }
+        message.into()
+    })
+}
+
+/// Returns whether `out` holds at most the logs of a failed start.
+fn is_unused(out: &Path) -> bool {
+    let mut files = fs::read_dir(out).into_iter().flatten().flatten();
+    files.all(|file| file.path().extension().is_some_and(|it| it == "log"))
 }
 
 fn write_example(path: &Path) -> Result<(), String> {
@@ -83,26 +104,24 @@ fn write_example(path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-async fn audit(plan: &AuditPlan, out: &Path, secrets: Rc<Secrets>) -> Result<End, Box<dyn Error>> {
+async fn audit(
+    plan: &AuditPlan,
+    out: &Path,
+    secrets: Rc<Secrets>,
+    logs: Rc<Logs>,
+) -> Result<End, Box<dyn Error>> {
     let file = ShopFile::read(&plan.file)?;
     let replayed = plan.replayed_trial()?;
-    let experiments = replayed
+    let mut experiments = replayed
         .as_ref()
         .map_or_else(|| plan.experiments(), |trial| vec![trial.experiment]);
     let simultaneous = match &replayed {
-        Some(trial) => vec![
-            trial.clone();
-            if trial.position.is_some() {
-                1
-            } else {
-                schedule::SIMULTANEOUS_TRIES
-            }
-        ],
+        Some(trial) => schedule::repeats(trial.clone()),
         None => schedule::simultaneous(&experiments, &file),
     };
     if !plan.is_setup_only() {
         check_selection(plan, &file, &experiments, &simultaneous)?;
-        if fs::read_dir(out).is_ok_and(|mut files| files.next().is_some()) {
+        if !is_unused(out) {
             return Err(format!(
                 "{} is not empty: choose a new directory for this run",
                 out.display()
@@ -111,7 +130,7 @@ async fn audit(plan: &AuditPlan, out: &Path, secrets: Rc<Secrets>) -> Result<End
         }
     }
 
-    let testbed = open(plan, file, &simultaneous, secrets).await?;
+    let testbed = open(plan, file, &simultaneous, secrets, logs).await?;
     let started = Instant::now();
     testbed.is_verbose.set(plan.is_setup_only());
     let checked = setup::check(&testbed).await?;
@@ -123,33 +142,59 @@ async fn audit(plan: &AuditPlan, out: &Path, secrets: Rc<Secrets>) -> Result<End
     let behavior = learn::behavior(
         &testbed,
         &schedule::flows(&experiments, file),
-        checked.is_queued,
+        checked.behavior,
     )
     .await?;
+    // What the first purchases have shown belongs in the report, whichever experiments were chosen.
+    let has_deployment = testbed.deployment.is_some();
+    if let Some(flaw) = checked
+        .flaw
+        .filter(|_| !experiments.contains(&Experiment::Sequence))
+    {
+        print_notice(format_args!("{}", flaw.description));
+        experiments.extend((has_deployment && replayed.is_none()).then_some(Experiment::Sequence));
+    }
+    let planned = if has_deployment && replayed.is_none_or(|trial| has_moved(&trial, &behavior)) {
+        schedule::with_holds(&experiments, file, &behavior)
+    } else {
+        simultaneous
+    };
     let header = Header {
+        format: FORMAT,
         name: file.name.clone(),
         database: testbed.deployment.as_ref().map(|it| it.description.clone()),
-        processes: testbed.client.urls.len(),
+        processes: testbed
+            .deployment
+            .as_ref()
+            .map_or(plan.target.len(), |it| it.processes.len()),
         arguments: plan.arguments(),
         promises: file.promises,
         keyed_flows: [Flow::Purchase, Flow::Pay]
             .into_iter()
             .filter(|it| file.sends_key(*it))
             .collect(),
-        planned: match (&testbed.deployment, replayed) {
-            (Some(_), None) => schedule::with_holds(&experiments, file, &behavior),
-            _ => simultaneous,
-        },
+        planned,
         behavior,
         experiments,
         time_max_s: plan.time_max_s,
+        is_strict: plan.strict,
+        accepted: plan.accept.clone(),
     };
     fs::create_dir_all(out)?;
     runner::run(&testbed, Writer::create(out, header)?, started).await?;
-    if let Some(deployment) = &testbed.deployment {
-        deployment.save_logs(out, &testbed.secrets)?;
-    }
     Ok(End::Recorded)
+}
+
+/// Returns whether the shop has lost the position of a replayed trial, and says so.
+fn has_moved(trial: &Trial, behavior: &Behavior) -> bool {
+    let has_moved = trial.position.is_some() && behavior.site_of(trial).is_none();
+    if has_moved {
+        print_notice(format_args!(
+            "The shop no longer has the replayed position, so `{}` runs at all of its positions.",
+            trial.experiment.name()
+        ));
+    }
+    has_moved
 }
 
 fn check_selection(
@@ -159,16 +204,14 @@ fn check_selection(
     simultaneous: &[Trial],
 ) -> Result<(), String> {
     let lacks_flow = |trial: &Trial| file.steps(trial.flow).is_empty();
-    if !experiments.iter().any(|it| schedule::applies(*it, file))
-        || simultaneous.iter().any(lacks_flow)
-    {
+    if !experiments.iter().any(|it| it.applies_to(file)) || simultaneous.iter().any(lacks_flow) {
         return Err(format!(
             "{} lacks the steps or promises that these experiments need",
             file.path.display()
         ));
     }
     if !plan.target.is_empty() && simultaneous.is_empty() {
-        return Err("with --target, only the rush and the pairs can run".to_string());
+        return Err("with --target, only the rush, the sequence and the pairs can run".to_string());
     }
     Ok(())
 }
@@ -179,10 +222,11 @@ async fn open(
     file: ShopFile,
     trials: &[Trial],
     secrets: Rc<Secrets>,
+    logs: Rc<Logs>,
 ) -> Result<Testbed, String> {
     if plan.target.is_empty() {
         let product = plan.database.unwrap_or(file.launch.database);
-        return Testbed::start(file, product, secrets).await;
+        return Testbed::start(file, product, secrets, logs).await;
     }
 
     let orders_max = schedule::orders_max(trials);
@@ -209,11 +253,13 @@ async fn open(
 
 fn conclude_setup(plan: &AuditPlan, checked: &setup::Checked) -> Outcome {
     let command = report::command(&plan.arguments());
-    if checked.oversells {
-        println!(
-            "\nThe shop sold a unit that it did not have, without any race. For a report, run: {command}"
-        );
-        return Outcome::Violated;
+    if let Some(flaw) = &checked.flaw {
+        println!("\n{} For a report, run: {command}", flaw.description);
+        return if flaw.is_defect || plan.strict {
+            Outcome::Violated
+        } else {
+            Outcome::Held
+        };
     }
     println!("\nThe file works. To audit the shop, run: {command}");
     Outcome::Held

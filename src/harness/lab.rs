@@ -41,15 +41,20 @@ const MEMORY_BYTES_MIN: u64 = 2 << 30;
 /// The database that is created on every new database server.
 const DATABASE: &str = "flashlock";
 
+/// The variable that moves a standalone server away from its usual port.
+const PORT: &str = "LAB_PORT";
+
 /// A cleanup script that blocks until its stdin closes, which happens however this process exits.
 ///
 /// It then stops every process whose working directory is inside the lab's, and removes that
-/// directory. It tries SIGTERM first, because a killed PostgreSQL leaks shared memory.
+/// directory. It tries SIGTERM first, because a killed PostgreSQL leaks shared memory. It also kills
+/// the processes that have inherited [`Lab::mark`].
 const REAPER: &str = r#"read -r
     servers() { find /proc/[0-9]*/cwd -maxdepth 0 -lname "$0/*" 2>/dev/null | cut -d/ -f3; }
+    marked() { grep -lzxF "FLASHLOCK_LAB=$0" /proc/[0-9]*/environ | cut -d/ -f3; }
     kill -TERM $(servers); kill -CONT $(servers)
     for _ in {1..60}; do [ -z "$(servers)" ] && break; sleep 0.05; done
-    kill -KILL $(servers)
+    kill -KILL $(servers) $(marked)
     rm -rf "$0""#;
 
 /// A loopback subnet and a temporary directory for servers. Dropping the lab stops them all.
@@ -209,6 +214,23 @@ impl Lab {
         env: &[Variable],
     ) -> Result<Vec<Node>, LabError> {
         self.start_at(kind, &self.addresses(kind.nodes)?, env).await
+    }
+
+    /// Starts a standalone database, Redis or RabbitMQ on `port`. [`Node::url`] ignores that port.
+    pub(crate) async fn start_on_port(
+        &self,
+        kind: &'static ServerKind,
+        port: u16,
+        env: &[Variable],
+    ) -> Result<Node, LabError> {
+        // Each database reads the same variable as its clients.
+        let ports = [PORT, "PGPORT", "MYSQL_TCP_PORT"].map(|name| (name, port.to_string()));
+        Ok(self.start(kind, &[env, &ports].concat()).await?.remove(0))
+    }
+
+    /// Returns a variable by which the cleanup finds a process in any directory, even a daemon.
+    pub(crate) fn mark(&self) -> Variable {
+        ("FLASHLOCK_LAB", self.dir.display().to_string())
     }
 
     fn addresses(&self, count: u8) -> io::Result<Vec<Ipv4Addr>> {

@@ -50,7 +50,7 @@ fn mistakes_in_the_text_are_found_before_anything_starts() {
             "{{user}}",
             "{{buyer}}",
             "{{buyer}}",
-            "use one of: base_url, key, stock",
+            "use one of: base_url, email, key, phone, stock",
         ],
         [
             "{{user}}",
@@ -135,7 +135,7 @@ fn a_shop_that_does_not_start_shows_its_output() {
     let run = audit(variant.path(), &[], "", 2);
     run.assert_prints("`start` ended with status 7");
     run.assert_prints("no such module");
-    assert!(!run.file("").exists());
+    assert_eq!(read(run.file("shop-A.log")), "no such module\n");
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn a_finding_has_a_timeline_a_window_and_a_replay_in_every_format() {
         1,
     );
     assert_eq!(run.findings()[0], "defect oversold conditional-update");
-    run.assert_prints("A SELECT stock FROM product → SELECT 1 A is held B UPDATE product SET stock = $1 → UPDATE 1 B POST /orders → 201 (success) A UPDATE product");
+    run.assert_prints("A SELECT stock FROM product → stock = 1 A is held B UPDATE product SET stock = 0 → UPDATE 1 B POST /orders → 201 (success) A UPDATE product");
     run.assert_prints(
         "The window opens after “SELECT stock FROM product” and lasts until “COMMIT”",
     );
@@ -41,8 +41,9 @@ print(suite.get('name'), suite.get('tests'), suite.find('testcase[@name=\"interl
         audit_design("no-lock", &replay, 1).report()["experiments"][0]["planned"],
         1
     );
-    audit_design("conditional-update", &replay, super::INCONCLUSIVE)
-        .assert_prints("reached no position");
+    let swept = audit_design("conditional-update", &replay, 0);
+    swept.assert_prints("runs at all of its positions");
+    assert!(swept.report()["experiments"][0]["tested"].as_u64() >= Some(3));
     audit_design("for-update", &replay, 0);
 
     // The history alone gives the same verdicts.

@@ -104,7 +104,7 @@ async fn a_correct_deployment_gets_orders_only_after_confirmation() {
     let options = staging.options("double-cancel");
     let unconfirmed = options.replace("--create-real-orders", "");
     audit(PYTHON_SHOP, &[], &unconfirmed, 2)
-        .assert_prints("up to 33 real orders there; add --create-real-orders");
+        .assert_prints("up to 43 real orders there; add --create-real-orders");
 
     let sql_stock = (
         "put = \"/stock\"\njson = { stock = \"{{stock}}\" }",
@@ -116,7 +116,7 @@ async fn a_correct_deployment_gets_orders_only_after_confirmation() {
 
     audit(PYTHON_SHOP, &[], &options, 0).assert_prints("Not found in 10 tries");
     let orders = staging.orders().await;
-    assert!((10..=33).contains(&orders));
+    assert!((10..=43).contains(&orders));
 
     for write in [
         "DELETE FROM orders RETURNING 1",

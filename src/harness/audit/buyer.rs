@@ -1,18 +1,22 @@
 //! A buyer, who goes through the steps of one flow at a time.
 
-use tokio::time::Instant;
+use std::time::Duration;
+
 use uuid::Uuid;
 
 use super::client::{Exchange, Session};
 use super::file::step::{self, Step};
 use super::history::{Answer, Attempt, EventKind, Lane};
-use super::testbed::Testbed;
+use super::testbed::{TOO_MANY_REQUESTS, Testbed};
 use super::trial::Flow;
 
 /// The error of a purchase that could exceed the number of orders which the run has announced.
 pub(super) const ORDER_LIMIT_REACHED: &str = "the run has placed as many orders as it may";
 const REFUSED_IN_STOCK: &str = "The [[stock]] steps should have left a unit. If the shop keeps its stock or a \
-    sold-out flag in memory, add `reset = \"restart\"`.";
+    sold-out flag in memory, clear it in a step with `every_process = true`, sell another product in each trial \
+    ({{trial_index}}), or add `reset = \"restart\"`.";
+/// The longest wait for the consumer before the first poll, whose commands would mix with its own.
+const POLL_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// A clone is the same user in another browser tab.
 #[derive(Clone)]
@@ -31,8 +35,9 @@ pub(super) struct Buyer<'a> {
     longest_request_ms: u64,
     /// The step that has ended the flow without success, explained.
     problem: String,
-    /// Whether that step received 401 or 403.
-    pub is_unauthorized: bool,
+    /// The status and the wording of that step's response.
+    status: Option<u16>,
+    pub wording: String,
 }
 
 impl<'a> Buyer<'a> {
@@ -50,10 +55,17 @@ impl<'a> Buyer<'a> {
             answer: None,
             longest_request_ms: 0,
             problem: String::new(),
-            is_unauthorized: false,
+            status: None,
+            wording: String::new(),
         };
         buyer.session.set("user", format!("audit-{id}"));
         buyer.session.set("user_id", id);
+        buyer
+            .session
+            .set("phone", format!("139{:08}", id % 100_000_000));
+        buyer
+            .session
+            .set("email", format!("audit-{id}@example.com"));
         buyer.begin(Flow::Purchase);
         testbed
             .run(&mut buyer.session, &testbed.file.login, process)
@@ -91,9 +103,32 @@ impl<'a> Buyer<'a> {
         self.answer.is_some()
     }
 
-    /// Returns whether only the last step is left, apart from those that poll for its result.
-    pub(super) fn is_at_last_request(&self) -> bool {
-        self.position >= step::last_request(self.steps)
+    /// From now on, takes status 429 as an answer instead of waiting for the rate limit.
+    pub(super) fn enter_race(&mut self) {
+        self.session.is_racing = true;
+    }
+
+    /// Returns whether the current step polls for the result of an earlier one.
+    pub(super) fn is_polling(&self) -> bool {
+        self.steps.get(self.position).is_some_and(Step::polls)
+    }
+
+    /// Returns whether the flow has failed at a check of its session or at a rate limit.
+    pub(super) fn is_shut_out(&self) -> bool {
+        self.answer == Some(Answer::Failed)
+            && matches!(self.status, Some(300..=399 | 401 | 403 | TOO_MANY_REQUESTS))
+    }
+
+    pub(super) fn status(&self) -> Option<u16> {
+        self.status
+    }
+
+    /// Sends the steps before the last one that changes something.
+    pub(super) async fn approach(&mut self) -> Result<(), String> {
+        while self.position < step::last_write(self.steps) && !self.is_finished() {
+            self.step().await?;
+        }
+        Ok(())
     }
 
     /// Sends the next step, and returns its request if it has succeeded. Does nothing after the flow
@@ -103,20 +138,23 @@ impl<'a> Buyer<'a> {
             return Ok(None);
         }
         let testbed = self.testbed;
-        let may_order = self.flow == Flow::Purchase && self.is_at_last_request();
+        let may_order =
+            self.flow == Flow::Purchase && self.position >= step::last_write(self.steps);
         let step = &self.steps[self.position];
-        let is_counted = may_order && step.request().is_some_and(|it| it.poll_s.is_none());
+        let is_counted = may_order && self.position == step::last_write(self.steps);
         if let Some(left) = testbed.orders_left.get().filter(|_| is_counted) {
             testbed
                 .orders_left
                 .set(Some(left.checked_sub(1).ok_or(ORDER_LIMIT_REACHED)?));
         }
 
-        let started = Instant::now();
+        if step.polls() && testbed.traffic.has_consumer() {
+            testbed.wait_for_quiet_within(POLL_DELAY_MAX).await;
+        }
         let exchange = testbed.send(&mut self.session, step, self.process).await?;
         self.longest_request_ms = self
             .longest_request_ms
-            .max(started.elapsed().as_millis() as u64);
+            .max(exchange.duration.as_millis() as u64);
         if may_order && exchange.answer == Answer::Refused {
             testbed.orders_left.update(|left| left.map(|left| left + 1));
         }
@@ -142,7 +180,8 @@ impl<'a> Buyer<'a> {
         if answer != Answer::Succeeded {
             self.problem = format!("{}: {}", self.testbed.file.locate(step), exchange.explain());
             self.answer = Some(answer);
-            self.is_unauthorized = answer == Answer::Failed && matches!(status, Some(401 | 403));
+            self.status = status;
+            self.wording = exchange.wording();
             return None;
         }
         self.position += 1;
@@ -170,18 +209,31 @@ impl<'a> Buyer<'a> {
         }
     }
 
+    /// Like [`Self::complete`], but also waits until the trial's first order is in the books.
+    pub(super) async fn place_order(&mut self) -> Result<Attempt, String> {
+        let attempt = self.complete().await?;
+        self.testbed.wait_for_books(|books| books.sold > 0).await?;
+        self.testbed.wait_for_quiet().await;
+        Ok(attempt)
+    }
+
     /// Like [`Self::finish`], but passes the positions at which a breakpoint can hold buyer A. Calls
-    /// `before_step` with its state before each step.
+    /// `before_step` with its state before each step, and `after_response` with that step's index.
     pub(super) async fn finish_as_victim(
         &mut self,
         before_step: impl Fn(&Self),
+        after_response: impl AsyncFn(usize),
     ) -> Result<Attempt, String> {
         let traffic = &self.testbed.traffic;
         let steps = async {
             while !self.is_finished() {
                 before_step(self);
-                traffic.begin_step(self.position);
-                if let Some(request) = self.step().await? {
+                let step = self.position;
+                traffic.begin_step(step);
+                let request = self.step().await?;
+                traffic.end_request();
+                after_response(step).await;
+                if let Some(request) = request {
                     traffic.end_step(&request).await;
                 }
             }
@@ -202,6 +254,8 @@ impl<'a> Buyer<'a> {
             flow: self.flow,
             answer: self.answer.unwrap_or(Answer::Failed),
             is_late: false,
+            is_sold_out: self.answer == Some(Answer::Refused)
+                && self.testbed.sold_out.get() == Some(&self.wording),
             longest_request_ms: self.longest_request_ms,
         }
     }

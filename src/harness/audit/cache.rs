@@ -6,8 +6,6 @@ use std::time::Duration;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, cmd};
 
-use super::statement::key_shape;
-
 const RESPONSE_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Cache(MultiplexedConnection);
@@ -22,8 +20,8 @@ pub(super) struct Key {
 pub(super) struct Snapshot(BTreeMap<Key, (Vec<u8>, u64)>);
 
 impl Key {
-    pub(super) fn shape(&self) -> String {
-        key_shape(&String::from_utf8_lossy(&self.name))
+    pub(super) fn name(&self) -> String {
+        String::from_utf8_lossy(&self.name).into_owned()
     }
 }
 
@@ -39,22 +37,53 @@ impl Cache {
         connection.map(Self).map_err(|error| error.to_string())
     }
 
-    /// Runs commands from the shop file, one per line, and returns the last reply if it is one value.
-    pub(super) async fn run(&self, commands: &str) -> Result<Option<String>, String> {
+    /// Runs commands from the shop file, and returns the values of the last reply.
+    pub(super) async fn run(&self, commands: &[Vec<Vec<u8>>]) -> Result<Vec<String>, String> {
         let mut database = 0;
         let mut reply = redis::Value::Nil;
-        for line in commands.lines() {
-            match Vec::from_iter(line.split_whitespace()).as_slice() {
-                [] => {}
-                [name, number] if name.eq_ignore_ascii_case("SELECT") => {
-                    database = number.parse().map_err(|_invalid| "SELECT needs a number")?;
+        for command in commands {
+            match command.as_slice() {
+                [name, number] if name.eq_ignore_ascii_case(b"SELECT") => {
+                    database = String::from_utf8_lossy(number)
+                        .parse()
+                        .map_err(|_invalid| "SELECT needs a number")?;
                 }
-                [name, arguments @ ..] => {
-                    reply = self.query(database, cmd(name).arg(arguments)).await?
-                }
+                words => reply = self.query(database, Cmd::new().arg(words)).await?,
             }
         }
-        Ok(String::from_redis_value(reply).ok())
+        let values = reply.into_sequence().unwrap_or_else(|single| vec![single]);
+        Ok(values
+            .into_iter()
+            .filter_map(|it| String::from_redis_value(it).ok())
+            .collect())
+    }
+
+    /// Makes the message that a consumer is about to acknowledge available in `queue` again.
+    pub(super) async fn requeue(
+        &self,
+        acknowledgement: &[String],
+        queue: &str,
+    ) -> Result<(), String> {
+        let [name, key, group, id, ..] = acknowledgement else {
+            return Ok(());
+        };
+        let keys = self.read_all::<()>("EXISTS").await?.into_keys();
+        for Key { database, .. } in keys.filter(|it| it.name == key.as_bytes()) {
+            let command = if name.eq_ignore_ascii_case("XACK") {
+                // The entry keeps its id, by which a consumer may recognize it.
+                cmd("XGROUP")
+                    .arg("SETID")
+                    .arg(key)
+                    .arg(group)
+                    .arg(preceding_id(id))
+                    .clone()
+            } else {
+                let message: Vec<u8> = self.query(database, cmd("LINDEX").arg(key).arg(0)).await?;
+                cmd("RPUSH").arg(queue).arg(message).clone()
+            };
+            self.query::<()>(database, &command).await?;
+        }
+        Ok(())
     }
 
     /// Returns the keys that have an expiry, with their time to live in milliseconds.
@@ -139,5 +168,14 @@ impl Cache {
         }
         let replies = pipeline.query_async(&mut self.0.clone()).await;
         replies.map_err(|error| error.to_string())
+    }
+}
+
+/// Returns the greatest stream id below `id`.
+fn preceding_id(id: &str) -> String {
+    let mut parts = id.split('-').map(|part| part.parse::<u64>().unwrap_or(0));
+    match (parts.next().unwrap_or(0), parts.next().unwrap_or(0)) {
+        (time, 0) => format!("{}-{}", time.saturating_sub(1), u64::MAX),
+        (time, sequence) => format!("{time}-{}", sequence - 1),
     }
 }

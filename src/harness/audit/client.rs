@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use reqwest::header::{CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, SET_COOKIE};
+use reqwest::header::{
+    ACCEPT_ENCODING, CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, LOCATION,
+    RETRY_AFTER, SET_COOKIE,
+};
 use reqwest::redirect::Policy;
 use reqwest::{RequestBuilder, Url};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::file::ShopFile;
-use super::file::response::Response;
+use super::file::response::{Capture, Response};
 use super::file::step::{Body, Request};
 use super::file::template::{self, Context, Variables, percent_encode, text_of};
 use super::history::Answer;
@@ -21,6 +24,7 @@ use crate::harness::bench::remote::root_cause;
 
 const BODY_BYTES_MAX: usize = 8 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const ID_CHARS_MIN: usize = 8;
 const EXCERPT_CHARS_MAX: usize = 400;
 
 pub(super) struct Client {
@@ -35,6 +39,8 @@ pub(super) struct Client {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Session {
     pub variables: Variables,
+    /// Whether its requests are part of a race, and so cannot wait for a rate limit.
+    pub is_racing: bool,
     cookies: BTreeMap<String, String>,
 }
 
@@ -49,6 +55,9 @@ pub(super) struct Exchange {
     pub excerpt: String,
     /// The name of a value that a successful response should have contained.
     pub missing_capture: Option<String>,
+    pub retry_after: Option<Duration>,
+    /// The duration of the request, or of the last one if the step polls.
+    pub duration: Duration,
 }
 
 impl Client {
@@ -72,21 +81,12 @@ impl Client {
         })
     }
 
-    /// Returns whether `process` responds at `path` with a status below 500.
-    pub(super) async fn is_ready(&self, process: usize, path: &str) -> bool {
-        let response = self
-            .http
-            .get(format!("{}{path}", self.urls[process]))
-            .send()
-            .await;
-        response.is_ok_and(|response| !response.status().is_server_error())
-    }
-
     /// Sends a step to `process`, and updates the session. Fails only if the request cannot be built.
     pub(super) async fn send(
         &self,
         session: &mut Session,
         request: &Request,
+        captures: &BTreeMap<String, Capture>,
         process: usize,
     ) -> Result<Exchange, String> {
         let base = &self.urls[process % self.urls.len()];
@@ -97,13 +97,15 @@ impl Client {
         let deadline = Instant::now() + Duration::from_secs(request.poll_s.unwrap_or(0));
 
         let mut exchange = loop {
-            let exchange = match receive(self.build(request, session, url.clone())?).await {
-                Ok(response) => self.interpret(request, &response, session),
+            let started = Instant::now();
+            let mut exchange = match receive(self.build(request, session, url.clone())?).await {
+                Ok(response) => self.interpret(request, captures, &response, session),
                 Err(error) if error.is_timeout() => {
                     Exchange::without_response(Answer::TimedOut, "timed out")
                 }
                 Err(error) => Exchange::without_response(Answer::Failed, &root_cause(&error)),
             };
+            exchange.duration = started.elapsed();
             if exchange.answer != Answer::Failed || Instant::now() >= deadline {
                 break exchange;
             }
@@ -178,6 +180,8 @@ impl Client {
                 header.ok_or_else(|| format!("the header {name:?} has invalid characters"))?;
             map.insert(name, value);
         }
+        // Headers that are copied from a browser ask for compression, which would hide the body.
+        map.remove(ACCEPT_ENCODING);
         if !request.method.is_safe() {
             // Some servers refuse a POST whose length is not stated.
             map.insert(reqwest::header::CONTENT_LENGTH, body.len().into());
@@ -218,7 +222,13 @@ impl Client {
         Ok(("application/json", json))
     }
 
-    fn interpret(&self, request: &Request, response: &Response, session: &mut Session) -> Exchange {
+    fn interpret(
+        &self,
+        request: &Request,
+        captures: &BTreeMap<String, Capture>,
+        response: &Response,
+        session: &mut Session,
+    ) -> Exchange {
         self.store_cookies(response, session);
         self.secrets.add_fields(&response.json);
 
@@ -233,11 +243,7 @@ impl Client {
         };
 
         let mut missing_capture = None;
-        for (name, capture) in request
-            .capture
-            .iter()
-            .filter(|_| answer == Answer::Succeeded)
-        {
+        for (name, capture) in captures.iter().filter(|_| answer == Answer::Succeeded) {
             match capture.extract(response, &session.cookies) {
                 Some(value) => {
                     self.secrets.add_opaque(name, &text_of(&value));
@@ -253,12 +259,18 @@ impl Client {
         let body = self.secrets.mask(&response.body);
         let words = body.split(|c: char| c.is_whitespace() || c.is_control());
         let body = Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ");
+        let retry_after_s = response
+            .headers
+            .get(RETRY_AFTER)
+            .and_then(|it| it.to_str().ok()?.parse().ok());
         Exchange {
             request: String::new(),
             answer,
             status: Some(response.status),
             excerpt: shorten(&body, EXCERPT_CHARS_MAX),
             missing_capture,
+            retry_after: retry_after_s.map(Duration::from_secs),
+            duration: Duration::ZERO,
         }
     }
 
@@ -284,7 +296,7 @@ impl Session {
     pub(super) fn fork(&self) -> Self {
         Self {
             variables: self.variables.clone(),
-            cookies: BTreeMap::new(),
+            ..Self::default()
         }
     }
 
@@ -301,7 +313,19 @@ impl Exchange {
             status: None,
             excerpt: reason.to_string(),
             missing_capture: None,
+            retry_after: None,
+            duration: Duration::ZERO,
         }
+    }
+
+    /// Returns the status and the body without ids and times, by which two refusals are compared.
+    pub(super) fn wording(&self) -> String {
+        let words = self
+            .excerpt
+            .split(|c: char| !c.is_alphanumeric() && !"-:.+".contains(c));
+        let constant =
+            words.filter(|word| word.len() < ID_CHARS_MIN || !word.contains(char::is_numeric));
+        format!("{:?} {}", self.status, String::from_iter(constant))
     }
 
     /// Describes the request and its response in one line.
@@ -328,6 +352,9 @@ impl Exchange {
 
 async fn receive(request: RequestBuilder) -> reqwest::Result<Response> {
     let mut response = request.send().await?;
+    if let Some(location) = resolve_location(&response) {
+        response.headers_mut().insert(LOCATION, location);
+    }
     let mut body = Vec::new();
     while body.len() < BODY_BYTES_MAX
         && let Some(chunk) = response.chunk().await?
@@ -340,4 +367,18 @@ async fn receive(request: RequestBuilder) -> reqwest::Result<Response> {
         json: serde_json::from_slice(&body).unwrap_or_default(),
         body: String::from_utf8_lossy(&body).into_owned(),
     })
+}
+
+/// Returns the URL of a redirect whose `Location` is relative to the request's path.
+fn resolve_location(response: &reqwest::Response) -> Option<HeaderValue> {
+    let location = response.headers().get(LOCATION)?.to_str().ok()?;
+    let is_relative = response.status().is_redirection() && !location.starts_with('/');
+    response
+        .url()
+        .join(location)
+        .ok()
+        .filter(|_| is_relative)?
+        .as_str()
+        .try_into()
+        .ok()
 }

@@ -24,7 +24,7 @@ pub(super) struct CriticalSection {
 
 /// Returns whether A kept B from buying, although the stock was ample.
 pub(super) fn blocks_rival(observation: &Observation) -> Option<bool> {
-    if observation.trial.experiment != Experiment::CriticalSection {
+    if observation.trial.experiment != Experiment::CriticalSection || !observation.is_reached {
         return None;
     }
     match observation.rival? {
@@ -37,7 +37,8 @@ pub(super) fn blocks_rival(observation: &Observation) -> Option<bool> {
 
 /// Returns `None` if the history shows neither a blocked buyer nor every position.
 pub(super) fn of(history: &History) -> Option<CriticalSection> {
-    let sites = history.header.behavior.sites_of(Flow::Purchase);
+    let mut sites = history.header.behavior.sites_of(Flow::Purchase).to_vec();
+    sites.retain(|site| !site.role.is_consumption());
     let states: Vec<_> = sites
         .iter()
         .map(|site| is_blocking(history, site))
@@ -99,10 +100,10 @@ fn lock_index(before: &[Site], stretch_start: usize) -> Option<usize> {
 
 /// With segmented stock, two buyers meet only by chance, so every run must have blocked.
 fn is_blocking(history: &History, site: &Site) -> Option<bool> {
-    let trial = Trial {
-        experiment: Experiment::CriticalSection,
-        flow: Flow::Purchase,
-        position: Some(site.position.clone()),
-    };
+    let trial = Trial::new(
+        Experiment::CriticalSection,
+        Flow::Purchase,
+        Some(site.position.clone()),
+    );
     history.runs_of(&trial).filter_map(blocks_rival).min()
 }

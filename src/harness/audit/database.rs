@@ -1,19 +1,25 @@
 //! The audit's own connection to the shop's database, which bypasses the proxies.
 
+pub(super) mod account;
 pub(super) mod snapshot;
+mod table;
+mod trigger;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection, PgConnection, Row as _};
+use sqlx::{AssertSqlSafe, Column as _, Connection as _, MySqlConnection, PgConnection, Row as _};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use self::table::Table;
 use crate::harness::bench::plan::Product;
 
+const MYSQL_SYSTEM_SCHEMAS: &str = "('mysql', 'sys', 'information_schema', 'performance_schema')";
 const STATEMENT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Database {
-    product: Product,
+    pub product: Product,
     /// Whether only queries may run, each in a read-only transaction.
     is_read_only: bool,
     connection: Mutex<Connection>,
@@ -26,6 +32,12 @@ enum Connection {
 
 /// The values of a row, as text.
 type Row = Vec<Option<String>>;
+
+#[derive(Default)]
+pub(super) struct ResultSet {
+    pub columns: Vec<String>,
+    pub rows: Vec<Row>,
+}
 
 impl Database {
     /// Connects to a server that the audit has started.
@@ -66,30 +78,49 @@ impl Database {
         })
     }
 
-    /// Runs SQL from the shop file, and returns the first value of its result.
-    pub(super) async fn run(&self, sql: &str) -> Result<Option<String>, String> {
-        let rows = if self.is_read_only {
-            self.rows_read_only(sql).await?
+    /// Runs SQL from the shop file.
+    pub(super) async fn run(&self, sql: &str) -> Result<ResultSet, String> {
+        if self.is_read_only {
+            self.query_read_only(sql).await
         } else {
-            self.rows(sql).await?
-        };
-        Ok(rows.into_iter().flatten().next().flatten())
+            self.query(sql).await
+        }
     }
 
     /// As a subquery, and alone in its request, `sql` can neither end the transaction nor change a table.
-    async fn rows_read_only(&self, sql: &str) -> Result<Vec<Row>, String> {
+    async fn query_read_only(&self, sql: &str) -> Result<ResultSet, String> {
         let sql = sql.trim().trim_end_matches(';');
         if sql.contains(';') {
             return Err("a query for --target must be a single SELECT".to_string());
         }
         self.rows("START TRANSACTION READ ONLY").await?;
-        let rows = self.rows(&format!("SELECT ({sql}\n)")).await;
+        let rows = self.query(&format!("SELECT ({sql}\n)")).await;
         self.rows("ROLLBACK").await?;
         rows
     }
 
-    /// Returns whether any session waits for a lock.
-    pub(super) async fn has_lock_waits(&self) -> Result<bool, String> {
+    /// Blocks writes to the tables with the lower-case `names`, until [`Self::unlock_tables`].
+    pub(super) async fn lock_tables(&self, names: &BTreeSet<String>) -> Result<(), String> {
+        let mut sql = "BEGIN".to_string();
+        for table in Table::all(self)
+            .await?
+            .iter()
+            .filter(|it| names.contains(&it.short_name()))
+        {
+            sql += &match self.product {
+                Product::Postgres => format!("; LOCK TABLE {} IN EXCLUSIVE MODE", table.name),
+                _ => format!("; SELECT COUNT(*) FROM {} FOR UPDATE", table.name),
+            };
+        }
+        self.rows(&sql).await.map(drop)
+    }
+
+    pub(super) async fn unlock_tables(&self) -> Result<(), String> {
+        self.rows("ROLLBACK").await.map(drop)
+    }
+
+    /// Counts the sessions that wait for a lock. On MariaDB, all that wait for rows count as one.
+    pub(super) async fn lock_waits(&self) -> Result<usize, String> {
         // `innodb_trx` would be the same on both, but it is not refreshed while it is polled.
         let named_locks = "SELECT 1 FROM information_schema.processlist \
             WHERE state = 'User lock' OR state LIKE 'Waiting for%lock'";
@@ -102,27 +133,55 @@ impl Database {
                 "SHOW GLOBAL STATUS WHERE variable_name = 'Innodb_row_lock_current_waits' AND value > 0; {named_locks}"
             ),
         };
-        Ok(!self.rows(&query).await?.is_empty())
+        Ok(self.rows(&query).await?.len())
+    }
+
+    /// Returns the values of a query with one column.
+    async fn values(&self, sql: &str) -> Result<Vec<String>, String> {
+        Ok(self
+            .rows(sql)
+            .await?
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect())
+    }
+
+    async fn rows(&self, sql: &str) -> Result<Vec<Row>, String> {
+        Ok(self.query(sql).await?.rows)
     }
 
     /// Uses the text protocol, in which every type can be read as a string.
-    async fn rows(&self, sql: &str) -> Result<Vec<Row>, String> {
+    async fn query(&self, sql: &str) -> Result<ResultSet, String> {
         let query = sqlx::raw_sql(AssertSqlSafe(sql.to_string()));
-        let rows: sqlx::Result<Vec<Row>> = match &mut *self.connection.lock().await {
-            Connection::Postgres(connection) => {
-                let rows = within_limit(query.fetch_all(connection)).await?;
-                rows.iter()
-                    .map(|row| (0..row.len()).map(|it| row.try_get_unchecked(it)).collect())
-                    .collect()
-            }
-            Connection::Mysql(connection) => {
-                let rows = within_limit(query.fetch_all(connection)).await?;
-                rows.iter()
-                    .map(|row| (0..row.len()).map(|it| row.try_get_unchecked(it)).collect())
-                    .collect()
-            }
-        };
-        rows.map_err(|error| error.to_string())
+        match &mut *self.connection.lock().await {
+            Connection::Postgres(connection) => ResultSet::new(
+                &within_limit(query.fetch_all(connection)).await?,
+                |row, index| row.try_get_unchecked(index),
+            ),
+            Connection::Mysql(connection) => ResultSet::new(
+                &within_limit(query.fetch_all(connection)).await?,
+                |row, index| row.try_get_unchecked(index),
+            ),
+        }
+    }
+}
+
+impl ResultSet {
+    fn new<R: sqlx::Row>(
+        rows: &[R],
+        value: fn(&R, usize) -> sqlx::Result<Option<String>>,
+    ) -> Result<Self, String> {
+        let columns = rows.first().into_iter().flat_map(R::columns);
+        let values = rows
+            .iter()
+            .map(|row| (0..row.len()).map(|index| value(row, index)).collect());
+        Ok(Self {
+            columns: columns.map(|column| column.name().to_string()).collect(),
+            rows: values
+                .collect::<sqlx::Result<_>>()
+                .map_err(|error| error.to_string())?,
+        })
     }
 }
 

@@ -1,5 +1,7 @@
 //! The shop file, which `docs/audit-file.md` describes.
 
+pub(super) mod launch;
+pub(super) mod quoting;
 pub(super) mod response;
 pub(super) mod step;
 pub(super) mod template;
@@ -14,6 +16,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use toml::Spanned;
 
+use self::launch::{Account, Launch, Program};
 use self::step::{Query, RawStep, Step};
 use super::history::Promises;
 use super::trial::Flow;
@@ -42,20 +45,6 @@ pub(super) struct ShopFile {
     pub promises: Promises,
 }
 
-/// How to start the shop.
-#[derive(Debug)]
-pub(super) struct Launch {
-    pub directory: PathBuf,
-    pub database: Product,
-    pub redis: bool,
-    pub schema: Option<PathBuf>,
-    pub setup: Option<String>,
-    pub cache: Option<PathBuf>,
-    pub start: Option<String>,
-    pub ready: String,
-    pub env: BTreeMap<String, String>,
-}
-
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Reset {
@@ -78,7 +67,18 @@ pub(super) struct Books<T> {
 struct RawFile {
     name: Option<String>,
     database: Option<Spanned<String>>,
+    db_name: Option<String>,
+    db_user: Option<String>,
+    db_password: Option<Value>,
     redis: bool,
+    redis_password: Option<Value>,
+    rabbitmq: bool,
+    rabbitmq_vhost: Option<String>,
+    rabbitmq_user: Option<String>,
+    rabbitmq_password: Option<Value>,
+    rabbitmq_queues: Vec<String>,
+    processes: BTreeMap<String, Program>,
+    servers: BTreeMap<String, Program>,
     schema: Option<PathBuf>,
     setup: Option<String>,
     cache: Option<PathBuf>,
@@ -131,6 +131,7 @@ impl ShopFile {
 
     fn parse(path: &Path, source: Source) -> Result<Self, Mistake> {
         let raw: RawFile = toml::from_str(source.0).map_err(|error| source.explain(&error))?;
+        validate::check_servers(&raw, source)?;
         let directory = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
         let directory = directory.parent().unwrap_or(&directory).to_path_buf();
         let directory_name = directory.file_name().unwrap_or_default().to_string_lossy();
@@ -144,13 +145,33 @@ impl ShopFile {
             name: raw.name.unwrap_or_else(|| directory_name.into_owned()),
             launch: Launch {
                 database: source.database(raw.database)?,
-                redis: raw.redis,
+                database_account: Account {
+                    namespace: raw.db_name,
+                    user: raw.db_user,
+                    password: raw.db_password.as_ref().map(template::text_of),
+                },
+                redis: raw.redis.then_some(Account {
+                    password: raw.redis_password.as_ref().map(template::text_of),
+                    ..Account::default()
+                }),
+                rabbitmq: raw.rabbitmq.then_some(Account {
+                    namespace: raw.rabbitmq_vhost,
+                    user: raw.rabbitmq_user,
+                    password: raw.rabbitmq_password.as_ref().map(template::text_of),
+                }),
+                queues: raw.rabbitmq_queues,
                 schema: raw.schema.map(|schema| directory.join(schema)),
                 setup: raw.setup,
                 cache: raw.cache.map(|cache| directory.join(cache)),
-                start: raw.start,
-                ready: raw.ready.unwrap_or_else(|| "/".to_string()),
-                env: template::texts(raw.env),
+                main: raw.start.map(|start| Program {
+                    start,
+                    ready: raw.ready.or_else(|| Some("/".to_string())),
+                    env: BTreeMap::new(),
+                    count: None,
+                }),
+                processes: raw.processes,
+                servers: raw.servers,
+                env: launch::environment(raw.env),
                 directory,
             },
             headers: template::texts(raw.headers),
@@ -192,17 +213,16 @@ impl ShopFile {
     }
 
     pub(super) fn sends_key(&self, flow: Flow) -> bool {
-        let mut headers = self.headers.values();
         self.steps(flow).iter().any(|step| step.uses("key"))
-            || headers.any(|value| template::names(value).any(|name| name == "key"))
+            || template::is_used("key", self.headers.values())
     }
 
     /// Returns the names of all placeholders in the file.
     pub(super) fn placeholders(&self) -> Vec<String> {
         let launch = &self.launch;
-        let commands = launch.setup.iter().chain(&launch.start);
-        let texts = commands
-            .chain(launch.env.values())
+        let texts = launch
+            .templates()
+            .chain(launch.credentials())
             .chain(self.headers.values());
         let flows = [
             &self.prepare,
@@ -257,6 +277,14 @@ impl Source<'_> {
         let mut lines = self.0.lines().map(str::trim).zip(1..).skip(first - 1);
         let found = lines.find(|(line, _)| !line.starts_with('#') && condition(line));
         found.map(|(_, number)| number)
+    }
+
+    /// Returns a mistake in the first line that starts with `key`.
+    fn at_key(self, key: &str, message: impl std::fmt::Display) -> Mistake {
+        Mistake {
+            line: self.find(1, |line| line.starts_with(key)),
+            message: format!("`{key}` {message}"),
+        }
     }
 
     /// Omits the parser's excerpt of the line, which may contain a password.

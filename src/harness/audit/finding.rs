@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{History, Observation};
-use super::invariant::{self, Severity, Violation};
+use super::history::{Effect, EventKind, History, Observation};
+use super::invariant::{self, Severity, Symptom, Violation};
 use super::trial::{Experiment, Flow, Position, Trial};
 
-/// A violation is reported once one trial has shown it this many times.
+/// A violation is confirmed once one trial has shown it this many times.
 const OCCURRENCES_MIN: usize = 2;
+const MISSES_MAX: usize = 3;
 
 #[derive(Debug)]
 pub(super) struct Finding<'a> {
@@ -41,6 +42,17 @@ impl Finding<'_> {
     fn explains(&self, other: &Self) -> bool {
         let ours = self.violation.symptom;
         let theirs = other.violation.symptom;
+        // What goes wrong in a flow by itself also does in its races.
+        if self.trial().experiment == Experiment::Sequence {
+            let flows = [
+                Flow::Purchase,
+                other.trial().flow,
+                other.trial().rival_flow(),
+            ];
+            let is_related =
+                ours == theirs || (ours == Symptom::FailedStep && theirs == Symptom::ServerError);
+            return is_related && flows.contains(&self.trial().flow);
+        }
         if !(ours.concerns_stock() && theirs.concerns_stock()) {
             return ours == theirs;
         }
@@ -78,6 +90,7 @@ pub(super) fn all(history: &History) -> Vec<Finding<'_>> {
         (
             !it.is_confirmed(),
             it.violation.severity,
+            experiment != Experiment::Sequence,
             experiment == Experiment::Rush,
             it.violation.symptom,
             experiment,
@@ -99,7 +112,9 @@ pub(super) fn all(history: &History) -> Vec<Finding<'_>> {
 
 /// Returns whether `trial` should run again, because it has shown something that is not confirmed.
 pub(super) fn needs_repeat(history: &History, trial: &Trial) -> bool {
-    let runs = history.runs_of(trial).count();
+    // A few runs that have missed the position do not count.
+    let misses = history.runs_of(trial).filter(|it| !it.is_reached).count();
+    let runs = history.runs_of(trial).count() - misses.min(MISSES_MAX);
     let violations: BTreeSet<_> = history
         .runs_of(trial)
         .flat_map(|it| invariant::violations(&history.header, it))
@@ -150,7 +165,11 @@ fn by_experiment(history: &History) -> Vec<Finding<'_>> {
         .into_iter()
         .filter_map(|((violation, experiment, _), seen)| {
             let occurrences = |trial: &Trial| seen.iter().filter(|it| it.trial == *trial).count();
-            let example = *seen.iter().rev().max_by_key(|it| occurrences(&it.trial))?;
+            let example = *seen.iter().rev().max_by_key(|it| {
+                let count = occurrences(&it.trial);
+                (count >= OCCURRENCES_MIN, !is_incidental(it), count)
+            })?;
+            let has_exact_run = !seen.iter().all(|it| is_incidental(it));
             Some(Finding {
                 violation,
                 example,
@@ -158,10 +177,30 @@ fn by_experiment(history: &History) -> Vec<Finding<'_>> {
                 occurrences: occurrences(&example.trial),
                 window: seen
                     .iter()
+                    .filter(|it| !(has_exact_run && is_incidental(it)))
                     .filter_map(|it| it.trial.position.as_ref())
                     .collect(),
                 experiments: [experiment].into(),
             })
         });
     findings.collect()
+}
+
+/// Returns whether B waited for A's named lock during the hold. The two then met by chance after A's
+/// release, so the position says nothing about the cause.
+fn is_incidental(observation: &Observation) -> bool {
+    let events = &observation.events;
+    let waits_at = events.iter().position(|it| it.kind == EventKind::Blocked);
+    let last_effect = events[..waits_at.unwrap_or(0)]
+        .iter()
+        .rev()
+        .find_map(|event| match event.kind {
+            EventKind::Command {
+                effect,
+                touches_books: true,
+                ..
+            } => Some(effect),
+            _ => None,
+        });
+    last_effect == Some(Effect::Lock)
 }

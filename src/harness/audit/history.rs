@@ -1,19 +1,16 @@
 //! Everything that an audit observes. The verdicts are computed from this alone.
-//!
-//! The file has one JSON value per line, so that an interrupted run keeps its finished trials.
+
+mod file;
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::file::Writer;
 use super::trial::{Experiment, Flow, Position, Trial};
-use crate::harness::run::file_error;
 
-/// The extension differs from that of journals, which have another format.
-const FILE: &str = "history.ndjson";
+/// The format of new histories. Those of 1bc9cdd have no number, and lack the fields with defaults.
+pub(super) const FORMAT: u32 = 2;
 
 #[derive(Debug)]
 pub(super) struct History {
@@ -21,19 +18,14 @@ pub(super) struct History {
     pub observations: Vec<Observation>,
     /// Whether the run ended by itself, which includes reaching its time limit.
     pub is_finished: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Line {
-    Header(Box<Header>),
-    Trial(Box<Observation>),
-    End,
+    pub damaged_lines: usize,
 }
 
 /// What is known before the first trial.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Header {
+    #[serde(default)]
+    pub format: u32,
     pub name: String,
     /// The product and version of the database, or `None` for a running deployment.
     pub database: Option<String>,
@@ -48,6 +40,11 @@ pub(super) struct Header {
     pub experiments: Vec<Experiment>,
     pub planned: Vec<Trial>,
     pub time_max_s: u64,
+    #[serde(default)]
+    pub is_strict: bool,
+    /// The names in `--accept`.
+    #[serde(default)]
+    pub accepted: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -60,15 +57,21 @@ pub(super) struct Promises {
 
 /// What undisturbed purchases have shown.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Behavior {
     pub sites: BTreeMap<Flow, Vec<Site>>,
-    /// The normalized names of the Redis keys that a purchase gives an expiry and then deletes, with
-    /// their time to live in milliseconds.
+    /// The normalized names of the Redis keys that serve as locks, with their time to live in milliseconds.
     pub leases: BTreeMap<String, u64>,
     /// Whether an order reaches the books after its response.
     pub is_queued: bool,
     /// Whether Redis was started, and received no command.
     pub ignores_redis: bool,
+    /// Whether a request can cause work after its response, or in another process.
+    pub has_consumer: bool,
+    /// Whether the shop refuses both to cancel a paid order and to take payment for a cancelled one.
+    pub is_payment_final: bool,
+    /// The name and the rows of the largest table, if resets are slow.
+    pub slow_table: Option<(String, u64)>,
 }
 
 /// A position of a flow, and what happens there.
@@ -82,6 +85,11 @@ pub(super) struct Site {
     /// The round trips since the previous site.
     pub round_trips: u32,
     pub holds_lease: bool,
+    #[serde(default)]
+    pub effect: Effect,
+    /// Whether the command belongs to the consumer of the order, and not to the request.
+    #[serde(default)]
+    pub is_consumer: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,10 +99,39 @@ pub(super) enum Role {
     Write,
     Commit,
     Redis,
+    Publish,
+    Deliver,
+    /// A consumer settles its message, with or without success.
+    Acknowledge,
     /// The end of an HTTP step.
     Boundary,
     /// A statement that only starts a transaction or sets up a session.
     Housekeeping,
+}
+
+/// What a command does to the shop's data.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Effect {
+    #[default]
+    None,
+    Change,
+    /// It may both read and change, as a script or a stored procedure does.
+    Routine,
+    /// It takes or releases a named lock.
+    Lock,
+    /// It locks rows or tables until the end of its transaction.
+    RowLock,
+    /// It concerns only the user's session.
+    Session,
+}
+
+/// A command that the shop still repeats when the time for recovery has passed.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Repetition {
+    pub command: String,
+    pub result: Option<String>,
+    pub count: usize,
 }
 
 /// One run of a trial.
@@ -102,7 +139,7 @@ pub(super) enum Role {
 pub(super) struct Observation {
     pub trial: Trial,
     pub stock: i64,
-    /// False if buyer A never came to the trial's position.
+    /// False if buyer A never came to the trial's position, or B took no part.
     pub is_reached: bool,
     /// What B did while A was held.
     pub rival: Option<Rival>,
@@ -116,6 +153,13 @@ pub(super) struct Observation {
     /// Why the books may not be final, if there is a reason.
     pub doubt: Option<String>,
     pub events: Vec<Event>,
+    /// Whether the time limit of the audit has ended it.
+    #[serde(default)]
+    pub is_cut_short: bool,
+    pub repetition: Option<Repetition>,
+    /// The time that requests have waited after a response with status 429.
+    #[serde(default)]
+    pub throttled_ms: u64,
     /// The time at its end, since the shop became ready.
     pub ended_s: f64,
 }
@@ -139,6 +183,9 @@ pub(super) struct Attempt {
     /// Whether the buyer came after the race, to take what remained.
     pub is_late: bool,
     pub longest_request_ms: u64,
+    /// Whether it was refused in the same words as a purchase without stock.
+    #[serde(default)]
+    pub is_sold_out: bool,
 }
 
 /// How a step, or a whole flow, has ended.
@@ -164,11 +211,14 @@ pub(super) struct Books {
 pub(super) struct Event {
     pub at_ms: u64,
     pub lane: Lane,
+    /// The name of the process, unless it is one that `start` runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub program: Option<String>,
     #[serde(flatten)]
     pub kind: EventKind,
 }
 
-/// One of the shop's two processes, and the buyer that it serves.
+/// One of the two copies of the shop's processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Lane {
     A,
@@ -183,6 +233,11 @@ pub(super) enum EventKind {
         role: Role,
         touches_books: bool,
         result: Option<String>,
+        /// Values from the first row that it has returned.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        row: Option<String>,
+        #[serde(default)]
+        effect: Effect,
     },
     Response {
         request: String,
@@ -196,48 +251,20 @@ pub(super) enum EventKind {
     ReplyLost,
     RequestFailed,
     Killed,
+    Restarted,
+    Requeued,
+    TablesLocked,
     /// The process ended by itself.
     Exited,
 }
 
-/// Appends to the history of a run.
-pub(super) struct Writer {
-    file: File,
-    pub history: History,
-}
-
 impl History {
-    /// Returns `None` if `dir` is not the directory of an audit. A truncated line ends the history.
-    pub(super) fn read(dir: &Path) -> io::Result<Option<Self>> {
-        let path = dir.join(FILE);
-        if !path.is_file() {
-            return Ok(None);
-        }
-        let bytes = fs::read(&path).map_err(|error| file_error(&path, error))?;
-        let mut lines = serde_json::Deserializer::from_slice(&bytes).into_iter();
-        let Some(Ok(Line::Header(header))) = lines.next() else {
-            return Err(file_error(
-                &path,
-                io::Error::other("the first line is damaged"),
-            ));
-        };
-
-        let mut history = Self::new(*header);
-        for line in lines.map_while(Result::ok) {
-            match line {
-                Line::Trial(observation) => history.observations.push(*observation),
-                Line::End => history.is_finished = true,
-                Line::Header(_) => break,
-            }
-        }
-        Ok(Some(history))
-    }
-
     pub(super) fn new(header: Header) -> Self {
         Self {
             header,
             observations: Vec::new(),
             is_finished: false,
+            damaged_lines: 0,
         }
     }
 
@@ -248,44 +275,81 @@ impl History {
     }
 }
 
-impl Writer {
-    pub(super) fn create(dir: &Path, header: Header) -> io::Result<Self> {
-        let path = dir.join(FILE);
-        let mut writer = Self {
-            file: File::create_new(&path).map_err(|error| file_error(&path, error))?,
-            history: History::new(header.clone()),
-        };
-        writer.write(&Line::Header(Box::new(header)))?;
-        Ok(writer)
-    }
-
-    pub(super) fn add(&mut self, observation: Observation) -> io::Result<()> {
-        self.write(&Line::Trial(Box::new(observation.clone())))?;
-        self.history.observations.push(observation);
-        Ok(())
-    }
-
-    pub(super) fn finish(mut self) -> io::Result<()> {
-        self.write(&Line::End)
-    }
-
-    fn write(&mut self, line: &Line) -> io::Result<()> {
-        let mut bytes = serde_json::to_vec(line)?;
-        bytes.push(b'\n');
-        self.file.write_all(&bytes)
-    }
-}
-
 impl Behavior {
     pub(super) fn sites_of(&self, flow: Flow) -> &[Site] {
         self.sites.get(&flow).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn site_of(&self, trial: &Trial) -> Option<&Site> {
+        self.sites_of(trial.flow)
+            .iter()
+            .find(|site| Some(&site.position) == trial.position.as_ref())
+    }
+
+    /// Returns whether the consumer of a purchase acknowledges its message.
+    pub(super) fn acknowledges(&self) -> bool {
+        let last = self
+            .sites_of(Flow::Purchase)
+            .iter()
+            .rfind(|site| site.role.is_consumption());
+        last.is_some_and(|site| site.role == Role::Acknowledge)
+    }
+}
+
+impl Site {
+    pub(super) fn changes_books(&self) -> bool {
+        self.touches_books && self.effect.changes_data()
+    }
+}
+
+impl Role {
+    pub(super) fn is_sql(self) -> bool {
+        matches!(
+            self,
+            Self::Read | Self::Write | Self::Commit | Self::Housekeeping
+        )
+    }
+
+    pub(super) fn is_consumption(self) -> bool {
+        matches!(self, Self::Deliver | Self::Acknowledge)
+    }
+}
+
+impl Effect {
+    pub(super) fn changes_data(self) -> bool {
+        matches!(self, Self::Change | Self::Routine)
+    }
+}
+
+impl Event {
+    /// Returns `None` unless the event is a command.
+    pub(super) fn role(&self) -> Option<Role> {
+        match self.kind {
+            EventKind::Command { role, .. } => Some(role),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_fault(&self) -> bool {
+        matches!(
+            self.kind,
+            EventKind::ReplyLost | EventKind::RequestFailed | EventKind::Killed
+        )
+    }
+
+    /// Returns whether it is neither a command nor a response.
+    pub(super) fn is_interference(&self) -> bool {
+        !matches!(
+            self.kind,
+            EventKind::Command { .. } | EventKind::Response { .. }
+        )
     }
 }
 
 impl Observation {
     pub(super) fn new(trial: Trial) -> Self {
         Self {
-            stock: trial.experiment.stock(),
+            stock: trial.stock(),
             is_reached: trial.position.is_none(),
             trial,
             rival: None,
@@ -295,6 +359,9 @@ impl Observation {
             final_books: None,
             doubt: None,
             events: Vec::new(),
+            is_cut_short: false,
+            repetition: None,
+            throttled_ms: 0,
             ended_s: 0.0,
         }
     }

@@ -5,13 +5,25 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::history::{Answer, Books, EventKind, Header, Observation};
-use super::trial::{Experiment, Flow};
+use super::trial::{Experiment, Flow, Variant};
 
 /// The errors with which PostgreSQL and MySQL break a deadlock.
 const DEADLOCKS: [&str; 2] = ["ERROR 40P01", "ERROR 1213"];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub(super) enum Symptom {
     Oversold,
     /// An order was confirmed, and is not in the books.
@@ -20,9 +32,18 @@ pub(super) enum Symptom {
     BooksDisagree,
     /// Units remain, and nobody can buy them.
     Stranded,
+    /// The counter is positive, and offers fewer units than the orders leave.
+    LostUnit,
+    /// Both have succeeded for one order, although in sequence each refuses the other.
+    PaidAndCancelled,
+    /// A flow has failed without any race or fault, although it works in another state.
+    FailedStep,
+    StuckConsumer,
     MissingPayment,
     DuplicateOrder,
     DuplicatePayment,
+    /// A buyer was told "sold out", although the stock was ample.
+    FalseRefusal,
     Deadlock,
     /// A 5xx response without an injected failure.
     ServerError,
@@ -46,33 +67,56 @@ pub(super) struct Violation {
 }
 
 impl Symptom {
+    pub(super) fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// Returns the id of the invariant, as in `docs/faults.md`.
     pub(super) fn invariant(self) -> Option<&'static str> {
         match self {
             Self::Oversold => Some("S1"),
-            Self::BooksDisagree => Some("S2"),
+            Self::BooksDisagree | Self::LostUnit => Some("S2"),
             Self::DuplicateOrder => Some("S3"),
             Self::MissingOrder => Some("S4"),
-            Self::Stranded => Some("S7"),
+            Self::Stranded | Self::FalseRefusal => Some("S7"),
             _ => None,
         }
     }
 
     /// Returns whether this is one of the ways in which a wrong stock count shows.
     pub(super) fn concerns_stock(self) -> bool {
-        self <= Self::Stranded
+        self <= Self::PaidAndCancelled
     }
 }
 
 pub(super) fn violations(header: &Header, observation: &Observation) -> Vec<Violation> {
     let mut symptoms = Vec::new();
-    if let Some(books) = &observation.final_books {
+    if let Some(books) = &observation.final_books.or(observation.books) {
         // Further work of the shop can explain everything but an order too many.
-        let is_certain =
-            |symptom: &Symptom| observation.doubt.is_none() || *symptom == Symptom::Oversold;
-        symptoms.extend(of_stock(observation, books).filter(is_certain));
-        symptoms.extend(of_payments(observation, books).filter(is_certain));
+        let is_final = observation.final_books.is_some()
+            && observation.doubt.is_none()
+            && observation.repetition.is_none();
+        let stock = of_stock(observation, books).or_else(|| of_counter(header, observation, books));
+        symptoms.extend(
+            [
+                stock,
+                of_payments(observation, books),
+                of_sequence(observation),
+            ]
+            .into_iter()
+            .flatten(),
+        );
+        symptoms.retain(|symptom| is_final || *symptom == Symptom::Oversold);
     }
+    if symptoms.is_empty() {
+        symptoms.extend(of_answers(header, observation));
+    }
+    symptoms.extend(
+        observation
+            .repetition
+            .as_ref()
+            .map(|_| Symptom::StuckConsumer),
+    );
     symptoms.extend(
         observation
             .books
@@ -109,8 +153,69 @@ pub(super) fn of_stock(observation: &Observation, books: &Books) -> Option<Sympt
     }
 }
 
+/// Returns whether the books before the late buyers lack a change that a job may still make.
+pub(super) fn is_incomplete(observation: &Observation, books: &Books) -> bool {
+    lacks_unit(observation, books) || lacks_cancellation(observation, books)
+}
+
+/// A counter at or below zero shows nothing, because a correct one may fall with each refusal.
+fn lacks_unit(observation: &Observation, books: &Books) -> bool {
+    books
+        .left
+        .is_some_and(|left| left > 0 && books.sold + left < observation.stock)
+}
+
+fn lacks_cancellation(observation: &Observation, books: &Books) -> bool {
+    let has_cancelled = !buyers(observation, Flow::Cancel, |answer| {
+        answer == Answer::Succeeded
+    })
+    .is_empty();
+    let winners = observation
+        .attempts
+        .iter()
+        .filter(|it| !it.is_late && it.flow == Flow::Purchase && it.answer == Answer::Succeeded);
+    observation.trial.experiment == Experiment::Sequence
+        && has_cancelled
+        && books.sold >= winners.count() as i64
+}
+
+/// Finds a unit that the counter has lost, although late buyers could still buy it. Histories without
+/// a format have not waited for the counter.
+fn of_counter(header: &Header, observation: &Observation, last: &Books) -> Option<Symptom> {
+    let has_waited = header.format > 0 && observation.attempts.iter().any(|it| it.is_late);
+    let is_lost =
+        lacks_unit(observation, &observation.books?) && last.sold + last.left? < observation.stock;
+    (has_waited && is_lost).then_some(Symptom::LostUnit)
+}
+
+/// The test of the file has shown that each flow can succeed.
+fn of_sequence(observation: &Observation) -> Option<Symptom> {
+    let trial = &observation.trial;
+    let attempt = observation
+        .attempts
+        .iter()
+        .find(|it| it.flow == trial.flow)?;
+    let has_failed =
+        attempt.answer != Answer::Succeeded || lacks_cancellation(observation, &observation.books?);
+    (trial.experiment == Experiment::Sequence && trial.flow != Flow::Purchase && has_failed)
+        .then_some(Symptom::FailedStep)
+}
+
+/// Finds responses that contradict each other or the stock, while the books add up.
+fn of_answers(header: &Header, observation: &Observation) -> Option<Symptom> {
+    let succeeded = |flow| buyers(observation, flow, |answer| answer == Answer::Succeeded);
+    if header.behavior.is_payment_final
+        && !succeeded(Flow::Pay).is_disjoint(&succeeded(Flow::Cancel))
+    {
+        return Some(Symptom::PaidAndCancelled);
+    }
+    let has_ample_stock = observation.trial.experiment == Experiment::CriticalSection;
+    (has_ample_stock && observation.attempts.iter().any(|it| it.is_sold_out))
+        .then_some(Symptom::FalseRefusal)
+}
+
 /// A cancellation may have refunded the payment.
-fn of_payments(observation: &Observation, books: &Books) -> Option<Symptom> {
+pub(super) fn of_payments(observation: &Observation, books: &Books) -> Option<Symptom> {
     let payers = buyers(observation, Flow::Pay, |answer| answer == Answer::Succeeded);
     let may_have_cancelled = buyers(observation, Flow::Cancel, |answer| {
         answer != Answer::Refused
@@ -136,7 +241,9 @@ fn of_duplicates(observation: &Observation, books: &Books) -> Option<Symptom> {
 /// A crash or a deadlock explains the 5xx response that follows it.
 fn of_events(observation: &Observation) -> Option<Symptom> {
     let experiment = observation.trial.experiment;
-    let expects_errors = experiment.is_failure() || experiment == Experiment::Lease;
+    let expects_errors = experiment.is_failure()
+        || experiment == Experiment::Lease
+        || observation.trial.variant == Some(Variant::LongHold);
     let symptoms = observation
         .events
         .iter()
@@ -175,12 +282,14 @@ fn severity(header: &Header, observation: &Observation, symptom: Symptom) -> Sev
         header.behavior.is_queued && trial.experiment.is_failure() && promises.recover_s.is_none();
 
     let is_promised = match symptom {
-        Symptom::Oversold => true,
+        Symptom::Oversold | Symptom::PaidAndCancelled | Symptom::FailedStep => true,
         Symptom::MissingOrder | Symptom::BooksDisagree | Symptom::MissingPayment => !may_catch_up,
-        Symptom::Stranded => promises.recover_s.is_some(),
+        Symptom::Stranded | Symptom::LostUnit | Symptom::StuckConsumer => {
+            promises.recover_s.is_some()
+        }
         Symptom::DuplicateOrder => promises.one_order_per_user || repeats_key,
         Symptom::DuplicatePayment => repeats_key,
-        Symptom::Deadlock | Symptom::ServerError | Symptom::Crash => false,
+        Symptom::FalseRefusal | Symptom::Deadlock | Symptom::ServerError | Symptom::Crash => false,
     };
     if !is_promised {
         Severity::Warning

@@ -3,29 +3,36 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::buyer::Buyer;
 use super::cache::Key;
-use super::history::{Behavior, Lane, Role, Site};
+use super::file::step::{self, Step};
+use super::history::{Behavior, Effect, Lane, Role, Site};
 use super::testbed::Testbed;
 use super::trial::Flow;
 
-/// A shop with a queue is quiet only after this long, because its worker may poll.
+/// A shop with a consumer is quiet only after this long, because the consumer may poll.
 const QUEUED_SILENCE: Duration = Duration::from_millis(300);
+/// A shorter time suffices if the proxies see its messages.
+const OBSERVED_QUEUE_SILENCE: Duration = Duration::from_millis(60);
+/// The wait for a consumer if reading the books would add commands to the trace.
+const CONSUMER_WAIT: Duration = Duration::from_secs(1);
 const WARM_UP_STOCK: i64 = 10;
+/// A key that lives longer is a cache, or a lock whose expiry no sale can wait for.
+const LEASE_MS_MAX: u64 = 10 * 60 * 1000;
 
-/// Warms the shop up, takes the snapshots, and learns `flows`.
+/// A site, and the keys that have an expiry there.
+type Stop = (Site, BTreeMap<Key, u64>);
+
+/// Warms the shop up, takes the snapshots, and adds `flows` to what the first purchases have shown.
 pub(super) async fn behavior(
     testbed: &Testbed,
     flows: &[Flow],
-    is_queued: bool,
+    mut behavior: Behavior,
 ) -> Result<Behavior, String> {
-    let mut behavior = Behavior {
-        is_queued,
-        ..Behavior::default()
-    };
-    if is_queued {
+    let traffic = &testbed.traffic;
+    if behavior.is_queued || traffic.has_consumer() {
         testbed.silence.set(QUEUED_SILENCE);
     }
     if testbed.deployment.is_none() {
@@ -35,47 +42,88 @@ pub(super) async fn behavior(
     warm_up(testbed, flows).await?;
     testbed.take_snapshots().await?;
     for &flow in flows {
-        // A position that only one run has belongs to a cache miss, or to a background job.
-        let first = trace(testbed, flow, &mut behavior.leases).await?;
-        let mut sites = trace(testbed, flow, &mut behavior.leases).await?;
-        sites.retain_mut(|site| {
-            let earlier = first.iter().find(|it| it.position == site.position);
-            earlier
-                .inspect(|it| site.round_trips = site.round_trips.min(it.round_trips))
-                .is_some()
-        });
+        let mut sites = common_sites(testbed, flow, &mut behavior.leases).await?;
+        // A fast consumer may have stored the first order before the books were read.
+        if !traffic.has_consumer() && sites.iter().any(is_deferred_write) {
+            traffic.expect_consumer();
+            testbed.silence.set(QUEUED_SILENCE);
+            sites = common_sites(testbed, flow, &mut behavior.leases).await?;
+        }
         behavior.sites.insert(flow, sites);
     }
-    behavior.ignores_redis = testbed.cache().is_some() && !testbed.traffic.has_seen_redis();
+
+    let purchase = behavior.sites_of(Flow::Purchase);
+    if traffic.has_consumer() && purchase.iter().any(|site| site.role == Role::Deliver) {
+        testbed.silence.set(OBSERVED_QUEUE_SILENCE);
+    }
+    behavior.is_queued |=
+        purchase.iter().any(is_deferred_write) && !testbed.file.purchase.iter().any(Step::polls);
+    behavior.has_consumer = traffic.has_consumer();
+    behavior.ignores_redis =
+        testbed.cache().is_some() && !traffic.vocabulary(|it| it.has_seen_redis);
+    behavior.slow_table = testbed.slow_table().await;
     Ok(behavior)
+}
+
+fn is_deferred_write(site: &Site) -> bool {
+    site.is_consumer && site.role.is_sql() && site.changes_books()
 }
 
 /// A first purchase inserts rows that later ones only update. A collision on them can hide an oversell.
 async fn warm_up(testbed: &Testbed, flows: &[Flow]) -> Result<(), String> {
     testbed.reset(WARM_UP_STOCK).await?;
     for &flow in flows {
+        let sold = testbed.books().await?.sold;
         let started = Instant::now();
         let mut buyer = Buyer::rival(testbed, Lane::B as usize).await?;
         buyer.complete().await?;
         testbed.wait_for_quiet().await;
-        if testbed
-            .traffic
-            .sent_since(started)
-            .iter()
-            .all(|it| it.lane == Lane::A)
+        // A gateway may leave all commands to another process.
+        let is_alone =
+            testbed.file.launch.processes.is_empty() && testbed.file.launch.servers.is_empty();
+        if is_alone
+            && testbed
+                .traffic
+                .sent_since(started)
+                .iter()
+                .all(|it| it.origin.lane == Lane::A)
         {
             return Err(
                 "the second process sent nothing through its proxy. Does `start` use {{port}}?"
                     .to_string(),
             );
         }
+        testbed.wait_for_books(|books| books.sold > sold).await?;
         if flow != Flow::Purchase {
             buyer.begin(flow);
             buyer.complete().await?;
         }
+        testbed.wait_for_quiet().await;
     }
-    testbed.wait_for_quiet().await;
     Ok(())
+}
+
+/// A position that only one of two runs has belongs to a cache miss, or to a background job.
+async fn common_sites(
+    testbed: &Testbed,
+    flow: Flow,
+    leases: &mut BTreeMap<String, u64>,
+) -> Result<Vec<Site>, String> {
+    let first = trace(testbed, flow, leases).await?;
+    let second = trace(testbed, flow, leases).await?;
+    let steps = testbed.file.steps(flow);
+    let merge = |mut site: Site| {
+        let earlier = first.iter().find(|it| it.position == site.position)?;
+        site.round_trips = site.round_trips.min(earlier.round_trips);
+        site.is_consumer |= earlier.is_consumer;
+        site.text = testbed.secrets.mask(&site.text);
+        // The number of polls varies, and they change nothing.
+        let is_poll = steps[site.position.step].polls()
+            && site.role != Role::Boundary
+            && !site.changes_books();
+        (!is_poll).then_some(site)
+    };
+    Ok(second.into_iter().filter_map(merge).collect())
 }
 
 /// Stops at each position of one run of `flow`, and adds its leases to `leases`.
@@ -84,48 +132,83 @@ async fn trace(
     flow: Flow,
     leases: &mut BTreeMap<String, u64>,
 ) -> Result<Vec<Site>, String> {
-    testbed.reset(1).await?;
+    testbed
+        .reset(if flow == Flow::Purchase { 1 } else { 2 })
+        .await?;
     let mut buyer = Buyer::new(testbed, Lane::A as usize).await?;
     if flow != Flow::Purchase {
-        buyer.complete().await?;
+        buyer.place_order().await?;
         buyer.begin(flow);
     }
     testbed.wait_for_quiet().await;
     testbed.traffic.take_events();
 
     let mut holds = testbed.traffic.set_breakpoint(None);
-    let observe = async {
-        let mut sites = Vec::new();
+    let observe = async move {
+        let mut stops = Vec::new();
         while let Some(hold) = holds.recv().await {
-            sites.push((hold.site.clone(), expiring_keys(testbed).await));
+            stops.push((hold.site.clone(), testbed.expiring_keys().await?));
         }
-        sites
+        Ok::<_, String>(stops)
     };
-    let (attempt, observed) = tokio::join!(buyer.finish_as_victim(|_| ()), observe);
+    let run = buyer.finish_as_victim(
+        |_| (),
+        async |step| wait_for_consumer(testbed, flow, step).await,
+    );
+    let (attempt, stops) = tokio::join!(run, observe);
     attempt?;
     buyer.complete().await?;
 
-    let remaining = expiring_keys(testbed).await?;
-    let mut sites = Vec::new();
-    for (mut site, keys) in observed {
-        for (key, ttl_ms) in keys?
-            .into_iter()
-            .filter(|(key, _)| !remaining.contains_key(key))
-        {
-            site.holds_lease = true;
-            let longest = leases.entry(key.shape()).or_default();
-            *longest = ttl_ms.max(*longest);
-        }
-        site.text = testbed.secrets.mask(&site.text);
-        site.touches_books |= site.role == Role::Redis;
-        sites.push(site);
+    let stops = stops?;
+    let held = lease_keys(&stops, &testbed.expiring_keys().await?);
+    for (key, ttl_ms) in &held {
+        let shape = testbed.key_shape(key);
+        testbed.traffic.vocabulary(|it| it.add_lease(&shape));
+        let longest = leases.entry(shape).or_default();
+        *longest = *ttl_ms.max(longest);
     }
-    Ok(sites)
+    let sites = stops.into_iter().map(|(site, keys)| Site {
+        holds_lease: keys.keys().any(|key| held.contains_key(key)),
+        ..site
+    });
+    Ok(sites.collect())
 }
 
-async fn expiring_keys(testbed: &Testbed) -> Result<BTreeMap<Key, u64>, String> {
-    match testbed.cache() {
-        Some(cache) => cache.expiring().await,
-        None => Ok(BTreeMap::new()),
+/// Lets the consumer finish within the step that has queued its message.
+async fn wait_for_consumer(testbed: &Testbed, flow: Flow, step: usize) {
+    if !testbed.traffic.has_consumer() {
+        return;
     }
+    let file = &testbed.file;
+    if flow == Flow::Purchase && step == step::last_request(&file.purchase) {
+        if file.books.sold.0.request().is_some() {
+            sleep(CONSUMER_WAIT).await;
+        } else {
+            testbed.wait_for_order().await;
+        }
+    }
+    testbed.wait_for_quiet().await;
+}
+
+/// Returns the keys that a flow takes with a conditional write or a script, and then deletes. A cache
+/// entry is written unconditionally, or was there before.
+fn lease_keys(stops: &[Stop], remaining: &BTreeMap<Key, u64>) -> BTreeMap<Key, u64> {
+    let mut leases = BTreeMap::new();
+    let mut last_effect = Effect::None;
+    for ((site, before), (_, after)) in stops.iter().zip(stops.iter().skip(1)) {
+        // `SETNX` needs a separate `EXPIRE`.
+        if site.role == Role::Redis && site.effect != Effect::None {
+            last_effect = site.effect;
+        }
+        for (key, ttl_ms) in after {
+            let is_temporary = !before.contains_key(key) && !remaining.contains_key(key);
+            if is_temporary
+                && *ttl_ms <= LEASE_MS_MAX
+                && matches!(last_effect, Effect::Lock | Effect::Routine)
+            {
+                leases.insert(key.clone(), *ttl_ms);
+            }
+        }
+    }
+    leases
 }

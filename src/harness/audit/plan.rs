@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::PossibleValuesParser;
 use strum::IntoEnumIterator;
 
+use super::invariant::Symptom;
 use super::trial::{Experiment, Trial};
 use crate::harness::bench::plan::{Product, parse_url};
 
@@ -24,9 +25,16 @@ pub(crate) struct AuditPlan {
     /// Run only these experiments, separated by commas. `setup` tests the file, and shows each step
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = PossibleValuesParser::new(names()))]
     only: Vec<String>,
-    /// Only repeat the trial in this replay file of an earlier audit
+    /// Only repeat the trial in this replay file of an earlier audit. If the shop no longer has its position, run its
+    /// whole experiment
     #[arg(long, value_name = "FILE", conflicts_with = "only")]
     replay: Option<PathBuf>,
+    /// Also fail on warnings (status 1), and on writes to the books that were not tested (status 3)
+    #[arg(long)]
+    pub(super) strict: bool,
+    /// Report these findings without failing: SYMPTOM:EXPERIMENT as printed, such as stranded:kill, or only SYMPTOM
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_finding_name)]
+    pub(super) accept: Vec<String>,
     /// The database to start, instead of the one in FILE
     #[arg(long, value_parser = Product::parser(|product| product != Product::Sqlite), conflicts_with = "target")]
     pub(super) database: Option<Product>,
@@ -57,6 +65,17 @@ fn names() -> Vec<&'static str> {
         .chain(experiments)
         .chain(["pairs", "faults"])
         .collect()
+}
+
+fn parse_finding_name(name: &str) -> Result<String, String> {
+    let symptoms = Vec::from_iter(Symptom::iter().map(Symptom::name));
+    let experiments = Vec::from_iter(Experiment::iter().map(Experiment::name));
+    for (part, known) in name.trim().splitn(2, ':').zip([symptoms, experiments]) {
+        if !known.contains(&part) {
+            return Err(format!("{part:?} is not one of: {}", known.join(", ")));
+        }
+    }
+    Ok(name.trim().to_string())
 }
 
 impl AuditPlan {
@@ -109,14 +128,8 @@ impl AuditPlan {
 
 fn read_trial(path: &Path) -> Result<Trial, Box<dyn std::error::Error>> {
     let trial: Trial = serde_json::from_reader(File::open(path)?.take(REPLAY_BYTES_MAX))?;
-    let experiment = trial.experiment;
-    let has_valid_position = match experiment.group() {
-        "rush" => trial.position.is_none(),
-        "pairs" => true,
-        _ => trial.position.is_some(),
-    };
-    if !has_valid_position || !experiment.flows().contains(&trial.flow) {
-        return Err(format!("{} has no such trial", experiment.name()).into());
+    if !trial.is_valid() {
+        return Err(format!("{} has no such trial", trial.experiment.name()).into());
     }
     Ok(trial)
 }

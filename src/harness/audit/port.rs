@@ -4,7 +4,8 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 /// These are below the ports of outgoing connections, so none is taken before the shop binds it.
-const PORTS: std::ops::Range<u16> = 20_000..32_000;
+/// They are above those of the lab's Erlang nodes.
+const PORTS: std::ops::Range<u16> = 25_000..32_000;
 
 /// A TCP port that no other audit on this machine takes until this is dropped.
 ///

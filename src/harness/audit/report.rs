@@ -11,6 +11,7 @@ use super::results::{Audit, ExperimentResult, FindingResult, Verdict};
 use crate::harness::document::{
     Cell, Chapter, Document, Section, Status, Table, TestCase, TestSuite,
 };
+use crate::harness::run::Outcome;
 use crate::harness::text::{Text, text};
 
 pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
@@ -42,7 +43,8 @@ pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
     }
 }
 
-/// Returns one test for each experiment. Only a defect fails it.
+/// Returns one test for each experiment. An accepted defect counts as skipped, so that the tests
+/// agree with the exit status.
 pub(crate) fn test_suite(audit: &Audit, dir: &Path) -> TestSuite {
     let case = |experiment: &ExperimentResult| {
         let findings = audit
@@ -58,11 +60,11 @@ pub(crate) fn test_suite(audit: &Audit, dir: &Path) -> TestSuite {
         });
         TestCase {
             id: experiment.name.name(),
-            status: match experiment.verdict {
-                Verdict::Pass | Verdict::Limit | Verdict::Warning => Some(Status::Good),
-                Verdict::Defect => Some(Status::Bad),
-                Verdict::Inconclusive => Some(Status::Unknown),
-                Verdict::NotApplicable => None,
+            status: match (experiment.outcome, experiment.verdict) {
+                (Outcome::Held, Verdict::NotApplicable | Verdict::Defect) => None,
+                (Outcome::Held, _) => Some(Status::Good),
+                (Outcome::Violated, _) => Some(Status::Bad),
+                _ => Some(Status::Unknown),
             },
             message: label::verdict(audit, experiment),
             details: details.collect(),

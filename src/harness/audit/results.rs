@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::critical_section::{self, CriticalSection};
 use super::finding::{self, Finding};
-use super::history::{Books, Event, History, Observation, Role};
+use super::history::{Books, Event, History, Observation, Repetition, Role, Site};
 use super::invariant::{Severity, Symptom};
 use super::remedy::{self, Remedy};
 use super::trial::{Experiment, Flow, Trial};
@@ -27,16 +27,28 @@ pub(crate) struct Audit {
     pub(super) experiments: Vec<ExperimentResult>,
     pub(super) critical_section: Option<CriticalSection>,
     pub(super) ignores_redis: bool,
+    /// Whether the shop has a consumer whose messages no proxy has seen.
+    pub(super) has_untested_messages: bool,
+    pub(super) is_strict: bool,
+    pub(super) accepted: Vec<String>,
+    pub(super) damaged_lines: usize,
+    /// The time that requests have waited after a response with status 429.
+    pub(super) throttled_s: u64,
+    #[serde(skip)]
+    pub(super) slow_table: Option<(String, u64)>,
     #[serde(skip)]
     pub(super) arguments: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
 pub(super) struct FindingResult {
+    /// The name that `--accept` takes.
+    pub name: String,
+    pub is_accepted: bool,
     pub symptom: Symptom,
     pub invariant: Option<&'static str>,
     pub severity: Severity,
-    /// False if it was seen only once, which makes the run inconclusive.
+    /// False if it was seen only once. Such a defect makes the run inconclusive.
     pub is_confirmed: bool,
     pub experiments: BTreeSet<Experiment>,
     pub trial: Trial,
@@ -47,6 +59,7 @@ pub(super) struct FindingResult {
     /// The units that buyers took after the race.
     pub sold_late: i64,
     pub window: Option<Window>,
+    pub repetition: Option<Repetition>,
     pub remedy: Remedy,
     pub replay_file: String,
     pub timeline: Vec<Event>,
@@ -66,13 +79,17 @@ pub(super) struct Window {
 pub(super) struct ExperimentResult {
     pub name: Experiment,
     pub verdict: Verdict,
+    /// What the verdict means for the exit status, given `--accept` and `--strict`.
+    pub outcome: Outcome,
     pub planned: usize,
     /// The trials that ran to a result.
     pub tested: usize,
-    /// The trials whose position buyer A never reached.
+    /// The trials whose position buyer A never reached, or in which B took no part.
     pub untested: usize,
     pub inconclusive: usize,
     pub left_out: usize,
+    /// The trials at a write to the books that have no result, for whatever reason.
+    pub untested_writes: usize,
     /// Why the first inconclusive trial was that.
     pub doubt: Option<String>,
 }
@@ -97,9 +114,7 @@ impl Audit {
 
     pub(super) fn new(history: &History) -> Self {
         let header = &history.header;
-        let mut findings = finding::all(history);
-        findings.retain(|it| it.is_confirmed() || it.violation.severity == Severity::Defect);
-        let findings: Vec<_> = findings
+        let findings: Vec<_> = finding::all(history)
             .iter()
             .zip(1..)
             .map(|(it, number)| FindingResult::new(history, it, number))
@@ -110,15 +125,20 @@ impl Audit {
             .map(|it| ExperimentResult::new(history, *it, &findings))
             .collect();
 
-        let has = |verdict| experiments.iter().any(|it| it.verdict == verdict);
+        let has = |outcome| experiments.iter().any(|it| it.outcome == outcome);
+        let is_whole = history.is_finished && history.damaged_lines == 0;
         let has_tested = experiments.iter().any(|it| it.tested > 0);
-        let outcome = if has(Verdict::Defect) {
+        let outcome = if has(Outcome::Violated) {
             Outcome::Violated
-        } else if has(Verdict::Inconclusive) || !history.is_finished || !has_tested {
+        } else if has(Outcome::Unknown) || !is_whole || !has_tested {
             Outcome::Unknown
         } else {
             Outcome::Held
         };
+        let purchase = header.behavior.sites_of(Flow::Purchase);
+        let has_deferred_write = purchase
+            .iter()
+            .any(|it| it.is_consumer && it.role.is_sql() && it.changes_books());
         Self {
             outcome,
             shop: header.name.clone(),
@@ -131,6 +151,18 @@ impl Audit {
             experiments,
             critical_section: critical_section::of(history),
             ignores_redis: header.behavior.ignores_redis,
+            has_untested_messages: has_deferred_write
+                && purchase.iter().all(|it| it.role != Role::Deliver),
+            is_strict: header.is_strict,
+            accepted: header.accepted.clone(),
+            damaged_lines: history.damaged_lines,
+            throttled_s: history
+                .observations
+                .iter()
+                .map(|it| it.throttled_ms)
+                .sum::<u64>()
+                .div_ceil(1000),
+            slow_table: header.behavior.slow_table.clone(),
             arguments: header.arguments.clone(),
         }
     }
@@ -150,9 +182,12 @@ impl FindingResult {
         let early = example.books.unwrap_or_default();
         let books = example
             .final_books
-            .filter(|_| symptom.concerns_stock())
+            .filter(|_| symptom.concerns_stock() && symptom != Symptom::LostUnit)
             .unwrap_or(early);
-        Self {
+        let mut result = Self {
+            name: format!("{}:{}", symptom.name(), example.trial.experiment.name()),
+            is_accepted: false,
+            repetition: example.repetition.clone(),
             symptom,
             invariant: symptom.invariant(),
             severity: finding.violation.severity,
@@ -171,7 +206,30 @@ impl FindingResult {
             ),
             replay_file: format!("replay-{number}.json"),
             timeline: example.events.clone(),
+        };
+        result.is_accepted = history
+            .header
+            .accepted
+            .iter()
+            .any(|name| result.is_named(name));
+        result
+    }
+
+    /// Returns whether `name` is its symptom, alone or with an experiment in which it was seen.
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        match name.split_once(':') {
+            Some((symptom, experiment)) => {
+                symptom == self.symptom.name()
+                    && self.experiments.iter().any(|it| it.name() == experiment)
+            }
+            None => name == self.symptom.name(),
         }
+    }
+
+    fn fails(&self, is_strict: bool) -> bool {
+        !self.is_accepted
+            && (self.severity == Severity::Defect
+                || (is_strict && self.severity == Severity::Warning))
     }
 }
 
@@ -208,6 +266,8 @@ impl ExperimentResult {
         let mut result = Self {
             name,
             verdict: Verdict::Pass,
+            outcome: Outcome::Held,
+            untested_writes: 0,
             planned: planned.len(),
             tested: 0,
             untested: 0,
@@ -218,16 +278,31 @@ impl ExperimentResult {
         for (index, trial) in planned.iter().enumerate() {
             // A trial without a position is planned several times.
             let round = planned[..index].iter().filter(|it| *it == trial).count();
-            result.count(&Vec::from_iter(history.runs_of(trial)), round);
+            let tested = result.tested;
+            let runs = history
+                .runs_of(trial)
+                .filter(|it| !it.is_cut_short || it.doubt.is_some());
+            result.count(&Vec::from_iter(runs), round);
+            let is_write = history.header.behavior.site_of(trial).is_some_and(is_write);
+            result.untested_writes += usize::from(is_write && result.tested == tested);
         }
 
         let seen = || findings.iter().filter(|it| it.experiments.contains(&name));
+        let is_strict = history.header.is_strict;
+        let is_undecided = result.tested == 0
+            || result.inconclusive > 0
+            || seen().any(|it| !it.is_confirmed && it.fails(is_strict));
+        if seen().any(|it| it.is_confirmed && it.fails(is_strict)) {
+            result.outcome = Outcome::Violated;
+        } else if !planned.is_empty() && (is_undecided || (is_strict && result.untested_writes > 0))
+        {
+            result.outcome = Outcome::Unknown;
+        }
+
         let severity = seen()
-            .filter(|it| it.is_confirmed)
+            .filter(|it| it.is_confirmed || !it.fails(is_strict))
             .map(|it| it.severity)
             .min();
-        let is_undecided =
-            result.tested == 0 || result.inconclusive > 0 || seen().any(|it| !it.is_confirmed);
         result.verdict = match severity {
             Some(Severity::Defect) => Verdict::Defect,
             _ if planned.is_empty() => Verdict::NotApplicable,
@@ -252,4 +327,8 @@ impl ExperimentResult {
             self.untested += 1;
         }
     }
+}
+
+fn is_write(site: &Site) -> bool {
+    site.changes_books() || (site.role == Role::Commit && site.touches_books)
 }

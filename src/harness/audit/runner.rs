@@ -1,15 +1,16 @@
 //! Runs the planned trials within the time limit, and repeats those that need it.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
 use super::buyer::ORDER_LIMIT_REACHED;
-use super::history::{EventKind, History, Lane, Observation, Writer};
+use super::history::{EventKind, History, Observation, Writer};
 use super::testbed::Testbed;
 use super::trial::Trial;
-use super::{critical_section, experiment, finding, invariant};
+use super::{critical_section, finding, interpreter, invariant};
 use crate::harness::bench::progress::Progress;
 use crate::harness::text::text;
 use crate::service::logging::print_notice;
@@ -18,6 +19,8 @@ use crate::service::logging::print_notice;
 const DOUBTS_IN_A_ROW_MAX: usize = 6;
 /// A trial starts only if there is time for this many of average length, to confirm what it finds.
 const RESERVED_TRIALS: u32 = 3;
+/// The timeline of a stuck consumer only repeats itself after this many events.
+const REPEATING_EVENTS_MAX: usize = 100;
 
 struct Runner<'a> {
     testbed: &'a Testbed,
@@ -40,17 +43,23 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
 
     let progress = Progress::start(text!("progress-trials"), planned.len());
     let first_trial = Instant::now();
+    let mut longest = Duration::ZERO;
     for trial in &planned {
         let runs = runner.writer.history.observations.len().max(1) as u32;
-        let reserve = (first_trial.elapsed() / runs * RESERVED_TRIALS).min(time_max / 4);
+        let reserve = (first_trial.elapsed() / runs * RESERVED_TRIALS)
+            .max(longest)
+            .min(time_max / 4);
         if Instant::now() + reserve >= runner.deadline {
             break;
         }
-        if let Err(problem) = runner.run_and_repeat(trial).await? {
+        let trial_started = Instant::now();
+        if let ControlFlow::Break(problem) = runner.run_and_repeat(trial).await? {
             progress.abandon(&text!("progress-stopped"));
             print_notice(format_args!("The audit cannot continue: {problem}"));
             return Ok(());
         }
+        let new_runs = runner.writer.history.observations.len() as u32 - runs;
+        longest = longest.max(trial_started.elapsed() / new_runs.max(1));
         progress.advance_within(runner.deadline.saturating_duration_since(Instant::now()), 0);
     }
     progress.finish();
@@ -58,29 +67,29 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
 }
 
 impl Runner<'_> {
-    /// The inner error is the reason that no further trial can run.
-    async fn run_and_repeat(&mut self, trial: &Trial) -> io::Result<Result<(), String>> {
+    /// Breaks with the reason that no further trial can run.
+    async fn run_and_repeat(&mut self, trial: &Trial) -> io::Result<ControlFlow<String>> {
         for run in 1.. {
             let history = &self.writer.history;
-            let running = experiment::run(self.testbed, &history.header.behavior, trial);
-            let Ok(mut observation) = timeout_at(self.deadline, running).await else {
-                break;
-            };
+            let mut observation =
+                interpreter::run(self.testbed, &history.header.behavior, trial, self.deadline)
+                    .await;
             self.prepare_for_storage(&mut observation);
             let doubt = observation.doubt.clone();
             let deserves_second_run = !observation.is_decided()
                 || critical_section::blocks_rival(&observation) == Some(true);
             self.writer.add(observation)?;
+            if Instant::now() >= self.deadline {
+                break;
+            }
 
             if let Some(doubt) = doubt {
                 if doubt == ORDER_LIMIT_REACHED || keeps_failing(&self.writer.history) {
-                    return Ok(Err(doubt));
+                    return Ok(ControlFlow::Break(doubt));
                 }
                 // A request that is still running, or an open transaction, would spoil the next trial.
-                if let Ok(Err(problem)) =
-                    timeout_at(self.deadline, self.testbed.restart(&Lane::BOTH)).await
-                {
-                    return Ok(Err(self.testbed.secrets.mask(&problem)));
+                if let Ok(Err(problem)) = timeout_at(self.deadline, self.testbed.restart()).await {
+                    return Ok(ControlFlow::Break(self.testbed.secrets.mask(&problem)));
                 }
             }
             if !(run == 1 && deserves_second_run
@@ -89,7 +98,7 @@ impl Runner<'_> {
                 break;
             }
         }
-        Ok(Ok(()))
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Masks the timeline. Only a trial with a violation keeps its commands, which can be thousands.
@@ -100,10 +109,20 @@ impl Runner<'_> {
                 .events
                 .retain(|event| !matches!(event.kind, EventKind::Command { .. }));
         }
+        if let Some(repetition) = &mut observation.repetition {
+            repetition.command = self.testbed.secrets.mask(&repetition.command);
+            repetition.result = repetition
+                .result
+                .as_deref()
+                .map(|it| self.testbed.secrets.mask(it));
+            observation.events.truncate(REPEATING_EVENTS_MAX);
+        }
         for event in &mut observation.events {
             let texts = match &mut event.kind {
-                EventKind::Command { text, result, .. } => [Some(text), result.as_mut()],
-                EventKind::Response { request, .. } => [Some(request), None],
+                EventKind::Command {
+                    text, result, row, ..
+                } => [Some(text), result.as_mut(), row.as_mut()],
+                EventKind::Response { request, .. } => [Some(request), None, None],
                 _ => continue,
             };
             for text in texts.into_iter().flatten() {

@@ -26,6 +26,8 @@ const SENSITIVE: [&str; 11] = [
 const OPAQUE_CHARS_MIN: usize = 8;
 /// A smaller number is taken for a count, whatever its name.
 const PIN_MIN: u64 = 1000;
+/// These are the values of switches such as `SKIP_AUTH`.
+const SWITCHES: [&str; 8] = ["true", "false", "on", "off", "yes", "no", "none", "null"];
 
 /// The values that have been seen so far, each with the text that replaces it.
 #[derive(Debug, Default)]
@@ -87,6 +89,10 @@ impl Secrets {
     }
 
     fn add(&self, value: &str, mask: &str) {
+        let is_count = value.len() <= PIN_MIN.ilog10() as usize && value.parse::<u64>().is_ok();
+        if is_count || SWITCHES.contains(&value.to_lowercase().as_str()) {
+            return;
+        }
         let quoted = Value::from(value).to_string();
         let in_json = quoted[1..quoted.len() - 1].to_string();
         for encoded in [value.to_string(), percent_encode(value), in_json] {
@@ -97,6 +103,16 @@ impl Secrets {
                     .or_insert_with(|| mask.to_string());
             }
         }
+    }
+
+    /// Returns the secrets that are too long to be ordinary words.
+    pub(super) fn long_values(&self) -> Vec<String> {
+        let secrets = self.0.borrow();
+        secrets
+            .keys()
+            .filter(|it| it.len() >= OPAQUE_CHARS_MIN)
+            .cloned()
+            .collect()
     }
 
     pub(super) fn mask(&self, text: &str) -> String {
@@ -142,6 +158,7 @@ mod tests {
         let secrets = Secrets::default();
         secrets.add_fields(&json!({"user": {"name": "ann", "Password": "a b"}}));
         secrets.add_field("Authorization", "Bearer 0123456789");
+        secrets.add_field("SKIP_AUTH", "17");
         secrets.add_opaque("order", "17");
         secrets.add_opaque("sid", "abcdefghij");
         assert_eq!(

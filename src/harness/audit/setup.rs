@@ -5,73 +5,93 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::buyer::Buyer;
-use super::file::step::{Action, Query};
-use super::history::{Answer, Books, Lane, Role};
-use super::statement::Statement;
+use super::file::step::{Action, Query, Step};
+use super::history::{Answer, Behavior, Books, Lane, Role};
 use super::testbed::Testbed;
-use super::traffic::Learning;
+use super::traffic::Phase;
 use super::trial::Flow;
-use crate::harness::lab::proxy::recorder::Command;
 
 /// The most orders that [`check`] places.
 pub(super) const ORDERS_MAX: usize = 3;
 /// This covers background jobs that run every second.
 const IDLE_OBSERVATION: Duration = Duration::from_millis(1100);
+/// A consumer that has just started is slow with its first message.
+const FIRST_ORDER_WAIT: Duration = Duration::from_secs(8);
+const AMPLE_STOCK: i64 = 3;
 const NOT_CROSSED: &str = "it sent no SQL through flashlock's proxy, so the shop may be using its own database. \
     Give it {{database_url}} in `env` or `start`";
 const A: usize = Lane::A as usize;
 const B: usize = Lane::B as usize;
 
 /// What the first purchases have shown.
+#[derive(Default)]
 pub(super) struct Checked {
-    /// Whether the order reached the books after its response.
-    pub is_queued: bool,
-    /// Whether a second buyer got a unit although the shop had none left.
-    pub oversells: bool,
+    pub behavior: Behavior,
+    pub flaw: Option<Flaw>,
+}
+
+/// Something that the shop does wrong without any race, and that no mistake in the file explains.
+pub(super) struct Flaw {
+    pub description: String,
+    pub is_defect: bool,
 }
 
 /// Sells one unit, is refused a second, and tries the other flows.
 pub(super) async fn check(testbed: &Testbed) -> Result<Checked, String> {
     let file = &testbed.file;
+    let traffic = &testbed.traffic;
+    let mut checked = Checked::default();
     if !file.prepare.is_empty() {
         testbed.show("Prepare");
         testbed.run_as_operator(&file.prepare).await?;
     }
-    learn_background(testbed).await;
+    traffic.vocabulary(|it| it.secrets = testbed.secrets.long_values());
+    learn_background(testbed).await?;
 
     testbed.show("Set the stock to 1");
-    testbed.traffic.learn(Learning::BookTables);
+    traffic.enter(Phase::Books);
     testbed.reset(1).await?;
-    testbed.traffic.learn(Learning::Nothing);
     show_books(testbed, testbed.books().await?);
+    testbed.wait_for_quiet().await;
 
     testbed.show("Purchase");
+    traffic.enter(if file.login.is_empty() {
+        Phase::Win
+    } else {
+        Phase::Login
+    });
     let mut buyer = Buyer::new(testbed, A).await?;
-    let is_queued = first_purchase(testbed, &mut buyer).await?;
+    traffic.enter(Phase::Win);
+    checked.behavior.is_queued = first_purchase(testbed, &mut buyer).await?;
+    testbed.wait_for_quiet().await;
 
     testbed.show("Purchase through the other process, with no stock left");
+    traffic.enter(Phase::Refusal);
     let oversells = second_purchase(testbed).await?;
+    traffic.enter(Phase::Trials);
 
-    if !file.cancel.is_empty() && !oversells {
-        testbed.show("Cancel the order");
-        buyer.begin(Flow::Cancel);
-        buyer.complete().await?;
-        expect_number(
+    let mut refuses_late_payment = false;
+    if oversells {
+        let description =
+            "The shop sold a unit that it did not have, without any race.".to_string();
+        checked.flaw = Some(Flaw {
+            description,
+            is_defect: true,
+        });
+    } else if !file.cancel.is_empty() {
+        checked.flaw = check_cancellation(testbed, &mut buyer).await?;
+        refuses_late_payment = refuses(
             testbed,
-            &file.books.sold,
-            "sold",
-            0,
-            "a cancellation",
-            |books| Some(books.sold),
+            &mut buyer,
+            Flow::Pay,
+            "Try to pay for the cancelled order",
         )
         .await?;
     }
+
+    let mut buyer = order_from_ample_stock(testbed).await?;
     if !file.pay.is_empty() {
-        testbed.show("Purchase another unit, and pay");
-        testbed.reset(1).await?;
-        let mut buyer = Buyer::new(testbed, A).await?;
-        buyer.complete().await?;
-        testbed.wait_for_books(|books| books.sold == 1).await?;
+        testbed.show("Pay for the order");
         buyer.begin(Flow::Pay);
         buyer.complete().await?;
         if let Some(query) = &file.books.payments {
@@ -80,53 +100,145 @@ pub(super) async fn check(testbed: &Testbed) -> Result<Checked, String> {
             })
             .await?;
         }
+        checked.behavior.is_payment_final = refuses_late_payment
+            && refuses(
+                testbed,
+                &mut buyer,
+                Flow::Cancel,
+                "Try to cancel the paid order",
+            )
+            .await?;
     }
-    Ok(Checked {
-        is_queued,
-        oversells,
-    })
+    Ok(checked)
 }
 
-async fn learn_background(testbed: &Testbed) {
-    if testbed.deployment.is_none() {
-        return;
+async fn learn_background(testbed: &Testbed) -> Result<(), String> {
+    if let (Some(_), Some(database)) = (&testbed.deployment, &testbed.database) {
+        testbed.traffic.enter(Phase::Idle);
+        let lock_waits = database.lock_waits().await?;
+        sleep(IDLE_OBSERVATION).await;
+        testbed
+            .idle_lock_waits
+            .set(lock_waits.min(database.lock_waits().await?));
     }
-    let file = &testbed.file;
-    for step in file
-        .stock
-        .iter()
-        .chain(file.books.all().map(|Query(step)| step))
-    {
-        if let Action::Sql(sql) = &step.action {
-            testbed
-                .traffic
-                .add_book_tables(Statement::new(&Command::Postgres(sql.clone())).tables);
-        }
+    Ok(())
+}
+
+async fn order_from_ample_stock(testbed: &Testbed) -> Result<Buyer<'_>, String> {
+    testbed.show(&format!("Purchase from a stock of {AMPLE_STOCK}"));
+    testbed.wait_for_quiet().await;
+    testbed.reset(AMPLE_STOCK).await?;
+    let mut buyer = Buyer::new(testbed, A).await?;
+    buyer.place_order().await?;
+    Ok(buyer)
+}
+
+/// Cancels the order of the last unit. If that fails, `buyer` becomes one who has cancelled another.
+async fn check_cancellation<'a>(
+    testbed: &'a Testbed,
+    buyer: &mut Buyer<'a>,
+) -> Result<Option<Flaw>, String> {
+    if cancel(testbed, buyer).await.is_err() {
+        *buyer = order_from_ample_stock(testbed).await?;
+        cancel(testbed, buyer).await?;
+        let description = "The shop can cancel an order, but not at a stock of zero.".to_string();
+        return Ok(Some(Flaw {
+            description,
+            is_defect: true,
+        }));
     }
-    testbed.traffic.learn(Learning::Background);
-    sleep(IDLE_OBSERVATION).await;
-    testbed.traffic.learn(Learning::Nothing);
+    let books = testbed
+        .wait_for_books(|books| books.left.is_none_or(|left| left == 1))
+        .await?;
+    Ok(books.left.filter(|left| *left != 1).map(|left| Flaw {
+        description: format!(
+            "After a cancellation without any race, {left} units are left instead of 1."
+        ),
+        is_defect: left > 1 || testbed.file.promises.recover_s.is_some(),
+    }))
+}
+
+async fn cancel(testbed: &Testbed, buyer: &mut Buyer<'_>) -> Result<(), String> {
+    testbed.show("Cancel the order");
+    buyer.begin(Flow::Cancel);
+    buyer.complete().await?;
+    expect_number(
+        testbed,
+        &testbed.file.books.sold,
+        "sold",
+        0,
+        "a cancellation",
+        |books| Some(books.sold),
+    )
+    .await
+}
+
+/// Returns whether the file has `flow`, and the shop does not let `buyer` complete it.
+async fn refuses(
+    testbed: &Testbed,
+    buyer: &mut Buyer<'_>,
+    flow: Flow,
+    title: &str,
+) -> Result<bool, String> {
+    if testbed.file.steps(flow).is_empty() {
+        return Ok(false);
+    }
+    testbed.show(title);
+    buyer.begin(flow);
+    Ok(matches!(
+        buyer.finish().await?.answer,
+        Answer::Refused | Answer::Failed
+    ))
 }
 
 /// Returns whether the order was queued.
 async fn first_purchase(testbed: &Testbed, buyer: &mut Buyer<'_>) -> Result<bool, String> {
+    let file = &testbed.file;
     let started = Instant::now();
     let purchased = buyer.complete().await;
     let is_queued =
         purchased.is_ok() && testbed.database.is_some() && testbed.books().await?.sold == 0;
     if is_queued {
-        testbed.wait_for_books(|books| books.sold != 0).await?;
+        let deadline = Instant::now() + testbed.patience().max(FIRST_ORDER_WAIT);
+        testbed
+            .wait_for_books_until(deadline, |books| books.sold != 0)
+            .await?;
     }
 
     if let Some(deployment) = &testbed.deployment {
-        let sent = testbed.traffic.sent_since(started);
-        let has_crossed = sent.iter().any(|command| command.role != Role::Redis);
-        let log = deployment
-            .log_excerpt(Lane::A)
-            .replacen(" Its", "\nThe shop's", 1);
+        let roles: Vec<_> = testbed
+            .traffic
+            .sent_since(started)
+            .iter()
+            .map(|it| it.statement.role)
+            .collect();
+        let has_other_programs =
+            !file.launch.processes.is_empty() || !file.launch.servers.is_empty();
+        if is_queued
+            || has_other_programs
+            || roles.contains(&Role::Deliver)
+            || file.purchase.iter().any(Step::polls)
+        {
+            testbed.traffic.expect_consumer();
+        }
+
+        let has_orders_in_redis = matches!(file.books.sold.0.action, Action::Redis(_));
+        let has_crossed = roles
+            .iter()
+            .any(|role| role.is_sql() || has_orders_in_redis);
+        let log = deployment.log_excerpts();
         match &purchased {
             Ok(_) if has_crossed => {}
-            Ok(_) => return Err(format!("the first purchase succeeded, but {NOT_CROSSED}")),
+            Ok(_) if roles.contains(&Role::Publish) && !roles.contains(&Role::Deliver) => {
+                return Err(format!(
+                    "the first purchase published a message, which no process of the shop received.{log}"
+                ));
+            }
+            Ok(_) => {
+                return Err(format!(
+                    "the first purchase succeeded, but {NOT_CROSSED}.{log}"
+                ));
+            }
             Err(problem) if has_crossed => return Err(format!("{problem}{log}")),
             Err(problem) => return Err(format!("{problem} Also, {NOT_CROSSED}.{log}")),
         }
@@ -158,7 +270,10 @@ async fn first_purchase(testbed: &Testbed, buyer: &mut Buyer<'_>) -> Result<bool
 async fn second_purchase(testbed: &Testbed) -> Result<bool, String> {
     let mut buyer = Buyer::rival(testbed, B).await?;
     match buyer.finish().await?.answer {
-        Answer::Refused => Ok(false),
+        Answer::Refused => {
+            testbed.sold_out.get_or_init(|| buyer.wording.clone());
+            Ok(false)
+        }
         Answer::Succeeded if testbed.wait_for_books(|books| books.sold > 1).await?.sold <= 1 => {
             Err(format!(
                 "{}: a purchase without stock counted as a success, but created no order. Add `refused` to the step \

@@ -1,32 +1,21 @@
-//! Describes an SQL statement or Redis command without knowing its schema.
+//! Describes an SQL statement, a Redis command or a message without knowing the shop.
+
+mod redis;
+mod sql;
+mod token;
 
 use std::collections::BTreeSet;
 
-use super::history::Role;
-use super::secrets::{MASK, is_sensitive};
-use crate::harness::lab::proxy::recorder::Command;
+pub(super) use self::redis::{QueueRead, ReadKind};
+pub(super) use self::sql::describe_row;
+use self::token::{Quoting, tokenize};
+use super::history::{Effect, Role};
+use super::secrets::MASK;
+use crate::harness::lab::proxy::recorder::{Command, Method};
 
-/// A longer list of columns is omitted from a `SELECT`.
-const COLUMNS_CHARS_MAX: usize = 60;
 const TEXT_CHARS_MAX: usize = 240;
 /// A longer value may be a token or a hash that no response has shown.
 const VALUE_CHARS_MAX: usize = 19;
-const SCRIPT_CHARS_MAX: usize = 40;
-const HASH_CHARS: usize = 8;
-const HOUSEKEEPING: [&str; 9] = [
-    "BEGIN",
-    "START",
-    "SET",
-    "SHOW",
-    "SAVEPOINT",
-    "RELEASE",
-    "DEALLOCATE",
-    "DISCARD",
-    "RESET",
-];
-const WRITES: [&str; 7] = [
-    "INSERT", "UPDATE", "DELETE", "REPLACE", "MERGE", "CALL", "LOCK",
-];
 
 #[derive(Debug, Clone)]
 pub(super) struct Statement {
@@ -35,138 +24,44 @@ pub(super) struct Statement {
     /// The text without any values, which is the same in every purchase.
     pub shape: String,
     pub role: Role,
-    /// The words after `FROM`, `JOIN`, `INTO` and `UPDATE`, in lower case.
-    pub tables: BTreeSet<String>,
-}
-
-enum Token<'a> {
-    Word(String),
-    /// The text between the quotes.
-    String(&'a str),
-    Symbol(char),
-    Space,
+    pub effect: Effect,
+    /// Its tables in lower case, or the shapes of its keys.
+    pub names: BTreeSet<String>,
+    /// Whether it is known to concern stock or orders.
+    pub touches_books: bool,
 }
 
 impl Statement {
     pub(super) fn new(command: &Command) -> Self {
         match command {
-            Command::Postgres(sql) => Self::of_sql(&tokenize(sql, Quoting::Standard)),
-            Command::Mysql(sql) => Self::of_sql(&tokenize(sql, Quoting::Mysql)),
-            Command::Redis(words) => Self::of_redis(words),
-        }
-    }
-
-    fn of_sql(tokens: &[Token]) -> Self {
-        let words: Vec<String> = tokens
-            .iter()
-            .filter_map(|token| match token {
-                Token::Word(word) => Some(word.to_uppercase()),
-                _ => None,
-            })
-            .collect();
-        let tables = words
-            .windows(2)
-            .filter(|pair| ["FROM", "JOIN", "INTO", "UPDATE"].contains(&pair[0].as_str()))
-            .filter_map(|pair| pair[1].rsplit('.').next().map(str::to_lowercase));
-        let has_secrets = words.iter().any(|word| is_sensitive(word));
-
-        let mut text = String::new();
-        let mut shape = String::new();
-        for token in tokens {
-            match token {
-                Token::Word(word) => {
-                    text += word;
-                    shape += &without_digits(word);
-                }
-                Token::String(value) => {
-                    let is_hidden = has_secrets || value.len() > VALUE_CHARS_MAX;
-                    text += &format!("'{}'", if is_hidden { MASK } else { value });
-                    shape.push('?');
-                }
-                Token::Symbol(symbol) => {
-                    text.push(*symbol);
-                    shape.push(*symbol);
-                }
-                Token::Space if text.ends_with(' ') => {}
-                Token::Space => {
-                    text.push(' ');
-                    shape.push(' ');
-                }
+            Command::Postgres(text, values) => {
+                sql::describe(&tokenize(text, Quoting::Standard), values)
             }
-        }
-        // The length of a list and the sign of a number are values too.
-        shape = shape
-            .to_uppercase()
-            .replace("$?", "?")
-            .replace("-?", "?")
-            .replace(", ", ",");
-        while shape.contains("?,?") {
-            shape = shape.replace("?,?", "?");
-        }
-        let shape = shape.trim().trim_end_matches(';');
-
-        Self {
-            text: abbreviate(text.trim()),
-            role: role_of_sql(shape, &words),
-            shape: abbreviate(shape),
-            tables: tables.collect(),
+            Command::Mysql(text, values) => sql::describe(&tokenize(text, Quoting::Mysql), values),
+            Command::Redis(words) => redis::describe(words),
+            Command::Amqp(method, name) => Self::of_message(*method, name),
         }
     }
 
-    fn of_redis(words: &[String]) -> Self {
-        let name = words[0].to_uppercase();
-        let is_script = name.starts_with("EVAL") || name.starts_with("FCALL");
-        let has_hash = name.starts_with("EVALSHA");
-        let mut text = vec![name.clone()];
-        let mut shape = vec![name];
-        let mut arguments = words[1..].iter();
-
-        if let Some(script) = is_script.then(|| arguments.next()).flatten() {
-            let script = Vec::from_iter(script.split_whitespace()).join(" ");
-            text.push(if has_hash {
-                script.chars().take(HASH_CHARS).collect()
-            } else {
-                format!("\"{}\"", shorten(&script, SCRIPT_CHARS_MAX))
-            });
-            shape.push(shorten(&script, TEXT_CHARS_MAX / 2));
-            text.extend(arguments.next().cloned());
-        }
-        let mut has_secrets = false;
-        if let Some(key) = arguments.next() {
-            has_secrets = is_sensitive(key);
-            let hide = |part: &str| {
-                if part.len() > VALUE_CHARS_MAX && !is_name(part) {
-                    MASK.to_string()
-                } else {
-                    part.to_string()
-                }
-            };
-            text.push(Vec::from_iter(key.split(':').map(hide)).join(":"));
-            shape.push(key_shape(key));
-        }
-        text.extend(arguments.map(|value| {
-            if has_secrets {
-                MASK
-            } else {
-                short_value(value)
-            }
-            .to_string()
-        }));
-
-        Self {
-            text: shorten(&text.join(" "), TEXT_CHARS_MAX),
-            shape: shape.join(" "),
-            role: Role::Redis,
-            tables: BTreeSet::new(),
-        }
+    pub(super) fn of_sql(text: &str) -> Self {
+        sql::describe(&tokenize(text, Quoting::Standard), &[])
     }
 
-    /// Returns whether this is a worker's wait for its next job, which may never end.
-    pub(super) fn waits_for_jobs(&self) -> bool {
-        let names = [
-            "BLPOP", "BRPOP", "BLMOVE", "BLMPOP", "BZPOP", "BZMPOP", "XREAD",
-        ];
-        self.role == Role::Redis && names.iter().any(|name| self.shape.starts_with(name))
+    pub(super) fn of_message(method: Method, queue: &str) -> Self {
+        let (verb, role, effect) = match method {
+            Method::Publish => ("PUBLISH", Role::Publish, Effect::Change),
+            Method::Deliver => ("DELIVER", Role::Deliver, Effect::None),
+            Method::Ack => ("ACK", Role::Acknowledge, Effect::None),
+            Method::Nack => ("NACK", Role::Acknowledge, Effect::None),
+        };
+        Self {
+            text: shorten(&format!("{verb} {queue}"), TEXT_CHARS_MAX),
+            shape: format!("{verb} {}", key_shape(queue)),
+            role,
+            effect,
+            names: BTreeSet::new(),
+            touches_books: true,
+        }
     }
 }
 
@@ -209,117 +104,12 @@ pub(super) fn shorten(text: &str, chars_max: usize) -> String {
     format!("{start}…{end}")
 }
 
-fn is_name(text: &str) -> bool {
-    !text.contains(|c: char| c.is_numeric() || c.is_uppercase())
-}
-
-fn abbreviate(sql: &str) -> String {
-    let upper = sql.to_ascii_uppercase();
-    let is_outermost =
-        |at: &usize| upper[..*at].matches('(').count() == upper[..*at].matches(')').count();
-    match upper
-        .match_indices(" FROM ")
-        .map(|(at, _)| at)
-        .find(is_outermost)
-    {
-        Some(from) if upper.starts_with("SELECT ") && from > COLUMNS_CHARS_MAX => shorten(
-            &format!("{} …{}", &sql[.."SELECT".len()], &sql[from..]),
-            TEXT_CHARS_MAX,
-        ),
-        _ => shorten(sql, TEXT_CHARS_MAX),
-    }
-}
-
-fn role_of_sql(shape: &str, words: &[String]) -> Role {
-    let verb = words.first().map_or("", String::as_str);
-    let takes_lock = words
-        .iter()
-        .any(|word| word.contains("LOCK") && word.contains('_'))
-        && verb == "SELECT"
-        && !shape.contains(" FROM ");
-    let is_single = !shape.contains(';');
-    let is_ping = verb.is_empty() || shape == "SELECT ?" || shape.starts_with("SELECT @@");
-    match verb {
-        "COMMIT" | "END" | "ROLLBACK" if is_single && !shape.contains(" TO ") => Role::Commit,
-        _ if is_single && (is_ping || HOUSEKEEPING.contains(&verb)) => Role::Housekeeping,
-        _ if takes_lock || words.iter().any(|word| WRITES.contains(&word.as_str())) => Role::Write,
-        _ => Role::Read,
-    }
-}
-
-fn without_digits(word: &str) -> String {
-    if word.starts_with(|c: char| c.is_ascii_digit()) {
-        return "?".to_string();
-    }
-    let mut output = String::new();
-    for character in word.chars() {
-        match character {
-            '0'..='9' if output.ends_with('?') => {}
-            '0'..='9' => output.push('?'),
-            _ => output.push(character),
-        }
-    }
-    output
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Quoting {
-    Standard,
-    /// Double quotes also enclose strings, and a backslash escapes the next character.
-    Mysql,
-}
-
-/// Drops comments and the quotes of identifiers. A qualified name is one word.
-fn tokenize(mut sql: &str, quoting: Quoting) -> Vec<Token<'_>> {
-    let mut tokens = Vec::new();
-    while let Some(first) = sql.chars().next() {
-        let until = |end: &str| sql.find(end).map_or(sql.len(), |at| at + end.len());
-        let (length, token) = match first {
-            '/' if sql.starts_with("/*") => (until("*/"), Token::Space),
-            '-' if sql.starts_with("-- ") => (until("\n"), Token::Space),
-            _ if first == '\'' || (first == '"' && quoting == Quoting::Mysql) => {
-                let end = string_end(sql, quoting);
-                (sql.len().min(end + 1), Token::String(&sql[1..end]))
-            }
-            _ if first.is_whitespace() => (first.len_utf8(), Token::Space),
-            _ if is_in_word(first) => {
-                let length = sql.find(|c| !is_in_word(c)).unwrap_or(sql.len());
-                (length, Token::Word(sql[..length].replace(['"', '`'], "")))
-            }
-            _ => (first.len_utf8(), Token::Symbol(first)),
-        };
-        tokens.push(token);
-        sql = &sql[length..];
-    }
-    tokens
-}
-
-fn is_in_word(character: char) -> bool {
-    character.is_alphanumeric() || "_.`\"".contains(character)
-}
-
-/// Returns the index of the quote that closes the string at the start of `sql`.
-fn string_end(sql: &str, quoting: Quoting) -> usize {
-    let bytes = sql.as_bytes();
-    let mut index = 1;
-    while let Some(&byte) = bytes.get(index) {
-        let is_doubled = byte == bytes[0] && bytes.get(index + 1) == Some(&byte);
-        if is_doubled || (byte == b'\\' && quoting == Quoting::Mysql) {
-            index += 1;
-        } else if byte == bytes[0] {
-            return index;
-        }
-        index += 1;
-    }
-    sql.len()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn postgres(sql: &str) -> Statement {
-        Statement::new(&Command::Postgres(sql.to_string()))
+        Statement::of_sql(sql)
     }
 
     fn redis(command: &str) -> Statement {
@@ -333,6 +123,7 @@ mod tests {
         let first = postgres("/* 1 */ update t set n = -1, s = 'it''s' where id in (1, 2.5, $3)");
         let second = Statement::new(&Command::Mysql(
             r#"UPDATE `t` SET n = 7, s = "\"" WHERE id IN (9);"#.into(),
+            Vec::new(),
         ));
         assert_eq!(first.shape, "UPDATE T SET N = ?,S = ? WHERE ID IN (?)");
         assert_eq!(second.shape, first.shape);
@@ -353,7 +144,42 @@ mod tests {
             assert_eq!(postgres(sql).role, role, "{sql}");
         }
         let join = postgres(r#"SELECT 1 FROM "public"."Order" o JOIN line ON TRUE"#);
-        assert_eq!(Vec::from_iter(join.tables), ["line", "order"]);
+        assert_eq!(Vec::from_iter(join.names), ["line", "order"]);
+    }
+
+    #[test]
+    fn effects_tell_locks_from_changes() {
+        for (statement, effect) in [
+            (postgres("SELECT COUNT(*) FROM t"), Effect::None),
+            (postgres("SELECT a FROM t FOR UPDATE"), Effect::RowLock),
+            (postgres("SELECT GET_LOCK('a', 1)"), Effect::Lock),
+            (postgres("SELECT buy($1)"), Effect::Routine),
+            (postgres("INSERT INTO t SELECT 1 FROM u"), Effect::Routine),
+            (redis("SET a 1 PX 9 NX"), Effect::Lock),
+            (redis("SET a 1 EX 3600"), Effect::Change),
+            (redis("SISMEMBER a 1"), Effect::None),
+        ] {
+            assert_eq!(statement.effect, effect, "{}", statement.text);
+        }
+    }
+
+    #[test]
+    fn bound_values_are_shown_unless_they_may_be_secret() {
+        let text = |sql: &str| {
+            Statement::new(&Command::Postgres(
+                sql.into(),
+                vec!["ann".into(), "7".into()],
+            ))
+            .text
+        };
+        assert_eq!(
+            text("UPDATE t SET n = $2, a = $1"),
+            "UPDATE t SET n = 7, a = 'ann'"
+        );
+        assert_eq!(
+            text("UPDATE t SET password = $2"),
+            "UPDATE t SET password = '***'"
+        );
     }
 
     #[test]

@@ -1,26 +1,31 @@
 //! A running shop, whether the audit has started it or not: its stock, its books and its state.
 
-use std::cell::{Cell, RefCell};
+mod reset;
+mod steps;
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::cache::{self, Cache};
-use super::client::{Client, Exchange, Session};
+pub(super) use self::steps::TOO_MANY_REQUESTS;
+use super::cache::{self, Cache, Key};
+use super::client::{Client, Session};
 use super::database::Database;
 use super::database::snapshot::Snapshot;
-use super::deployment::{Deployment, Servers};
-use super::file::step::{Action, QUERY_VALUE, Query, Step};
-use super::file::template::{self, Context, ENV_PREFIX, text_of};
-use super::file::{Reset, ShopFile};
-use super::history::{Answer, Books, Lane};
-use super::secrets::{Secrets, is_sensitive};
-use super::statement::{Statement, shorten};
-use super::traffic::Traffic;
+use super::deployment::Deployment;
+use super::file::ShopFile;
+use super::file::step::{Action, Query};
+use super::file::template::ENV_PREFIX;
+use super::history::Books;
+use super::logs::Logs;
+use super::secrets::Secrets;
+use super::statement::shorten;
+use super::traffic::{Traffic, wait_until};
 use crate::harness::bench::plan::Product;
-use crate::harness::lab::proxy::recorder::Command;
 
 /// The shop is quiet after this time without a command.
 const SILENCE: Duration = Duration::from_millis(25);
@@ -44,11 +49,20 @@ pub(super) struct Testbed {
     pub silence: Cell<Duration>,
     /// The purchases that may still succeed, if their number is limited.
     pub orders_left: Cell<Option<usize>>,
+    /// The wording of the refusal of a purchase without stock.
+    pub sold_out: OnceCell<String>,
+    /// The time that requests have waited for the shop's rate limit.
+    pub throttled: Cell<Duration>,
+    /// The database sessions that wait for a lock while the shop is idle.
+    pub idle_lock_waits: Cell<usize>,
     /// The session of `prepare`, `stock` and the books.
     operator: RefCell<Session>,
     /// The books at the start of the trial.
     baseline: Cell<Books>,
     last_number: Cell<u64>,
+    resets: Cell<u64>,
+    /// The time that the last restoration of the tables has taken.
+    restore_time: Cell<Duration>,
     snapshots: Mutex<Option<(Snapshot, Option<cache::Snapshot>)>>,
 }
 
@@ -58,27 +72,20 @@ impl Testbed {
         file: ShopFile,
         product: Product,
         secrets: Rc<Secrets>,
+        logs: Rc<Logs>,
     ) -> Result<Self, String> {
-        if file.launch.start.is_none() {
+        if file.launch.main.is_none() {
             let path = file.path.display();
             return Err(format!(
                 "{path}: add `start`, or name a running shop with --target"
             ));
         }
-        let servers = Servers::start(&file.launch, product)
-            .await
-            .map_err(|error| error.to_string())?;
-        let mut testbed = Self::new(file, servers.shop_urls(), secrets)?;
-        let Self {
-            file,
-            client,
-            traffic,
-            secrets,
-            ..
-        } = &testbed;
-        let database = servers.set_up(&file.launch, secrets).await?;
-        testbed.deployment =
-            Some(Deployment::start(servers, &file.launch, client, traffic, secrets).await?);
+        let mut testbed = Self::new(file, Vec::new(), Rc::clone(&secrets))?;
+        let traffic = testbed.traffic.clone();
+        let (deployment, database) =
+            Deployment::start(&testbed.file.launch, product, traffic, secrets, logs).await?;
+        testbed.client.urls = deployment.urls();
+        testbed.deployment = Some(deployment);
         testbed.database = Some(database);
         Ok(testbed)
     }
@@ -102,7 +109,7 @@ impl Testbed {
                 Action::Sql(_) if database_url.is_none() => {
                     "add --books-url, or read this number over HTTP"
                 }
-                Action::Redis(_) => "read this number over HTTP or by SQL",
+                Action::Redis(_) | Action::Shell(_) => "read this number over HTTP or by SQL",
                 Action::Sql(_) | Action::Http(_) => continue,
             };
             return Err(format!("{}: with --target, {advice}", file.locate(step)));
@@ -135,6 +142,11 @@ impl Testbed {
             is_verbose: Cell::new(false),
             silence: Cell::new(SILENCE),
             orders_left: Cell::new(None),
+            sold_out: OnceCell::new(),
+            throttled: Cell::default(),
+            idle_lock_waits: Cell::default(),
+            resets: Cell::default(),
+            restore_time: Cell::default(),
             operator: RefCell::default(),
             baseline: Cell::default(),
             // The numbers fit 32 bits, and differ between the runs on one deployment.
@@ -165,167 +177,33 @@ impl Testbed {
 
     /// Returns false if the shop stays busy.
     pub(super) async fn wait_for_quiet(&self) -> bool {
-        self.traffic
-            .wait_for_quiet(self.silence.get(), QUIET_WAIT_MAX)
-            .await
+        self.wait_for_quiet_within(QUIET_WAIT_MAX).await
+    }
+
+    pub(super) async fn wait_for_quiet_within(&self, limit: Duration) -> bool {
+        let started = Instant::now();
+        wait_until(limit, || self.is_quiet(started)).await
+    }
+
+    pub(super) fn is_quiet(&self, since: Instant) -> bool {
+        self.traffic.is_quiet(self.silence.get(), since)
+    }
+
+    /// Returns the Redis keys that have an expiry, with their time to live in milliseconds.
+    pub(super) async fn expiring_keys(&self) -> Result<BTreeMap<Key, u64>, String> {
+        match self.cache() {
+            Some(cache) => cache.expiring().await,
+            None => Ok(BTreeMap::new()),
+        }
+    }
+
+    pub(super) fn key_shape(&self, key: &Key) -> String {
+        self.traffic.vocabulary(|it| it.key_shape(&key.name()))
     }
 
     pub(super) fn show(&self, line: &str) {
         if self.is_verbose.get() {
             println!("{}", shorten(&self.secrets.mask(line), SHOWN_CHARS_MAX));
-        }
-    }
-
-    /// Sends an HTTP step to `process`.
-    pub(super) async fn send(
-        &self,
-        session: &mut Session,
-        step: &Step,
-        process: usize,
-    ) -> Result<Exchange, String> {
-        let located = |error| format!("{}: {error}", self.file.locate(step));
-        let request = step
-            .request()
-            .ok_or_else(|| located("expected an HTTP step".to_string()))?;
-        let exchange = self
-            .client
-            .send(session, request, process)
-            .await
-            .map_err(located)?;
-        self.show(&format!("  {}", exchange.describe()));
-        if exchange.answer == Answer::Succeeded {
-            for name in request.capture.keys().filter(|name| *name != QUERY_VALUE) {
-                self.show(&format!(
-                    "    {name} = {}",
-                    text_of(&session.variables[name])
-                ));
-            }
-        }
-        Ok(exchange)
-    }
-
-    /// Runs steps that must succeed, and returns the value of the last one.
-    pub(super) async fn run(
-        &self,
-        session: &mut Session,
-        steps: &[Step],
-        process: usize,
-    ) -> Result<Option<String>, String> {
-        let mut value = None;
-        for step in steps {
-            let result = match (&step.action, &self.database, self.cache()) {
-                (Action::Sql(sql), Some(database), _) => {
-                    match self.render(sql, session, Context::Sql) {
-                        Ok(sql) => database.run(&sql).await,
-                        Err(error) => Err(error),
-                    }
-                }
-                (Action::Redis(commands), _, Some(cache)) => {
-                    match self.render(commands, session, Context::Plain) {
-                        Ok(commands) => cache.run(&commands).await,
-                        Err(error) => Err(error),
-                    }
-                }
-                _ => match self.send(session, step, process).await? {
-                    Exchange {
-                        answer: Answer::Succeeded,
-                        ..
-                    } => Ok(session.variables.get(QUERY_VALUE).map(text_of)),
-                    failed => Err(failed.explain()),
-                },
-            };
-            value = result.map_err(|error| format!("{}: {error}", self.file.locate(step)))?;
-        }
-        Ok(value)
-    }
-
-    fn render(&self, text: &str, session: &Session, context: Context) -> Result<String, String> {
-        let text = template::render(text, &session.variables, context)?;
-        let shown = if is_sensitive(&text) {
-            Statement::new(&Command::Postgres(text.clone())).text
-        } else {
-            Vec::from_iter(text.split_whitespace()).join(" ")
-        };
-        self.show(&format!("  {shown}"));
-        Ok(text)
-    }
-
-    pub(super) async fn run_as_operator(&self, steps: &[Step]) -> Result<Option<String>, String> {
-        let mut session = self.operator.borrow().clone();
-        let value = self.run(&mut session, steps, Lane::B as usize).await;
-        self.operator.replace(session);
-        value
-    }
-
-    /// Makes the current state the one to which [`Self::reset`] returns.
-    pub(super) async fn take_snapshots(&self) -> Result<(), String> {
-        let (Some(_), Some(database)) = (&self.deployment, &self.database) else {
-            return Ok(());
-        };
-        if self.file.reset != Reset::None {
-            let tables = Snapshot::take(database).await;
-            let tables = tables.map_err(|error| format!("the tables cannot be copied: {error}"))?;
-            let keys = match self.cache() {
-                Some(cache) => Some(cache.snapshot().await?),
-                None => None,
-            };
-            *self.snapshots.lock().await = Some((tables, keys));
-        }
-        Ok(())
-    }
-
-    /// Starts a trial with `stock` units for sale.
-    pub(super) async fn reset(&self, stock: i64) -> Result<(), String> {
-        if let (Some((tables, keys)), Some(database)) =
-            (&mut *self.snapshots.lock().await, &self.database)
-        {
-            tables
-                .restore(database)
-                .await
-                .map_err(|error| format!("the tables cannot be restored: {error}"))?;
-            if let Some((cache, keys)) = self.cache().zip(keys.as_ref()) {
-                cache.restore(keys).await?;
-            }
-        }
-        self.set_stock(stock).await?;
-
-        self.baseline.take();
-        let books = self
-            .wait_for_books(|books| books.left.is_none_or(|left| left == stock))
-            .await?;
-        self.baseline.set(books);
-        match (books.left, &self.file.books.left) {
-            (Some(left), Some(Query(step))) if left != stock => Err(format!(
-                "{}: `left` is {left} after the [[stock]] steps, which must leave {{{{stock}}}} = {stock} units",
-                self.file.locate(step)
-            )),
-            _ => Ok(()),
-        }
-    }
-
-    async fn set_stock(&self, stock: i64) -> Result<(), String> {
-        let steps = &self.file.stock;
-        self.operator.borrow_mut().set("stock", stock);
-        self.operator.borrow_mut().set("trial", self.next_number());
-        if steps.iter().any(|step| step.uses("total")) {
-            let sold = self.number(&self.file.books.sold).await?;
-            self.operator.borrow_mut().set("total", sold + stock);
-        }
-
-        let first_request = steps.iter().position(|step| step.request().is_some());
-        let (direct, requests) = steps.split_at(first_request.unwrap_or(steps.len()));
-        self.run_as_operator(direct).await?;
-        if self.file.reset == Reset::Restart {
-            self.restart(&Lane::BOTH).await?;
-        }
-        self.run_as_operator(requests).await.map(drop)
-    }
-
-    /// Does nothing to a shop that was already running.
-    pub(super) async fn restart(&self, lanes: &[Lane]) -> Result<(), String> {
-        match &self.deployment {
-            Some(deployment) => deployment.restart(lanes, &self.client).await,
-            None => Ok(()),
         }
     }
 
@@ -351,7 +229,15 @@ impl Testbed {
         &self,
         condition: impl Fn(&Books) -> bool,
     ) -> Result<Books, String> {
-        let deadline = Instant::now() + self.patience();
+        self.wait_for_books_until(Instant::now() + self.patience(), condition)
+            .await
+    }
+
+    pub(super) async fn wait_for_books_until(
+        &self,
+        deadline: Instant,
+        condition: impl Fn(&Books) -> bool,
+    ) -> Result<Books, String> {
         loop {
             let is_last = Instant::now() >= deadline;
             let books = self.books().await?;
@@ -362,12 +248,30 @@ impl Testbed {
         }
     }
 
+    /// Waits for the trial's first order, without reading any number but `sold`.
+    pub(super) async fn wait_for_order(&self) {
+        let deadline = Instant::now() + self.patience();
+        while self.number(&self.file.books.sold).await == Ok(self.baseline.get().sold)
+            && Instant::now() < deadline
+        {
+            sleep(BOOKS_POLL).await;
+        }
+    }
+
     /// A sum of no rows, and a missing key, count as zero.
     async fn number(&self, Query(step): &Query) -> Result<i64, String> {
         let was_verbose = self.is_verbose.replace(false);
-        let value = self.run_as_operator(std::slice::from_ref(step)).await;
+        let output = self.run_as_operator(std::slice::from_ref(step)).await;
         self.is_verbose.set(was_verbose);
-        let value = value?.unwrap_or_else(|| "0".to_string());
+        let output = output?;
+        if output.rows > 1 {
+            let place = self.file.locate(step);
+            return Err(format!(
+                "{place}: expected one number, but got {} rows. Count them, or select one",
+                output.rows
+            ));
+        }
+        let value = output.value.unwrap_or_else(|| "0".to_string());
         match value.trim().parse::<f64>() {
             Ok(number) if number.fract() == 0.0 && number.abs() < 1e15 => Ok(number as i64),
             _ => Err(format!(

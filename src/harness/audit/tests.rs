@@ -1,7 +1,9 @@
 //! The verdicts on small histories. `tests/audit.rs` produces them with real shops.
 
 use super::file::{EXAMPLE, ShopFile};
-use super::history::{Answer, Attempt, Books, Header, History, Observation, Rival, Role, Site};
+use super::history::{
+    Answer, Attempt, Books, Effect, Header, History, Observation, Rival, Role, Site,
+};
 use super::invariant::{Severity, Symptom};
 use super::results::{Audit, Verdict};
 use super::trial::{Experiment, Flow, Position, Trial};
@@ -14,17 +16,14 @@ fn run(experiment: Experiment, step: usize, winners: &[u64], sold: i64) -> Obser
         command: None,
         occurrence: 0,
     };
-    let trial = Trial {
-        experiment,
-        flow: Flow::Purchase,
-        position: Some(position),
-    };
+    let trial = Trial::new(experiment, Flow::Purchase, Some(position));
     let attempt = |buyer, answer, is_late| Attempt {
         buyer,
         flow: Flow::Purchase,
         answer,
         is_late,
         longest_request_ms: 100,
+        is_sold_out: false,
     };
     let mut attempts: Vec<_> = winners
         .iter()
@@ -58,6 +57,7 @@ fn audit(observations: Vec<Observation>, configure: fn(&mut Header)) -> Audit {
         header,
         observations,
         is_finished: true,
+        damaged_lines: 0,
     })
 }
 
@@ -220,6 +220,8 @@ fn a_partial_sweep_starts_the_critical_section_at_a_write() {
             touches_books: true,
             round_trips: 1,
             holds_lease: false,
+            effect: Effect::None,
+            is_consumer: false,
         });
         header.behavior.sites = [(Flow::Purchase, sites.to_vec())].into();
     });
@@ -251,7 +253,7 @@ fn a_position_that_was_never_reached_is_untested() {
 #[test]
 fn the_example_file_is_valid_with_all_of_its_options() {
     let is_option = |line: &str| {
-        line.starts_with("[[")
+        line.starts_with('[')
             || line
                 .split_once(" = ")
                 .is_some_and(|(key, _)| !key.contains(' '))

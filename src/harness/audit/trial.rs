@@ -2,9 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The number of buyers in a rush.
-pub(super) const RUSH_BUYERS: usize = 20;
-
 #[derive(
     Debug,
     Clone,
@@ -40,6 +37,24 @@ pub(super) enum Experiment {
     Kill,
     /// A's lease in Redis ends while A is held, and B buys the last unit.
     Lease,
+    /// The consumer receives A's message a second time.
+    Redelivery,
+    /// The shop's other processes restart while A's order is queued.
+    Restart,
+    /// One request follows another, without any race or fault.
+    Sequence,
+}
+
+/// A second way to run an experiment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Variant {
+    /// A stays held until B stops waiting for its lock.
+    LongHold,
+    /// Both buyers are held inside one statement, by locks on the tables that it writes.
+    TableLocks,
+    /// A has bought the last unit, and another buyer has been refused.
+    SoldOut,
 }
 
 /// A list of steps that takes part in races.
@@ -61,8 +76,10 @@ pub(crate) struct Trial {
     pub(super) experiment: Experiment,
     /// The flow of buyer A.
     pub(super) flow: Flow,
-    /// Where A is held. Without one, the buyers send their requests simultaneously.
+    /// Where A, or the consumer of its order, is held.
     pub(super) position: Option<Position>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) variant: Option<Variant>,
 }
 
 /// A point in a flow. An index would not do, because the number of commands varies between runs.
@@ -73,7 +90,7 @@ pub(super) struct Position {
     pub step: usize,
     /// The normalized command before which A is held, or `None` for the end of the step.
     pub command: Option<String>,
-    /// The number of such commands that the step has sent before.
+    /// The number of such commands that the step has caused before.
     pub occurrence: usize,
 }
 
@@ -81,48 +98,18 @@ impl Experiment {
     pub(super) fn name(self) -> &'static str {
         self.into()
     }
-
-    /// Returns the name that selects this experiment together with similar ones.
-    pub(super) fn group(self) -> &'static str {
-        match self {
-            Self::Rush | Self::Interleaving | Self::CriticalSection => self.name(),
-            Self::LostReply | Self::FailedRequest | Self::Kill | Self::Lease => "faults",
-            _ => "pairs",
-        }
-    }
-
-    /// Returns whether A meets a failure and retries, instead of racing with B.
-    pub(super) fn is_failure(self) -> bool {
-        matches!(self, Self::LostReply | Self::FailedRequest | Self::Kill)
-    }
-
-    /// Returns the units for sale. A duplicate order needs a second one.
-    pub(super) fn stock(self) -> i64 {
-        match self {
-            Self::Interleaving | Self::Lease => 1,
-            Self::DoubleCancel | Self::DoublePay | Self::CancelPay => 1,
-            Self::DoubleClick | Self::SecondOrder | Self::CancelBuy => 2,
-            Self::LostReply | Self::FailedRequest | Self::Kill => 2,
-            Self::Rush => 5,
-            // A shop with segmented stock needs a unit in each segment.
-            Self::CriticalSection => 100,
-        }
-    }
-
-    /// Returns the flows that A takes, in separate trials.
-    pub(super) fn flows(self) -> &'static [Flow] {
-        match self {
-            Self::DoubleCancel => &[Flow::Cancel],
-            Self::DoublePay => &[Flow::Pay],
-            Self::CancelPay => &[Flow::Cancel, Flow::Pay],
-            Self::CancelBuy => &[Flow::Purchase, Flow::Cancel],
-            _ if self.is_failure() => &[Flow::Purchase, Flow::Cancel, Flow::Pay],
-            _ => &[Flow::Purchase],
-        }
-    }
 }
 
 impl Trial {
+    pub(super) fn new(experiment: Experiment, flow: Flow, position: Option<Position>) -> Self {
+        Self {
+            experiment,
+            flow,
+            position,
+            variant: None,
+        }
+    }
+
     /// Returns the flow of buyer B.
     pub(super) fn rival_flow(&self) -> Flow {
         match (self.experiment, self.flow) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::process::Process;
-use super::{DATABASE, LabError, Variable, platform, shell};
+use super::{DATABASE, LabError, PORT, Variable, platform, shell};
 use crate::harness::server::{Durability, Facts, ServerKind, facts};
 
 /// The startup limit. MySQL, RabbitMQ and Kafka can need more than a minute on a busy machine.
@@ -48,6 +48,13 @@ impl Node {
     /// Like [`Self::url`], but names this node alone, even if clients are given the whole cluster.
     pub(crate) fn own_url(&self) -> String {
         expand_url(self.kind, self.ip, &self.ip.to_string(), DATABASE)
+    }
+
+    /// Returns the address on which the server accepts clients.
+    pub(crate) fn address(&self) -> SocketAddrV4 {
+        let moved = self.env.iter().find(|(name, _)| *name == PORT);
+        let port = moved.and_then(|(_, port)| port.parse().ok());
+        SocketAddrV4::new(self.ip, port.unwrap_or(self.kind.port))
     }
 
     /// Returns whether the process has not exited. It may be paused.
@@ -157,10 +164,7 @@ impl Node {
         env: &[Variable],
     ) -> Result<String, LabError> {
         // If this node is down, the command could reach an unrelated server bound to 0.0.0.0.
-        if !self
-            .process
-            .listens(SocketAddrV4::new(self.ip, self.kind.port))
-        {
+        if !self.process.listens(self.address()) {
             return Err(self.failed(line, "the server is not listening".to_string()));
         }
         self.bash(line, timeout, env).await

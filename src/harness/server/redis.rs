@@ -11,9 +11,9 @@ pub const REDIS: ServerKind = ServerKind {
     user: None,
     port: 6379,
     conf: include_str!("conf/redis.conf"),
-    run: "exec redis-server conf --bind $IP $OPTIONS",
-    ask: "redis-cli -h $IP ping | grep -q PONG && redis-cli -h $IP info everything &&
-          redis-cli -h $IP config get '*' | paste -d: - -",
+    run: "exec redis-server conf --bind $IP --port ${LAB_PORT:-6379} $OPTIONS",
+    ask: "cli() { redis-cli -h $IP -p ${LAB_PORT:-6379} \"$@\"; }
+          cli ping | grep -q PONG && cli info everything && cli config get '*' | paste -d: - -",
     join: "",
     create: "",
     url: "redis://$IP:6379",

@@ -2,137 +2,227 @@
 //!
 //! Sequences are not restored, so the shop never sees an id twice.
 
-use super::Database;
+use super::table::Table;
+use super::{Database, trigger};
 use crate::harness::bench::plan::Product;
 
 /// The schema that holds the copies.
-const COPIES: &str = "audit_snapshot";
+pub(in crate::harness::audit) const COPIES: &str = "audit_snapshot";
+/// A table of this size is rewritten only if deleting its new rows does not restore it.
+const LARGE_ROWS_MIN: u64 = 1000;
 
-/// Each lists the quoted name of every table, and its columns that can be written.
-const POSTGRES_TABLES: &str = "
-    SELECT c.oid::regclass, string_agg(quote_ident(attname), ', ')
-    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
-    WHERE relkind = 'r' AND nspname !~ '^(pg_|information_schema$)'
-      AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
-    GROUP BY c.oid";
-const MYSQL_TABLES: &str = "
-    SET group_concat_max_len = 1000000;
-    SELECT CONCAT('`', REPLACE(t.table_schema, '`', '``'), '`.`', REPLACE(t.table_name, '`', '``'), '`'),
-      GROUP_CONCAT(CONCAT('`', REPLACE(column_name, '`', '``'), '`'))
-    FROM information_schema.tables t JOIN information_schema.columns c
-      ON c.table_schema = t.table_schema AND c.table_name = t.table_name
-    WHERE table_type = 'BASE TABLE' AND COALESCE(generation_expression, '') = ''
-      AND t.table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')
-    GROUP BY t.table_schema, t.table_name";
+pub(in crate::harness::audit) struct Snapshot(Vec<SavedTable>);
 
-pub(in crate::harness::audit) struct Snapshot {
-    tables: Vec<Table>,
-    /// One for each table, from when it last equalled its copy.
-    checksums: Vec<Option<String>>,
-}
-
-struct Table {
-    name: String,
-    columns: String,
+struct SavedTable {
+    table: Table,
     copy: String,
+    rows: u64,
+    /// The checksum from when the table last equalled its copy.
+    checksum: Option<String>,
 }
 
 impl Snapshot {
+    /// Copies the tables, and prepares the database for [`Self::restore`].
     pub(in crate::harness::audit) async fn take(database: &Database) -> Result<Self, String> {
-        let list = match database.product {
-            Product::Postgres => POSTGRES_TABLES,
-            _ => MYSQL_TABLES,
-        };
-        let tables = database
-            .rows(list)
-            .await?
-            .into_iter()
-            .enumerate()
-            .map(|(index, row)| Table {
-                name: row[0].clone().unwrap_or_default(),
-                columns: row[1].clone().unwrap_or_default(),
-                copy: format!("{COPIES}.t{index}"),
-            });
-        let tables: Vec<_> = tables.collect();
-
-        let mut sql = format!("CREATE SCHEMA {COPIES}");
-        for Table {
-            name,
-            columns,
-            copy,
-        } in &tables
-        {
-            sql += &format!("; CREATE TABLE {copy} AS SELECT {columns} FROM {name}");
+        if database.product != Product::Postgres {
+            trigger::add_guards(database).await?;
         }
-        database.rows(&sql).await?;
-        Ok(Self {
-            checksums: checksums(database, tables.iter()).await?,
-            tables,
-        })
+        let mut snapshot = Self::copy(database).await?;
+        for saved in &mut snapshot.0 {
+            let count = database
+                .values(&format!("SELECT COUNT(*) FROM {}", saved.copy))
+                .await?;
+            saved.rows = count.concat().parse().unwrap_or(0);
+            saved.checksum = saved.current_checksum(database).await?;
+            if let Some(key) = saved
+                .table
+                .key
+                .take()
+                .filter(|_| saved.rows >= LARGE_ROWS_MIN)
+            {
+                // This fails for a key on the prefix of a text, whose table is then rewritten.
+                let indexed = write(
+                    database,
+                    format!("ALTER TABLE {} ADD PRIMARY KEY ({key});", saved.copy),
+                )
+                .await;
+                saved.table.key = indexed.is_ok().then_some(key);
+            }
+        }
+        Ok(snapshot)
+    }
+
+    /// Copies the columns that can be written to the schema [`COPIES`].
+    pub(in crate::harness::audit) async fn copy(database: &Database) -> Result<Self, String> {
+        let mut sql = format!("CREATE SCHEMA {COPIES};");
+        let mut tables = Vec::new();
+        for (index, table) in Table::all(database).await?.into_iter().enumerate() {
+            let copy = format!("{COPIES}.t{index}");
+            sql += &format!(
+                "CREATE TABLE {copy} AS SELECT {} FROM {} {};",
+                table.columns,
+                only(database.product),
+                table.name
+            );
+            tables.push(SavedTable {
+                table,
+                copy,
+                rows: 0,
+                checksum: None,
+            });
+        }
+        write(database, sql).await?;
+        Ok(Self(tables))
+    }
+
+    /// Returns a script that fills every table from its copy.
+    pub(in crate::harness::audit) fn script(&self, product: Product) -> String {
+        let (begin, finally) = without_constraints(product);
+        let tables: String = self.0.iter().map(|it| it.rewrite(product)).collect();
+        format!("{begin};\n{tables}COMMIT; {finally};\n")
+    }
+
+    /// Returns the name and the rows of the largest table, if that is large.
+    pub(in crate::harness::audit) fn largest_table(&self) -> Option<(String, u64)> {
+        let largest = self.0.iter().max_by_key(|it| it.rows)?;
+        (largest.rows >= LARGE_ROWS_MIN).then(|| (largest.table.short_name(), largest.rows))
     }
 
     pub(in crate::harness::audit) async fn restore(
         &mut self,
         database: &Database,
     ) -> Result<(), String> {
-        let current = checksums(database, self.tables.iter()).await?;
-        let changed: Vec<_> = (0..current.len())
-            .filter(|it| current[*it] != self.checksums[*it])
-            .collect();
-        if changed.is_empty() {
-            return Ok(());
+        let product = database.product;
+        write(
+            database,
+            self.0
+                .iter()
+                .filter_map(|it| it.delete_appended_rows(product))
+                .collect(),
+        )
+        .await?;
+
+        let current = checksums(database, &self.0).await?;
+        let mut changed = Vec::new();
+        for (saved, mut checksum) in self.0.iter_mut().zip(current) {
+            if let Some(sql) = saved
+                .delete_new_rows(product)
+                .filter(|_| checksum != saved.checksum)
+            {
+                write(database, sql).await?;
+                checksum = saved.current_checksum(database).await?;
+            }
+            if checksum != saved.checksum {
+                changed.push(saved);
+            }
         }
 
-        // Foreign keys, and on PostgreSQL triggers, are switched off meanwhile.
-        let (begin, only, overriding, finally) = match database.product {
-            Product::Postgres => (
-                "BEGIN; SET LOCAL session_replication_role = replica",
-                "ONLY",
-                "OVERRIDING SYSTEM VALUE",
-                "ROLLBACK",
-            ),
-            _ => (
-                "SET @mode = @@sql_mode, sql_mode = 'NO_AUTO_VALUE_ON_ZERO', foreign_key_checks = 0; BEGIN",
-                "",
-                "",
-                "ROLLBACK; SET sql_mode = @mode, foreign_key_checks = 1",
-            ),
-        };
-        let tables = || changed.iter().map(|index| &self.tables[*index]);
-        let mut sql = begin.to_string();
-        for Table {
-            name,
-            columns,
-            copy,
-        } in tables()
-        {
-            sql += &format!(
-                "; DELETE FROM {only} {name}; INSERT INTO {name} ({columns}) {overriding} SELECT {columns} FROM {copy}"
-            );
-        }
-        let restored = database.rows(&format!("{sql}; COMMIT")).await;
-        database.rows(finally).await?;
-        restored?;
-
-        for (index, checksum) in changed.iter().zip(checksums(database, tables()).await?) {
-            self.checksums[*index] = checksum;
+        write(
+            database,
+            changed.iter().map(|it| it.rewrite(product)).collect(),
+        )
+        .await?;
+        for saved in changed {
+            saved.checksum = saved.current_checksum(database).await?;
         }
         Ok(())
     }
 }
 
+impl SavedTable {
+    /// With ascending keys, this finds all new rows without a scan.
+    fn delete_appended_rows(&self, product: Product) -> Option<String> {
+        let key = self.table.key.as_ref()?;
+        let last = format!("SELECT {key} FROM {} ORDER BY 1 DESC LIMIT 1", self.copy);
+        Some(format!("{} WHERE {key} > ({last});", self.delete(product)))
+    }
+
+    fn delete_new_rows(&self, product: Product) -> Option<String> {
+        let key = self.table.key.as_ref()?;
+        let saved = format!(
+            "SELECT 1 FROM {} saved WHERE saved.{key} = {}.{key}",
+            self.copy, self.table.name
+        );
+        Some(format!(
+            "{} WHERE NOT EXISTS ({saved});",
+            self.delete(product)
+        ))
+    }
+
+    fn rewrite(&self, product: Product) -> String {
+        let Table { name, columns, .. } = &self.table;
+        let overriding = if product == Product::Postgres {
+            "OVERRIDING SYSTEM VALUE"
+        } else {
+            ""
+        };
+        format!(
+            "{}; INSERT INTO {name} ({columns}) {overriding} SELECT {columns} FROM {};\n",
+            self.delete(product),
+            self.copy
+        )
+    }
+
+    fn delete(&self, product: Product) -> String {
+        format!("DELETE FROM {} {}", only(product), self.table.name)
+    }
+
+    async fn current_checksum(&self, database: &Database) -> Result<Option<String>, String> {
+        Ok(checksums(database, std::slice::from_ref(self))
+            .await?
+            .pop()
+            .flatten())
+    }
+}
+
+/// Returns the word that excludes the rows of inheriting tables.
+fn only(product: Product) -> &'static str {
+    if product == Product::Postgres {
+        "ONLY"
+    } else {
+        ""
+    }
+}
+
+/// Returns the statements before and after a transaction without foreign keys and triggers.
+fn without_constraints(product: Product) -> (&'static str, &'static str) {
+    match product {
+        Product::Postgres => (
+            "BEGIN; SET LOCAL session_replication_role = replica",
+            "ROLLBACK",
+        ),
+        _ => (
+            "SET @mode = @@sql_mode, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', \
+             foreign_key_checks = 0, @flashlock_reset = 1; BEGIN",
+            "ROLLBACK; SET sql_mode = @mode, foreign_key_checks = 1, @flashlock_reset = NULL",
+        ),
+    }
+}
+
+async fn write(database: &Database, statements: String) -> Result<(), String> {
+    if statements.is_empty() {
+        return Ok(());
+    }
+    let (begin, finally) = without_constraints(database.product);
+    let written = database
+        .rows(&format!("{begin}; {statements} COMMIT"))
+        .await;
+    database.rows(finally).await?;
+    written.map(drop)
+}
+
 /// On PostgreSQL, every write changes the number of rows or the transaction id of one.
 async fn checksums(
     database: &Database,
-    tables: impl Iterator<Item = &Table>,
+    tables: &[SavedTable],
 ) -> Result<Vec<Option<String>>, String> {
-    let query = |Table { name, .. }: &Table| match database.product {
+    let query = |name: &String| match database.product {
         Product::Postgres => {
             format!("SELECT COUNT(*) || ' ' || SUM(xmin::text::bigint) FROM ONLY {name};")
         }
         _ => format!("CHECKSUM TABLE {name};"),
     };
-    let sql: String = tables.map(query).collect();
+    let sql: String = tables.iter().map(|it| query(&it.table.name)).collect();
     if sql.is_empty() {
         return Ok(Vec::new());
     }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::template::text_of;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(in crate::harness::audit) struct Response {
     pub status: u16,
     pub headers: HeaderMap,
@@ -18,7 +18,7 @@ pub(in crate::harness::audit) struct Response {
 }
 
 /// The value of `expect` or `refused`: alternatives, of which one must match.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(try_from = "Value")]
 pub(in crate::harness::audit) struct Pattern(Vec<Conditions>);
 
@@ -29,6 +29,7 @@ struct Conditions {
     contains: Option<String>,
     /// Values by JSON pointer.
     json: BTreeMap<String, Value>,
+    not: Option<Pattern>,
 }
 
 /// The place of a value in a response.
@@ -87,8 +88,12 @@ impl Conditions {
     }
 
     fn hold_for(&self, response: &Response) -> bool {
-        let has_value =
-            |(pointer, value): (&String, &Value)| response.json.pointer(pointer) == Some(value);
+        let has_value = |(pointer, expected): (&String, &Value)| {
+            response
+                .json
+                .pointer(pointer)
+                .is_some_and(|actual| is_expected(actual, expected))
+        };
         // JSON may escape characters that the file spells out.
         let contains = |text: &String| {
             response.body.contains(text)
@@ -97,6 +102,20 @@ impl Conditions {
         self.status.is_none_or(|status| status == response.status)
             && self.contains.as_ref().is_none_or(contains)
             && self.json.iter().all(has_value)
+            && self.not.as_ref().is_none_or(|it| !it.matches(response))
+    }
+}
+
+/// `{ not = … }` excludes a value or a list of values. It also excludes null, which error responses
+/// have in place of their data.
+fn is_expected(actual: &Value, expected: &Value) -> bool {
+    let is_single_key = expected.as_object().is_some_and(|it| it.len() == 1);
+    match expected.get("not").filter(|_| is_single_key) {
+        None => actual == expected,
+        Some(Value::Array(excluded)) if !actual.is_array() => {
+            !actual.is_null() && !excluded.contains(actual)
+        }
+        Some(excluded) => !actual.is_null() && actual != excluded,
     }
 }
 

@@ -11,12 +11,14 @@ use super::template;
 
 /// The name under which the step of a [`Query`] captures its number.
 pub(in crate::harness::audit) const QUERY_VALUE: &str = "value";
+const ACTIONS: &str = "get, post, put, patch, delete, sql, redis and run";
 const POLL_S_MAX: u64 = 600;
 
 #[derive(Debug)]
 pub(in crate::harness::audit) struct Step {
     pub line: usize,
     pub action: Action,
+    pub capture: BTreeMap<String, Capture>,
 }
 
 #[derive(Debug)]
@@ -24,6 +26,7 @@ pub(in crate::harness::audit) enum Action {
     Http(Box<Request>),
     Sql(String),
     Redis(String),
+    Shell(String),
 }
 
 #[derive(Debug)]
@@ -34,8 +37,8 @@ pub(in crate::harness::audit) struct Request {
     pub body: Body,
     pub expect: Option<Pattern>,
     pub refused: Option<Pattern>,
-    pub capture: BTreeMap<String, Capture>,
     pub poll_s: Option<u64>,
+    pub is_for_every_process: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +64,8 @@ pub(super) struct RawStep {
     delete: Option<String>,
     sql: Option<String>,
     redis: Option<String>,
+    run: Option<String>,
+    every_process: bool,
     headers: BTreeMap<String, Value>,
     json: Option<Value>,
     form: Option<BTreeMap<String, Value>>,
@@ -84,35 +89,47 @@ impl Step {
         .filter_map(|(method, url)| Some((method, url?)))
         .collect();
 
-        let action =
-            match (targets.pop(), raw.sql.take(), raw.redis.take()) {
-                (Some((method, url)), None, None) if targets.is_empty() => {
-                    Action::Http(Box::new(Request::new(method, url, raw)?))
-                }
-                (None, Some(_), None) | (None, None, Some(_)) if raw.has_http_keys() => {
-                    return Err("a step with `sql` or `redis` takes no other key".to_string());
-                }
-                (None, Some(sql), None) => Action::Sql(sql),
-                (None, None, Some(command)) => Action::Redis(command),
-                _ => return Err(
-                    "give this step exactly one of get, post, put, patch, delete, sql and redis"
-                        .to_string(),
-                ),
-            };
-        Ok(Self { line, action })
+        let commands = [
+            raw.sql.take().map(Action::Sql),
+            raw.redis.take().map(Action::Redis),
+            raw.run.take().map(Action::Shell),
+        ];
+        let mut commands: Vec<_> = commands.into_iter().flatten().collect();
+        let is_single = targets.len() + commands.len() == 1;
+        let capture = std::mem::take(&mut raw.capture);
+
+        let action = match (targets.pop(), commands.pop()) {
+            (Some((method, url)), _) if is_single => {
+                Action::Http(Box::new(Request::new(method, url, raw)?))
+            }
+            (_, Some(command)) if is_single && !raw.has_http_keys() => command,
+            _ if is_single => {
+                return Err("a step with `sql`, `redis` or `run` takes only `capture`".into());
+            }
+            _ => return Err(format!("give this step exactly one of {ACTIONS}")),
+        };
+        Ok(Self {
+            line,
+            action,
+            capture,
+        })
+    }
+
+    pub(in crate::harness::audit) fn polls(&self) -> bool {
+        self.request().is_some_and(|it| it.poll_s.is_some())
     }
 
     pub(in crate::harness::audit) fn request(&self) -> Option<&Request> {
         match &self.action {
             Action::Http(request) => Some(request),
-            Action::Sql(_) | Action::Redis(_) => None,
+            Action::Sql(_) | Action::Redis(_) | Action::Shell(_) => None,
         }
     }
 
     /// Returns the names of the step's placeholders.
     pub(in crate::harness::audit) fn placeholders(&self) -> Vec<String> {
         let templates = match &self.action {
-            Action::Sql(text) | Action::Redis(text) => vec![text.clone()],
+            Action::Sql(text) | Action::Redis(text) | Action::Shell(text) => vec![text.clone()],
             Action::Http(request) => {
                 let mut templates = vec![request.url.clone()];
                 templates.extend(request.headers.values().cloned());
@@ -140,7 +157,7 @@ impl RawStep {
     fn has_http_keys(&self) -> bool {
         let has_body = self.json.is_some() || self.form.is_some() || self.body.is_some();
         let has_pattern = self.expect.is_some() || self.refused.is_some() || self.poll_s.is_some();
-        has_body || has_pattern || !self.headers.is_empty() || !self.capture.is_empty()
+        has_body || has_pattern || !self.headers.is_empty() || self.every_process
     }
 }
 
@@ -179,7 +196,7 @@ impl Request {
             body,
             expect: raw.expect,
             refused: raw.refused,
-            capture: raw.capture,
+            is_for_every_process: raw.every_process,
             poll_s: raw.poll_s,
         })
     }
@@ -202,17 +219,28 @@ impl Query {
         let raw =
             serde_json::from_value(fields.into()).map_err(|error| format!("{error}; {USAGE}"))?;
         let mut step = Step::new(raw, line)?;
-        if let Action::Http(request) = &mut step.action {
-            // Without `value`, the whole body is the number.
-            let capture = capture.unwrap_or(Capture::Pointer(String::new()));
-            request.capture.insert(QUERY_VALUE.to_string(), capture);
-        }
+        // Without `value`, the whole body is the number.
+        let whole_body = step.request().map(|_| Capture::Pointer(String::new()));
+        step.capture.extend(
+            capture
+                .or(whole_body)
+                .map(|it| (QUERY_VALUE.to_string(), it)),
+        );
         Ok(Self(step))
     }
 }
 
 /// Returns the index of the last request, apart from those that poll for its result.
 pub(in crate::harness::audit) fn last_request(steps: &[Step]) -> usize {
-    let has_effect = |step: &Step| step.request().is_some_and(|it| it.poll_s.is_none());
-    steps.iter().rposition(has_effect).unwrap_or(0)
+    steps.iter().rposition(|step| !step.polls()).unwrap_or(0)
+}
+
+/// Returns the index of the last request whose method suggests that it changes something.
+pub(in crate::harness::audit) fn last_write(steps: &[Step]) -> usize {
+    let writes =
+        |step: &Step| !step.polls() && step.request().is_some_and(|it| !it.method.is_safe());
+    steps
+        .iter()
+        .rposition(writes)
+        .unwrap_or_else(|| last_request(steps))
 }

@@ -17,11 +17,10 @@ pub(in crate::harness::audit) enum Context {
     /// A placeholder at the very start is a whole URL or path, and is not escaped.
     Url,
     Json,
-    Sql,
 }
 
 /// Returns the placeholders of `text`. Other double braces are ordinary text, as in JSON.
-fn placeholders(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
+pub(super) fn placeholders(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
     text.match_indices('{').filter_map(|(start, _)| {
         let rest = text[start..].strip_prefix("{{")?;
         let length = rest.find(|c: char| !c.is_ascii_alphanumeric() && !"_.- ".contains(c))?;
@@ -33,6 +32,13 @@ fn placeholders(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
 
 pub(in crate::harness::audit) fn names(text: &str) -> impl Iterator<Item = &str> {
     placeholders(text).map(|(_, name)| name)
+}
+
+pub(in crate::harness::audit) fn is_used<'a>(
+    name: &str,
+    texts: impl Iterator<Item = &'a String>,
+) -> bool {
+    texts.flat_map(|text| names(text)).any(|it| it == name)
 }
 
 /// Returns a value without the quotes that JSON gives a string.
@@ -63,25 +69,33 @@ pub(in crate::harness::audit) fn render(
     variables: &Variables,
     context: Context,
 ) -> Result<String, String> {
-    let mut output = String::new();
-    let mut end = 0;
-    for (range, name) in placeholders(template) {
-        let value = text_of(&lookup(name, variables)?);
-        output += &template[end..range.start];
-        output += &match context {
-            Context::Url if range.start > 0 => percent_encode(&value),
+    render_with(template, variables, |before, _, value| {
+        Ok(match context {
+            Context::Url if !before.is_empty() => percent_encode(&value),
             Context::Json => {
                 let quoted = Value::from(value).to_string();
                 quoted[1..quoted.len() - 1].to_string()
             }
-            // The escaping of SQL depends on the server's settings.
-            Context::Sql if value.contains(['\'', '"', '\\', ';']) => {
-                return Err(format!(
-                    "the value of {{{{{name}}}}} has characters that are unsafe in SQL"
-                ));
-            }
-            Context::Plain | Context::Url | Context::Sql => value,
-        };
+            Context::Plain | Context::Url => value,
+        })
+    })
+}
+
+/// Calls `escape` with the template up to each placeholder, and with its name and value.
+pub(super) fn render_with(
+    template: &str,
+    variables: &Variables,
+    mut escape: impl FnMut(&str, &str, String) -> Result<String, String>,
+) -> Result<String, String> {
+    let mut output = String::new();
+    let mut end = 0;
+    for (range, name) in placeholders(template) {
+        output += &template[end..range.start];
+        output += &escape(
+            &template[..range.start],
+            name,
+            text_of(&lookup(name, variables)?),
+        )?;
         end = range.end;
     }
     Ok(output + &template[end..])
@@ -140,7 +154,6 @@ mod tests {
             render(r#"{"a":"{{a}}","b":{"n":{{n}}}}"#, Context::Json).unwrap(),
             r#"{"a":"x/\"y&","b":{"n":7}}"#
         );
-        assert!(render("SELECT '{{a}}'", Context::Sql).is_err());
         assert!(render("{{b}}", Context::Plain).is_err());
         assert_eq!(
             render_json(&json!(["{{n}}", "#{{n}}", "{a{b}}"]), &variables).unwrap(),

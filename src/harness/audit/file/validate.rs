@@ -2,22 +2,46 @@
 
 use std::collections::BTreeSet;
 
+use super::launch::MAIN_PROGRAM;
 use super::step::{Action, Step};
 use super::template::{self, ENV_PREFIX};
-use super::{Mistake, ShopFile, Source};
+use super::{Mistake, RawFile, ShopFile, Source};
+use crate::service::logging::print_notice;
 
-const SERVER_PLACEHOLDERS: [&str; 9] = [
-    "port",
-    "process",
+const SERVER_PLACEHOLDERS: [&str; 8] = [
     "database_url",
     "jdbc_url",
     "db_host",
     "db_port",
     "db_name",
     "db_user",
+    "db_password",
     "tmp",
 ];
-const REDIS_PLACEHOLDERS: [&str; 3] = ["redis_url", "redis_host", "redis_port"];
+const PROCESS_PLACEHOLDERS: [&str; 3] = ["port", "second_port", "process"];
+const REDIS_PLACEHOLDERS: [&str; 4] = ["redis_url", "redis_host", "redis_port", "redis_password"];
+const RABBITMQ_PLACEHOLDERS: [&str; 6] = [
+    "rabbitmq_url",
+    "rabbitmq_host",
+    "rabbitmq_port",
+    "rabbitmq_user",
+    "rabbitmq_password",
+    "rabbitmq_vhost",
+];
+/// Below `[env]`, TOML makes each of these a variable.
+const TOP_LEVEL_KEYS: [&str; 10] = [
+    "database",
+    "redis",
+    "rabbitmq",
+    "schema",
+    "setup",
+    "cache",
+    "start",
+    "ready",
+    "reset",
+    "timeout_s",
+];
+const PROGRAMS_MAX: usize = 16;
 const TIMEOUT_S_MAX: u64 = 600;
 const RECOVER_S_MAX: u32 = 3600;
 
@@ -26,39 +50,93 @@ const RECOVER_S_MAX: u32 = 3600;
 struct Scope<'a> {
     source: Source<'a>,
     names: BTreeSet<&'a str>,
+    /// The further placeholders of a step that runs a command.
+    servers: Vec<&'a str>,
 }
 
 pub(super) fn check(file: &ShopFile, source: Source) -> Result<(), Mistake> {
     check_settings(file, source)?;
+    check_programs(file, source)?;
     check_flows(file)?;
     check_placeholders(file, source)
 }
 
+/// Refuses the settings of a server that the file does not start.
+pub(super) fn check_servers(raw: &RawFile, source: Source) -> Result<(), Mistake> {
+    if raw.redis_password.is_some() && !raw.redis {
+        return Err(source.at_key("redis_password", "needs `redis = true`"));
+    }
+    let settings = [
+        ("rabbitmq_user", raw.rabbitmq_user.is_some()),
+        ("rabbitmq_password", raw.rabbitmq_password.is_some()),
+        ("rabbitmq_vhost", raw.rabbitmq_vhost.is_some()),
+        ("rabbitmq_queues", !raw.rabbitmq_queues.is_empty()),
+    ];
+    match settings.iter().find(|(_, is_set)| *is_set && !raw.rabbitmq) {
+        Some((key, _)) => Err(source.at_key(key, "needs `rabbitmq = true`")),
+        None => Ok(()),
+    }
+}
+
+fn check_programs(file: &ShopFile, source: Source) -> Result<(), Mistake> {
+    let launch = &file.launch;
+    let mut names = BTreeSet::from([MAIN_PROGRAM, "env", "setup", "schema", "cache", "run"]);
+    for (table, programs, count_max) in [
+        ("processes", &launch.processes, 2),
+        ("servers", &launch.servers, 1),
+    ] {
+        for (name, program) in programs {
+            let is_word = name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+            let problem = if programs.len() > PROGRAMS_MAX {
+                format!("is one of more than {PROGRAMS_MAX} {table}")
+            } else if !is_word || name.is_empty() || !names.insert(name) {
+                "needs another name, of letters, digits and hyphens".to_string()
+            } else if program
+                .count
+                .is_some_and(|it| !(1..=count_max).contains(&it))
+            {
+                format!("needs a `count` of at least 1 and at most {count_max}")
+            } else if program
+                .ready
+                .as_ref()
+                .is_some_and(|it| !it.starts_with('/'))
+            {
+                "needs a path in `ready` that starts with /".to_string()
+            } else {
+                continue;
+            };
+            return Err(source.at_key(&format!("[{table}.{name}]"), problem));
+        }
+    }
+    Ok(())
+}
+
 fn check_settings(file: &ShopFile, source: Source) -> Result<(), Mistake> {
-    let at_key = |key: &str, message: String| Mistake {
-        line: source.find(1, |line| line.starts_with(key)),
-        message: format!("`{key}` {message}"),
-    };
+    for key in TOP_LEVEL_KEYS
+        .iter()
+        .filter(|key| file.launch.env.contains_key(**key))
+    {
+        print_notice(format_args!(
+            "`{key}` is below [env], so it is only a variable. A setting belongs above the first line in brackets."
+        ));
+    }
     if !(1..=TIMEOUT_S_MAX).contains(&file.timeout_s) {
-        return Err(at_key(
+        return Err(source.at_key(
             "timeout_s",
             format!("must be between 1 and {TIMEOUT_S_MAX}"),
         ));
     }
     if file.promises.recover_s > Some(RECOVER_S_MAX) {
-        return Err(at_key(
-            "recover_s",
-            format!("must be at most {RECOVER_S_MAX}"),
-        ));
+        return Err(source.at_key("recover_s", format!("must be at most {RECOVER_S_MAX}")));
     }
-    if !file.launch.ready.starts_with('/') {
-        return Err(at_key(
-            "ready",
-            "must be a path that starts with /".to_string(),
-        ));
+    let ready = file.launch.main.as_ref().and_then(|it| it.ready.as_ref());
+    if ready.is_some_and(|path| !path.starts_with('/')) {
+        return Err(source.at_key("ready", "must be a path that starts with /"));
     }
     if let Some(schema) = file.launch.schema.as_ref().filter(|it| !it.is_file()) {
-        return Err(at_key(
+        return Err(source.at_key(
             "schema",
             format!("names {}, which is not a file", schema.display()),
         ));
@@ -82,14 +160,18 @@ fn check_flows(file: &ShopFile) -> Result<(), Mistake> {
         &file.cancel,
         &file.pay,
     ];
-    if let Some(step) = raced
-        .into_iter()
-        .flatten()
-        .find(|step| step.request().is_none())
-    {
-        let message =
-            "a buyer can only send HTTP requests; move this step to [[login]] or [[stock]]";
-        return Err(Mistake::at(step.line, message));
+    for step in raced.into_iter().flatten() {
+        let problem = match step.request() {
+            None => "a buyer can only send HTTP requests",
+            Some(request) if request.is_for_every_process => {
+                "a buyer's request goes to one process"
+            }
+            Some(_) => continue,
+        };
+        return Err(Mistake::at(
+            step.line,
+            format!("{problem}; move this step to [[login]] or [[stock]]"),
+        ));
     }
 
     let others = [&file.prepare, &file.stock, &file.login]
@@ -97,7 +179,7 @@ fn check_flows(file: &ShopFile) -> Result<(), Mistake> {
         .flatten();
     let mut others = others.chain(file.books.all().map(|query| &query.0));
     match others.find(|step| matches!(step.action, Action::Redis(_))) {
-        Some(step) if !file.launch.redis => Err(Mistake::at(
+        Some(step) if file.launch.redis.is_none() => Err(Mistake::at(
             step.line,
             "this needs `redis = true` at the top of the file",
         )),
@@ -106,36 +188,44 @@ fn check_flows(file: &ShopFile) -> Result<(), Mistake> {
 }
 
 fn check_placeholders(file: &ShopFile, source: Source) -> Result<(), Mistake> {
+    let launch = &file.launch;
+    let programs = launch
+        .processes
+        .keys()
+        .chain(launch.servers.keys())
+        .map(String::as_str)
+        .chain([MAIN_PROGRAM]);
+    let ports: Vec<_> = programs
+        .flat_map(|name| [format!("{name}.port"), format!("{name}.second_port")])
+        .collect();
+    let mut servers = SERVER_PLACEHOLDERS.to_vec();
+    servers.extend(launch.redis.iter().flat_map(|_| REDIS_PLACEHOLDERS));
+    servers.extend(launch.rabbitmq.iter().flat_map(|_| RABBITMQ_PLACEHOLDERS));
+    servers.extend(ports.iter().map(String::as_str));
     let empty = Scope {
         source,
         names: BTreeSet::new(),
+        servers,
     };
-    let launch = &file.launch;
-    let redis: &[&str] = if launch.redis {
-        &REDIS_PLACEHOLDERS
-    } else {
-        &[]
-    };
-    let server = empty.with(&SERVER_PLACEHOLDERS).with(redis);
-    for text in launch
-        .setup
-        .iter()
-        .chain(&launch.start)
-        .chain(launch.env.values())
-    {
-        template::names(text).try_for_each(|name| server.check(name, 1))?;
+
+    let process = empty.with(&empty.servers).with(&PROCESS_PLACEHOLDERS);
+    for text in launch.templates() {
+        template::names(text).try_for_each(|name| process.check(name, 1))?;
+    }
+    for text in launch.credentials() {
+        template::names(text).try_for_each(|name| empty.check(name, 1))?;
     }
 
     let prepared = empty.with(&["base_url"]).after(&file.prepare)?;
     let stocked = prepared
-        .with(&["stock", "trial"])
+        .with(&["stock", "trial", "trial_index"])
         .with(&["total"])
         .after(&file.stock)?;
     for query in file.books.all() {
         stocked.after(std::slice::from_ref(&query.0))?;
     }
     let logged_in = stocked
-        .with(&["user", "user_id", "key"])
+        .with(&["user", "user_id", "phone", "email", "key"])
         .after(&file.login)?;
     logged_in.after(&file.rival_purchase)?;
     let ordered = logged_in.after(&file.purchase)?;
@@ -160,11 +250,14 @@ impl<'a> Scope<'a> {
     fn after(&self, steps: &'a [Step]) -> Result<Self, Mistake> {
         let mut scope = self.clone();
         for step in steps {
+            let visible = match step.action {
+                Action::Shell(_) => scope.with(&self.servers),
+                Action::Http(_) | Action::Sql(_) | Action::Redis(_) => scope.clone(),
+            };
             for name in step.placeholders() {
-                scope.check(&name, step.line)?;
+                visible.check(&name, step.line)?;
             }
-            let captures = step.request().into_iter().flat_map(|it| it.capture.keys());
-            scope.names.extend(captures.map(String::as_str));
+            scope.names.extend(step.capture.keys().map(String::as_str));
         }
         Ok(scope)
     }
@@ -176,8 +269,11 @@ impl<'a> Scope<'a> {
                 format!("needs the environment variable {variable}, which is not set")
             }
             None if self.names.contains(name) => return Ok(()),
-            None if REDIS_PLACEHOLDERS.contains(&name) && self.names.contains("port") => {
+            None if REDIS_PLACEHOLDERS.contains(&name) && self.names.contains("tmp") => {
                 "needs `redis = true` at the top of the file".to_string()
+            }
+            None if RABBITMQ_PLACEHOLDERS.contains(&name) && self.names.contains("tmp") => {
+                "needs `rabbitmq = true` at the top of the file".to_string()
             }
             None => {
                 let known = Vec::from_iter(self.names.iter().copied()).join(", ");

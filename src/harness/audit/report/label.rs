@@ -1,11 +1,12 @@
 //! The words for an audit's experiments, findings and verdicts.
 
+use crate::harness::audit::experiment::Kind;
 use crate::harness::audit::history::{Answer, EventKind};
 use crate::harness::audit::invariant::{Severity, Symptom};
 use crate::harness::audit::remedy::Remedy;
 use crate::harness::audit::results::{Audit, ExperimentResult, FindingResult, Verdict};
 use crate::harness::audit::statement::shorten;
-use crate::harness::audit::trial::{Experiment, Flow};
+use crate::harness::audit::trial::{Experiment, Flow, Variant};
 use crate::harness::text::{Text, text};
 
 const QUOTED_CHARS_MAX: usize = 70;
@@ -25,6 +26,9 @@ pub(super) fn experiment(experiment: Experiment) -> Text {
         Experiment::FailedRequest => text!("audit-failed-request"),
         Experiment::Kill => text!("audit-kill"),
         Experiment::Lease => text!("audit-lease"),
+        Experiment::Redelivery => text!("audit-redelivery"),
+        Experiment::Restart => text!("audit-restart"),
+        Experiment::Sequence => text!("audit-sequence"),
     }
 }
 
@@ -33,7 +37,7 @@ pub(super) fn verdict(audit: &Audit, result: &ExperimentResult) -> Text {
         Verdict::Pass if audit.database.is_none() || result.name == Experiment::Rush => {
             text!("audit-verdict-not-found", tries = result.tested)
         }
-        Verdict::Pass if result.left_out > 0 => text!("audit-verdict-partial"),
+        Verdict::Pass if result.left_out + result.untested > 0 => text!("audit-verdict-partial"),
         Verdict::Pass => text!("audit-verdict-pass"),
         Verdict::Defect => text!("audit-verdict-defect"),
         Verdict::Limit => text!("audit-verdict-limit"),
@@ -45,12 +49,13 @@ pub(super) fn verdict(audit: &Audit, result: &ExperimentResult) -> Text {
             None => text!("audit-verdict-unreached"),
         },
         Verdict::NotApplicable => match result.name {
-            name if audit.database.is_none() && name.group() != "pairs" => {
+            name if audit.database.is_none() && name.kind() != Kind::Pair => {
                 text!("audit-needs-proxies")
             }
             Experiment::SecondOrder => text!("audit-needs-promise"),
             Experiment::Lease => text!("audit-needs-lease"),
-            name if name.group() == "pairs" => text!("audit-needs-steps"),
+            Experiment::Redelivery | Experiment::Restart => text!("audit-needs-queue"),
+            name if name.kind() == Kind::Pair => text!("audit-needs-steps"),
             _ => text!("audit-needs-positions"),
         },
     }
@@ -66,13 +71,13 @@ pub(super) fn symbol(verdict: Verdict) -> &'static str {
     }
 }
 
-pub(super) fn headline(finding: &FindingResult) -> Text {
+pub(super) fn symptom(finding: &FindingResult) -> Text {
     let sold = finding.books.sold;
     let stock = finding.stock;
-    let symptom = match finding.symptom {
+    match finding.symptom {
         Symptom::Oversold => text!("audit-oversold", sold = sold, stock = stock),
         Symptom::MissingOrder => text!("audit-missing-order"),
-        Symptom::BooksDisagree => {
+        Symptom::BooksDisagree | Symptom::LostUnit => {
             text!(
                 "audit-books-disagree",
                 sold = sold,
@@ -87,22 +92,43 @@ pub(super) fn headline(finding: &FindingResult) -> Text {
         Symptom::Deadlock => text!("audit-deadlock"),
         Symptom::ServerError => server_error(finding),
         Symptom::Crash => text!("audit-crash"),
-    };
+        Symptom::PaidAndCancelled => text!("audit-paid-and-cancelled"),
+        Symptom::FailedStep => text!("audit-failed-step", left = stock - 1),
+        Symptom::FalseRefusal => text!("audit-false-refusal", left = stock - sold),
+        Symptom::StuckConsumer => {
+            let repeated = finding.repetition.as_ref().map(|it| match &it.result {
+                Some(result) => format!("{} → {result}", quote(&it.command)),
+                None => quote(&it.command),
+            });
+            text!(
+                "audit-stuck-consumer",
+                command = repeated.unwrap_or_default()
+            )
+        }
+    }
+}
+
+pub(super) fn headline(finding: &FindingResult) -> Text {
     let name = experiment(finding.trial.experiment);
     let occasion = match finding.trial.flow {
-        _ if !finding.trial.experiment.is_failure() => name,
+        _ if !finding.trial.experiment.is_failure()
+            && finding.trial.experiment != Experiment::Sequence =>
+        {
+            name
+        }
         Flow::Purchase => text!("audit-in-purchase", experiment = name),
         Flow::Cancel => text!("audit-in-cancellation", experiment = name),
         Flow::Pay => text!("audit-in-payment", experiment = name),
     };
     let described = text!(
         "audit-finding",
-        symptom = symptom,
+        symptom = symptom(finding),
         experiment = occasion,
         occurrences = finding.occurrences,
         runs = finding.runs
     );
     match finding.severity {
+        _ if finding.is_accepted => text!("audit-accepted", finding = described),
         _ if !finding.is_confirmed => text!("audit-unconfirmed", finding = described),
         Severity::Defect => text!("audit-defect", finding = described),
         Severity::Limit => text!("audit-limit", finding = described),
@@ -127,6 +153,9 @@ pub(super) fn explanation(finding: &FindingResult) -> Vec<Text> {
     let mut sentences = Vec::new();
     if finding.sold_late > 0 && finding.symptom == Symptom::Oversold {
         sentences.push(text!("audit-sold-late", count = finding.sold_late));
+    }
+    if finding.trial.variant == Some(Variant::LongHold) {
+        sentences.push(text!("audit-long-hold"));
     }
     if let Some(window) = &finding.window {
         let until = quote(&window.until);
@@ -171,6 +200,16 @@ pub(super) fn remedy(remedy: Remedy) -> Text {
         Remedy::Fence => text!("audit-remedy-fence"),
         Remedy::LockOrder => text!("audit-remedy-lock-order"),
         Remedy::HandleError => text!("audit-remedy-error"),
+        Remedy::CheckLock => text!("audit-remedy-check-lock"),
+        Remedy::RetryConflict => text!("audit-remedy-retry-conflict"),
+        Remedy::DeduplicateFirst => text!("audit-remedy-deduplicate-first"),
+        Remedy::AcknowledgeAfterCommit => text!("audit-remedy-acknowledge-after-commit"),
+        Remedy::IdempotentConsumer => text!("audit-remedy-idempotent-consumer"),
+        Remedy::ReadPending => text!("audit-remedy-read-pending"),
+        Remedy::DeadLetter => text!("audit-remedy-dead-letter"),
+        Remedy::ConfirmPublish => text!("audit-remedy-confirm-publish"),
+        Remedy::KeepQueuedUnits => text!("audit-remedy-keep-queued-units"),
+        Remedy::Unknown => text!("audit-remedy-unknown"),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The first screen of the report of `flashlock audit`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::{label, replay_command, timeline};
@@ -19,7 +20,11 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
     let total =
         |count: fn(&ExperimentResult) -> usize| audit.experiments.iter().map(count).sum::<usize>();
     let place = match &audit.database {
-        Some(database) => text!("audit-on-database", database = database.as_str()),
+        Some(database) => text!(
+            "audit-on-database",
+            database = database.as_str(),
+            count = audit.processes
+        ),
         None => text!("audit-on-target", count = audit.processes),
     };
     let setup = text!(
@@ -35,7 +40,8 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
     let untested = total(|it| it.untested);
     notes.extend((untested > 0).then(|| text!("audit-untested", count = untested)));
     notes.extend(left_out(audit));
-    notes.extend(audit.ignores_redis.then(|| text!("audit-ignores-redis")));
+    notes.extend(circumstances(audit));
+    notes.extend(finding_names(audit));
     let is_measured =
         |it: &ExperimentResult| it.name == Experiment::CriticalSection && it.tested > 0;
     match &audit.critical_section {
@@ -68,12 +74,14 @@ fn conclusions(audit: &Audit) -> Vec<Conclusion> {
     };
     let mut conclusions = match audit.outcome {
         Outcome::Violated => Vec::new(),
-        Outcome::Held => vec![conclusion(text!("audit-no-defect"), Vec::new())],
+        Outcome::Held => vec![conclusion(passing_headline(audit), Vec::new())],
         _ => vec![conclusion(text!("audit-inconclusive"), Vec::new())],
     };
     for (index, finding) in audit.findings.iter().enumerate().take(HEADLINES_MAX) {
         let reasons = match index {
-            0 if finding.severity == Severity::Warning => label::explanation(finding),
+            0 if finding.severity == Severity::Warning && !finding.symptom.concerns_stock() => {
+                label::explanation(finding)
+            }
             0 => [timeline::lines(finding), label::explanation(finding)].concat(),
             _ if index < REMEDIES_MAX => vec![label::remedy(finding.remedy)],
             _ => Vec::new(),
@@ -87,6 +95,79 @@ fn conclusions(audit: &Audit) -> Vec<Conclusion> {
         ));
     }
     conclusions
+}
+
+/// Only a complete run without warnings gets a tick.
+fn passing_headline(audit: &Audit) -> Text {
+    let planned: usize = audit.experiments.iter().map(|it| it.planned).sum();
+    let tested: usize = audit.experiments.iter().map(|it| it.tested).sum();
+    let warning = audit
+        .findings
+        .iter()
+        .find(|it| it.severity == Severity::Warning && !it.is_accepted);
+
+    let mut reservations =
+        Vec::from_iter(warning.map(|it| text!("audit-with-warning", symptom = label::symptom(it))));
+    reservations.extend(
+        audit
+            .findings
+            .iter()
+            .any(|it| it.is_accepted)
+            .then(|| text!("audit-only-accepted")),
+    );
+    reservations.extend(
+        (tested < planned).then(|| text!("audit-coverage", tested = tested, planned = planned)),
+    );
+    if reservations.is_empty() {
+        text!("audit-no-defect")
+    } else {
+        text!(
+            "audit-with-reservations",
+            reservations = Text::Sentences(reservations)
+        )
+    }
+}
+
+/// Returns whatever else has limited or slowed the run.
+fn circumstances(audit: &Audit) -> impl Iterator<Item = Text> {
+    let untested_writes: usize = audit.experiments.iter().map(|it| it.untested_writes).sum();
+    let notes = [
+        (audit.is_strict && untested_writes > 0)
+            .then(|| text!("audit-untested-writes", count = untested_writes)),
+        (audit.damaged_lines > 0)
+            .then(|| text!("audit-damaged-lines", count = audit.damaged_lines)),
+        audit
+            .has_untested_messages
+            .then(|| text!("audit-untested-messages")),
+        audit.ignores_redis.then(|| text!("audit-ignores-redis")),
+        (audit.throttled_s > 0).then(|| text!("audit-throttled", seconds = audit.throttled_s)),
+        audit
+            .slow_table
+            .as_ref()
+            .map(|(name, rows)| text!("audit-slow-table", name = name.as_str(), rows = *rows)),
+    ];
+    notes.into_iter().flatten()
+}
+
+/// Lists the findings by the names that `--accept` takes, and the accepted names without a finding.
+fn finding_names(audit: &Audit) -> impl Iterator<Item = Text> {
+    let open = audit
+        .findings
+        .iter()
+        .filter(|it| !it.is_accepted && it.severity != Severity::Limit);
+    let absent = audit
+        .accepted
+        .iter()
+        .filter(|name| !audit.findings.iter().any(|it| it.is_named(name)));
+    let list =
+        |names: BTreeSet<&str>| (!names.is_empty()).then(|| Vec::from_iter(names).join(", "));
+    let notes = [
+        list(open.map(|it| it.name.as_str()).collect())
+            .map(|names| text!("audit-finding-names", names = names)),
+        list(absent.map(String::as_str).collect())
+            .map(|names| text!("verify-accepted-absent", names = names)),
+    ];
+    notes.into_iter().flatten()
 }
 
 /// Returns one line for each verdict, with the experiments that have it.

@@ -1,8 +1,9 @@
-//! Shows the events of a finding in two lanes, one for each process.
+//! Shows the events of a finding in two lanes, one for each copy of the shop.
 
 use crate::harness::audit::history::{Answer, Event, EventKind, Lane, Role};
 use crate::harness::audit::results::FindingResult;
 use crate::harness::audit::statement::shorten;
+use crate::harness::audit::trial::Experiment;
 use crate::harness::document::{Cell, Table};
 use crate::harness::text::{Text, text};
 
@@ -43,20 +44,26 @@ pub(super) fn lines(finding: &FindingResult) -> Vec<Text> {
         .iter()
         .filter(|it| is_relevant(it))
         .collect();
-    let is_interference = |event: &&Event| role(event).is_none() && !is_response(event);
-    let Some(at) = events.iter().position(is_interference) else {
+    let interference = events.iter().position(|event| event.is_interference());
+    let is_sequence = finding.trial.experiment == Experiment::Sequence;
+    let Some(at) = interference.or(is_sequence.then_some(0)) else {
         return Vec::new();
     };
+    // With a queue, either lane can work for either buyer.
+    let is_queued = events
+        .iter()
+        .any(|it| it.role() == Some(Role::Deliver) || it.program.is_some());
 
     let mut before = events[..at].to_vec();
-    before.retain(|event| event.lane == Lane::A);
-    keep_last_of_each_run(&mut before, |event| role(event) == Some(Role::Read));
+    before.retain(|event| is_queued || event.lane == Lane::A);
+    keep_last_of_each_run(&mut before, |event| event.role() == Some(Role::Read));
 
     let rival_command = rival_command(&events[at..]);
     let mut after = events[at..].to_vec();
-    after.retain(|event| match (role(event), event.lane) {
+    after.retain(|event| match (event.role(), event.lane) {
         (None, _) => event.kind != EventKind::Released,
         _ if has_failed(event) => true,
+        (Some(role), _) if is_queued => role != Role::Read,
         (Some(role), Lane::A) => role != Role::Read,
         (Some(_), Lane::B) => rival_command.is_some_and(|it| std::ptr::eq(it, *event)),
     });
@@ -90,7 +97,7 @@ pub(super) fn lines(finding: &FindingResult) -> Vec<Text> {
 /// Returns the one command of B that the summary shows: the one on which it waits, or else its
 /// first update.
 fn rival_command<'a>(events: &[&'a Event]) -> Option<&'a Event> {
-    let is_command = |event: &&Event| event.lane == Lane::B && role(event).is_some();
+    let is_command = |event: &&Event| event.lane == Lane::B && event.role().is_some();
     if let Some(at) = events.iter().position(|it| it.kind == EventKind::Blocked) {
         return events[..at].iter().copied().rfind(is_command);
     }
@@ -100,7 +107,7 @@ fn rival_command<'a>(events: &[&'a Event]) -> Option<&'a Event> {
             result: Some(result),
             ..
         } if result.starts_with("UPDATE") => 0,
-        _ if role(event) == Some(Role::Read) => 2,
+        _ if event.role() == Some(Role::Read) => 2,
         _ => 1,
     })
 }
@@ -109,14 +116,6 @@ fn keep_last_of_each_run(events: &mut Vec<&Event>, is_in_run: fn(&Event) -> bool
     events.reverse();
     events.dedup_by(|earlier, later| is_in_run(earlier) && is_in_run(later));
     events.reverse();
-}
-
-/// Returns `None` unless the event is a command.
-fn role(event: &Event) -> Option<Role> {
-    match event.kind {
-        EventKind::Command { role, .. } => Some(role),
-        _ => None,
-    }
 }
 
 fn is_response(event: &Event) -> bool {
@@ -140,11 +139,29 @@ fn is_relevant(event: &Event) -> bool {
 }
 
 fn describe(event: &Event, chars_max: usize) -> Text {
+    let action = describe_action(event, chars_max);
+    match &event.program {
+        Some(program) => text!(
+            "audit-in-process",
+            process = program.as_str(),
+            event = action
+        ),
+        None => action,
+    }
+}
+
+fn describe_action(event: &Event, chars_max: usize) -> Text {
     match &event.kind {
-        EventKind::Command { text, result, .. } => {
-            let result = result
-                .as_ref()
-                .filter(|result| !result.eq_ignore_ascii_case(text));
+        EventKind::Command {
+            text, result, row, ..
+        } => {
+            let result = match (result.as_deref(), row) {
+                (Some("SELECT 1"), Some(row)) => Some(row.clone()),
+                (Some(result), Some(row)) => Some(format!("{result} ({row})")),
+                _ => result
+                    .clone()
+                    .filter(|result| !result.eq_ignore_ascii_case(text)),
+            };
             let result = result
                 .map(|result| format!(" → {result}"))
                 .unwrap_or_default();
@@ -177,6 +194,9 @@ fn describe(event: &Event, chars_max: usize) -> Text {
         EventKind::ReplyLost => text!("audit-event-reply-lost"),
         EventKind::RequestFailed => text!("audit-event-request-failed"),
         EventKind::Killed => text!("audit-event-killed"),
+        EventKind::Restarted => text!("audit-event-restarted"),
+        EventKind::Requeued => text!("audit-event-requeued"),
+        EventKind::TablesLocked => text!("audit-event-tables-locked"),
         EventKind::Exited => text!("audit-event-exited"),
     }
 }

@@ -11,18 +11,18 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// A packet starts with a length of three bytes and a sequence number, which is 0 for a command.
-const HEADER_BYTES: usize = 4;
+pub(super) const HEADER_BYTES: usize = 4;
 
 // The first byte of a command.
 const USE_DATABASE: u8 = 0x02;
 const QUERY: u8 = 0x03;
 const PREPARE: u8 = 0x16;
-const EXECUTE: u8 = 0x17;
-const CLOSE: u8 = 0x19;
+pub(super) const EXECUTE: u8 = 0x17;
+pub(super) const CLOSE: u8 = 0x19;
 
 // The first byte of a response.
-const OK: u8 = 0x00;
-const END: u8 = 0xfe;
+pub(super) const OK: u8 = 0x00;
+pub(super) const END: u8 = 0xfe;
 const ERROR: u8 = 0xff;
 
 /// The status flag of a result that is not the last of its query.
@@ -62,7 +62,7 @@ pub(super) struct Session {
 
 /// The next packet from the server.
 #[derive(Clone, Copy, Default)]
-enum Expects {
+pub(super) enum Expects {
     #[default]
     Greeting,
     /// The client's handshake comes first.
@@ -90,6 +90,10 @@ pub(super) async fn read_packet(from: &mut (impl AsyncRead + Unpin)) -> io::Resu
 }
 
 impl Session {
+    pub(super) fn expects(&self) -> Expects {
+        self.expects
+    }
+
     /// Returns the SQL that a client's packet executes, if any.
     pub(super) fn request(&mut self, packet: &[u8]) -> Option<String> {
         if let (Expects::Authentication, [_, _, _, 1, _, _, _, flags, ..]) = (self.expects, packet)
@@ -236,13 +240,13 @@ fn decline_extensions(greeting: &mut [u8]) {
     }
 }
 
-fn statement_id(bytes: &[u8]) -> Option<u32> {
+pub(super) fn statement_id(bytes: &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(*bytes.first_chunk()?))
 }
 
 /// Reads an integer whose first byte is either its value or announces its length, and returns it
 /// with the bytes that follow.
-fn length_encoded(bytes: &[u8]) -> Option<(u64, &[u8])> {
+pub(super) fn length_encoded(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (first, rest) = bytes.split_first()?;
     let length = match *first {
         0xfc => 2,
@@ -254,7 +258,7 @@ fn length_encoded(bytes: &[u8]) -> Option<(u64, &[u8])> {
     Some((little_endian(value), rest))
 }
 
-fn little_endian(bytes: &[u8]) -> u64 {
+pub(super) fn little_endian(bytes: &[u8]) -> u64 {
     let from_high_to_low = bytes.iter().rev();
     from_high_to_low.fold(0, |value, byte| value << 8 | u64::from(*byte))
 }

@@ -3,8 +3,11 @@
 //! A [`Proxy`](super::Proxy) stops at one breakpoint in traffic that we know. This one serves
 //! programs whose traffic has yet to be learned.
 
+mod amqp;
+mod values;
+
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -13,17 +16,36 @@ use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
+pub(crate) use self::amqp::Method;
+pub(crate) use self::values::Column;
+use self::values::Values;
 use super::pending::{Completed, Pending};
 use super::protocol::{Parser, Protocol};
 use super::resp;
+use crate::harness::lab::Node;
+use crate::harness::server::rabbitmq::RABBITMQ;
 
-/// What a client has sent.
+/// What a client has sent, or a broker is about to deliver.
 #[derive(Debug, Clone)]
 pub(crate) enum Command {
-    Postgres(String),
-    Mysql(String),
+    /// The statement, and the values that are bound to it.
+    Postgres(String, Vec<String>),
+    Mysql(String, Vec<String>),
     /// The name and the arguments.
     Redis(Vec<String>),
+    /// The method, and the queue or routing key of its message.
+    Amqp(Method, String),
+}
+
+/// A server's response to a command.
+#[derive(Debug, Default)]
+pub(crate) struct Reply {
+    /// The result, such as `UPDATE 1`, if the command has one.
+    pub result: Option<String>,
+    /// The first row of an SQL result.
+    pub row: Vec<Column>,
+    /// The number of strings in a Redis reply, however deeply they are nested.
+    pub strings: usize,
 }
 
 /// What happens to a command.
@@ -37,6 +59,8 @@ pub(crate) enum Action {
     Reject,
     /// The connection closes without forwarding it.
     Drop,
+    /// An AMQP acknowledgement returns its message to the queue instead. Other commands are forwarded.
+    Requeue,
 }
 
 #[async_trait]
@@ -44,47 +68,75 @@ pub(crate) trait Observer: Send + Sync {
     /// Receives a command, and returns an id for it. Its connection waits meanwhile. `round_trips`
     /// counts those since the connection's previous command, and is 0 inside a pipeline.
     async fn request(&self, connection: u64, command: Command, round_trips: u32) -> (u64, Action);
-    /// Receives the result of a command, such as `UPDATE 1`, or `None` if it has none.
-    fn response(&self, id: u64, result: Option<String>);
+    /// Receives the reply to a command. Anything but [`Action::Forward`] closes the connection in
+    /// its place.
+    async fn response(&self, id: u64, reply: Reply) -> Action;
+    /// Receives the name of an AMQP queue that a client declares or reads.
+    fn uses_queue(&self, name: &str);
+    /// Receives the number of messages that an AMQP consumer's connection has yet to acknowledge.
+    fn consumes(&self, connection: u64, unacknowledged: usize);
     fn closed(&self, connection: u64);
 }
 
-/// Starts a proxy from `at:port` to `server:port`, where the port determines the protocol.
+/// Starts a proxy for `node` on the same port of the address `at`.
 pub(crate) async fn start(
     at: Ipv4Addr,
-    server: Ipv4Addr,
-    port: u16,
+    node: &Node,
     observer: Arc<dyn Observer>,
 ) -> io::Result<()> {
     static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
-    let listener = TcpListener::bind((at, port)).await?;
-    let protocol = Protocol::by_command(port);
+    let server = node.address();
+    let usual_port = node.kind.port;
+    let listener = TcpListener::bind((at, server.port())).await?;
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            let connection = Connection {
-                id: CONNECTIONS.fetch_add(1, Ordering::Relaxed),
-                protocol,
-                observer: Arc::clone(&observer),
-                state: Mutex::new(State {
-                    parser: Parser::new(protocol),
-                    pending: Pending::new(protocol),
-                }),
-                has_responded: AtomicBool::new(true),
-            };
+            let id = CONNECTIONS.fetch_add(1, Ordering::Relaxed);
+            let observer = Arc::clone(&observer);
             tokio::spawn(async move {
-                let _closed = connection.forward(client, server, port).await;
-                connection.observer.closed(connection.id);
+                let _closed = forward(id, client, server, usual_port, &*observer).await;
+                observer.closed(id);
             });
         }
     });
     Ok(())
 }
 
-struct Connection {
+/// Forwards one connection, in the protocol that `usual_port` stands for.
+async fn forward(
+    id: u64,
+    client: TcpStream,
+    server: SocketAddrV4,
+    usual_port: u16,
+    observer: &dyn Observer,
+) -> io::Result<()> {
+    let server = TcpStream::connect(server).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    if usual_port == RABBITMQ.port {
+        return amqp::forward(id, client, server, observer).await;
+    }
+
+    let protocol = Protocol::by_command(usual_port);
+    let connection = Connection {
+        id,
+        protocol,
+        observer,
+        state: Mutex::new(State {
+            parser: Parser::new(protocol),
+            pending: Pending::new(protocol),
+            values: Values::default(),
+        }),
+        has_responded: AtomicBool::new(true),
+    };
+    connection.forward(client, server).await
+}
+
+/// A connection whose server responds to the requests in order.
+struct Connection<'a> {
     id: u64,
     protocol: Protocol,
-    observer: Arc<dyn Observer>,
+    observer: &'a dyn Observer,
     state: Mutex<State>,
     /// Whether the server has sent anything since the client's previous message.
     has_responded: AtomicBool,
@@ -93,17 +145,15 @@ struct Connection {
 struct State {
     parser: Parser,
     pending: Pending<(u64, Action)>,
+    values: Values,
 }
 
-impl Connection {
+impl Connection<'_> {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("the mutex is not poisoned")
     }
 
-    async fn forward(&self, mut client: TcpStream, server: Ipv4Addr, port: u16) -> io::Result<()> {
-        let mut server = TcpStream::connect((server, port)).await?;
-        client.set_nodelay(true)?;
-        server.set_nodelay(true)?;
+    async fn forward(&self, mut client: TcpStream, mut server: TcpStream) -> io::Result<()> {
         let startup = self.protocol.read_startup(&mut client).await?;
         server.write_all(&startup).await?;
 
@@ -129,8 +179,9 @@ impl Connection {
             round_trips += u32::from(has_responded && !is_pipelined);
 
             let text = self.state().parser.request(&message);
+            let parameters = self.state().values.request(self.protocol, &message);
             let mut decision = None;
-            if let Some(command) = self.command(&text) {
+            if let Some(command) = self.command(&text, parameters) {
                 let round_trips = std::mem::take(&mut round_trips);
                 decision = Some(self.observer.request(self.id, command, round_trips).await);
             }
@@ -145,7 +196,7 @@ impl Connection {
 
             let abandoned = self.state().pending.send(&message, &text, decision);
             server.write_all(&message).await?;
-            if self.report(abandoned) {
+            if self.report(abandoned, &[]).await {
                 return Ok(());
             }
         }
@@ -166,12 +217,13 @@ impl Connection {
             self.has_responded.store(true, Ordering::Relaxed);
 
             let (is_lost, completed) = {
-                let mut state = self.state();
+                let state = &mut *self.state();
+                state.values.response(&state.parser, &message);
                 let is_lost = matches!(state.pending.first(), Some((_, Action::LoseReply)));
                 let result = state.parser.response(&mut message);
                 (is_lost, state.pending.receive(&message, result))
             };
-            if self.report(completed) {
+            if self.report(completed, &message).await {
                 return client.flush().await;
             }
             if !is_lost {
@@ -183,11 +235,11 @@ impl Connection {
         }
     }
 
-    fn command(&self, text: &str) -> Option<Command> {
+    fn command(&self, text: &str, parameters: Vec<String>) -> Option<Command> {
         match self.protocol {
             _ if text.is_empty() => None,
-            Protocol::Postgres => Some(Command::Postgres(text.to_string())),
-            Protocol::Mysql => Some(Command::Mysql(text.to_string())),
+            Protocol::Postgres => Some(Command::Postgres(text.to_string(), parameters)),
+            Protocol::Mysql => Some(Command::Mysql(text.to_string(), parameters)),
             Protocol::Redis | Protocol::ZooKeeper | Protocol::Opaque => {
                 let words = resp::words(text)?.into_iter().map(str::to_string);
                 Some(Command::Redis(words.collect()))
@@ -196,10 +248,15 @@ impl Connection {
     }
 
     /// Passes results to the observer. Returns whether the connection has to close, to lose one.
-    fn report(&self, completed: Vec<Completed<(u64, Action)>>) -> bool {
+    async fn report(&self, completed: Vec<Completed<(u64, Action)>>, message: &[u8]) -> bool {
         let mut must_close = false;
         for ((id, action), result) in completed {
-            self.observer.response(id, result);
+            let reply = Reply {
+                result,
+                row: self.state().values.take_row(),
+                strings: resp::count_strings(message),
+            };
+            must_close |= self.observer.response(id, reply).await != Action::Forward;
             must_close |= action == Action::LoseReply;
         }
         must_close

@@ -161,6 +161,14 @@ pub(super) fn is_published(reply: &[u8]) -> bool {
     reply.starts_with(b"*") && (kind.ends_with(b"message\r") || kind.ends_with(b"subscribe\r"))
 }
 
+/// Counts the lines of a reply that announce a bulk string.
+pub(super) fn count_strings(reply: &[u8]) -> usize {
+    let lines = reply.split(|byte| *byte == b'\n');
+    lines
+        .filter(|line| matches!(line, [b'$', b'0'..=b'9', ..]))
+        .count()
+}
+
 /// Returns a reply for display. Of an aggregate, that is only the number of its elements.
 pub(super) fn describe_reply(reply: &[u8]) -> String {
     let reply = String::from_utf8_lossy(reply);

@@ -2,11 +2,16 @@
 
 audit-title = Audit of { $name }
 audit-setup = flashlock audit: { $name } { $place }. { $ran } of { $planned } trials ran in { $seconds } s.
-audit-on-database = on { $database }, 2 processes
+audit-on-database = on { $database }, { $count } processes
 audit-on-target = as a running deployment (URLs: { $count })
 audit-no-defect = ✓ No defect found
+audit-with-reservations = ! { $reservations }
+audit-with-warning = No defect, but a warning. { $symptom }.
+audit-only-accepted = No defect apart from the accepted findings.
+audit-coverage = Partial pass: only { $tested } of { $planned } trials were tested.
 audit-inconclusive = ? Inconclusive
 audit-more-findings = Further findings in the full report: { $count }
+audit-finding-names = Findings, by the names that --accept takes: { $names }.
 audit-replay = Repeat the first finding: { $command }
 audit-experiments = Experiments
 
@@ -24,6 +29,9 @@ audit-cancel-buy = Cancellation against purchase
 audit-lost-reply = Lost reply
 audit-failed-request = Failed command
 audit-kill = Killed process
+audit-redelivery = Second delivery
+audit-restart = Restart with a queued order
+audit-sequence = Plain sequence
 audit-lease = Expired lease
 
 ## Verdicts
@@ -38,17 +46,23 @@ audit-verdict-warning = Warning
 audit-verdict-doubt = Inconclusive ({ $reason })
 audit-verdict-unconfirmed = Seen only once
 audit-verdict-not-run = Not run
-audit-verdict-unreached = Untested, because buyer A reached no position
+audit-verdict-unreached = Untested, because A reached no position or B took no part
 audit-needs-proxies = Not possible with --target
 audit-needs-promise = Needs one_order_per_user, and a key or several steps
 audit-needs-lease = No Redis lease was seen
+audit-needs-queue = No queue was seen that allows it
 audit-needs-steps = Unknown, because the file has no steps or books for it
 audit-needs-positions = The purchase has no position to hold
 audit-column-tested = Tested
 audit-column-untested = Not reached
 audit-column-inconclusive = Inconclusive
 audit-column-left-out = Left out
-audit-untested = Trials that are untested, because buyer A never reached their position: { $count }.
+audit-untested = Trials that are untested, because A never reached their position, or the shop turned B away for its session or a rate limit (429): { $count }.
+audit-untested-writes = Trials at writes to the books that --strict requires, and that have no result: { $count }.
+audit-untested-messages = The shop's queue has no proxy, so its messages were not tested. Its consumers' commands were.
+audit-damaged-lines = Lines of the history that are damaged, and may hide a finding: { $count }.
+audit-throttled = The audit waited { $seconds } s after responses with status 429. Raise the shop's rate limit to test more.
+audit-slow-table = Resets are slow, and the largest table is { $name }, with { $rows } rows. Load fewer, or use reset = "none".
 audit-left-out = The limit of { $seconds } s left out these less likely trials: { $counts }. Raise it with --time-max-s.
 audit-unfinished = The run did not finish, so trials are missing.
 audit-ignores-redis = The shop sent no command to the Redis server that it was given.
@@ -62,6 +76,7 @@ audit-in-payment = { $experiment } in a payment
 audit-defect = ✗ { $finding }
 audit-limit = ! Limit of leases. { $finding }
 audit-warning = ! Warning. { $finding }
+audit-accepted = ! Accepted. { $finding }
 audit-unconfirmed = ? Not repeated. { $finding }
 audit-oversold = Oversold: { $sold } sold from a stock of { $stock }
 audit-missing-order = Lost order: a confirmed order is not in the books
@@ -70,10 +85,15 @@ audit-stranded = False sold-out: nobody could buy { $count } of { $stock } units
 audit-missing-payment = Lost payment: a confirmed payment is not in the books
 audit-duplicate-order = Duplicate order: one buyer has two
 audit-duplicate-payment = Duplicate payment: one order has two
+audit-paid-and-cancelled = One order was both paid and cancelled, although in sequence each refuses the other
+audit-failed-step = A step that otherwise works fails with { $left } units left
+audit-false-refusal = False refusal: a buyer received the response for “sold out” with { $left } units left
+audit-stuck-consumer = Stuck consumer: it keeps repeating “{ $command }”
 audit-deadlock = Deadlock in the database
 audit-server-error = Server error without any fault: { $response }
 audit-crash = A process of the shop exited
 audit-sold-late = Late buyers then bought { $count } more.
+audit-long-hold = A was held until B stopped waiting for its lock.
 audit-window = The window opens after “{ $after }” and lasts until “{ $until }” (positions seen: { $count }).
 audit-window-from-start = The window lasts from the start until “{ $until }” (positions seen: { $count }).
 audit-also-in = Also seen in: { $experiments }.
@@ -92,12 +112,23 @@ audit-remedy-reconcile = A unit was taken without an order. Return it once the o
 audit-remedy-unknown-outcome = A failure left the stock and the orders out of step. Write both in one transaction, treat an error of COMMIT as an unknown outcome, and make a retry idempotent.
 audit-remedy-fence = No lease prevents this. Let the database reject the late write, with a conditional UPDATE or a fencing token.
 audit-remedy-lock-order = Lock rows in one fixed order, such as by id, and retry a transaction that the database has aborted.
+audit-remedy-check-lock = A request did not get the lock, and went on without it. Check the result of tryLock, and refuse the request if it is false.
+audit-remedy-retry-conflict = A conditional UPDATE met a concurrent change, and that was reported as sold out. Retry it, or make the stock its only condition (stock >= 1).
+audit-remedy-deduplicate-first = Both requests of one user took a unit, and only one became an order. Check the user and deduct in one script or transaction, or return the duplicate's unit.
+audit-remedy-acknowledge-after-commit = The message left its queue before the order was stored. Acknowledge it only after the commit, and requeue it after an error. With a Redis list, use BLMOVE and LREM.
+audit-remedy-idempotent-consumer = A message was delivered twice, and both deliveries changed the books. Insert its id under a unique key in the same transaction, and acknowledge a duplicate without doing more.
+audit-remedy-read-pending = The message was neither acknowledged nor delivered again. Requeue it after an error, and read pending messages after a start (XREADGROUP from 0, or XAUTOCLAIM).
+audit-remedy-dead-letter = The consumer retries a message that cannot succeed. Treat a duplicate key as success, and move any other message to a dead-letter queue after a few tries.
+audit-remedy-confirm-publish = The order was confirmed although its message never reached the queue. Wait for the publisher confirm, and keep each reservation in an outbox until then.
+audit-remedy-keep-queued-units = A starting process overwrote the counter in Redis while an order was queued. Set it only if it is missing (SET NX), because the database's stock still includes queued orders.
+audit-remedy-unknown = The timeline shows none of the usual causes, so no remedy is suggested.
 audit-remedy-error = Look for the error in shop-A.log and shop-B.log in the run directory. A lost race should end in a refusal, and a failed command should not end the process.
 
 ## Timelines
 
 audit-lane-a = Process A
 audit-line = { $lane }  { $event }
+audit-in-process = [{ $process }] { $event }
 audit-succeeded = success
 audit-refused = refused
 audit-failed = failed
@@ -109,6 +140,9 @@ audit-event-lease = loses its lease
 audit-event-reply-lost = loses the reply to the next command
 audit-event-request-failed = receives an error instead of running the next command
 audit-event-killed = is killed before the next command
+audit-event-restarted = starts again
+audit-event-requeued = has its message returned to the queue
+audit-event-tables-locked = continues until its first write, which the audit blocks
 audit-event-exited = exits
 
 ## Speed
@@ -123,5 +157,5 @@ audit-no-critical-section = A did not block B at any position. If the stock is s
 
 ## Method
 
-audit-method = Two processes of the shop ran behind proxies. Buyer A was held before one SQL or Redis command, or between two requests, while buyer B used the other process. Late buyers then took what remained, and the books were compared with the stock and the responses. A finding was seen at least twice at one position. A pass covers two buyers and one hold or fault at the positions that were tried; it does not cover failovers, other products or servers without a proxy. The ceiling counts only round trips, so the servers' own time makes the real rate lower.
+audit-method = Two copies of the shop ran behind proxies. Buyer A, or the consumer of its order, was held before one command or message, or between two requests. It then met a fault, or buyer B used the other copy. Late buyers then took what remained, and the books were compared with the stock and the responses. A confirmed finding was seen at least twice at one position. A pass covers two buyers and one hold or fault at the positions that were tried; it does not cover failovers, other products or servers without a proxy. The ceiling counts only round trips, so the servers' own time makes the real rate lower.
 audit-method-target = The buyers sent their requests simultaneously to a running deployment, and late buyers then took what remained. Nothing was held, so a race shows only if the requests happen to meet. A pass means that nothing was found in that many tries.

@@ -2,11 +2,16 @@
 
 audit-title = { $name } 的审计
 audit-setup = flashlock audit：{ $name }，{ $place }。计划 { $planned } 次试验，{ $seconds } 秒内运行了 { $ran } 次。
-audit-on-database = { $database }，2 个进程
+audit-on-database = { $database }，{ $count } 个进程
 audit-on-target = 运行中的部署（{ $count } 个 URL）
 audit-no-defect = ✓ 未发现缺陷
+audit-with-reservations = ! { $reservations }
+audit-with-warning = 没有缺陷，但有警告。{ $symptom }。
+audit-only-accepted = 除已接受的发现外没有缺陷。
+audit-coverage = 部分通过：{ $planned } 次试验中只测试了 { $tested } 次。
 audit-inconclusive = ? 无法判定
 audit-more-findings = 完整报告中还有 { $count } 项发现
+audit-finding-names = 各项发现在 --accept 中的名称：{ $names }。
 audit-replay = 重现第一项发现：{ $command }
 audit-experiments = 实验
 
@@ -24,6 +29,9 @@ audit-cancel-buy = 取消与购买并发
 audit-lost-reply = 响应丢失
 audit-failed-request = 命令失败
 audit-kill = 进程被杀
+audit-redelivery = 重复投递
+audit-restart = 订单排队时重启
+audit-sequence = 顺序执行
 audit-lease = 租约过期
 
 ## 结论
@@ -38,17 +46,23 @@ audit-verdict-warning = 警告
 audit-verdict-doubt = 无法判定（{ $reason }）
 audit-verdict-unconfirmed = 只出现一次
 audit-verdict-not-run = 未运行
-audit-verdict-unreached = 未测试，买家 A 没有到达任何位置
+audit-verdict-unreached = 未测试，买家 A 没有到达任何位置，或买家 B 没有参与
 audit-needs-proxies = 使用 --target 时无法进行
 audit-needs-promise = 需要 one_order_per_user，以及幂等键或多个步骤
 audit-needs-lease = 未观察到 Redis 租约
+audit-needs-queue = 未观察到适用的队列
 audit-needs-steps = 未知，文件中没有相应的步骤或账目
 audit-needs-positions = 购买流程中没有可暂停的位置
 audit-column-tested = 已测试
 audit-column-untested = 未到达
 audit-column-inconclusive = 无法判定
 audit-column-left-out = 未运行
-audit-untested = 有 { $count } 次试验未测试，因为买家 A 没有到达其位置。
+audit-untested = 有 { $count } 次试验未测试，因为买家 A 没有到达其位置，或买家 B 因会话或限流（429）被挡在门外。
+audit-untested-writes = --strict 要求测试对账目的写入，其中 { $count } 次试验没有结果。
+audit-untested-messages = 商店的队列没有代理，因此未测试其消息，只测试了消费者的命令。
+audit-damaged-lines = 历史记录中有 { $count } 行已损坏，可能掩盖了发现。
+audit-throttled = 审计因状态码 429 等待了 { $seconds } 秒。放宽商店的限流可以测试更多。
+audit-slow-table = 重置较慢，最大的表是 { $name }，有 { $rows } 行。请减少数据，或使用 reset = "none"。
 audit-left-out = 受 { $seconds } 秒时限所限，以下可能性较低的试验未运行：{ $counts }。可用 --time-max-s 提高时限。
 audit-unfinished = 运行未完成，部分试验缺失。
 audit-ignores-redis = 商店没有向提供给它的 Redis 发送任何命令。
@@ -62,6 +76,7 @@ audit-in-payment = 支付时{ $experiment }
 audit-defect = ✗ { $finding }
 audit-limit = ! 租约的固有局限。{ $finding }
 audit-warning = ! 警告。{ $finding }
+audit-accepted = ! 已接受。{ $finding }
 audit-unconfirmed = ? 未能重现。{ $finding }
 audit-oversold = 超卖：库存 { $stock } 件，售出 { $sold } 件
 audit-missing-order = 丢单：已确认的订单不在账目中
@@ -70,10 +85,15 @@ audit-stranded = 误报售罄：{ $stock } 件中有 { $count } 件无人能买�
 audit-missing-payment = 支付丢失：已确认的支付不在账目中
 audit-duplicate-order = 重复下单：一个买家有两个订单
 audit-duplicate-payment = 重复支付：一个订单有两笔支付
+audit-paid-and-cancelled = 同一订单的支付和取消都成功了，而顺序执行时两者互相拒绝
+audit-failed-step = 原本可用的步骤在剩余 { $left } 件时失败
+audit-false-refusal = 误拒：还剩 { $left } 件时，买家收到了“已售罄”的响应
+audit-stuck-consumer = 消费者卡住：不断重复“{ $command }”
 audit-deadlock = 数据库死锁
 audit-server-error = 未注入故障却出现服务器错误：{ $response }
 audit-crash = 商店的一个进程退出
 audit-sold-late = 随后的买家又买到 { $count } 件。
+audit-long-hold = A 一直被暂停到 B 不再等待它的锁。
 audit-window = 窗口从“{ $after }”之后开始，持续到“{ $until }”（观察到 { $count } 个位置）。
 audit-window-from-start = 窗口从流程开始持续到“{ $until }”（观察到 { $count } 个位置）。
 audit-also-in = 也出现在：{ $experiments }。
@@ -92,12 +112,23 @@ audit-remedy-reconcile = 库存被扣减却没有订单。请在确定下单失�
 audit-remedy-unknown-outcome = 故障使库存与订单不再一致。请在同一个事务中写入两者，把 COMMIT 的错误视为结果未知，并使重试幂等。
 audit-remedy-fence = 任何租约都无法避免这一点。请用条件 UPDATE 或防护令牌，让数据库拒绝迟到的写入。
 audit-remedy-lock-order = 请按固定顺序（例如按 id）锁定行，并重试被数据库中止的事务。
+audit-remedy-check-lock = 请求没有拿到锁却继续执行。请检查 tryLock 的返回值，为 false 时拒绝请求。
+audit-remedy-retry-conflict = 条件 UPDATE 遇到并发修改，却被当作售罄。请重试，或只以库存为条件（stock >= 1）。
+audit-remedy-deduplicate-first = 同一用户的两个请求都扣了库存，却只生成一个订单。请在同一个脚本或事务中检查用户并扣减，或回补重复请求的库存。
+audit-remedy-acknowledge-after-commit = 消息在订单保存之前就离开了队列。请在提交之后才确认，出错时重新入队。使用 Redis 列表时，请用 BLMOVE 和 LREM。
+audit-remedy-idempotent-consumer = 消息被投递两次，两次都修改了账目。请在同一事务中把消息 id 写入唯一键，遇到重复时只确认、不再处理。
+audit-remedy-read-pending = 消息既未确认，也未再次投递。请在出错后重新入队，并在启动后读取待处理消息（从 0 开始的 XREADGROUP，或 XAUTOCLAIM）。
+audit-remedy-dead-letter = 消费者不断重试无法成功的消息。请把唯一键冲突视为成功，其他消息重试几次后转入死信队列。
+audit-remedy-confirm-publish = 消息没有进入队列，订单却已确认。请等待发布确认，在此之前把预留记录保存在发件箱中。
+audit-remedy-keep-queued-units = 订单还在排队时，启动中的进程覆盖了 Redis 计数器。数据库库存仍包含排队中的订单，请只在计数器不存在时设置（SET NX）。
+audit-remedy-unknown = 时间线没有显示常见的原因，因此不给出修复建议。
 audit-remedy-error = 请在运行目录的 shop-A.log 和 shop-B.log 中查找该错误。竞争失败时应返回拒绝，命令失败时进程不应退出。
 
 ## 时间线
 
 audit-lane-a = 进程 A
 audit-line = { $lane }  { $event }
+audit-in-process = [{ $process }] { $event }
 audit-succeeded = 成功
 audit-refused = 被拒绝
 audit-failed = 失败
@@ -109,6 +140,9 @@ audit-event-lease = 租约过期
 audit-event-reply-lost = 下一条命令的响应丢失
 audit-event-request-failed = 下一条命令未执行并收到错误
 audit-event-killed = 在下一条命令之前被杀
+audit-event-restarted = 重新启动
+audit-event-requeued = 消息被放回队列
+audit-event-tables-locked = 继续执行到第一次写入，并被审计阻塞
 audit-event-exited = 退出
 
 ## 速度
@@ -123,5 +157,5 @@ audit-no-critical-section = A 在任何位置都没有阻塞 B。如果库存被
 
 ## 方法
 
-audit-method = 商店的两个进程运行在代理之后。买家 A 在某条 SQL 或 Redis 命令之前、或在两个请求之间被暂停，同时买家 B 使用另一个进程。随后的买家买走剩余库存，再将账目与库存和响应比对。每项发现都在同一位置至少出现两次。通过仅涵盖两个买家在已尝试位置上的一次暂停或故障，不涵盖故障切换、其他商品或没有代理的服务器。速度上限只计算往返，服务器自身的耗时会使实际速率更低。
+audit-method = 商店的两个副本运行在代理之后。买家 A 或其订单的消费者在某条命令或消息之前、或在两个请求之间被暂停，随后遇到故障，或由买家 B 使用另一个副本。随后的买家买走剩余库存，再将账目与库存和响应比对。每项已确认的发现都在同一位置至少出现两次。通过仅涵盖两个买家在已尝试位置上的一次暂停或故障，不涵盖故障切换、其他商品或没有代理的服务器。速度上限只计算往返，服务器自身的耗时会使实际速率更低。
 audit-method-target = 买家同时向运行中的部署发送请求，随后的买家买走剩余库存。没有任何请求被暂停，因此只有请求恰好相遇时竞争才会显现。通过表示在这些尝试中未发现问题。

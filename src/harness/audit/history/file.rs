@@ -1,0 +1,87 @@
+//! Stores a history as one JSON value per line, so that an interrupted run keeps its finished trials.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::{FORMAT, Header, History, Observation};
+use crate::harness::run::file_error;
+
+/// The extension differs from that of journals, which have another format.
+const FILE: &str = "history.ndjson";
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Line {
+    Header(Box<Header>),
+    Trial(Box<Observation>),
+    End,
+}
+
+/// Appends to the history of a run.
+pub(in crate::harness::audit) struct Writer {
+    file: File,
+    pub history: History,
+}
+
+impl History {
+    /// Returns `None` if `dir` is not the directory of an audit. Damaged lines are counted and skipped.
+    pub(in crate::harness::audit) fn read(dir: &Path) -> io::Result<Option<Self>> {
+        let path = dir.join(FILE);
+        if !path.is_file() {
+            return Ok(None);
+        }
+        let invalid = |problem: &str| file_error(&path, io::Error::other(problem));
+        let bytes = fs::read(&path).map_err(|error| file_error(&path, error))?;
+        let lines = bytes
+            .split(|byte| *byte == b'\n')
+            .filter(|line| !line.trim_ascii().is_empty());
+        let mut lines = lines.map(serde_json::from_slice);
+        let Some(Ok(Line::Header(header))) = lines.next() else {
+            return Err(invalid("the first line is damaged"));
+        };
+        if header.format > FORMAT {
+            return Err(invalid("a later version of flashlock has written it"));
+        }
+
+        let mut history = Self::new(*header);
+        for line in lines {
+            match line {
+                Ok(Line::Trial(observation)) => history.observations.push(*observation),
+                Ok(Line::End) => history.is_finished = true,
+                Ok(Line::Header(_)) | Err(_) => history.damaged_lines += 1,
+            }
+        }
+        Ok(Some(history))
+    }
+}
+
+impl Writer {
+    pub(in crate::harness::audit) fn create(dir: &Path, header: Header) -> io::Result<Self> {
+        let path = dir.join(FILE);
+        let mut writer = Self {
+            file: File::create_new(&path).map_err(|error| file_error(&path, error))?,
+            history: History::new(header.clone()),
+        };
+        writer.write(&Line::Header(Box::new(header)))?;
+        Ok(writer)
+    }
+
+    pub(in crate::harness::audit) fn add(&mut self, observation: Observation) -> io::Result<()> {
+        self.write(&Line::Trial(Box::new(observation.clone())))?;
+        self.history.observations.push(observation);
+        Ok(())
+    }
+
+    pub(in crate::harness::audit) fn finish(mut self) -> io::Result<()> {
+        self.write(&Line::End)
+    }
+
+    fn write(&mut self, line: &Line) -> io::Result<()> {
+        let mut bytes = serde_json::to_vec(line)?;
+        bytes.push(b'\n');
+        self.file.write_all(&bytes)
+    }
+}

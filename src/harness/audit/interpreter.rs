@@ -1,0 +1,154 @@
+//! Runs the script of one trial, and records what happens. It gives no verdict.
+
+mod actors;
+mod aftermath;
+mod blocking;
+mod interference;
+mod recovery;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::channel::mpsc;
+use futures::{StreamExt, TryStreamExt};
+use tokio::time::{Instant, timeout_at};
+
+use super::buyer::Buyer;
+use super::history::{Answer, Behavior, Observation};
+use super::script::{Actor, Operation};
+use super::testbed::Testbed;
+use super::traffic::Hold;
+use super::trial::{Position, Trial};
+
+/// A trial in progress.
+struct Run<'a> {
+    testbed: &'a Testbed,
+    behavior: &'a Behavior,
+    observation: RefCell<Observation>,
+    /// The state of each actor. That of a running one is from before its current request.
+    actors: RefCell<BTreeMap<Actor, Buyer<'a>>>,
+    running: RefCell<BTreeSet<Actor>>,
+    /// Receives the actors that start to run beside the script, and where each is to be held.
+    starts: mpsc::UnboundedSender<(Actor, Option<Position>)>,
+    hold: RefCell<Option<Hold>>,
+    /// Whether the held actor must not send its next request, although it may have its response.
+    is_paused: Cell<bool>,
+    has_locked_tables: Cell<bool>,
+    /// The process that the script has killed, until it is restarted.
+    killed: Cell<Option<usize>>,
+    /// When the timeline has started.
+    recording_since: Cell<Option<Instant>>,
+    /// When the shop has last been disturbed, once the actors have finished.
+    recovering_since: Cell<Option<Instant>>,
+}
+
+/// Whatever keeps the trial from finishing becomes the observation's doubt. At `deadline`, the
+/// observation is returned as far as it has come.
+pub(super) async fn run(
+    testbed: &Testbed,
+    behavior: &Behavior,
+    trial: &Trial,
+    deadline: Instant,
+) -> Observation {
+    let (starts, started) = mpsc::unbounded();
+    let run = Run {
+        testbed,
+        behavior,
+        observation: RefCell::new(Observation::new(trial.clone())),
+        actors: RefCell::default(),
+        running: RefCell::default(),
+        starts,
+        hold: RefCell::default(),
+        is_paused: Cell::default(),
+        has_locked_tables: Cell::default(),
+        killed: Cell::default(),
+        recording_since: Cell::default(),
+        recovering_since: Cell::default(),
+    };
+    let actors = started
+        .map(Ok)
+        .try_for_each_concurrent(None, |(actor, position)| run.act(actor, position));
+    let ended = timeout_at(
+        deadline,
+        futures::future::try_join(run.perform(trial), actors),
+    )
+    .await;
+    testbed.traffic.clear_breakpoint();
+    run.end_timeline();
+    let unlocked = run.unlock_tables().await;
+
+    let mut observation = run.observation.borrow().clone();
+    observation.throttled_ms = testbed.throttled.take().as_millis() as u64;
+    observation.is_cut_short = ended.is_err();
+    observation.doubt = match ended {
+        Ok(result) => result
+            .and(unlocked)
+            .err()
+            .map(|error| testbed.secrets.mask(&error)),
+        Err(_elapsed) => run.doubt_at_time_limit().await,
+    };
+    if observation
+        .attempts
+        .iter()
+        .any(|it| it.answer == Answer::TimedOut)
+    {
+        observation
+            .doubt
+            .get_or_insert_with(|| "a request timed out".to_string());
+    }
+    observation
+}
+
+impl Run<'_> {
+    async fn perform(&self, trial: &Trial) -> Result<(), String> {
+        self.testbed.reset(trial.stock()).await?;
+        for operation in trial.script() {
+            let needs_hold = matches!(operation, Operation::RunTo(..));
+            self.execute(operation).await?;
+            if needs_hold && self.hold.borrow().is_none() {
+                break;
+            }
+        }
+        self.starts.close_channel();
+        self.close_books().await
+    }
+
+    async fn execute(&self, operation: Operation) -> Result<(), String> {
+        match operation {
+            Operation::LogIn(actor) => self.set(actor, Buyer::new(self.testbed, actor.0).await?),
+            Operation::LogInRival(actor) => {
+                self.set(actor, Buyer::rival(self.testbed, actor.0).await?)
+            }
+            Operation::Copy { actor, of } => self.set(actor, self.buyer(of).again(actor.0)),
+            Operation::Order(actor) => self.order(actor).await?,
+            Operation::Begin(actor, flow) => self.update(actor, |buyer| buyer.begin(flow)),
+            Operation::Approach(actor) => self.approach(actor).await?,
+            Operation::Record => self.start_timeline().await,
+            Operation::Finish(actor) => self.finish(actor).await?,
+            Operation::Lockstep => self.lockstep().await?,
+            Operation::RunTo(actor, position) => self.run_to(actor, position).await?,
+            Operation::Race(actor, wait) => self.race(actor, wait).await?,
+            Operation::Release => self.release().await?,
+            Operation::Inject(fault) => self.inject(fault).await?,
+            Operation::Retry(actor) => self.retry(actor).await?,
+            Operation::ExpireLeases => self.expire_leases().await?,
+            Operation::ExpireAbandonedLeases => self.expire_abandoned_leases().await?,
+            Operation::RestartOthers => self.restart_others().await?,
+            Operation::LockTables => self.lock_tables().await?,
+            Operation::SellTheRest => self.sell_the_rest().await?,
+        }
+        Ok(())
+    }
+
+    async fn start_timeline(&self) {
+        self.testbed.wait_for_quiet().await;
+        self.testbed.traffic.take_events();
+        self.recording_since.set(Some(Instant::now()));
+    }
+
+    fn end_timeline(&self) {
+        if self.recording_since.take().is_some() {
+            self.observation.borrow_mut().events = self.testbed.traffic.take_events();
+        }
+    }
+}

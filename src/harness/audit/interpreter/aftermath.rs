@@ -1,0 +1,145 @@
+//! Reads the books after a race, and has late buyers take what remains.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Run;
+use crate::harness::audit::buyer::Buyer;
+use crate::harness::audit::history::{Answer, Attempt, Books};
+use crate::harness::audit::invariant::{self, Symptom};
+
+/// The pause before late buyers try again for a unit that nobody could buy.
+const RETRY_DELAY: Duration = Duration::from_millis(300);
+/// At the time limit, books that have been wrong for this long are a reason for doubt.
+const SUSPICIOUS_AFTER: Duration = Duration::from_secs(2);
+const LAST_READ_MAX: Duration = Duration::from_secs(2);
+
+impl Run<'_> {
+    /// Sends late buyers until the stock is sold out, or the time for recovery has passed.
+    pub(super) async fn sell_the_rest(&self) -> Result<(), String> {
+        let testbed = self.testbed;
+        let since = self.recover().await?;
+        let is_complete =
+            |books: &Books| !invariant::is_incomplete(&self.observation.borrow(), books);
+        let mut books = testbed
+            .wait_for_books_until(since + testbed.patience(), is_complete)
+            .await?;
+        self.observation.borrow_mut().books = Some(books);
+        if self.is_stuck() {
+            return Ok(());
+        }
+
+        // Without a promise, a stranded unit is only a warning, which is not worth a long wait.
+        let deadline = match testbed.file.promises.recover_s {
+            Some(seconds) => self
+                .end_of_leases()
+                .await?
+                .max(since + Duration::from_secs(seconds.into())),
+            None => since + RETRY_DELAY,
+        };
+        let stock = self.observation.borrow().stock;
+        while books.sold <= stock {
+            let is_last = Instant::now() >= deadline;
+            if send_late_buyers(self, stock - books.sold + 1).await? {
+                testbed.wait_for_quiet().await;
+            }
+            books = testbed.books().await?;
+            if is_last || books.sold >= stock {
+                break;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn close_books(&self) -> Result<(), String> {
+        let testbed = self.testbed;
+        let since = self.recover().await?;
+        let is_quiet = self.is_stuck() || testbed.wait_for_quiet().await;
+        if self.observation.borrow().books.is_none() {
+            let books = testbed.books().await?;
+            self.observation.borrow_mut().books = Some(books);
+        }
+        let books = testbed
+            .wait_for_books(|books| self.are_final(books, since))
+            .await?;
+        self.observation.borrow_mut().final_books = Some(books);
+        if is_quiet {
+            Ok(())
+        } else {
+            Err("the shop did not become quiet".to_string())
+        }
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.observation.borrow().repetition.is_some()
+    }
+
+    /// Returns false if a queue, or a job that repairs the books, may still correct them.
+    fn are_final(&self, books: &Books, recovering_since: Instant) -> bool {
+        let observation = self.observation.borrow();
+        match invariant::of_stock(&observation, books) {
+            _ if self.is_stuck() => true,
+            None | Some(Symptom::Stranded) => {
+                invariant::of_payments(&observation, books).is_none() || !self.behavior.has_consumer
+            }
+            Some(Symptom::Oversold) => !self.behavior.is_queued,
+            Some(Symptom::MissingOrder) => {
+                // The order of an actor has had its time already, unlike that of a late buyer.
+                let late_wins = observation
+                    .attempts
+                    .iter()
+                    .filter(|it| it.is_late && it.answer == Answer::Succeeded);
+                let sold_late = books.sold - observation.books.unwrap_or_default().sold;
+                sold_late >= late_wins.count() as i64
+                    && recovering_since.elapsed() > self.testbed.patience() + RETRY_DELAY
+            }
+            Some(_) => false,
+        }
+    }
+
+    /// Returns a doubt if the time limit has ended the wait for wrong books to become right.
+    pub(super) async fn doubt_at_time_limit(&self) -> Option<String> {
+        let since = self.recovering_since.get()?;
+        let books = timeout(LAST_READ_MAX, self.testbed.books())
+            .await
+            .ok()?
+            .ok()?;
+        let observation = self.observation.borrow();
+        let symptom = invariant::of_stock(&observation, &books)
+            .or(invariant::of_payments(&observation, &books))?;
+        let doubt = format!(
+            "the time limit ended a trial whose books showed {}",
+            symptom.name()
+        );
+        (symptom == Symptom::Oversold || since.elapsed() > SUSPICIOUS_AFTER).then_some(doubt)
+    }
+}
+
+/// Sends one buyer after another until `wins_max` have won, or each process has turned one away.
+/// Returns whether any has won.
+async fn send_late_buyers(run: &Run<'_>, wins_max: i64) -> Result<bool, String> {
+    let processes = run.testbed.client.urls.len();
+    let mut wins = 0;
+    let mut losses_in_a_row = 0;
+    for process in (0..processes).cycle() {
+        if wins == wins_max || losses_in_a_row == processes {
+            break;
+        }
+        let attempt = Buyer::new(run.testbed, process).await?.finish().await?;
+        run.observation.borrow_mut().attempts.push(Attempt {
+            is_late: true,
+            ..attempt
+        });
+        match attempt.answer {
+            Answer::Succeeded => {
+                wins += 1;
+                losses_in_a_row = 0;
+            }
+            Answer::Refused | Answer::Failed => losses_in_a_row += 1,
+            Answer::TimedOut => return Err("a late buyer's request timed out".to_string()),
+        }
+    }
+    Ok(wins > 0)
+}

@@ -1,0 +1,176 @@
+//! Returns the shop to a known state before each trial.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Testbed;
+use crate::harness::audit::database::snapshot::Snapshot;
+use crate::harness::audit::deployment::Deployment;
+use crate::harness::audit::file::Reset;
+use crate::harness::audit::file::step::Query;
+use crate::harness::audit::traffic::{Message, wait_until};
+
+/// Spring AMQP reconnects after 5 s.
+const RECONNECT_MAX: Duration = Duration::from_secs(7);
+const BUSY_MAX: Duration = Duration::from_secs(1);
+/// The restorations after which a consumer that is still busy is restarted.
+const ROUNDS_MAX: usize = 3;
+const SLOW_RESTORE: Duration = Duration::from_millis(250);
+
+impl Testbed {
+    /// Makes the current state the one to which [`Self::reset`] returns.
+    pub(in crate::harness::audit) async fn take_snapshots(&self) -> Result<(), String> {
+        let (Some(_), Some(database)) = (&self.deployment, &self.database) else {
+            return Ok(());
+        };
+        if self.file.reset != Reset::None {
+            let tables = Snapshot::take(database).await;
+            let tables = tables.map_err(|error| format!("the tables cannot be copied: {error}"))?;
+            let keys = match self.cache() {
+                Some(cache) => Some(cache.snapshot().await?),
+                None => None,
+            };
+            *self.snapshots.lock().await = Some((tables, keys));
+        }
+        Ok(())
+    }
+
+    /// Starts a trial with `stock` units for sale.
+    pub(in crate::harness::audit) async fn reset(&self, stock: i64) -> Result<(), String> {
+        match &self.deployment {
+            Some(deployment) if self.traffic.has_consumer() => {
+                self.restore_with_consumers(deployment).await?
+            }
+            Some(deployment) => self.restore(deployment).await?,
+            None => {}
+        }
+        self.set_stock(stock).await?;
+
+        self.baseline.take();
+        let books = self
+            .wait_for_books(|books| books.left.is_none_or(|left| left == stock))
+            .await?;
+        self.baseline.set(books);
+        match (books.left, &self.file.books.left) {
+            (Some(left), Some(Query(step))) if left != stock => Err(format!(
+                "{}: `left` is {left} after the [[stock]] steps, which must leave {{{{stock}}}} = {stock} units",
+                self.file.locate(step)
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the name and the rows of the largest table, if the last reset was slow.
+    pub(in crate::harness::audit) async fn slow_table(&self) -> Option<(String, u64)> {
+        let largest = self.snapshots.lock().await.as_ref()?.0.largest_table();
+        largest.filter(|_| self.restore_time.get() > SLOW_RESTORE)
+    }
+
+    /// Empties the queues, and restores the keys and tables.
+    async fn restore(&self, deployment: &Deployment) -> Result<(), String> {
+        if let Some(broker) = &deployment.broker {
+            for queue in self.traffic.consumers(|it| it.amqp_queues.clone()) {
+                if !broker.purge(&queue).await? {
+                    self.traffic.consumers(|it| it.amqp_queues.remove(&queue));
+                }
+            }
+        }
+        self.traffic.consumers(|it| it.message = Message::Settled);
+        if let (Some((tables, keys)), Some(database)) =
+            (&mut *self.snapshots.lock().await, &self.database)
+        {
+            let started = Instant::now();
+            tables
+                .restore(database)
+                .await
+                .map_err(|error| format!("the tables cannot be restored: {error}"))?;
+            self.restore_time.set(started.elapsed());
+            if let Some((cache, keys)) = self.cache().zip(keys.as_ref()) {
+                cache.restore(keys).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A message that a consumer still holds would become an order of the next trial, and a consumer
+    /// that has died would lose that trial's orders.
+    async fn restore_with_consumers(&self, deployment: &Deployment) -> Result<(), String> {
+        for _ in 0..ROUNDS_MAX {
+            let started = Instant::now();
+            self.restore(deployment).await?;
+            if !self.have_consumers_returned().await {
+                break;
+            }
+            wait_until(BUSY_MAX, || self.is_quiet(started)).await;
+            let has_worked = self
+                .traffic
+                .sent_since(started)
+                .iter()
+                .any(|it| it.statement.touches_books);
+            if !has_worked && !self.traffic.consumers(|it| it.hold_messages()) {
+                return Ok(());
+            }
+        }
+
+        // The broker would pass the messages of a killed consumer on to any other.
+        deployment
+            .processes
+            .iter()
+            .for_each(|process| process.kill());
+        self.wait_for_quiet().await;
+        self.restore(deployment).await?;
+        self.restart().await
+    }
+
+    /// Waits until each consumer that has met a fault reads from its queue again.
+    async fn have_consumers_returned(&self) -> bool {
+        for (process, since) in self
+            .traffic
+            .consumers(|it| std::mem::take(&mut it.disturbed))
+        {
+            if !wait_until(RECONNECT_MAX, || {
+                self.traffic.consumers(|it| it.is_active(process, since))
+            })
+            .await
+            {
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn set_stock(&self, stock: i64) -> Result<(), String> {
+        let steps = &self.file.stock;
+        self.operator.borrow_mut().set("stock", stock);
+        self.operator.borrow_mut().set("trial", self.next_number());
+        self.resets.update(|count| count + 1);
+        self.operator
+            .borrow_mut()
+            .set("trial_index", self.resets.get());
+        if steps.iter().any(|step| step.uses("total")) {
+            let sold = self.number(&self.file.books.sold).await?;
+            self.operator.borrow_mut().set("total", sold + stock);
+        }
+
+        let first_request = steps.iter().position(|step| step.request().is_some());
+        let (direct, requests) = steps.split_at(first_request.unwrap_or(steps.len()));
+        self.run_as_operator(direct).await?;
+        if self.file.reset == Reset::Restart {
+            self.restart().await?;
+        }
+        self.run_as_operator(requests).await.map(drop)
+    }
+
+    /// Restarts all processes. Does nothing to a shop that was already running.
+    pub(in crate::harness::audit) async fn restart(&self) -> Result<(), String> {
+        match &self.deployment {
+            Some(deployment) => {
+                deployment
+                    .restart(&Vec::from_iter(0..deployment.processes.len()))
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Learns what a shop's tables and keys are for, from the occasions on which it uses them.
+
+use std::collections::{BTreeSet, HashSet};
+
+use crate::harness::audit::history::{Effect, Role};
+use crate::harness::audit::secrets::is_sensitive;
+use crate::harness::audit::statement::{QueueRead, ReadKind, Statement, key_shape};
+
+/// What causes the shop's current commands.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::harness::audit) enum Phase {
+    #[default]
+    Start,
+    /// Only background jobs run.
+    Idle,
+    /// The stock is set, or the books are read.
+    Books,
+    Login,
+    Win,
+    Refusal,
+    /// Nothing more is learned.
+    Trials,
+}
+
+/// Each set of names holds tables and the shapes of keys.
+#[derive(Default)]
+pub(in crate::harness::audit) struct Vocabulary {
+    pub phase: Phase,
+    /// The names in the file's own commands for the stock and the books.
+    declared: BTreeSet<String>,
+    sessions: BTreeSet<String>,
+    leases: BTreeSet<String>,
+    /// Secrets without digits would survive in the shape of a key.
+    pub secrets: Vec<String>,
+    pub has_seen_redis: bool,
+    pub(super) idle_shapes: HashSet<String>,
+    /// The names that the shop uses for the stock and the books.
+    observed: BTreeSet<String>,
+    /// The keys that a successful purchase changes, and a refused one does not.
+    won: BTreeSet<String>,
+    queues: BTreeSet<String>,
+}
+
+impl Vocabulary {
+    pub(in crate::harness::audit) fn book_names(&self) -> BTreeSet<String> {
+        &self.declared | &self.observed
+    }
+
+    pub(in crate::harness::audit) fn key_shape(&self, key: &str) -> String {
+        self.without_secrets(key_shape(key))
+    }
+
+    /// Learns from a command of the file itself.
+    pub(in crate::harness::audit) fn declare(&mut self, statement: &Statement) {
+        match self.phase {
+            Phase::Books => self.declared.extend(statement.names.iter().cloned()),
+            Phase::Login => self.learn(statement),
+            _ => {}
+        }
+    }
+
+    /// Returns whether `read` belongs to a consumer. A request may also pop a list, of units or of a
+    /// lock's signals.
+    pub(super) fn is_queue(&mut self, read: &QueueRead) -> bool {
+        let shape = self.key_shape(&read.queue);
+        if read.kind == ReadKind::Stream || matches!(self.phase, Phase::Start | Phase::Idle) {
+            self.queues.insert(shape.clone());
+        }
+        self.queues.contains(&shape)
+    }
+
+    /// Learns from `statement`, and adds what is known about it.
+    pub(super) fn apply(&mut self, statement: &mut Statement) {
+        if !statement.role.is_sql() {
+            statement.shape = self.without_secrets(std::mem::take(&mut statement.shape));
+            statement.names = statement
+                .names
+                .iter()
+                .map(|it| self.without_secrets(it.clone()))
+                .collect();
+        }
+        self.has_seen_redis |= statement.role == Role::Redis;
+        self.learn(statement);
+
+        let names = &statement.names;
+        let is_in = |set| !names.is_disjoint(set);
+        if is_in(&self.sessions) && names.is_subset(&self.sessions) && !is_in(&self.declared) {
+            statement.effect = Effect::Session;
+            return;
+        }
+        statement.touches_books |=
+            is_in(&self.declared) || is_in(&self.observed) || is_in(&self.won);
+        if statement.role == Role::Redis {
+            self.apply_to_redis(statement);
+        }
+        statement.touches_books |= statement.effect == Effect::Lock
+            || (statement.effect == Effect::Routine && statement.names.is_empty());
+    }
+
+    fn apply_to_redis(&self, statement: &mut Statement) {
+        let is_in = |set| !statement.names.is_disjoint(set);
+        let name = statement.shape.split(' ').next().unwrap_or_default();
+        match name {
+            "XADD" | "LPUSH" | "RPUSH" | "ZADD" if is_in(&self.queues) => {
+                statement.role = Role::Publish
+            }
+            "XACK" | "LREM" if !self.queues.is_empty() => {
+                statement.role = Role::Acknowledge;
+                statement.effect = Effect::None;
+            }
+            _ if is_in(&self.leases) && !statement.touches_books => statement.effect = Effect::Lock,
+            _ => {}
+        }
+        // A script may compute its keys, and a counter may also fall on a refusal.
+        statement.touches_books |= statement.role != Role::Redis
+            || statement.effect == Effect::Routine
+            || ["DECR", "DECRBY", "EXEC"].contains(&name);
+    }
+
+    fn learn(&mut self, statement: &Statement) {
+        let is_redis = statement.role == Role::Redis;
+        let changes_keys = is_redis && statement.effect != Effect::None;
+        let names = statement.names.iter().cloned();
+        if self.idle_shapes.contains(&statement.shape) {
+            return;
+        }
+        match self.phase {
+            Phase::Idle => drop(self.idle_shapes.insert(statement.shape.clone())),
+            Phase::Books => self.observed.extend(names),
+            Phase::Login => self
+                .sessions
+                .extend(names.filter(|name| changes_keys || is_sensitive(name))),
+            Phase::Win if changes_keys => self.won.extend(names),
+            Phase::Refusal if changes_keys => {
+                self.won.retain(|name| !statement.names.contains(name))
+            }
+            Phase::Start | Phase::Win | Phase::Refusal | Phase::Trials => {}
+        }
+    }
+
+    /// Marks the keys of the shape `name` as locks, which hold no stock.
+    pub(in crate::harness::audit) fn add_lease(&mut self, name: &str) {
+        self.won.remove(name);
+        self.observed.remove(name);
+        self.leases.insert(name.to_string());
+    }
+
+    fn without_secrets(&self, shape: String) -> String {
+        self.secrets
+            .iter()
+            .fold(shape, |shape, secret| shape.replace(secret, "?"))
+    }
+}
