@@ -1,11 +1,15 @@
 #!/bin/sh
-# Installs the drivers into the directory `packages`, unless that exists.
+# Installs the drivers into the directory `packages`, unless it has them.
 set -e
-cd "$(dirname "$0")"
-[ -d packages ] && exit
+cd "$(dirname "$(realpath "$0")")"
+# Several audits may start at the same time.
+exec 9<requirements.txt
+flock 9
+cmp -s requirements.txt packages/requirements.txt && exit
 if ! python3 -m pip --version >/dev/null 2>&1; then
   echo 'This shop needs Python with pip: apt install python3-pip' >&2
   exit 1
 fi
-python3 -m pip install --quiet --target "packages.$$" --requirement requirements.txt
-mv -T "packages.$$" packages 2>/dev/null || rm -r "packages.$$"
+rm -rf packages
+python3 -m pip install --quiet --target packages --requirement requirements.txt
+cp requirements.txt packages

@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 import redis
 
@@ -16,6 +16,15 @@ IS_POSTGRES = DATABASE_URL.startswith("postgres")
 LOCK_LEASE_MS = 10_000
 LOCK_WAIT_S = 5
 UNLOCK = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end"
+SCHEMA = [
+    "CREATE TABLE product (id INT PRIMARY KEY, stock INT NOT NULL)",
+    (
+        "CREATE TABLE orders (id CHAR(36) PRIMARY KEY, user_name VARCHAR(64) NOT NULL,"
+        " live_user VARCHAR(64) UNIQUE, state VARCHAR(16) NOT NULL)"
+    ),
+    "CREATE TABLE payment (order_id CHAR(36) NOT NULL)",
+    "INSERT INTO product VALUES (1, 0)",
+]
 
 cache = redis.Redis.from_url(os.environ["REDIS_URL"])
 idle_connections: queue.LifoQueue[Any] = queue.LifoQueue()
@@ -52,7 +61,8 @@ def connect() -> Any:
     if IS_POSTGRES:
         return driver.connect(DATABASE_URL)
     url = urlsplit(DATABASE_URL)
-    return driver.connect(host=url.hostname, port=url.port, user=url.username, database=url.path[1:])
+    password = unquote(url.password or "")
+    return driver.connect(host=url.hostname, port=url.port, user=url.username, password=password, database=url.path[1:])
 
 
 @contextmanager
@@ -74,6 +84,12 @@ def transaction() -> Iterator[Transaction]:
         connection.close()
         raise
     idle_connections.put(connection)
+
+
+def migrate() -> None:
+    with transaction() as tx:
+        for statement in SCHEMA:
+            tx.write(statement)
 
 
 @contextmanager
