@@ -12,7 +12,7 @@ use super::trial::{Experiment, Flow, Trial, Variant};
 /// The number of tries of a pair whose requests can only be sent simultaneously.
 pub(super) const SIMULTANEOUS_TRIES: usize = 10;
 const RUSH_ROUNDS: usize = 3;
-const ALL_FLOWS: &[Flow] = &[Flow::Purchase, Flow::Cancel, Flow::Pay];
+pub(super) const ALL_FLOWS: &[Flow] = &[Flow::Purchase, Flow::Cancel, Flow::Pay];
 
 pub(super) struct Definition {
     pub kind: Kind,

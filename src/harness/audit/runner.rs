@@ -1,5 +1,6 @@
 //! Runs the planned trials within the time limit, and repeats those that need it.
 
+use std::collections::VecDeque;
 use std::io;
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -21,6 +22,7 @@ const DOUBTS_IN_A_ROW_MAX: usize = 6;
 const RESERVED_TRIALS: u32 = 3;
 /// The timeline of a stuck consumer only repeats itself after this many events.
 const REPEATING_EVENTS_MAX: usize = 100;
+const SLOW_TRIAL: Duration = Duration::from_secs(5);
 
 struct Runner<'a> {
     testbed: &'a Testbed,
@@ -32,7 +34,7 @@ struct Runner<'a> {
 /// Runs the trials of the writer's header. `started` is when the shop became ready.
 pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> io::Result<()> {
     let header = &writer.history.header;
-    let planned = header.planned.clone();
+    let mut planned = VecDeque::from(header.planned.clone());
     let time_max = Duration::from_secs(header.time_max_s);
     let mut runner = Runner {
         testbed,
@@ -44,7 +46,7 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
     let progress = Progress::start(text!("progress-trials"), planned.len());
     let first_trial = Instant::now();
     let mut longest = Duration::ZERO;
-    for trial in &planned {
+    while let Some(trial) = &planned.pop_front() {
         let runs = runner.writer.history.observations.len().max(1) as u32;
         let reserve = (first_trial.elapsed() / runs * RESERVED_TRIALS)
             .max(longest)
@@ -59,7 +61,14 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
             return Ok(());
         }
         let new_runs = runner.writer.history.observations.len() as u32 - runs;
-        longest = longest.max(trial_started.elapsed() / new_runs.max(1));
+        let duration = trial_started.elapsed() / new_runs.max(1);
+        longest = longest.max(duration);
+        if duration > SLOW_TRIAL && has_violation(&runner.writer.history, trial) {
+            // Its neighbors would take as long, and probably show the same.
+            let is_similar =
+                |other: &Trial| (other.experiment, other.flow) == (trial.experiment, trial.flow);
+            planned.make_contiguous().sort_by_key(is_similar);
+        }
         progress.advance_within(runner.deadline.saturating_duration_since(Instant::now()), 0);
     }
     progress.finish();
@@ -130,6 +139,12 @@ impl Runner<'_> {
             }
         }
     }
+}
+
+fn has_violation(history: &History, trial: &Trial) -> bool {
+    history
+        .runs_of(trial)
+        .any(|it| !invariant::violations(&history.header, it).is_empty())
 }
 
 fn keeps_failing(history: &History) -> bool {

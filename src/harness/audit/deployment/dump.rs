@@ -31,6 +31,8 @@ pub(super) struct Dump {
     pub created_databases: BTreeSet<String>,
     created_roles: BTreeSet<String>,
     used_roles: BTreeSet<String>,
+    /// Whether it has the header in which `mysqldump` saves the settings that its footer restores.
+    saves_settings: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -83,7 +85,10 @@ impl Dump {
             };
             return Some(rest.unwrap_or_default());
         }
-        if starts_with_any(&CLIENT_COMMANDS) {
+        self.saves_settings |= line.starts_with("/*!") && line.contains("SET @OLD_");
+        let restores_nothing =
+            !self.saves_settings && line.starts_with("/*!") && line.contains("=@OLD_");
+        if restores_nothing || starts_with_any(&CLIENT_COMMANDS) {
             return Some(String::new());
         }
 

@@ -86,6 +86,16 @@ impl Run<'_> {
         self.testbed
             .traffic
             .note_at(&hold.origin, EventKind::Killed);
+        let site = &hold.site;
+        let unsent = EventKind::Command {
+            text: site.text.clone(),
+            role: site.role,
+            effect: site.effect,
+            touches_books: site.touches_books,
+            result: None,
+            row: None,
+        };
+        self.testbed.traffic.note_at(&hold.origin, unsent);
         self.deployment()?.processes[hold.origin.process].kill();
         self.killed.set(Some(hold.origin.process));
         hold.resume(Action::Drop);

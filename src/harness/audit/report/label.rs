@@ -1,6 +1,6 @@
 //! The words for an audit's experiments, findings and verdicts.
 
-use crate::harness::audit::experiment::Kind;
+use crate::harness::audit::experiment::{ALL_FLOWS, Kind};
 use crate::harness::audit::history::{Answer, EventKind};
 use crate::harness::audit::invariant::{Severity, Symptom};
 use crate::harness::audit::remedy::Remedy;
@@ -111,11 +111,7 @@ pub(super) fn symptom(finding: &FindingResult) -> Text {
 pub(super) fn headline(finding: &FindingResult) -> Text {
     let name = experiment(finding.trial.experiment);
     let occasion = match finding.trial.flow {
-        _ if !finding.trial.experiment.is_failure()
-            && finding.trial.experiment != Experiment::Sequence =>
-        {
-            name
-        }
+        _ if finding.trial.experiment.definition().flows != ALL_FLOWS => name,
         Flow::Purchase => text!("audit-in-purchase", experiment = name),
         Flow::Cancel => text!("audit-in-cancellation", experiment = name),
         Flow::Pay => text!("audit-in-payment", experiment = name),

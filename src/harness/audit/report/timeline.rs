@@ -63,7 +63,8 @@ pub(super) fn lines(finding: &FindingResult) -> Vec<Text> {
     after.retain(|event| match (event.role(), event.lane) {
         (None, _) => event.kind != EventKind::Released,
         _ if has_failed(event) => true,
-        (Some(role), _) if is_queued => role != Role::Read,
+        (Some(role), _) if is_queued && finding.trial.experiment.is_failure() => role != Role::Read,
+        (Some(_), _) if is_queued => changes_books(event),
         (Some(role), Lane::A) => role != Role::Read,
         (Some(_), Lane::B) => rival_command.is_some_and(|it| std::ptr::eq(it, *event)),
     });
@@ -116,6 +117,10 @@ fn keep_last_of_each_run(events: &mut Vec<&Event>, is_in_run: fn(&Event) -> bool
     events.reverse();
     events.dedup_by(|earlier, later| is_in_run(earlier) && is_in_run(later));
     events.reverse();
+}
+
+fn changes_books(event: &Event) -> bool {
+    matches!(event.kind, EventKind::Command { effect, role, touches_books: true, .. } if effect.changes_data() && role != Role::Publish)
 }
 
 fn is_response(event: &Event) -> bool {

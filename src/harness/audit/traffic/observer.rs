@@ -46,6 +46,10 @@ impl ProcessObserver {
         state
             .consumers
             .follow(self.origin.process, statement.role, action);
+        // The interpreter describes these, because they have no effect of their own.
+        if action == Action::Drop || action == Action::Requeue {
+            return (IGNORED.0, action);
+        }
         (state.record(connection, &self.origin, statement), action)
     }
 

@@ -108,7 +108,9 @@ impl Vocabulary {
                 statement.role = Role::Acknowledge;
                 statement.effect = Effect::None;
             }
-            _ if is_in(&self.leases) && !statement.touches_books => statement.effect = Effect::Lock,
+            _ if is_in(&self.leases) && !is_in(&self.declared) && !is_in(&self.observed) => {
+                statement.effect = Effect::Lock
+            }
             _ => {}
         }
         // A script may compute its keys, and a counter may also fall on a refusal.
@@ -140,7 +142,6 @@ impl Vocabulary {
 
     /// Marks the keys of the shape `name` as locks, which hold no stock.
     pub(in crate::harness::audit) fn add_lease(&mut self, name: &str) {
-        self.won.remove(name);
         self.observed.remove(name);
         self.leases.insert(name.to_string());
     }
