@@ -52,7 +52,7 @@ const PORT: &str = "LAB_PORT";
 const REAPER: &str = r#"read -r
     servers() { find /proc/[0-9]*/cwd -maxdepth 0 -lname "$0/*" 2>/dev/null | cut -d/ -f3; }
     marked() { grep -lzxF "FLASHLOCK_LAB=$0" /proc/[0-9]*/environ | cut -d/ -f3; }
-    kill -TERM $(servers); kill -CONT $(servers)
+    kill -TERM $(servers) $(marked); kill -CONT $(servers)
     for _ in {1..60}; do [ -z "$(servers)" ] && break; sleep 0.05; done
     kill -KILL $(servers) $(marked)
     rm -rf "$0""#;

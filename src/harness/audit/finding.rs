@@ -142,7 +142,11 @@ pub(super) fn needs_repeat(history: &History, trial: &Trial) -> bool {
                 && it.experiments.contains(&trial.experiment)
                 && (it.trial().flow == trial.flow || !violation.symptom.concerns_stock())
         });
-        !is_confirmed && runs < runs_max
+        // Another symptom of the same experiment may have another cause.
+        let stands_alone = findings
+            .iter()
+            .any(|it| !it.is_confirmed() && it.violation == violation && it.trial() == trial);
+        (!is_confirmed || stands_alone) && runs < runs_max
     })
 }
 

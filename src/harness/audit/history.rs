@@ -122,8 +122,9 @@ pub(super) enum Effect {
     Lock,
     /// It locks rows or tables until the end of its transaction.
     RowLock,
-    /// It concerns only the user's session.
-    Session,
+    /// It reads or prolongs the user's session.
+    SessionRead,
+    SessionChange,
 }
 
 /// A command that the shop still repeats when the time for recovery has passed.
@@ -297,6 +298,11 @@ impl Behavior {
 }
 
 impl Site {
+    /// Returns whether a consumer writes to the tables of the books here.
+    pub(super) fn is_deferred_write(&self) -> bool {
+        self.is_consumer && self.role.is_sql() && self.changes_books()
+    }
+
     pub(super) fn changes_books(&self) -> bool {
         self.touches_books && self.effect.changes_data()
     }
@@ -316,6 +322,10 @@ impl Role {
 }
 
 impl Effect {
+    pub(super) fn is_session(self) -> bool {
+        matches!(self, Self::SessionRead | Self::SessionChange)
+    }
+
     pub(super) fn changes_data(self) -> bool {
         matches!(self, Self::Change | Self::Routine)
     }

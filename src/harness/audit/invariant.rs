@@ -155,7 +155,9 @@ pub(super) fn of_stock(observation: &Observation, books: &Books) -> Option<Sympt
 
 /// Returns whether the books before the late buyers lack a change that a job may still make.
 pub(super) fn is_incomplete(observation: &Observation, books: &Books) -> bool {
-    lacks_unit(observation, books) || lacks_cancellation(observation, books)
+    of_stock(observation, books) == Some(Symptom::MissingOrder)
+        || lacks_unit(observation, books)
+        || lacks_cancellation(observation, books)
 }
 
 /// A counter at or below zero shows nothing, because a correct one may fall with each refusal.

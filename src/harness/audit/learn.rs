@@ -44,7 +44,11 @@ pub(super) async fn behavior(
     for &flow in flows {
         let mut sites = common_sites(testbed, flow, &mut behavior.leases).await?;
         // A fast consumer may have stored the first order before the books were read.
-        if !traffic.has_consumer() && sites.iter().any(is_deferred_write) {
+        if !traffic.has_consumer()
+            && sites
+                .iter()
+                .any(|it| it.is_deferred_write() || it.role == Role::Deliver)
+        {
             traffic.expect_consumer();
             testbed.silence.set(QUEUED_SILENCE);
             sites = common_sites(testbed, flow, &mut behavior.leases).await?;
@@ -56,17 +60,13 @@ pub(super) async fn behavior(
     if traffic.has_consumer() && purchase.iter().any(|site| site.role == Role::Deliver) {
         testbed.silence.set(OBSERVED_QUEUE_SILENCE);
     }
-    behavior.is_queued |=
-        purchase.iter().any(is_deferred_write) && !testbed.file.purchase.iter().any(Step::polls);
+    behavior.is_queued |= purchase.iter().any(Site::is_deferred_write)
+        && !testbed.file.purchase.iter().any(Step::polls);
     behavior.has_consumer = traffic.has_consumer();
     behavior.ignores_redis =
         testbed.cache().is_some() && !traffic.vocabulary(|it| it.has_seen_redis);
     behavior.slow_table = testbed.slow_table().await;
     Ok(behavior)
-}
-
-fn is_deferred_write(site: &Site) -> bool {
-    site.is_consumer && site.role.is_sql() && site.changes_books()
 }
 
 /// A first purchase inserts rows that later ones only update. A collision on them can hide an oversell.
@@ -121,7 +121,7 @@ async fn common_sites(
         let is_poll = steps[site.position.step].polls()
             && site.role != Role::Boundary
             && !site.changes_books();
-        (!is_poll).then_some(site)
+        (!is_poll && site.effect != Effect::SessionRead).then_some(site)
     };
     Ok(second.into_iter().filter_map(merge).collect())
 }

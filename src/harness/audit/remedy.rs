@@ -170,9 +170,8 @@ fn of_window(finding: &Finding, sites: &[Site], commands: &[Command]) -> Option<
     let mut from_opening = before.last().into_iter().chain(window());
     let is_within_redis =
         !finding.window.is_empty() && from_opening.all(|site| site.role == Role::Redis);
-    let is_read = |it: &&Command| {
-        it.role == Role::Read || (it.role == Role::Redis && it.effect == Effect::None)
-    };
+    let is_read =
+        |it: &&Command| matches!(it.role, Role::Read | Role::Redis) && it.effect == Effect::None;
     let writes_after_read = commands
         .iter()
         .skip_while(|it| !is_read(it))
@@ -185,7 +184,10 @@ fn of_window(finding: &Finding, sites: &[Site], commands: &[Command]) -> Option<
     } else if is_within_redis {
         Some(Remedy::AtomicScript)
     } else {
-        writes_after_read.then_some(Remedy::ConditionalUpdate)
+        // A rush does not show why a lock has failed to exclude.
+        let is_unexplained =
+            finding.window.is_empty() && commands.iter().any(|it| it.effect == Effect::Lock);
+        (writes_after_read && !is_unexplained).then_some(Remedy::ConditionalUpdate)
     }
 }
 

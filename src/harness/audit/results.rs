@@ -136,9 +136,7 @@ impl Audit {
             Outcome::Held
         };
         let purchase = header.behavior.sites_of(Flow::Purchase);
-        let has_deferred_write = purchase
-            .iter()
-            .any(|it| it.is_consumer && it.role.is_sql() && it.changes_books());
+        let has_deferred_write = purchase.iter().any(Site::is_deferred_write);
         Self {
             outcome,
             shop: header.name.clone(),

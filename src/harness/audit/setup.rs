@@ -55,15 +55,10 @@ pub(super) async fn check(testbed: &Testbed) -> Result<Checked, String> {
     testbed.wait_for_quiet().await;
 
     testbed.show("Purchase");
-    traffic.enter(if file.login.is_empty() {
-        Phase::Win
-    } else {
-        Phase::Login
-    });
+    traffic.enter(Phase::Login);
     let mut buyer = Buyer::new(testbed, A).await?;
     traffic.enter(Phase::Win);
     checked.behavior.is_queued = first_purchase(testbed, &mut buyer).await?;
-    testbed.wait_for_quiet().await;
 
     testbed.show("Purchase through the other process, with no stock left");
     traffic.enter(Phase::Refusal);
@@ -206,6 +201,7 @@ async fn first_purchase(testbed: &Testbed, buyer: &mut Buyer<'_>) -> Result<bool
     }
 
     if let Some(deployment) = &testbed.deployment {
+        testbed.wait_for_quiet().await;
         let roles: Vec<_> = testbed
             .traffic
             .sent_since(started)

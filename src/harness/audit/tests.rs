@@ -2,9 +2,11 @@
 
 use super::file::{EXAMPLE, ShopFile};
 use super::history::{
-    Answer, Attempt, Books, Effect, Header, History, Observation, Rival, Role, Site,
+    Answer, Attempt, Books, Effect, Event, EventKind, FORMAT, Header, History, Lane, Observation,
+    Rival, Role, Site,
 };
 use super::invariant::{Severity, Symptom};
+use super::remedy::Remedy;
 use super::results::{Audit, Verdict};
 use super::trial::{Experiment, Flow, Position, Trial};
 use crate::harness::run::Outcome;
@@ -59,6 +61,23 @@ fn audit(observations: Vec<Observation>, configure: fn(&mut Header)) -> Audit {
         is_finished: true,
         damaged_lines: 0,
     })
+}
+
+fn site(command: &str, role: Role) -> Site {
+    Site {
+        position: Position {
+            step: 0,
+            command: Some(command.to_string()),
+            occurrence: 0,
+        },
+        text: command.to_string(),
+        role,
+        touches_books: true,
+        round_trips: 1,
+        holds_lease: false,
+        effect: Effect::None,
+        is_consumer: false,
+    }
 }
 
 fn findings(audit: &Audit) -> Vec<(Symptom, Severity)> {
@@ -209,20 +228,7 @@ fn a_partial_sweep_starts_the_critical_section_at_a_write() {
             ("COMMIT", Role::Commit),
             ("POST", Role::Boundary),
         ];
-        let sites = commands.map(|(command, role)| Site {
-            position: Position {
-                step: 0,
-                command: Some(command.to_string()),
-                occurrence: 0,
-            },
-            text: command.to_string(),
-            role,
-            touches_books: true,
-            round_trips: 1,
-            holds_lease: false,
-            effect: Effect::None,
-            is_consumer: false,
-        });
+        let sites = commands.map(|(command, role)| site(command, role));
         header.behavior.sites = [(Flow::Purchase, sites.to_vec())].into();
     });
     let section = audit.critical_section.unwrap();
@@ -248,6 +254,138 @@ fn a_position_that_was_never_reached_is_untested() {
         (result.verdict, result.tested, result.untested),
         (Verdict::Pass, 1, 1)
     );
+}
+
+#[test]
+fn a_warning_that_was_seen_once_is_kept_and_makes_a_strict_run_inconclusive() {
+    let stranded = run(Experiment::Kill, 0, &[1], 1);
+    let mut missed = run(Experiment::Kill, 0, &[1, 2], 2);
+    missed.is_reached = false;
+    let runs = vec![stranded, missed];
+
+    let lenient = audit(runs.clone(), |_| ());
+    assert_eq!(findings(&lenient), [(Symptom::Stranded, Severity::Warning)]);
+    assert_eq!(lenient.experiments[0].verdict, Verdict::Warning);
+    assert_eq!(
+        audit(runs, |header| header.is_strict = true).outcome,
+        Outcome::Unknown
+    );
+}
+
+#[test]
+fn a_second_symptom_of_one_experiment_is_repeated_too() {
+    let lost = run(Experiment::LostReply, 1, &[1], 0);
+    let mut history = History::new(Header::default());
+    history.header.promises.recover_s = Some(1);
+    history.observations = vec![run(Experiment::LostReply, 0, &[1], 1); 2];
+    history.observations.push(lost);
+    history.observations = history
+        .observations
+        .into_iter()
+        .map(|it| before("INSERT", it))
+        .collect();
+    assert!(super::finding::needs_repeat(
+        &history,
+        &history.observations[2].trial
+    ));
+}
+
+#[test]
+fn an_oversell_at_the_time_limit_is_kept() {
+    let mut cut_short = run(Experiment::Interleaving, 1, &[1, 2], 2);
+    cut_short.is_cut_short = true;
+    cut_short.final_books = None;
+    let audit = audit(
+        vec![run(Experiment::Interleaving, 0, &[1], 1), cut_short],
+        |_| (),
+    );
+    assert_eq!(findings(&audit), [(Symptom::Oversold, Severity::Defect)]);
+    assert_eq!(audit.outcome, Outcome::Unknown);
+}
+
+#[test]
+fn a_counter_has_lost_a_unit_only_if_it_was_short_while_positive() {
+    let with_left = |left| {
+        let mut observation = run(Experiment::DoublePay, 0, &[1], 3);
+        observation.books = Some(Books {
+            sold: 1,
+            left: Some(left),
+            payments: None,
+        });
+        observation.final_books.as_mut().unwrap().left = Some(-1);
+        findings(&audit(vec![observation; 2], |header| {
+            header.format = FORMAT
+        }))
+    };
+    assert_eq!(with_left(1), [(Symptom::LostUnit, Severity::Warning)]);
+    assert_eq!(with_left(2), []);
+}
+
+#[test]
+fn a_strict_run_needs_a_result_at_every_write() {
+    fn plan_write(header: &mut Header) {
+        let write = Site {
+            effect: Effect::Change,
+            ..site("UPDATE", Role::Write)
+        };
+        header.planned.push(Trial::new(
+            Experiment::Interleaving,
+            Flow::Purchase,
+            Some(write.position.clone()),
+        ));
+        header.behavior.sites = [(Flow::Purchase, vec![write])].into();
+    }
+
+    let runs = vec![run(Experiment::Interleaving, 0, &[1], 1)];
+    let lenient = audit(runs.clone(), plan_write);
+    assert_eq!(lenient.outcome, Outcome::Held);
+    let summary = super::report::summary(&lenient, "run".as_ref());
+    assert!(format!("{:?}", summary.conclusions[0].headline).contains("audit-coverage"));
+
+    let strict = audit(runs, |header| {
+        plan_write(header);
+        header.is_strict = true;
+    });
+    assert_eq!(strict.outcome, Outcome::Unknown);
+}
+
+#[test]
+fn buyers_who_meet_after_a_wait_for_a_lock_do_not_widen_the_window() {
+    let oversold = |command| before(command, run(Experiment::Interleaving, 0, &[1, 2], 2));
+    let lock = EventKind::Command {
+        text: "SET lock NX".into(),
+        role: Role::Redis,
+        effect: Effect::Lock,
+        touches_books: true,
+        result: None,
+        row: None,
+    };
+    let mut by_chance = oversold("SELECT");
+    by_chance.events = [lock, EventKind::Blocked]
+        .map(|kind| Event {
+            at_ms: 0,
+            lane: Lane::B,
+            program: None,
+            kind,
+        })
+        .into();
+
+    let audit = audit(
+        [vec![by_chance; 2], vec![oversold("COMMIT"); 2]].concat(),
+        |header| {
+            let unlock = Site {
+                holds_lease: true,
+                ..site("DEL", Role::Redis)
+            };
+            let sites = vec![
+                site("SELECT", Role::Read),
+                unlock,
+                site("COMMIT", Role::Commit),
+            ];
+            header.behavior.sites = [(Flow::Purchase, sites)].into();
+        },
+    );
+    assert_eq!(audit.findings[0].remedy, Remedy::CommitBeforeUnlock);
 }
 
 #[test]

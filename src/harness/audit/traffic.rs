@@ -20,7 +20,7 @@ use self::observer::ProcessObserver;
 use self::transaction::Transaction;
 pub(super) use self::vocabulary::Phase;
 use self::vocabulary::Vocabulary;
-use super::history::{Effect, Event, EventKind, Lane, Role};
+use super::history::{Event, EventKind, Lane, Role};
 use super::secrets::{MASK, is_sensitive};
 use super::statement::{Statement, describe_row, short_value};
 use crate::harness::lab::proxy::recorder::{Observer, Reply};
@@ -245,7 +245,7 @@ impl State {
         };
         // A fault's event refers to the command after it.
         let is_shown =
-            statement.effect != Effect::Session || self.events.last().is_some_and(Event::is_fault);
+            !statement.effect.is_session() || self.events.last().is_some_and(Event::is_fault);
         let event = (is_shown && self.events.len() < EVENTS_MAX)
             .then(|| self.note(origin.lane, origin.program.clone(), command));
 

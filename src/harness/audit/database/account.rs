@@ -77,32 +77,12 @@ impl Database {
         Ok(())
     }
 
-    /// Creates the accounts in the `DEFINER` clauses of a dump, without which MySQL runs none of its
-    /// views, triggers and routines.
-    pub(in crate::harness::audit) async fn ensure_definers(&self) -> Result<(), String> {
-        if self.product == Product::Postgres {
-            return Ok(());
-        }
-        for (table, schema) in [
-            ("views", "table"),
-            ("triggers", "trigger"),
-            ("routines", "routine"),
-            ("events", "event"),
-        ] {
-            let sql = format!(
-                "SELECT DISTINCT definer FROM information_schema.{table} WHERE {schema}_schema NOT IN {MYSQL_SYSTEM_SCHEMAS}"
-            );
-            for definer in self.values(&sql).await? {
-                if let Some((user, host)) = definer.rsplit_once('@') {
-                    self.ensure_mysql_account(user, host).await?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the account's quoted name.
-    async fn ensure_mysql_account(&self, user: &str, host: &str) -> Result<String, String> {
+    /// Makes `user` an administrator when it connects from `host`. Returns the account's quoted name.
+    pub(in crate::harness::audit) async fn ensure_mysql_account(
+        &self,
+        user: &str,
+        host: &str,
+    ) -> Result<String, String> {
         let account = [user, host]
             .map(|it| sql_string(it, self.product))
             .join("@");

@@ -193,8 +193,8 @@ fn without_constraints(product: Product) -> (&'static str, &'static str) {
         ),
         _ => (
             "SET @mode = @@sql_mode, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', \
-             foreign_key_checks = 0, @flashlock_reset = 1; BEGIN",
-            "ROLLBACK; SET sql_mode = @mode, foreign_key_checks = 1, @flashlock_reset = NULL",
+             foreign_key_checks = 0, @audit_reset = 1; BEGIN",
+            "ROLLBACK; SET sql_mode = @mode, foreign_key_checks = 1, @audit_reset = NULL",
         ),
     }
 }

@@ -3,7 +3,7 @@
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
 use crate::harness::audit::file::quoting::{sql_name, sql_string};
 
-/// Recreates each trigger so that it does nothing in a session that has set `@flashlock_reset`.
+/// Recreates each trigger so that it does nothing in a session that has set `@audit_reset`.
 pub(super) async fn add_guards(database: &Database) -> Result<(), String> {
     let name =
         |text: &Option<String>| sql_name(text.as_deref().unwrap_or_default(), database.product);
@@ -28,7 +28,7 @@ pub(super) async fn add_guards(database: &Database) -> Result<(), String> {
             format!(
                 "USE {schema}; DROP TRIGGER {trigger}; SET @mode = @@sql_mode, sql_mode = {mode}"
             ),
-            format!("{head} IF @flashlock_reset IS NULL THEN {body}\n; END IF"),
+            format!("{head} IF @audit_reset IS NULL THEN {body}\n; END IF"),
             format!("SET sql_mode = @mode; USE {own_schema}"),
         ] {
             database.rows(&sql).await?;

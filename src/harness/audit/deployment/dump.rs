@@ -31,6 +31,7 @@ pub(super) struct Dump {
     pub created_databases: BTreeSet<String>,
     created_roles: BTreeSet<String>,
     used_roles: BTreeSet<String>,
+    definers: BTreeSet<(String, String)>,
     /// Whether it has the header in which `mysqldump` saves the settings that its footer restores.
     saves_settings: bool,
 }
@@ -67,6 +68,18 @@ impl Dump {
         roles.filter(|role| !role.starts_with("pg_") && !BUILT_IN_ROLES.contains(&role.as_str()))
     }
 
+    /// Returns the users and hosts of the MySQL accounts without which its views and routines cannot run.
+    pub(super) fn missing_definers(&self) -> impl Iterator<Item = &(String, String)> {
+        let is_created = |user: &str| {
+            self.created_roles
+                .iter()
+                .any(|it| it.split(['\'', '`', '@']).next() == Some(user))
+        };
+        self.definers
+            .iter()
+            .filter(move |(user, _)| !is_created(user))
+    }
+
     /// Returns the text that replaces `line`, if any.
     fn follow(&mut self, section: &mut Section, line: &str) -> Option<String> {
         let starts_with_any = |starts: &[&str]| starts.iter().any(|it| line.starts_with(it));
@@ -94,7 +107,8 @@ impl Dump {
 
         if line.starts_with("COPY ") && line.ends_with("FROM stdin;") {
             *section = Section::Data;
-        } else if !line.starts_with("--") {
+        } else if !line.starts_with("--") && !line.starts_with("INSERT INTO ") {
+            self.definers.extend(definer(line));
             line.split(';')
                 .for_each(|statement| self.note_names(statement));
         }
@@ -136,6 +150,20 @@ impl Dump {
             names.extend(words[index..].iter().take(count).map(|word| unquote(word)));
         }
     }
+}
+
+fn definer(line: &str) -> Option<(String, String)> {
+    let account = line
+        .split_once("DEFINER")?
+        .1
+        .trim_start()
+        .strip_prefix('=')?;
+    let (user, host) = account
+        .trim_start()
+        .split([' ', '*'])
+        .next()?
+        .split_once('@')?;
+    Some((unquote(user), unquote(host)))
 }
 
 fn unquote(word: &str) -> String {

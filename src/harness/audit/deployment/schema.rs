@@ -35,7 +35,6 @@ pub(super) async fn load(
     }
     if let Some(file) = file {
         load_file(servers, shell, &admin, key, file).await?;
-        admin.ensure_definers().await?;
         if launch.database_account.namespace.is_none() && !admin.has_tables().await? {
             adopt_database(servers, &admin).await?;
         }
@@ -82,6 +81,9 @@ async fn load_file(
         }
         format!("psql -Xq -v ON_ERROR_STOP=1 {POSTGRES_OPTIONS} -f - -d")
     } else {
+        for (user, host) in dump.missing_definers() {
+            admin.ensure_mysql_account(user, host).await?;
+        }
         format!("mariadb {MYSQL_OPTIONS} -u root")
     };
     let mut variables = servers.variables(None);

@@ -35,7 +35,7 @@ impl Place {
 fn tier(site: &Site) -> usize {
     let has_effect = site.effect != Effect::None || site.role == Role::Commit;
     match (has_effect, site.touches_books || site.is_consumer) {
-        _ if site.effect == Effect::Session => 3,
+        _ if site.effect == Effect::SessionChange => 3,
         _ if matches!(site.role, Role::Boundary | Role::Acknowledge) => 0,
         (true, true) => 0,
         (false, true) => 1,
@@ -130,7 +130,7 @@ fn last_change(route: &Route) -> usize {
 }
 
 pub(super) fn for_fault(route: &Route, fault: Fault) -> Vec<Place> {
-    let has_effect = |site: &Site| !matches!(site.effect, Effect::None | Effect::Session);
+    let has_effect = |site: &Site| !matches!(site.effect, Effect::None | Effect::SessionChange);
     let first_effect = route
         .sites
         .iter()
@@ -140,7 +140,7 @@ pub(super) fn for_fault(route: &Route, fault: Fault) -> Vec<Place> {
     for (index, site) in route.sites.iter().enumerate() {
         let is_impossible =
             site.role == Role::Boundary || (site.role == Role::Deliver && fault == Fault::Error);
-        if is_impossible || (site.effect == Effect::Session && index < first_effect) {
+        if is_impossible || (site.effect == Effect::SessionChange && index < first_effect) {
             continue;
         }
         let mut place = Place::at(site);
@@ -181,9 +181,7 @@ pub(super) fn for_redelivery(route: &Route) -> Vec<Place> {
 /// Holds the consumer at its first SQL statement. Clients of Redis time out sooner than a process starts.
 pub(super) fn while_queued(route: &Route) -> Vec<Place> {
     let mut sites = route.sites.iter().filter(|site| site.is_consumer);
-    let stores_order = sites
-        .clone()
-        .any(|site| site.role.is_sql() && site.changes_books());
+    let stores_order = sites.clone().any(Site::is_deferred_write);
     Vec::from_iter(
         sites
             .find(|site| site.role.is_sql() && stores_order)

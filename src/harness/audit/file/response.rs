@@ -177,3 +177,33 @@ fn check_pointer(pointer: &str) -> Result<(), String> {
         "{pointer:?} is not a JSON pointer; write \"/{path}\""
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn not_matches_only_another_value_that_is_present() {
+        let pattern =
+            Pattern::try_from(json!({"json": {"/data": {"not": [0, -1]}}, "not": 500})).unwrap();
+        let matches = |status, json| {
+            pattern.matches(&Response {
+                status,
+                json,
+                ..Response::default()
+            })
+        };
+        assert!(matches(200, json!({"data": 7})));
+        assert!(!matches(500, json!({"data": 7})));
+        for json in [
+            json!({"data": 0}),
+            json!({"data": -1}),
+            json!({"data": null}),
+            json!({}),
+        ] {
+            assert!(!matches(200, json));
+        }
+    }
+}

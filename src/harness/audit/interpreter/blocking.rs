@@ -20,6 +20,8 @@ const WAIT_MIN: Duration = Duration::from_millis(100);
 const EXTRA_REPEATS: usize = 2;
 /// B has stalled after this long without a command. It may wait for a server that has no proxy.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// This covers a consumer that polls its queue every second.
+const CONSUMER_SILENCE: Duration = Duration::from_millis(1500);
 const LONG_HOLD_MAX: Duration = Duration::from_secs(5);
 /// The part of its lease for which A may be held. It needs the rest to finish.
 const LEASE_SHARE: f64 = 0.8;
@@ -86,9 +88,7 @@ impl Run<'_> {
                 let answer = self.buyer(actor).attempt().answer;
                 let may_have_queued = self.behavior.has_consumer && answer == Answer::Succeeded;
                 if !may_have_queued
-                    || self
-                        .testbed
-                        .is_quiet(*finished_at.get_or_insert_with(Instant::now))
+                    || self.has_consumed(started, *finished_at.get_or_insert_with(Instant::now))
                 {
                     return Ok(Rival::Finished(answer));
                 }
@@ -112,6 +112,27 @@ impl Run<'_> {
             was_waiting = is_waiting;
         }
         Ok(state)
+    }
+
+    /// Returns whether the consumer of B's order has come to its end, or has been silent for long.
+    fn has_consumed(&self, started: Instant, responded: Instant) -> bool {
+        let sites = self
+            .behavior
+            .sites_of(self.observation.borrow().trial.rival_flow());
+        let last = sites.iter().rfind(|it| {
+            it.is_consumer && (it.role == Role::Acknowledge || it.effect.changes_data())
+        });
+        let sent = self.rival_commands(started);
+        let has_ended = last.is_none_or(|last| {
+            sent.iter()
+                .any(|it| last.position.command.as_ref() == Some(&it.statement.shape))
+        });
+        let silence = if has_ended {
+            self.testbed.silence.get()
+        } else {
+            CONSUMER_SILENCE
+        };
+        self.testbed.traffic.is_quiet(silence, responded)
     }
 
     async fn waits_for_database(&self) -> Result<bool, String> {
@@ -152,7 +173,11 @@ impl Run<'_> {
             // Without any command, the other process cannot know of the user's first request.
             Answer::Refused if is_same_user => !sent.is_empty(),
             Answer::Refused => has_touched_books || buyer.status() != Some(TOO_MANY_REQUESTS),
-            Answer::Failed => has_touched_books && !buyer.is_shut_out(),
+            Answer::Failed if buyer.is_shut_out() => false,
+            Answer::Failed if is_same_user => {
+                sent.iter().any(|it| !it.statement.effect.is_session())
+            }
+            Answer::Failed => has_touched_books,
         }
     }
 }

@@ -14,7 +14,10 @@ const TELLING_COLUMNS: [&str; 12] = [
     "stock", "avail", "alloc", "remain", "sold", "quantity", "qty", "count", "state", "status",
     "version", "num",
 ];
-const SESSION_FUNCTIONS: [&str; 7] = [
+/// These change no table, and neither do those that start with `PG_`.
+const BUILT_IN_FUNCTIONS: [&str; 9] = [
+    "SLEEP",
+    "ROW_COUNT",
     "LAST_INSERT_ID",
     "NEXTVAL",
     "CURRVAL",
@@ -163,8 +166,9 @@ fn effect(shape: &str, words: &[String], role: Role) -> Effect {
     let function = called
         .and_then(|it| it.split_once('('))
         .map(|(name, _)| name);
-    let calls_routine =
-        function.is_some_and(|name| !name.contains(' ') && !SESSION_FUNCTIONS.contains(&name));
+    let calls_routine = function.is_some_and(|name| {
+        !name.contains(' ') && !name.starts_with("PG_") && !BUILT_IN_FUNCTIONS.contains(&name)
+    });
     match (role, verb) {
         (Role::Read, _) if calls_routine => Effect::Routine,
         (Role::Write, _) if shape.contains(';') => Effect::Routine,

@@ -27,6 +27,7 @@ pub(super) struct Breakpoint {
     step: usize,
     /// Whether the step has yet to receive its response.
     pub is_requesting: bool,
+    has_delivered: bool,
     occurrences: HashMap<String, usize>,
 }
 
@@ -48,6 +49,7 @@ impl Traffic {
             holds,
             step: 0,
             is_requesting: true,
+            has_delivered: false,
             occurrences: HashMap::new(),
         });
         receiver
@@ -66,6 +68,7 @@ impl Traffic {
         if let Some(breakpoint) = &mut self.state().breakpoint {
             breakpoint.step = step;
             breakpoint.is_requesting = true;
+            breakpoint.has_delivered = false;
             breakpoint.occurrences.clear();
         }
     }
@@ -149,8 +152,11 @@ impl Traffic {
 impl Breakpoint {
     fn advance(&mut self, origin: &Origin, statement: &Statement, round_trips: u32) -> Site {
         let is_command = statement.role != Role::Boundary;
-        let is_outside_request =
-            !self.is_requesting || origin.lane != Lane::A || statement.role.is_consumption();
+        self.has_delivered |= statement.role == Role::Deliver;
+        let is_outside_request = !self.is_requesting
+            || origin.lane != Lane::A
+            || statement.role.is_consumption()
+            || (self.has_delivered && statement.role.is_sql());
         let occurrences = self.occurrences.entry(statement.shape.clone()).or_default();
         Site {
             position: Position {

@@ -12,8 +12,9 @@ use crate::harness::lab::proxy::recorder::{Action, Command, Method, Observer, Re
 
 /// No recorded command has this id.
 const IGNORED: (u64, Action) = (0, Action::Forward);
-/// A delivery waits no longer for the response to its request, which may depend on it.
-const DEFERRAL_MAX: Duration = Duration::from_millis(700);
+/// A delivery waits no longer for the response to its request, whose publisher confirm may be queued
+/// behind it on the same connection.
+const DEFERRAL_MAX: Duration = Duration::from_millis(300);
 
 pub(super) struct ProcessObserver {
     pub traffic: Traffic,

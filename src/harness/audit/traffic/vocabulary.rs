@@ -85,7 +85,10 @@ impl Vocabulary {
         let names = &statement.names;
         let is_in = |set| !names.is_disjoint(set);
         if is_in(&self.sessions) && names.is_subset(&self.sessions) && !is_in(&self.declared) {
-            statement.effect = Effect::Session;
+            statement.effect = match statement.effect {
+                Effect::None => Effect::SessionRead,
+                _ => Effect::SessionChange,
+            };
             return;
         }
         statement.touches_books |=
@@ -94,7 +97,8 @@ impl Vocabulary {
             self.apply_to_redis(statement);
         }
         statement.touches_books |= statement.effect == Effect::Lock
-            || (statement.effect == Effect::Routine && statement.names.is_empty());
+            || (statement.effect == Effect::Routine
+                && (statement.role == Role::Read || statement.names.is_empty()));
     }
 
     fn apply_to_redis(&self, statement: &mut Statement) {
