@@ -240,6 +240,7 @@ lint-js:
 	$(JS_TOOLS)/tsc --project examples/adapters
 
 JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
+SPRING_MAVEN := mvn --quiet --batch-mode --file examples/shops/spring
 
 # Status 3 means that Maven, or a library, is unavailable.
 .PHONY: lint-java lint-go
@@ -247,6 +248,8 @@ lint-java:
 	@for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || \
 		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
 	@examples/shops/java/build.sh >/dev/null || { [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide the Java shop"; }
+	@if $(SPRING_MAVEN) dependency:resolve compiler:help resources:help; then $(SPRING_MAVEN) compile; \
+		else echo 'SKIPPED: Maven cannot provide the Spring Boot shop'; fi
 	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)
 
 # `go vet` compiles every dependency, and optimizing them would be wasted.
