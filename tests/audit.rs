@@ -5,12 +5,17 @@ mod file;
 mod java;
 mod lifecycle;
 mod own_service;
+mod project;
+mod queues;
 mod report;
+mod steps;
 mod symptoms;
 mod target;
+mod verdicts;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -62,6 +67,16 @@ fn audit(file: impl AsRef<Path>, env: &[(&str, &str)], options: &str, status: i3
 /// Audits a design of `more_designs.py`, with a changed copy of the Python shop's file.
 #[track_caller]
 fn audit_variant(design: &str, changes: &[(&str, &str)], options: &str, status: i32) -> Run {
+    audit(
+        with_more_designs(changes).path(),
+        &[("DESIGN", design)],
+        options,
+        status,
+    )
+}
+
+#[track_caller]
+fn with_more_designs(changes: &[(&str, &str)]) -> Variant {
     let launch = [
         // The migration runs in `shop.py`, which knows only its own designs.
         (
@@ -74,13 +89,21 @@ fn audit_variant(design: &str, changes: &[(&str, &str)], options: &str, status: 
         ),
         ("\"packages\"", "\".:packages\""),
     ];
-    let variant = Variant::of(PYTHON_SHOP, &[&launch, changes].concat());
-    audit(variant.path(), &[("DESIGN", design)], options, status)
+    Variant::of(PYTHON_SHOP, &[&launch, changes].concat())
 }
 
 #[track_caller]
 fn audit_design(design: &str, options: &str, status: i32) -> Run {
     audit(PYTHON_SHOP, &[("DESIGN", design)], options, status)
+}
+
+#[track_caller]
+fn wait_until(condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !condition() {
+        assert!(Instant::now() < deadline);
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 fn install_drivers() {
@@ -115,6 +138,10 @@ impl Variant {
         }
         std::fs::write(dir.path().join("variant.toml"), text).unwrap();
         Self(dir)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.0.path().join(name), text).unwrap();
     }
 
     fn path(&self) -> PathBuf {

@@ -58,6 +58,24 @@ fn mistakes_in_the_text_are_found_before_anything_starts() {
             "UNSET",
             "which is not set",
         ],
+        [
+            "redis = true",
+            "redis_password = \"x\"",
+            "redis_password",
+            "needs `redis = true`",
+        ],
+        [
+            "{{redis_url}}",
+            "{{rabbitmq_url}}",
+            "rabbitmq_url",
+            "needs `rabbitmq = true`",
+        ],
+        [
+            "[env]",
+            "[processes.worker]\nstart = \"true\"\ncount = 3\n[env]",
+            "[processes",
+            "at most 2",
+        ],
         ["redis = true", "", "redis_url", "needs `redis = true`"],
         [
             "\"postgres\"",
@@ -108,6 +126,12 @@ fn mistakes_about_the_shop_are_found_by_the_first_purchases() {
             "\"/number\"",
             "[[purchase]]",
             "lacks the value to capture as `order`",
+        ],
+        [
+            "SELECT COUNT(*) FROM orders WHERE",
+            "VALUES (0), (0) --",
+            "sold =",
+            "but got 2 rows",
         ],
         [
             "state <> 'cancelled'",

@@ -1,4 +1,4 @@
-//! The Java reference shop has no defect, through Connector/J and Redisson on MySQL.
+//! The Java reference shop and the Spring Boot shop have no defect.
 
 use std::process::Command;
 
@@ -41,4 +41,13 @@ fn every_design_of_the_reference_shop_passes() {
             run.output
         );
     }
+}
+
+#[test]
+#[ignore = "needs Maven and MySQL"]
+fn the_spring_boot_shop_passes_with_its_messages() {
+    let run = audit("examples/shops/spring/shop.toml", &[], "", 0);
+    assert!(run.findings().is_empty(), "{}", run.output);
+    run.assert_prints("Second delivery, Restart with a queued order");
+    assert_eq!(run.report()["has_untested_messages"], false);
 }

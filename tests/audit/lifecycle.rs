@@ -1,22 +1,12 @@
 //! The audit uses only the servers that it has started, and leaves no process behind.
 
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use flashlock::lab::Lab;
 use flashlock::server::postgres::POSTGRES;
 
-use super::{PYTHON_SHOP, Variant, audit, command};
+use super::{PYTHON_SHOP, Variant, audit, command, wait_until};
 use crate::docs::read;
-
-#[track_caller]
-fn wait_until(condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !condition() {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
 
 #[tokio::test]
 async fn a_shop_that_uses_its_own_database_is_stopped_after_one_purchase() {

@@ -1,19 +1,24 @@
 """Runs the Python shop with further designs, which show the symptoms that its classic bugs do not."""
 
 import contextlib
+import functools
 import os
 import runpy
+import time
 import uuid
 
+import web
 from designs import (
     DEDUCT,
     DESIGNS,
     RESTOCK,
     Design,
+    conditional_cancel,
     conditional_update,
     insert_order,
+    no_lock,
 )
-from store import Refused, transaction
+from store import Refused, cache, transaction
 
 
 def design(flow):
@@ -79,5 +84,121 @@ def swallowed_payment(order):
     with contextlib.suppress(Exception), transaction() as tx:
         tx.write("INSERT INTO payment (order_id) VALUES (%s)", order)
 
+
+@design("buy")
+def ignored_lock_timeout(user):
+    lock = cache.lock("lock", timeout=60, sleep=0.02)
+    is_held = lock.acquire(blocking_timeout=1)
+    try:
+        return no_lock(user)
+    finally:
+        if is_held:
+            lock.release()
+
+
+@design("buy")
+def conflict_is_sold_out(user):
+    with transaction() as tx:
+        stock = tx.read("SELECT stock FROM product")
+        if not tx.write(DEDUCT + " AND stock = %s", stock):
+            raise Refused("sold out")
+        return insert_order(tx, user)
+
+
+@design("buy")
+def cached_without_transaction(user):
+    cache.set("page", "Tea", ex=3600)
+    with transaction() as tx:
+        if not tx.write(DEDUCT):
+            raise Refused("sold out")
+    with transaction() as tx:
+        order = insert_order(tx, user)
+    cache.delete("page")
+    return order
+
+
+@design("buy")
+def racy_statement(user):
+    with transaction() as tx:
+        if not tx.read("SELECT take_unit()"):
+            raise Refused("sold out")
+        return insert_order(tx, user)
+
+
+@design("buy")
+def trigger_deducts(user):
+    with transaction() as tx:
+        if tx.read("SELECT stock FROM product FOR UPDATE") < 1:
+            raise Refused("sold out")
+        return insert_order(tx, user)
+
+
+@design("pay")
+def second_payment_deducts(order):
+    with transaction() as tx:
+        if tx.write("UPDATE orders SET state = 'paid' WHERE id = %s AND state = 'pending'", order):
+            tx.write("INSERT INTO payment (order_id) VALUES (%s)", order)
+        else:
+            tx.write("UPDATE product SET stock = stock - 1")
+
+
+@design("cancel")
+def cancel_overwrites_payment(order):
+    with transaction() as tx:
+        if tx.read("SELECT state FROM orders WHERE id = %s", order) != "pending":
+            raise Refused("not pending")
+        if tx.write("UPDATE orders SET state = 'cancelled' WHERE id = %s AND state <> 'cancelled'", order):
+            tx.write(RESTOCK)
+
+
+@design("cancel")
+def no_cancel_at_zero(order):
+    with transaction() as tx:
+        assert tx.read("SELECT stock FROM product") > 0
+    conditional_cancel(order)
+
+
+@design("cancel")
+def no_restock(order):
+    with transaction() as tx:
+        tx.write("UPDATE orders SET state = 'cancelled' WHERE id = %s", order)
+
+
+memory = set()
+
+
+def rate_limit(route, method, path, body):
+    if path == "/orders":
+        if any(time.monotonic() - at < 0.3 for at in memory):
+            return 429, {}
+        memory.add(time.monotonic())
+    return route(method, path, body)
+
+
+def local_sessions(route, method, path, body):
+    if path == "/login":
+        memory.add(body["user"])
+        return 200, {}
+    if path == "/orders" and body["user"] not in memory:
+        return 302, {}
+    return route(method, path, body)
+
+
+def sold_out_flag(route, method, path, body):
+    if method == "PUT":
+        memory.clear()
+    if path == "/orders" and memory:
+        raise Refused("sold out")
+    try:
+        return route(method, path, body)
+    except Refused:
+        memory.add("sold out")
+        raise
+
+
+# MIDDLEWARE names one of the functions above, which then receives each request first.
+if middleware := globals().get(os.environ.get("MIDDLEWARE")):
+    serve = web.serve
+    web.serve = lambda port, route, job: serve(port, functools.partial(middleware, route), job)
 
 runpy.run_module("shop")

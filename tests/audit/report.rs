@@ -84,6 +84,12 @@ fn a_queued_shop_with_sessions_is_audited_without_writing_a_secret() {
         run.output
     );
 
+    let timeline = run.report()["findings"][0]["timeline"].to_string();
+    assert!(
+        timeline.contains("DELIVER queue") && !timeline.contains("GET s:"),
+        "{timeline}"
+    );
+
     let written = files(&run.file(""), "").into_iter().map(read);
     let texts: Vec<_> = written.chain([setup.output, run.output]).collect();
     assert!(texts.iter().any(|text| text.contains("logged in")));

@@ -9,10 +9,11 @@ from functools import partial
 from typing import Any, Protocol
 
 import redis
-from store import cache
 
 NAME = "orders"
 CONSUMER = f"worker-{os.environ.get('PROCESS')}"
+
+server = redis.Redis.from_url(os.environ.get("QUEUE_URL", os.environ["REDIS_URL"]))
 
 
 @dataclass
@@ -61,10 +62,10 @@ class RabbitMq:
 class RedisStream:
     def __init__(self) -> None:
         with suppress(redis.ResponseError):
-            cache.xgroup_create(NAME, "shop", "0", mkstream=True)
+            server.xgroup_create(NAME, "shop", "0", mkstream=True)
 
     def publish(self, user: str) -> None:
-        cache.xadd(NAME, {"user": user})
+        server.xadd(NAME, {"user": user})
 
     def pending(self) -> Iterator[Message]:
         yield from self.read("0")
@@ -74,27 +75,27 @@ class RedisStream:
             yield from self.read(">", count=1, block=2000)
 
     def read(self, after: str, **options: Any) -> Iterator[Message]:
-        for _, entries in cache.xreadgroup("shop", CONSUMER, {NAME: after}, **options):
+        for _, entries in server.xreadgroup("shop", CONSUMER, {NAME: after}, **options):
             for entry, fields in entries:
-                yield Message(fields[b"user"].decode(), partial(cache.xack, NAME, "shop", entry))
+                yield Message(fields[b"user"].decode(), partial(server.xack, NAME, "shop", entry))
 
 
 class RedisList:
     """Each consumer moves its message to a list of its own, and removes it from there when it is done."""
 
     def publish(self, user: str) -> None:
-        cache.rpush(NAME, user)
+        server.rpush(NAME, user)
 
     def pending(self) -> Iterator[Message]:
-        yield from map(self.message, cache.lrange(CONSUMER, 0, -1))
+        yield from map(self.message, server.lrange(CONSUMER, 0, -1))
 
     def consume(self) -> Iterator[Message]:
         while True:
-            if user := cache.blmove(NAME, CONSUMER, 2):
+            if user := server.blmove(NAME, CONSUMER, 2):
                 yield self.message(user)
 
     def message(self, user: bytes) -> Message:
-        return Message(user.decode(), partial(cache.lrem, CONSUMER, 1, user))
+        return Message(user.decode(), partial(server.lrem, CONSUMER, 1, user))
 
 
 QUEUES: dict[str, Callable[[], Queue]] = {"rabbitmq": RabbitMq, "stream": RedisStream, "list": RedisList}
