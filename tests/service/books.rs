@@ -92,6 +92,36 @@ async fn orders_without_a_deduction_raise_the_alarm_of_the_audit() {
     join_all(cases.map(check)).await;
 }
 
+/// The ordinary transaction `lua` deducts only in Redis, and a comparison writes its stock back.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_audit_leaves_the_stock_of_an_ordinary_transaction_alone() {
+    const ID_OF_LUA: &str = "00000000-0000-4000-8000-f1a5410c0c00";
+
+    let mut shop = Shop::open("postgres", 1, "--without-jobs").await;
+    let activity = &shop
+        .create(
+            "db-conditional-update",
+            &[("tea", 2)],
+            json!({"id": ID_OF_LUA}),
+        )
+        .await;
+    insert_order_without_deduction(&shop, activity).await;
+    let other = &shop.create("db-version", &[("cup", 2)], json!({})).await;
+    let options = "--allow-control --ordinary-statements 0".to_string();
+    shop.start_service(&[("OPTIONS", options)]).await;
+
+    // The second correction of another activity shows that a whole round of audits has ended.
+    let available = async |id| shop.books(id).await["stock"][0]["available"].clone();
+    for wrong in [1, 0] {
+        shop.execute(&format!(
+            "UPDATE activity_sku SET available = {wrong} WHERE sku = 'cup'"
+        ))
+        .await;
+        eventually("an audit", async || available(other).await == 2).await;
+    }
+    assert_eq!(available(activity).await, 2);
+}
+
 /// Creates a sale with paid orders for all units but one. None of them has been deducted.
 async fn large_sale(shop: &Shop, database: &str, thousands: i64) -> String {
     let stock = [("tea", 1000 * thousands + 1)];

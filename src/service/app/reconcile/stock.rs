@@ -10,7 +10,6 @@ use uuid::Uuid;
 
 use super::schedule::{Due, LastAudit};
 use super::{AUDIT_JOB, CONCURRENCY};
-use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind};
 use crate::service::app::stalls::Work;
@@ -110,7 +109,18 @@ impl App {
 
         let sale = self.sale(id).await;
         let store = self.store.clone();
-        let scan = tokio::spawn(async move { scan(&store, &sale?.activity, due).await });
+        let substitute = self.servers.instruments.substitute.as_ref();
+        let is_replaced = substitute.is_some_and(|it| it.replaces(id));
+        let scan = tokio::spawn(async move {
+            // A control is meant to oversell, and the harness checks a substitute's stock itself.
+            if sale?.activity.is_control() || is_replaced {
+                return Ok(Scan::Summed {
+                    live_orders: 0,
+                    books: Vec::new(),
+                });
+            }
+            scan(&store, id, due).await
+        });
         Some(Audit {
             stock: activity.clone(),
             started_at,
@@ -187,21 +197,13 @@ impl App {
     }
 }
 
-async fn scan(store: &Store, activity: &Activity, due: Due) -> Result<Scan, Refusal> {
-    // A control is meant to oversell.
-    if activity.is_control() {
-        return Ok(Scan::Summed {
-            live_orders: 0,
-            books: Vec::new(),
-        });
-    }
-
+async fn scan(store: &Store, id: Uuid, due: Due) -> Result<Scan, Refusal> {
     // The count comes first, so that it includes no order that the sum has missed.
-    let live_orders = store.count_live_orders(activity.id).await?;
+    let live_orders = store.count_live_orders(id).await?;
     if due == Due::Count(live_orders) {
         return Ok(Scan::SameCount);
     }
-    let books = checked_books(store, activity.id).await?;
+    let books = checked_books(store, id).await?;
     Ok(Scan::Summed { live_orders, books })
 }
 
