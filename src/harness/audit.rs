@@ -58,6 +58,9 @@ use self::trial::{Experiment, Flow, Trial};
 use crate::harness::run::Outcome;
 use crate::service::logging::print_notice;
 
+/// The error of a failed start, beside its logs. Another run may replace those.
+const ERROR_FILE: &str = "audit-error.log";
+
 /// How the command has ended.
 pub(crate) enum End {
     /// The run directory has a history to report on.
@@ -81,6 +84,7 @@ pub(crate) async fn run(plan: &AuditPlan, out: &Path) -> Result<End, Box<dyn Err
     ended.map_err(|error| {
         let mut message = secrets.mask(&error.to_string());
         if is_unused(out) && logs.save(out, &secrets).unwrap_or(false) {
+            let _best_effort = fs::write(out.join(ERROR_FILE), &message);
             message += &format!("\nThe logs are in {}.", out.display());
         }
         message.into()
@@ -90,7 +94,8 @@ pub(crate) async fn run(plan: &AuditPlan, out: &Path) -> Result<End, Box<dyn Err
 /// Returns whether `out` holds at most the logs of a failed start.
 fn is_unused(out: &Path) -> bool {
     let mut files = fs::read_dir(out).into_iter().flatten().flatten();
-    files.all(|file| file.path().extension().is_some_and(|it| it == "log"))
+    let has_failed = out.join(ERROR_FILE).is_file();
+    files.all(|file| has_failed && file.path().extension().is_some_and(|it| it == "log"))
 }
 
 fn write_example(path: &Path) -> Result<(), String> {
@@ -181,6 +186,7 @@ async fn audit(
         accepted: plan.accept.clone(),
     };
     fs::create_dir_all(out)?;
+    let _usually_absent = fs::remove_file(out.join(ERROR_FILE));
     runner::run(&testbed, Writer::create(out, header)?, started).await?;
     Ok(End::Recorded)
 }

@@ -24,9 +24,7 @@ struct SavedTable {
 impl Snapshot {
     /// Copies the tables, and prepares the database for [`Self::restore`].
     pub(in crate::harness::audit) async fn take(database: &Database) -> Result<Self, String> {
-        if database.product != Product::Postgres {
-            trigger::add_guards(database).await?;
-        }
+        trigger::exempt_resets(database).await?;
         let mut snapshot = Self::copy(database).await?;
         for saved in &mut snapshot.0 {
             let count = database

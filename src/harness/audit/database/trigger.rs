@@ -1,10 +1,27 @@
-//! Keeps the triggers of MariaDB and MySQL from firing during a reset, for which they have no setting.
+//! Keeps triggers from firing during a reset.
 
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
 use crate::harness::audit::file::quoting::{sql_name, sql_string};
+use crate::harness::bench::plan::Product;
 
-/// Recreates each trigger so that it does nothing in a session that has set `@audit_reset`.
-pub(super) async fn add_guards(database: &Database) -> Result<(), String> {
+/// A reset acts as a replica, in which PostgreSQL fires only the triggers that ask for it.
+const POSTGRES_CHANGES: &str = "
+    SELECT format('ALTER TABLE %s %s TRIGGER %I', tgrelid::regclass, CASE tgenabled WHEN 'A' THEN 'ENABLE' ELSE 'DISABLE' END, tgname)
+    FROM pg_trigger WHERE tgenabled IN ('A', 'R')";
+
+pub(super) async fn exempt_resets(database: &Database) -> Result<(), String> {
+    if database.product != Product::Postgres {
+        return add_guards(database).await;
+    }
+    for sql in database.values(POSTGRES_CHANGES).await? {
+        database.rows(&sql).await?;
+    }
+    Ok(())
+}
+
+/// MariaDB and MySQL cannot switch a trigger off. Each is recreated so that it does nothing in a session
+/// that has set `@audit_reset`.
+async fn add_guards(database: &Database) -> Result<(), String> {
     let name =
         |text: &Option<String>| sql_name(text.as_deref().unwrap_or_default(), database.product);
     let list = format!(

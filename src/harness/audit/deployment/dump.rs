@@ -17,6 +17,7 @@ const SKIPPED: [&str; 4] = [
 const CLIENT_COMMANDS: [&str; 2] = ["\\restrict ", "\\unrestrict "];
 /// In a `CREATE DATABASE` of `pg_dump`, this precedes a locale that the machine may lack.
 const LOCALE_CLAUSE: &str = " WITH TEMPLATE = template0 ";
+const POSTGRES_HEADER: &str = "-- PostgreSQL database dump";
 const BUILT_IN_ROLES: [&str; 5] = [
     "public",
     "current_user",
@@ -34,6 +35,8 @@ pub(super) struct Dump {
     definers: BTreeSet<(String, String)>,
     /// Whether it has the header in which `mysqldump` saves the settings that its footer restores.
     saves_settings: bool,
+    /// Whether the header of `pg_dump` has passed, and no object has been created since.
+    is_in_preamble: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -101,7 +104,14 @@ impl Dump {
         self.saves_settings |= line.starts_with("/*!") && line.contains("SET @OLD_");
         let restores_nothing =
             !self.saves_settings && line.starts_with("/*!") && line.contains("=@OLD_");
-        if restores_nothing || starts_with_any(&CLIENT_COMMANDS) {
+        self.is_in_preamble =
+            line == POSTGRES_HEADER || (self.is_in_preamble && !line.starts_with("CREATE "));
+        // `pg_dump --clean` first drops what it is about to create.
+        let drops_nothing = self.is_in_preamble
+            && starts_with_any(&["DROP ", "ALTER TABLE "])
+            && line.contains("DROP ")
+            && line.ends_with(';');
+        if drops_nothing || restores_nothing || starts_with_any(&CLIENT_COMMANDS) {
             return Some(String::new());
         }
 

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{FORMAT, Header, History, Observation};
 use crate::harness::run::file_error;
@@ -38,13 +39,16 @@ impl History {
         let lines = bytes
             .split(|byte| *byte == b'\n')
             .filter(|line| !line.trim_ascii().is_empty());
+        // A later format may have a header that this version cannot parse.
+        let first: Value =
+            serde_json::from_slice(lines.clone().next().unwrap_or_default()).unwrap_or_default();
+        if first["header"]["format"].as_u64() > Some(FORMAT.into()) {
+            return Err(invalid("a later version of flashlock has written it"));
+        }
         let mut lines = lines.map(serde_json::from_slice);
         let Some(Ok(Line::Header(header))) = lines.next() else {
             return Err(invalid("the first line is damaged"));
         };
-        if header.format > FORMAT {
-            return Err(invalid("a later version of flashlock has written it"));
-        }
 
         let mut history = Self::new(*header);
         for line in lines {
