@@ -4,7 +4,6 @@ import contextlib
 import functools
 import os
 import runpy
-import time
 import uuid
 
 import web
@@ -168,10 +167,9 @@ memory = set()
 
 
 def rate_limit(route, method, path, body):
-    if path == "/orders":
-        if any(time.monotonic() - at < 0.3 for at in memory):
-            return 429, {}
-        memory.add(time.monotonic())
+    if path == "/orders" and body["user"] not in memory:
+        memory.add(body["user"])
+        return 429, {}
     return route(method, path, body)
 
 

@@ -5,6 +5,8 @@ use super::{Run, Variant, audit};
 const SHOP: &str = "examples/shops/python/queued.toml";
 const WITHOUT_RABBITMQ: [(&str, &str); 2] = [("rabbitmq = true", ""), ("AMQP_URL", "# AMQP_URL")];
 const QUICK_RECOVERY: (&str, &str) = ("recover_s = 4", "recover_s = 2");
+/// On a busy machine, the relay would duplicate a slow publish, and so trigger a bug outside its trial.
+const LATE_RELAY: (&str, &str) = ("[env]", "[env]\nRELAY_AFTER_S = 600");
 
 #[track_caller]
 fn audit_queue(
@@ -30,7 +32,11 @@ fn audit_queue(
 
 #[track_caller]
 fn assert_found(queue: &str, design: &str, experiment: &str, finding: &str) -> Run {
-    let run = audit_queue(queue, design, &[QUICK_RECOVERY], experiment, 1);
+    let changes: &[_] = match design {
+        "not-idempotent" | "retry-duplicate" => &[QUICK_RECOVERY, LATE_RELAY],
+        _ => &[QUICK_RECOVERY],
+    };
+    let run = audit_queue(queue, design, changes, experiment, 1);
     run.assert_finds(&format!("defect {finding}"));
     run
 }

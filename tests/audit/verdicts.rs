@@ -86,6 +86,7 @@ fn a_cache_key_is_not_taken_for_a_lease() {
 fn the_audit_waits_for_a_rate_limit() {
     let limit = ("[env]", "[env]\nMIDDLEWARE = \"rate_limit\"");
     let run = audit_variant("conditional-update", &[limit], "--only sequence", 0);
+    run.assert_prints("after responses with status 429");
     assert!(run.findings().is_empty(), "{}", run.output);
 }
 

@@ -1,5 +1,6 @@
 """Seven bugs of a shop that queues its orders, each followed by its correct twin. DESIGNS names them."""
 
+import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -9,7 +10,7 @@ from designs import DEDUCT, insert_order, read_check_write
 from queues import Message, orders
 from store import Refused, cache, transaction
 
-RELAY_AFTER_S = 1
+RELAY_AFTER_S = float(os.environ.get("RELAY_AFTER_S", "1"))
 RESERVE = """
 if redis.call('SISMEMBER', KEYS[2], ARGV[1]) == 1 then return 'one order per user' end
 if tonumber(redis.call('GET', KEYS[1])) < 1 then return 'sold out' end

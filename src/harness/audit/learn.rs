@@ -175,7 +175,7 @@ async fn trace(
 }
 
 /// Lets the consumer finish within the step that has queued its message.
-async fn wait_for_consumer(testbed: &Testbed, flow: Flow, step: usize) {
+pub(super) async fn wait_for_consumer(testbed: &Testbed, flow: Flow, step: usize) {
     if !testbed.traffic.has_consumer() {
         return;
     }

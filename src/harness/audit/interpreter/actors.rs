@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::Run;
 use crate::harness::audit::buyer::Buyer;
 use crate::harness::audit::history::{Answer, EventKind, Lane, Role};
+use crate::harness::audit::learn::wait_for_consumer;
 use crate::harness::audit::script::Actor;
 use crate::harness::audit::traffic::wait_until;
 use crate::harness::audit::trial::Position;
@@ -71,7 +72,7 @@ impl<'a> Run<'a> {
         if self.behavior.has_consumer && position.step == step && position.command.is_some() {
             wait_until(testbed.patience().min(ARRIVAL_MAX), is_passed).await;
         } else if self.behavior.has_consumer && has_queued && !is_passed() {
-            testbed.wait_for_quiet().await;
+            wait_for_consumer(testbed, flow, step).await;
         }
         wait_until(Duration::MAX, || !(is_passed() && self.is_paused.get())).await;
     }
