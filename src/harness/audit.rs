@@ -41,7 +41,7 @@ mod trial;
 
 use std::error::Error;
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::Path;
 use std::rc::Rc;
 
@@ -83,12 +83,22 @@ pub(crate) async fn run(plan: &AuditPlan, out: &Path) -> Result<End, Box<dyn Err
     }
     ended.map_err(|error| {
         let mut message = secrets.mask(&error.to_string());
-        if is_unused(out) && logs.save(out, &secrets).unwrap_or(false) {
-            let _best_effort = fs::write(out.join(ERROR_FILE), &message);
-            message += &format!("\nThe logs are in {}.", out.display());
+        match save_failure(out, &message, &logs, &secrets) {
+            Ok(true) => message += &format!("\nThe logs are in {}.", out.display()),
+            Ok(false) => {}
+            Err(error) => message += &format!("\nThe logs could not be saved: {error}."),
         }
         message.into()
     })
+}
+
+/// Writes the logs and the error to `out`. Returns false if there are no logs, or `out` has other files.
+fn save_failure(out: &Path, error: &str, logs: &Logs, secrets: &Secrets) -> io::Result<bool> {
+    let has_saved = is_unused(out) && logs.save(out, secrets)?;
+    if has_saved {
+        fs::write(out.join(ERROR_FILE), error)?;
+    }
+    Ok(has_saved)
 }
 
 /// Returns whether `out` holds at most the logs of a failed start.

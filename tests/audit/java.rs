@@ -49,5 +49,10 @@ fn the_spring_boot_shop_passes_with_its_messages() {
     let run = audit("examples/shops/spring/shop.toml", &[], "", 0);
     assert!(run.findings().is_empty(), "{}", run.output);
     run.assert_prints("Second delivery, Restart with a queued order");
+    for experiment in run.report()["experiments"].as_array().unwrap() {
+        if experiment["name"] == "redelivery" || experiment["name"] == "restart" {
+            assert_eq!(experiment["verdict"], "pass", "{}", run.output);
+        }
+    }
     assert_eq!(run.report()["has_untested_messages"], false);
 }

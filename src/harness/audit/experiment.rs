@@ -96,9 +96,8 @@ impl Experiment {
             Self::SecondOrder => Definition {
                 // Otherwise, a second order is the same as a double click.
                 applies: |file| {
-                    let requests = file.purchase.iter().filter(|step| !step.polls()).count();
                     file.promises.one_order_per_user
-                        && (file.sends_key(Flow::Purchase) || requests > 1)
+                        && (file.sends_key(Flow::Purchase) || file.purchase.len() > 1)
                 },
                 script: scripts::one_user,
                 ..PAIR

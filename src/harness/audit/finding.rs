@@ -42,7 +42,7 @@ impl Finding<'_> {
     fn explains(&self, other: &Self) -> bool {
         let ours = self.violation.symptom;
         let theirs = other.violation.symptom;
-        // What goes wrong in a flow by itself also does in its races.
+        // A bug that needs no race also shows in every race of the same flow.
         if self.trial().experiment == Experiment::Sequence {
             let flows = [
                 Flow::Purchase,

@@ -28,7 +28,7 @@ struct Run<'a> {
     /// The state of each actor. That of a running one is from before its current request.
     actors: RefCell<BTreeMap<Actor, Buyer<'a>>>,
     running: RefCell<BTreeSet<Actor>>,
-    /// Receives the actors that start to run beside the script, and where each is to be held.
+    /// Receives the actors that start to run concurrently with the script, and where each is to be held.
     starts: mpsc::UnboundedSender<(Actor, Option<Position>)>,
     hold: RefCell<Option<Hold>>,
     /// Whether the held actor must not send its next request, although it may have its response.

@@ -181,8 +181,8 @@ fn lacks_cancellation(observation: &Observation, books: &Books) -> bool {
         && books.sold >= winners.count() as i64
 }
 
-/// Finds a unit that the counter has lost, although late buyers could still buy it. Histories without
-/// a format have not waited for the counter.
+/// Finds a unit that the counter has lost, although late buyers could still buy it. Audits of 1bc9cdd
+/// did not wait for the counter to settle, so their histories are not checked for this.
 fn of_counter(header: &Header, observation: &Observation, last: &Books) -> Option<Symptom> {
     let has_waited = header.format > 0 && observation.attempts.iter().any(|it| it.is_late);
     let is_lost =
@@ -190,7 +190,7 @@ fn of_counter(header: &Header, observation: &Observation, last: &Books) -> Optio
     (has_waited && is_lost).then_some(Symptom::LostUnit)
 }
 
-/// The test of the file has shown that each flow can succeed.
+/// Finds a cancellation or payment that fails without a race, although it succeeded during setup.
 fn of_sequence(observation: &Observation) -> Option<Symptom> {
     let trial = &observation.trial;
     let attempt = observation

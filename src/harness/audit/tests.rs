@@ -414,3 +414,10 @@ fn the_example_file_is_valid_with_all_of_its_options() {
         );
     }
 }
+
+/// Replay files of 1bc9cdd name this experiment for such shops.
+#[test]
+fn a_second_order_applies_to_a_purchase_with_a_poll() {
+    let file = ShopFile::read("examples/shops/spring/shop.toml".as_ref()).unwrap();
+    assert!(Experiment::SecondOrder.applies_to(&file));
+}

@@ -33,7 +33,7 @@ impl<'a> Run<'a> {
         self.running.borrow().contains(&actor)
     }
 
-    /// Lets `actor` run beside the script.
+    /// Lets `actor` run concurrently with the script. The audit's time limit bounds every wait for it.
     pub(super) fn start(&self, actor: Actor, position: Option<Position>) {
         self.running.borrow_mut().insert(actor);
         self.starts
@@ -155,7 +155,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// A buyer who has polled in vain has already waited as long as the file allows.
+    /// Repeats a failed request, unless it is a poll, which has already been repeated for `poll_s`.
     pub(super) async fn retry(&self, actor: Actor) -> Result<(), String> {
         let buyer = self.buyer(actor);
         if buyer.attempt().answer != Answer::Failed || buyer.is_polling() {

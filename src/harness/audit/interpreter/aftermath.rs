@@ -86,7 +86,7 @@ impl Run<'_> {
             }
             Some(Symptom::Oversold) => !self.behavior.is_queued,
             Some(Symptom::MissingOrder) => {
-                // The order of an actor has had its time already, unlike that of a late buyer.
+                // The recovery time of an actor's order starts at the fault. A late buyer's starts later.
                 let late_wins = observation
                     .attempts
                     .iter()
