@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | Start | [`mod@file`], [`testbed`] | Read the shop file, and start the servers, proxies and processes |
 //! | Learn | [`setup`], [`learn`] | Test the file, and find the positions at which a buyer can be held |
+//! | Walk | [`selection`], [`explorer`] | Take random steps, shrink a failure, and find the states in which actions can race |
 //! | Run | [`experiment`], [`schedule`], [`runner`], [`interpreter`] | Run the [`script`] of each trial, and write the [`history`] |
 //! | Check | [`invariant`], [`finding`], [`results`] | Compute the verdicts from that history alone |
 
@@ -15,6 +16,7 @@ mod critical_section;
 mod database;
 mod deployment;
 mod experiment;
+mod explorer;
 mod file;
 mod finding;
 mod history;
@@ -31,6 +33,7 @@ mod runner;
 mod schedule;
 mod script;
 mod secrets;
+mod selection;
 mod setup;
 mod statement;
 mod testbed;
@@ -48,13 +51,14 @@ use std::rc::Rc;
 use tokio::time::Instant;
 
 use self::file::ShopFile;
-use self::history::{Behavior, FORMAT, Header, Writer};
+use self::history::{Behavior, FORMAT, Header, History, Writer};
 use self::logs::Logs;
 pub(crate) use self::plan::AuditPlan;
 pub(crate) use self::results::Audit;
 use self::secrets::Secrets;
+use self::selection::Selection;
 use self::testbed::Testbed;
-use self::trial::{Experiment, Flow, Trial};
+use self::trial::{Experiment, Flow};
 use crate::harness::run::Outcome;
 use crate::service::logging::print_notice;
 
@@ -126,117 +130,111 @@ async fn audit(
     logs: Rc<Logs>,
 ) -> Result<End, Box<dyn Error>> {
     let file = ShopFile::read(&plan.file)?;
-    let replayed = plan.replayed_trial()?;
-    let mut experiments = replayed
-        .as_ref()
-        .map_or_else(|| plan.experiments(), |trial| vec![trial.experiment]);
-    let simultaneous = match &replayed {
-        Some(trial) => schedule::repeats(trial.clone()),
-        None => schedule::simultaneous(&experiments, &file),
-    };
-    if !plan.is_setup_only() {
-        check_selection(plan, &file, &experiments, &simultaneous)?;
-        if !is_unused(out) {
-            return Err(format!(
-                "{} is not empty: choose a new directory for this run",
-                out.display()
-            )
-            .into());
-        }
+    let mut selection = Selection::new(plan, &file)?;
+    if !plan.is_setup_only() && !is_unused(out) {
+        return Err(format!(
+            "{} is not empty: choose a new directory for this run",
+            out.display()
+        )
+        .into());
     }
 
-    let testbed = open(plan, file, &simultaneous, secrets, logs).await?;
+    let testbed = open(plan, file, selection.orders_max(), secrets, logs).await?;
     let started = Instant::now();
     testbed.is_verbose.set(plan.is_setup_only());
     let checked = setup::check(&testbed).await?;
-    if plan.is_setup_only() {
-        return Ok(End::Printed(conclude_setup(plan, &checked)));
+    testbed.is_verbose.set(false);
+    if plan.is_setup_only() && testbed.file.actions.is_empty() {
+        return Ok(End::Printed(conclude_setup(plan, checked.flaw)));
     }
 
-    let file = &testbed.file;
-    let behavior = learn::behavior(
-        &testbed,
-        &schedule::flows(&experiments, file),
-        checked.behavior,
-    )
-    .await?;
+    let flows = schedule::flows(&selection.experiments, &testbed.file);
+    let behavior = learn::behavior(&testbed, &flows, checked.behavior).await?;
     // What the first purchases have shown belongs in the report, whichever experiments were chosen.
-    let has_deployment = testbed.deployment.is_some();
     if let Some(flaw) = checked
         .flaw
-        .filter(|_| !experiments.contains(&Experiment::Sequence))
+        .as_ref()
+        .filter(|_| !plan.is_setup_only() && !selection.experiments.contains(&Experiment::Sequence))
     {
         print_notice(format_args!("{}", flaw.description));
-        experiments.extend((has_deployment && replayed.is_none()).then_some(Experiment::Sequence));
+        let can_add = testbed.deployment.is_some() && selection.replayed.is_none();
+        selection
+            .experiments
+            .extend(can_add.then_some(Experiment::Sequence));
     }
-    let planned = if has_deployment && replayed.is_none_or(|trial| has_moved(&trial, &behavior)) {
-        schedule::with_holds(&experiments, file, &behavior)
-    } else {
-        simultaneous
-    };
-    let header = Header {
+    let mut header = header(plan, &testbed, &selection, behavior);
+    let walks = selection
+        .walk_and_plan(&testbed, &mut header, started)
+        .await;
+    if plan.is_setup_only() {
+        let flaw = show_actions(&History {
+            observations: walks,
+            ..History::new(header)
+        })?;
+        return Ok(End::Printed(conclude_setup(plan, checked.flaw.or(flaw))));
+    }
+
+    fs::create_dir_all(out)?;
+    let _usually_absent = fs::remove_file(out.join(ERROR_FILE));
+    runner::run(&testbed, Writer::create(out, header)?, walks, started).await?;
+    Ok(End::Recorded)
+}
+
+fn header(
+    plan: &AuditPlan,
+    testbed: &Testbed,
+    selection: &Selection,
+    behavior: Behavior,
+) -> Header {
+    let file = &testbed.file;
+    let deployment = testbed.deployment.as_ref();
+    Header {
         format: FORMAT,
         name: file.name.clone(),
-        database: testbed.deployment.as_ref().map(|it| it.description.clone()),
-        processes: testbed
-            .deployment
-            .as_ref()
-            .map_or(plan.target.len(), |it| it.processes.len()),
+        database: deployment.map(|it| it.description.clone()),
+        processes: deployment.map_or(plan.target.len(), |it| it.processes.len()),
         arguments: plan.arguments(),
         promises: file.promises,
         keyed_flows: [Flow::Purchase, Flow::Pay]
             .into_iter()
             .filter(|it| file.sends_key(*it))
             .collect(),
-        planned,
+        planned: Vec::new(),
         behavior,
-        experiments,
+        experiments: selection.experiments.clone(),
         time_max_s: plan.time_max_s,
         is_strict: plan.strict,
         accepted: plan.accept.clone(),
-    };
-    fs::create_dir_all(out)?;
-    let _usually_absent = fs::remove_file(out.join(ERROR_FILE));
-    runner::run(&testbed, Writer::create(out, header)?, started).await?;
-    Ok(End::Recorded)
+        seed: selection.seed,
+        flows: file.flows().collect(),
+        products: file.catalog.names(),
+        stock_taken: file.stock_taken,
+        line_step: file.line_step(),
+    }
 }
 
-/// Returns whether the shop has lost the position of a replayed trial, and says so.
-fn has_moved(trial: &Trial, behavior: &Behavior) -> bool {
-    let has_moved = trial.position.is_some() && behavior.site_of(trial).is_none();
-    if has_moved {
-        print_notice(format_args!(
-            "The shop no longer has the replayed position, so `{}` runs at all of its positions.",
-            trial.experiment.name()
-        ));
+/// Prints whether each named action has succeeded in the walks of `history`, and returns their first flaw.
+fn show_actions(history: &History) -> Result<Option<setup::Flaw>, String> {
+    if let Some(doubt) = history.observations.iter().find_map(|it| it.doubt.clone()) {
+        return Err(doubt);
     }
-    has_moved
+    let audit = Audit::new(history);
+    println!("Try the actions");
+    report::action_lines(&audit).for_each(|line| println!("  {line}"));
+    Ok(audit.findings.first().map(|finding| setup::Flaw {
+        description: format!(
+            "A short sequence of actions shows {}.",
+            finding.symptom.name()
+        ),
+        is_defect: finding.severity == invariant::Severity::Defect,
+    }))
 }
 
-fn check_selection(
-    plan: &AuditPlan,
-    file: &ShopFile,
-    experiments: &[Experiment],
-    simultaneous: &[Trial],
-) -> Result<(), String> {
-    let lacks_flow = |trial: &Trial| file.steps(trial.flow).is_empty();
-    if !experiments.iter().any(|it| it.applies_to(file)) || simultaneous.iter().any(lacks_flow) {
-        return Err(format!(
-            "{} lacks the steps or promises that these experiments need",
-            file.path.display()
-        ));
-    }
-    if !plan.target.is_empty() && simultaneous.is_empty() {
-        return Err("with --target, only the rush, the sequence and the pairs can run".to_string());
-    }
-    Ok(())
-}
-
-/// Starts the shop, or attaches to the deployment on which `trials` will run.
+/// Starts the shop, or attaches to the deployment.
 async fn open(
     plan: &AuditPlan,
     file: ShopFile,
-    trials: &[Trial],
+    orders_max: usize,
     secrets: Rc<Secrets>,
     logs: Rc<Logs>,
 ) -> Result<Testbed, String> {
@@ -245,7 +243,6 @@ async fn open(
         return Testbed::start(file, product, secrets, logs).await;
     }
 
-    let orders_max = schedule::orders_max(trials);
     let effect = format!(
         "changes the stock of {}, and places up to {orders_max} real orders there",
         plan.target.join(", ")
@@ -267,9 +264,9 @@ async fn open(
     Ok(testbed)
 }
 
-fn conclude_setup(plan: &AuditPlan, checked: &setup::Checked) -> Outcome {
+fn conclude_setup(plan: &AuditPlan, flaw: Option<setup::Flaw>) -> Outcome {
     let command = report::command(&plan.arguments());
-    if let Some(flaw) = &checked.flaw {
+    if let Some(flaw) = flaw {
         println!("\n{} For a report, run: {command}", flaw.description);
         return if flaw.is_defect || plan.strict {
             Outcome::Violated

@@ -1,17 +1,19 @@
 //! A buyer, who goes through the steps of one flow at a time.
 
+mod action;
+
 use std::time::Duration;
 
 use uuid::Uuid;
 
 use super::client::{Exchange, Session};
-use super::file::step::{self, Step};
+use super::file::catalog::LINES;
+use super::file::step::{self, Lines, Step};
+use super::file::template;
 use super::history::{Answer, Attempt, EventKind, Lane};
 use super::testbed::{TOO_MANY_REQUESTS, Testbed};
-use super::trial::Flow;
+use super::trial::{Flow, Line};
 
-/// The error of a purchase that could exceed the number of orders which the run has announced.
-pub(super) const ORDER_LIMIT_REACHED: &str = "the run has placed as many orders as it may";
 const REFUSED_IN_STOCK: &str = "The [[stock]] steps should have left a unit. If the shop keeps its stock or a \
     sold-out flag in memory, clear it in a step with `every_process = true`, sell another product in each trial \
     ({{trial_index}}), or add `reset = \"restart\"`.";
@@ -35,18 +37,22 @@ pub(super) struct Buyer<'a> {
     longest_request_ms: u64,
     /// The step that has ended the flow without success, explained.
     problem: String,
-    /// The status and the wording of that step's response.
+    /// The status of the last response, and its wording unless it has succeeded.
     status: Option<u16>,
     pub wording: String,
+    /// The last request, and the start of its response unless it has succeeded.
+    pub request: String,
+    pub excerpt: String,
+    lines: Vec<Line>,
+    /// False if a walk counts its orders against the announced number.
+    pub counts_orders: bool,
 }
 
 impl<'a> Buyer<'a> {
-    /// Logs a new user in, who is then about to purchase.
-    pub(super) async fn new(testbed: &'a Testbed, process: usize) -> Result<Self, String> {
-        let id = testbed.next_number();
-        let mut buyer = Self {
+    fn anonymous(testbed: &'a Testbed, process: usize) -> Self {
+        Self {
             testbed,
-            id,
+            id: testbed.next_number(),
             session: testbed.new_session(),
             process,
             flow: Flow::Purchase,
@@ -57,7 +63,17 @@ impl<'a> Buyer<'a> {
             problem: String::new(),
             status: None,
             wording: String::new(),
-        };
+            request: String::new(),
+            excerpt: String::new(),
+            lines: vec![Line::UNIT],
+            counts_orders: true,
+        }
+    }
+
+    /// Logs a new user in, who is then about to purchase.
+    pub(super) async fn new(testbed: &'a Testbed, process: usize) -> Result<Self, String> {
+        let mut buyer = Self::anonymous(testbed, process);
+        let id = buyer.id;
         buyer.session.set("user", format!("audit-{id}"));
         buyer.session.set("user_id", id);
         buyer
@@ -87,7 +103,59 @@ impl<'a> Buyer<'a> {
         self.position = 0;
         self.answer = None;
         self.longest_request_ms = 0;
+        self.renew_key();
+    }
+
+    pub(super) fn renew_key(&mut self) {
         self.session.set("key", Uuid::new_v4().to_string());
+    }
+
+    /// Sets the lines of the next steps. `{{product}}` and `{{quantity}}` are those of the first.
+    pub(super) fn choose(&mut self, lines: &[Line]) -> Result<(), String> {
+        let Some(first) = lines.first() else {
+            return Ok(());
+        };
+        self.lines = lines.to_vec();
+        self.testbed
+            .file
+            .catalog
+            .choose(first.product, first.quantity, &mut self.session.variables)
+    }
+
+    fn list_lines(&mut self, step: &Step) -> Result<(), String> {
+        let Some(Lines::Listed(template)) = &step.lines else {
+            return Ok(());
+        };
+        let mut variables = self.session.variables.clone();
+        let mut lines = Vec::new();
+        for line in &self.lines {
+            self.testbed
+                .file
+                .catalog
+                .choose(line.product, line.quantity, &mut variables)?;
+            lines.push(template::render_json(template, &variables)?);
+        }
+        self.session.set(LINES, lines);
+        Ok(())
+    }
+
+    /// Makes `position` the next step, even if the flow has ended.
+    pub(super) fn resume_at(&mut self, position: usize) {
+        self.position = position;
+        self.answer = None;
+    }
+
+    pub(super) fn flow(&self) -> Flow {
+        self.flow
+    }
+
+    /// Returns how the last step has ended.
+    pub(super) fn last_answer(&self) -> Answer {
+        self.answer.unwrap_or(Answer::Succeeded)
+    }
+
+    pub(super) fn is_http(&self) -> bool {
+        self.steps.iter().all(|step| step.request().is_some())
     }
 
     /// Returns the same user, who is about to send the current step to `process`.
@@ -125,7 +193,11 @@ impl<'a> Buyer<'a> {
 
     /// Sends the steps before the last one that changes something.
     pub(super) async fn approach(&mut self) -> Result<(), String> {
-        while self.position < step::last_write(self.steps) && !self.is_finished() {
+        self.advance_to(step::last_write(self.steps)).await
+    }
+
+    pub(super) async fn advance_to(&mut self, position: usize) -> Result<(), String> {
+        while self.position < position && !self.is_finished() {
             self.step().await?;
         }
         Ok(())
@@ -138,25 +210,27 @@ impl<'a> Buyer<'a> {
             return Ok(None);
         }
         let testbed = self.testbed;
-        let may_order =
-            self.flow == Flow::Purchase && self.position >= step::last_write(self.steps);
+        let may_order = self.counts_orders
+            && self.flow == Flow::Purchase
+            && self.position >= step::last_write(self.steps);
         let step = &self.steps[self.position];
-        let is_counted = may_order && self.position == step::last_write(self.steps);
-        if let Some(left) = testbed.orders_left.get().filter(|_| is_counted) {
-            testbed
-                .orders_left
-                .set(Some(left.checked_sub(1).ok_or(ORDER_LIMIT_REACHED)?));
+        if may_order && self.position == step::last_write(self.steps) {
+            testbed.reserve_order()?;
         }
+        self.list_lines(step)?;
 
         if step.polls() && testbed.traffic.has_consumer() {
             testbed.wait_for_quiet_within(POLL_DELAY_MAX).await;
         }
-        let exchange = testbed.send(&mut self.session, step, self.process).await?;
+        let exchange = match step.request() {
+            Some(_) => testbed.send(&mut self.session, step, self.process).await?,
+            None => self.perform(step).await?,
+        };
         self.longest_request_ms = self
             .longest_request_ms
             .max(exchange.duration.as_millis() as u64);
         if may_order && exchange.answer == Answer::Refused {
-            testbed.orders_left.update(|left| left.map(|left| left + 1));
+            testbed.release_order();
         }
         Ok(self.advance(step, exchange))
     }
@@ -177,11 +251,14 @@ impl<'a> Buyer<'a> {
             .traffic
             .note(Lane::alternating(self.process), event);
 
+        self.request.clone_from(&request);
+        self.status = status;
+        self.excerpt.clear();
         if answer != Answer::Succeeded {
             self.problem = format!("{}: {}", self.testbed.file.locate(step), exchange.explain());
             self.answer = Some(answer);
-            self.status = status;
             self.wording = exchange.wording();
+            self.excerpt = exchange.excerpt;
             return None;
         }
         self.position += 1;

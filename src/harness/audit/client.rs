@@ -41,7 +41,7 @@ pub(super) struct Session {
     pub variables: Variables,
     /// Whether its requests are part of a race, and so cannot wait for a rate limit.
     pub is_racing: bool,
-    cookies: BTreeMap<String, String>,
+    pub cookies: BTreeMap<String, String>,
 }
 
 /// A completed step. Its texts are masked.
@@ -244,7 +244,10 @@ impl Client {
 
         let mut missing_capture = None;
         for (name, capture) in captures.iter().filter(|_| answer == Answer::Succeeded) {
-            match capture.extract(response, &session.cookies) {
+            match capture
+                .render(&session.variables)
+                .extract(response, &session.cookies)
+            {
                 Some(value) => {
                     self.secrets.add_opaque(name, &text_of(&value));
                     session.variables.insert(name.clone(), value);
@@ -306,7 +309,7 @@ impl Session {
 }
 
 impl Exchange {
-    fn without_response(answer: Answer, reason: &str) -> Self {
+    pub(super) fn without_response(answer: Answer, reason: &str) -> Self {
         Self {
             request: String::new(),
             answer,

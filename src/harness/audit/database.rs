@@ -8,7 +8,10 @@ mod trigger;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use sqlx::{AssertSqlSafe, Column as _, Connection as _, MySqlConnection, PgConnection, Row as _};
+use futures::TryStreamExt;
+use sqlx::{
+    AssertSqlSafe, Column as _, Connection as _, Either, MySqlConnection, PgConnection, Row as _,
+};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -20,6 +23,7 @@ const STATEMENT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Database {
     pub product: Product,
+    url: String,
     /// Whether only queries may run, each in a read-only transaction.
     is_read_only: bool,
     connection: Mutex<Connection>,
@@ -37,6 +41,7 @@ type Row = Vec<Option<String>>;
 pub(super) struct ResultSet {
     pub columns: Vec<String>,
     pub rows: Vec<Row>,
+    pub rows_affected: u64,
 }
 
 impl Database {
@@ -50,6 +55,11 @@ impl Database {
         };
         database.rows(limit).await?;
         Ok(database)
+    }
+
+    /// Opens another connection to a server that the audit has started.
+    pub(super) async fn reconnect(&self) -> Result<Self, String> {
+        Self::connect(self.product, &self.url).await
     }
 
     /// Connects to somebody's server.
@@ -73,6 +83,7 @@ impl Database {
         };
         Ok(Self {
             product,
+            url: url.to_string(),
             is_read_only,
             connection: Mutex::new(connection?),
         })
@@ -87,14 +98,14 @@ impl Database {
         }
     }
 
-    /// As a subquery, and alone in its request, `sql` can neither end the transaction nor change a table.
+    /// In parentheses, and alone in its request, `sql` can neither end the transaction nor change a table.
     async fn query_read_only(&self, sql: &str) -> Result<ResultSet, String> {
         let sql = sql.trim().trim_end_matches(';');
         if sql.contains(';') {
             return Err("a query for --target must be a single SELECT".to_string());
         }
         self.rows("START TRANSACTION READ ONLY").await?;
-        let rows = self.query(&format!("SELECT ({sql}\n)")).await;
+        let rows = self.query(&format!("({sql}\n)")).await;
         self.rows("ROLLBACK").await?;
         rows
     }
@@ -156,11 +167,13 @@ impl Database {
         let query = sqlx::raw_sql(AssertSqlSafe(sql.to_string()));
         match &mut *self.connection.lock().await {
             Connection::Postgres(connection) => ResultSet::new(
-                &within_limit(query.fetch_all(connection)).await?,
+                within_limit(query.fetch_many(connection).try_collect()).await?,
+                |result| result.rows_affected(),
                 |row, index| row.try_get_unchecked(index),
             ),
             Connection::Mysql(connection) => ResultSet::new(
-                &within_limit(query.fetch_all(connection)).await?,
+                within_limit(query.fetch_many(connection).try_collect()).await?,
+                |result| result.rows_affected(),
                 |row, index| row.try_get_unchecked(index),
             ),
         }
@@ -168,15 +181,23 @@ impl Database {
 }
 
 impl ResultSet {
-    fn new<R: sqlx::Row>(
-        rows: &[R],
+    fn new<S, R: sqlx::Row>(
+        items: Vec<Either<S, R>>,
+        affected: fn(&S) -> u64,
         value: fn(&R, usize) -> sqlx::Result<Option<String>>,
     ) -> Result<Self, String> {
+        let rows_affected = items
+            .iter()
+            .filter_map(|it| it.as_ref().left())
+            .map(affected)
+            .sum();
+        let rows = Vec::from_iter(items.into_iter().filter_map(Either::right));
         let columns = rows.first().into_iter().flat_map(R::columns);
         let values = rows
             .iter()
             .map(|row| (0..row.len()).map(|index| value(row, index)).collect());
         Ok(Self {
+            rows_affected,
             columns: columns.map(|column| column.name().to_string()).collect(),
             rows: values
                 .collect::<sqlx::Result<_>>()

@@ -159,6 +159,26 @@ impl Experiment {
                 script: scripts::restart,
                 ..FAILURE
             },
+            Self::SecondTab => Definition {
+                applies: |file| file.promises.one_order_per_cart,
+                places: places::for_checkout,
+                script: scripts::second_tab,
+                ..PAIR
+            },
+            // The explorer supplies the trials of these two.
+            Self::Walk => Definition {
+                kind: Kind::Unheld,
+                flows: &[],
+                script: scripts::walk,
+                ..RACE
+            },
+            Self::Actions => Definition {
+                flows: &[],
+                applies: |file| !file.actions.is_empty(),
+                turn: |rank| rank,
+                script: scripts::walk,
+                ..PAIR
+            },
             Self::Sequence => Definition {
                 kind: Kind::Unheld,
                 flows: ALL_FLOWS,
@@ -195,7 +215,9 @@ impl Experiment {
 
 impl Trial {
     pub(super) fn stock(&self) -> i64 {
-        if self.variant == Some(Variant::SoldOut) {
+        if let Some(walk) = &self.walk {
+            walk.stock
+        } else if self.variant == Some(Variant::SoldOut) {
             1
         } else {
             self.experiment.definition().stock
@@ -208,6 +230,10 @@ impl Trial {
 
     /// Returns whether its experiment could have planned it.
     pub(super) fn is_valid(&self) -> bool {
+        if let Some(walk) = &self.walk {
+            return *self == Self::of_walk(walk.clone(), self.position.clone())
+                && walk.raced.len() != 1;
+        }
         let definition = self.experiment.definition();
         let has_valid_position = match definition.kind {
             Kind::Unheld => self.position.is_none(),

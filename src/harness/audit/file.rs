@@ -1,6 +1,9 @@
 //! The shop file, which `docs/audit-file.md` describes.
 
+pub(super) mod action;
+pub(super) mod catalog;
 pub(super) mod launch;
+mod parse;
 pub(super) mod quoting;
 pub(super) mod response;
 pub(super) mod step;
@@ -13,18 +16,18 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use serde_json::Value;
-use toml::Spanned;
 
-use self::launch::{Account, Launch, Program};
-use self::step::{Query, RawStep, Step};
-use super::history::Promises;
+use self::action::{NamedAction, Subject, Total};
+use self::catalog::Catalog;
+use self::launch::Launch;
+use self::step::{Lines, Query, Step};
+use super::history::{Promises, StockTaken};
 use super::trial::Flow;
-use crate::harness::bench::plan::Product;
 
 /// The file that `--init` writes.
 pub(super) const EXAMPLE: &str = include_str!("file/example.toml");
 const BYTES_MAX: u64 = 1 << 20;
+const BUYER_PLACEHOLDERS: [&str; 4] = ["user", "user_id", "phone", "email"];
 
 #[derive(Debug)]
 pub(super) struct ShopFile {
@@ -43,6 +46,11 @@ pub(super) struct ShopFile {
     pub pay: Vec<Step>,
     pub books: Books<Query>,
     pub promises: Promises,
+    pub catalog: Catalog,
+    pub stock_taken: Option<StockTaken>,
+    pub actions: BTreeMap<Flow, NamedAction>,
+    /// SQL queries that must return no row, by name.
+    pub invariants: BTreeMap<String, Query>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -59,44 +67,8 @@ pub(super) enum Reset {
 pub(super) struct Books<T> {
     pub sold: T,
     pub left: Option<T>,
+    pub held: Option<T>,
     pub payments: Option<T>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct RawFile {
-    name: Option<String>,
-    database: Option<Spanned<String>>,
-    db_name: Option<String>,
-    db_user: Option<String>,
-    db_password: Option<Value>,
-    redis: bool,
-    redis_password: Option<Value>,
-    rabbitmq: bool,
-    rabbitmq_vhost: Option<String>,
-    rabbitmq_user: Option<String>,
-    rabbitmq_password: Option<Value>,
-    rabbitmq_queues: Vec<String>,
-    processes: BTreeMap<String, Program>,
-    servers: BTreeMap<String, Program>,
-    schema: Option<PathBuf>,
-    setup: Option<String>,
-    cache: Option<PathBuf>,
-    start: Option<String>,
-    ready: Option<String>,
-    env: BTreeMap<String, Value>,
-    headers: BTreeMap<String, Value>,
-    timeout_s: Option<u64>,
-    reset: Reset,
-    prepare: Vec<Spanned<RawStep>>,
-    stock: Vec<Spanned<RawStep>>,
-    login: Vec<Spanned<RawStep>>,
-    purchase: Vec<Spanned<RawStep>>,
-    rival_purchase: Vec<Spanned<RawStep>>,
-    cancel: Vec<Spanned<RawStep>>,
-    pay: Vec<Spanned<RawStep>>,
-    books: Option<Books<Spanned<Value>>>,
-    promises: Promises,
 }
 
 /// A mistake in the file.
@@ -123,76 +95,12 @@ impl ShopFile {
             return Err(format!("{} is larger than 1 MiB", path.display()));
         }
         let source = Source(text.trim_start_matches('\u{feff}'));
-        Self::parse(path, source).map_err(|Mistake { line, message }| match line {
+        let file = Self::parse(path, source)
+            .and_then(|file| validate::check(&file, source).map(|()| file));
+        file.map_err(|Mistake { line, message }| match line {
             Some(line) => format!("{}:{line}: {message}", path.display()),
             None => format!("{}: {message}", path.display()),
         })
-    }
-
-    fn parse(path: &Path, source: Source) -> Result<Self, Mistake> {
-        let raw: RawFile = toml::from_str(source.0).map_err(|error| source.explain(&error))?;
-        validate::check_servers(&raw, source)?;
-        let directory = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
-        let directory = directory.parent().unwrap_or(&directory).to_path_buf();
-        let directory_name = directory.file_name().unwrap_or_default().to_string_lossy();
-        let books = raw.books.ok_or_else(|| Mistake {
-            line: None,
-            message: "add [books], with a query for `sold`".to_string(),
-        })?;
-
-        let file = Self {
-            path: path.to_path_buf(),
-            name: raw.name.unwrap_or_else(|| directory_name.into_owned()),
-            launch: Launch {
-                database: source.database(raw.database)?,
-                database_account: Account {
-                    namespace: raw.db_name,
-                    user: raw.db_user,
-                    password: raw.db_password.as_ref().map(template::text_of),
-                },
-                redis: raw.redis.then_some(Account {
-                    password: raw.redis_password.as_ref().map(template::text_of),
-                    ..Account::default()
-                }),
-                rabbitmq: raw.rabbitmq.then_some(Account {
-                    namespace: raw.rabbitmq_vhost,
-                    user: raw.rabbitmq_user,
-                    password: raw.rabbitmq_password.as_ref().map(template::text_of),
-                }),
-                queues: raw.rabbitmq_queues,
-                schema: raw.schema.map(|schema| directory.join(schema)),
-                setup: raw.setup,
-                cache: raw.cache.map(|cache| directory.join(cache)),
-                main: raw.start.map(|start| Program {
-                    start,
-                    ready: raw.ready.or_else(|| Some("/".to_string())),
-                    env: BTreeMap::new(),
-                    count: None,
-                }),
-                processes: raw.processes,
-                servers: raw.servers,
-                env: launch::environment(raw.env),
-                directory,
-            },
-            headers: template::texts(raw.headers),
-            timeout_s: raw.timeout_s.unwrap_or(30),
-            reset: raw.reset,
-            prepare: source.steps(raw.prepare)?,
-            stock: source.steps(raw.stock)?,
-            login: source.steps(raw.login)?,
-            purchase: source.steps(raw.purchase)?,
-            rival_purchase: source.steps(raw.rival_purchase)?,
-            cancel: source.steps(raw.cancel)?,
-            pay: source.steps(raw.pay)?,
-            books: Books {
-                sold: source.query(books.sold)?,
-                left: books.left.map(|it| source.query(it)).transpose()?,
-                payments: books.payments.map(|it| source.query(it)).transpose()?,
-            },
-            promises: raw.promises,
-        };
-        validate::check(&file, source)?;
-        Ok(file)
     }
 
     pub(super) fn steps(&self, flow: Flow) -> &[Step] {
@@ -200,7 +108,92 @@ impl ShopFile {
             Flow::Purchase => &self.purchase,
             Flow::Cancel => &self.cancel,
             Flow::Pay => &self.pay,
+            Flow::Action(_) => self.actions.get(&flow).map_or(&[], |it| &it.steps),
         }
+    }
+
+    /// Returns the flows that have steps.
+    pub(super) fn flows(&self) -> impl Iterator<Item = Flow> {
+        let flows = [Flow::Purchase, Flow::Cancel, Flow::Pay]
+            .into_iter()
+            .chain(self.actions.keys().copied());
+        flows.filter(|flow| !self.steps(*flow).is_empty())
+    }
+
+    pub(super) fn uses(&self, flow: Flow, placeholder: &str) -> bool {
+        self.steps(flow).iter().any(|step| step.uses(placeholder))
+    }
+
+    pub(super) fn subject(&self, flow: Flow) -> Subject {
+        self.actions.get(&flow).map_or(Subject::Order, |it| it.on)
+    }
+
+    /// Returns whether an action can follow the first `steps_done` steps of a purchase. An order exists
+    /// once the purchase is complete, or has captured the values by which the action names it.
+    pub(super) fn allows(&self, flow: Flow, steps_done: usize) -> bool {
+        let needed = &step::inputs(self.steps(flow)) & &step::captures(&self.purchase);
+        let has_values = needed.is_subset(&step::captures(&self.purchase[..steps_done]));
+        let is_complete = steps_done == self.purchase.len();
+        match self.subject(flow) {
+            Subject::Stock => true,
+            Subject::Cart => has_values && steps_done > 0 && !is_complete,
+            Subject::Order => is_complete || (has_values && !needed.is_empty()),
+        }
+    }
+
+    /// Returns whether an action has `adds` or `sets`.
+    pub(super) fn changes_total(&self, flow: Flow) -> bool {
+        self.actions
+            .get(&flow)
+            .is_some_and(|it| matches!(it.total, Some(Total::Adds(_) | Total::Sets(_))))
+    }
+
+    pub(super) fn takes_quantity(&self, flow: Flow) -> bool {
+        self.catalog.defines_quantity
+            && self.catalog.quantity_max > 1
+            && self.uses(flow, catalog::QUANTITY)
+    }
+
+    pub(super) fn has_cart(&self) -> bool {
+        self.line_step().is_some() || self.promises.one_order_per_cart
+    }
+
+    pub(super) fn lines_max(&self) -> usize {
+        self.purchase
+            .iter()
+            .find_map(|step| step.lines.as_ref())
+            .map_or(1, Lines::count_max)
+    }
+
+    /// Returns the index of the purchase's step that adds a line to a cart.
+    pub(super) fn line_step(&self) -> Option<usize> {
+        self.purchase
+            .iter()
+            .position(|step| matches!(step.lines, Some(Lines::Repeated(_))))
+    }
+
+    /// Returns the index of the purchase's first step after the cart has been filled.
+    pub(super) fn checkout_step(&self) -> usize {
+        self.line_step()
+            .map_or_else(|| step::last_write(&self.purchase), |line| line + 1)
+    }
+
+    pub(super) fn queries(&self) -> impl Iterator<Item = &Query> {
+        self.books.all().chain(self.invariants.values())
+    }
+
+    fn all_steps(&self) -> impl Iterator<Item = &Step> {
+        let others = [
+            &self.prepare,
+            &self.stock,
+            &self.login,
+            &self.rival_purchase,
+        ]
+        .into_iter()
+        .flatten();
+        others
+            .chain(self.flows().flat_map(|flow| self.steps(flow)))
+            .chain(self.queries().map(|query| &query.0))
     }
 
     /// Returns the steps of buyer B's purchase.
@@ -213,8 +206,7 @@ impl ShopFile {
     }
 
     pub(super) fn sends_key(&self, flow: Flow) -> bool {
-        self.steps(flow).iter().any(|step| step.uses("key"))
-            || template::is_used("key", self.headers.values())
+        self.uses(flow, "key") || template::is_used("key", self.headers.values())
     }
 
     /// Returns the names of all placeholders in the file.
@@ -224,23 +216,12 @@ impl ShopFile {
             .templates()
             .chain(launch.credentials())
             .chain(self.headers.values());
-        let flows = [
-            &self.prepare,
-            &self.stock,
-            &self.login,
-            &self.purchase,
-            &self.rival_purchase,
-            &self.cancel,
-            &self.pay,
-        ];
-        let steps = flows
-            .into_iter()
-            .flatten()
-            .chain(self.books.all().map(|query| &query.0));
         let names = texts
             .flat_map(|text| template::names(text))
             .map(str::to_string);
-        names.chain(steps.flat_map(Step::placeholders)).collect()
+        names
+            .chain(self.all_steps().flat_map(Step::placeholders))
+            .collect()
     }
 
     /// Returns the place of `step`, for the start of an error message.
@@ -251,9 +232,14 @@ impl ShopFile {
 
 impl<T> Books<T> {
     pub(super) fn all(&self) -> impl Iterator<Item = &T> {
-        [Some(&self.sold), self.left.as_ref(), self.payments.as_ref()]
-            .into_iter()
-            .flatten()
+        [
+            Some(&self.sold),
+            self.left.as_ref(),
+            self.held.as_ref(),
+            self.payments.as_ref(),
+        ]
+        .into_iter()
+        .flatten()
     }
 }
 
@@ -291,7 +277,7 @@ impl Source<'_> {
     fn explain(self, error: &toml::de::Error) -> Mistake {
         let message = error.message().trim();
         let hint = if message.ends_with("expected a sequence") {
-            ". Start each step with a line in double brackets, such as [[purchase]]"
+            ". Start each step with a line in double brackets, such as [[purchase]] or [[actions.refund]]"
         } else if message.starts_with("unknown field") {
             ". Keys such as `start` belong above the first line in brackets"
         } else {
@@ -301,33 +287,5 @@ impl Source<'_> {
             line: error.span().map(|span| self.line_at(span.start)),
             message: format!("{message}{hint}"),
         }
-    }
-
-    fn database(self, name: Option<Spanned<String>>) -> Result<Product, Mistake> {
-        let Some(name) = name else {
-            return Ok(Product::Postgres);
-        };
-        match name.get_ref().trim().to_lowercase().as_str() {
-            "postgres" | "postgresql" => Ok(Product::Postgres),
-            "mariadb" => Ok(Product::Mariadb),
-            "mysql" => Ok(Product::Mysql),
-            _ => Err(Mistake::at(
-                self.line_at(name.span().start),
-                "`database` must be \"postgres\", \"mariadb\" or \"mysql\"",
-            )),
-        }
-    }
-
-    fn steps(self, steps: Vec<Spanned<RawStep>>) -> Result<Vec<Step>, Mistake> {
-        let convert = |step: Spanned<RawStep>| {
-            let line = self.line_at(step.span().start);
-            Step::new(step.into_inner(), line).map_err(|message| Mistake::at(line, message))
-        };
-        steps.into_iter().map(convert).collect()
-    }
-
-    fn query(self, query: Spanned<Value>) -> Result<Query, Mistake> {
-        let line = self.line_at(query.span().start);
-        Query::new(query.into_inner(), line).map_err(|message| Mistake::at(line, message))
     }
 }

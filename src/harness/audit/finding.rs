@@ -1,8 +1,10 @@
 //! Groups the violations of all trials by their cause.
 
+mod sequential;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{Effect, EventKind, History, Observation};
+use super::history::{Effect, EventKind, History, Observation, Rival};
 use super::invariant::{self, Severity, Symptom, Violation};
 use super::trial::{Experiment, Flow, Position, Trial};
 
@@ -22,6 +24,8 @@ pub(super) struct Finding<'a> {
     pub window: BTreeSet<&'a Position>,
     /// Every experiment in which it was seen.
     pub experiments: BTreeSet<Experiment>,
+    /// The findings that it explains, by their symptom and experiment.
+    pub explained: BTreeSet<(Symptom, Experiment)>,
 }
 
 impl Finding<'_> {
@@ -42,6 +46,9 @@ impl Finding<'_> {
     fn explains(&self, other: &Self) -> bool {
         let ours = self.violation.symptom;
         let theirs = other.violation.symptom;
+        if self.trial().experiment == Experiment::Walk {
+            return sequential::explains(self, other);
+        }
         // A bug that needs no race also shows in every race of the same flow.
         if self.trial().experiment == Experiment::Sequence {
             let flows = [
@@ -49,8 +56,8 @@ impl Finding<'_> {
                 other.trial().flow,
                 other.trial().rival_flow(),
             ];
-            let is_related =
-                ours == theirs || (ours == Symptom::FailedStep && theirs == Symptom::ServerError);
+            let is_related = ours.resembles(theirs)
+                || (ours == Symptom::FailedStep && theirs == Symptom::ServerError);
             return is_related && flows.contains(&self.trial().flow);
         }
         if !(ours.concerns_stock() && theirs.concerns_stock()) {
@@ -68,6 +75,10 @@ impl Finding<'_> {
         match (our_experiment.is_failure(), their_experiment.is_failure()) {
             (true, true) => {
                 is_same_flow && (ours == theirs || !self.window.is_disjoint(&other.window))
+            }
+            _ if their_experiment == Experiment::Walk => false,
+            (false, false) if [our_experiment, their_experiment].contains(&Experiment::Actions) => {
+                is_same_flow || self.trial().flow == other.trial().rival_flow()
             }
             (false, false) if our_experiment == their_experiment => true,
             (false, false) => {
@@ -90,7 +101,11 @@ pub(super) fn all(history: &History) -> Vec<Finding<'_>> {
         (
             !it.is_confirmed(),
             it.violation.severity,
+            experiment != Experiment::Walk,
+            it.example.entries.len() * usize::from(experiment == Experiment::Walk),
             experiment != Experiment::Sequence,
+            // The held action is to blame if its rival has run from start to end.
+            (experiment == Experiment::Actions).then(|| !has_rival_finished(it.example)),
             experiment == Experiment::Rush,
             it.violation.symptom,
             experiment,
@@ -103,7 +118,12 @@ pub(super) fn all(history: &History) -> Vec<Finding<'_>> {
             .iter_mut()
             .filter(|it| it.violation.severity <= candidate.violation.severity);
         match causes.find(|finding| finding.explains(&candidate)) {
-            Some(finding) => finding.experiments.extend(candidate.experiments),
+            Some(finding) => {
+                finding
+                    .explained
+                    .insert((candidate.violation.symptom, candidate.trial().experiment));
+                finding.experiments.extend(candidate.experiments);
+            }
             None => findings.push(candidate),
         }
     }
@@ -128,6 +148,7 @@ pub(super) fn needs_repeat(history: &History, trial: &Trial) -> bool {
         let runs_max = match (violation.severity, &trial.position) {
             (Severity::Warning, _) => 2,
             (_, Some(_)) => 4,
+            _ if trial.experiment == Experiment::Walk => 4,
             // Simultaneous requests meet only by chance.
             (_, None) => 12,
         };
@@ -140,7 +161,9 @@ pub(super) fn needs_repeat(history: &History, trial: &Trial) -> bool {
                 && is_same_symptom
                 && it.violation.severity <= violation.severity
                 && it.experiments.contains(&trial.experiment)
-                && (it.trial().flow == trial.flow || !violation.symptom.concerns_stock())
+                && (it.trial().flow == trial.flow
+                    || it.trial().walk.is_some()
+                    || !violation.symptom.concerns_stock())
         });
         // Another symptom of the same experiment may have another cause.
         let stands_alone = findings
@@ -150,16 +173,16 @@ pub(super) fn needs_repeat(history: &History, trial: &Trial) -> bool {
     })
 }
 
-/// Returns one finding for each violation of each experiment and flow.
+/// Returns one finding for each violation of each experiment and flow, and of each walk.
 fn by_experiment(history: &History) -> Vec<Finding<'_>> {
     let mut groups: BTreeMap<_, Vec<&Observation>> = BTreeMap::new();
-    for observation in &history.observations {
+    for observation in history.observations.iter().filter(|it| !it.is_shrunk) {
         let Trial {
             experiment, flow, ..
         } = observation.trial;
         for violation in invariant::violations(&history.header, observation) {
             groups
-                .entry((violation, experiment, flow))
+                .entry((violation, experiment, (flow, &observation.trial.walk)))
                 .or_default()
                 .push(observation);
         }
@@ -171,7 +194,12 @@ fn by_experiment(history: &History) -> Vec<Finding<'_>> {
             let occurrences = |trial: &Trial| seen.iter().filter(|it| it.trial == *trial).count();
             let example = *seen.iter().rev().max_by_key(|it| {
                 let count = occurrences(&it.trial);
-                (count >= OCCURRENCES_MIN, !is_incidental(it), count)
+                (
+                    count >= OCCURRENCES_MIN,
+                    !is_incidental(it),
+                    it.trial.walk.is_some() && has_rival_finished(it),
+                    count,
+                )
             })?;
             let has_exact_run = !seen.iter().all(|it| is_incidental(it));
             Some(Finding {
@@ -185,9 +213,14 @@ fn by_experiment(history: &History) -> Vec<Finding<'_>> {
                     .filter_map(|it| it.trial.position.as_ref())
                     .collect(),
                 experiments: [experiment].into(),
+                explained: BTreeSet::new(),
             })
         });
     findings.collect()
+}
+
+fn has_rival_finished(observation: &Observation) -> bool {
+    matches!(observation.rival, Some(Rival::Finished(_)))
 }
 
 /// Returns whether B waited for A's named lock during the hold. The two then met by chance after A's

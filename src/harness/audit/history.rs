@@ -1,16 +1,18 @@
 //! Everything that an audit observes. The verdicts are computed from this alone.
 
+mod entry;
 mod file;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::entry::{BrokenInvariant, Change, Entry, Progress};
 pub(super) use self::file::Writer;
 use super::trial::{Experiment, Flow, Position, Trial};
 
 /// The format of new histories. Those of 1bc9cdd have no number, and lack the fields with defaults.
-pub(super) const FORMAT: u32 = 2;
+pub(super) const FORMAT: u32 = 3;
 
 #[derive(Debug)]
 pub(super) struct History {
@@ -45,12 +47,31 @@ pub(super) struct Header {
     /// The names in `--accept`.
     #[serde(default)]
     pub accepted: Vec<String>,
+    /// The seed of the random walks, if any were to run.
+    pub seed: Option<u64>,
+    #[serde(default)]
+    pub flows: Vec<Flow>,
+    #[serde(default)]
+    pub products: Vec<String>,
+    pub stock_taken: Option<StockTaken>,
+    /// The step of a purchase that adds a line to a cart.
+    pub line_step: Option<usize>,
+}
+
+/// When a unit leaves the shop's counter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum StockTaken {
+    Cart,
+    Order,
+    Payment,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Promises {
     pub one_order_per_user: bool,
+    pub one_order_per_cart: bool,
     pub idempotency_keys: bool,
     pub recover_s: Option<u32>,
 }
@@ -163,6 +184,32 @@ pub(super) struct Observation {
     pub throttled_ms: u64,
     /// The time at its end, since the shop became ready.
     pub ended_s: f64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub entries: Vec<Entry>,
+    /// The file's invariants that have returned new rows at the end.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broken: Vec<BrokenInvariant>,
+    /// The invariants that returned rows from the start. Those rows are ignored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broken_before: Vec<String>,
+    /// Whether a shorter walk shows its violation.
+    #[serde(default)]
+    pub is_shrunk: bool,
+    /// Whether a limit has ended the shrinking at this walk.
+    #[serde(default)]
+    pub may_shrink_further: bool,
+    /// For a race of moves that have all succeeded, the numbers of sold units that a serial order can explain.
+    pub serial_sold: Option<BTreeSet<i64>>,
+    /// What the last move has done, if it was traced.
+    #[serde(skip)]
+    pub trace: Trace,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Trace {
+    pub sites: Vec<Site>,
+    /// The tables and keys that it has changed through the proxies.
+    pub written: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,11 +247,13 @@ pub(super) enum Answer {
     TimedOut,
 }
 
-/// `sold` and `payments` count from the start of the trial.
+/// All but `left` count from the start of the trial.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Books {
     pub sold: i64,
     pub left: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held: Option<i64>,
     pub payments: Option<i64>,
 }
 
@@ -373,12 +422,26 @@ impl Observation {
             repetition: None,
             throttled_ms: 0,
             ended_s: 0.0,
+            entries: Vec::new(),
+            broken: Vec::new(),
+            broken_before: Vec::new(),
+            is_shrunk: false,
+            may_shrink_further: false,
+            serial_sold: None,
+            trace: Trace::default(),
         }
     }
 
     /// Returns whether the absence of a violation in this run means something.
     pub(super) fn is_decided(&self) -> bool {
         self.is_reached && self.doubt.is_none() && self.final_books.is_some()
+    }
+}
+
+impl Books {
+    /// Returns the units in orders and in the holds of carts.
+    pub(super) fn taken(&self) -> i64 {
+        self.sold + self.held.unwrap_or(0)
     }
 }
 

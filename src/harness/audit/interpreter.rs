@@ -3,27 +3,65 @@
 mod actors;
 mod aftermath;
 mod blocking;
+mod entries;
 mod interference;
+mod moves;
 mod recovery;
+mod walker;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::channel::mpsc;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::{Instant, timeout_at};
 
+use self::walker::Walker;
 use super::buyer::Buyer;
-use super::history::{Answer, Behavior, Observation};
+use super::history::{Answer, Behavior, Header, Observation};
 use super::script::{Actor, Operation};
-use super::testbed::Testbed;
+use super::testbed::{Checkpoint, Testbed};
 use super::traffic::Hold;
 use super::trial::{Position, Trial};
+
+/// The pause before late buyers try again for a unit that nobody could buy.
+const RETRY_DELAY: Duration = Duration::from_millis(300);
+
+/// The limits of one run.
+#[derive(Clone, Copy)]
+pub(super) struct Pace {
+    /// At this time, the observation is returned as far as it has come.
+    pub deadline: Instant,
+    /// After this time, a walk only completes its purchases.
+    pub last_move: Instant,
+    /// How long the books of a walk may stay wrong.
+    pub patience: Duration,
+    /// The index of the action whose positions are recorded.
+    pub traced_move: Option<usize>,
+}
+
+impl Pace {
+    pub(super) fn new(testbed: &Testbed, deadline: Instant) -> Self {
+        Self {
+            deadline,
+            last_move: deadline,
+            patience: testbed.patience(),
+            traced_move: None,
+        }
+    }
+}
 
 /// A trial in progress.
 struct Run<'a> {
     testbed: &'a Testbed,
+    header: &'a Header,
     behavior: &'a Behavior,
+    pace: Pace,
+    /// The buyers of a walk. `None` is the operator's place.
+    walkers: RefCell<BTreeMap<Option<usize>, Walker<'a>>>,
+    /// Whether the rest of the script is skipped.
+    has_ended: Cell<bool>,
     observation: RefCell<Observation>,
     /// The state of each actor. That of a running one is from before its current request.
     actors: RefCell<BTreeMap<Actor, Buyer<'a>>>,
@@ -42,18 +80,21 @@ struct Run<'a> {
     recovering_since: Cell<Option<Instant>>,
 }
 
-/// Whatever keeps the trial from finishing becomes the observation's doubt. At `deadline`, the
-/// observation is returned as far as it has come.
+/// Whatever keeps the trial from finishing becomes the observation's doubt.
 pub(super) async fn run(
     testbed: &Testbed,
-    behavior: &Behavior,
+    header: &Header,
     trial: &Trial,
-    deadline: Instant,
+    pace: Pace,
 ) -> Observation {
     let (starts, started) = mpsc::unbounded();
     let run = Run {
         testbed,
-        behavior,
+        header,
+        behavior: &header.behavior,
+        pace,
+        walkers: RefCell::default(),
+        has_ended: Cell::default(),
         observation: RefCell::new(Observation::new(trial.clone())),
         actors: RefCell::default(),
         running: RefCell::default(),
@@ -69,7 +110,7 @@ pub(super) async fn run(
         .map(Ok)
         .try_for_each_concurrent(None, |(actor, position)| run.act(actor, position));
     let ended = timeout_at(
-        deadline,
+        pace.deadline,
         futures::future::try_join(run.perform(trial), actors),
     )
     .await;
@@ -79,7 +120,7 @@ pub(super) async fn run(
 
     let mut observation = run.observation.borrow().clone();
     observation.throttled_ms = testbed.throttled.take().as_millis() as u64;
-    observation.is_cut_short = ended.is_err();
+    observation.is_cut_short |= ended.is_err();
     observation.doubt = match ended {
         Ok(result) => result
             .and(unlocked)
@@ -101,16 +142,27 @@ pub(super) async fn run(
 
 impl Run<'_> {
     async fn perform(&self, trial: &Trial) -> Result<(), String> {
-        self.testbed.reset(trial.stock()).await?;
-        for operation in trial.script() {
-            let needs_hold = matches!(operation, Operation::RunTo(..));
+        let checkpoint = if trial.walk.is_some() {
+            Checkpoint::Unused
+        } else {
+            Checkpoint::Warm
+        };
+        self.testbed.reset_to(checkpoint, trial.stock()).await?;
+        self.observation.borrow_mut().broken_before = self.testbed.broken_before();
+        for operation in trial
+            .script()
+            .into_iter()
+            .take_while(|_| !self.has_ended.get())
+        {
             self.execute(operation).await?;
-            if needs_hold && self.hold.borrow().is_none() {
-                break;
-            }
         }
         self.starts.close_channel();
-        self.close_books().await
+        if trial.walk.is_none() {
+            return self.close_books().await;
+        }
+        self.testbed.wait_for_quiet().await;
+        self.close_walk();
+        Ok(())
     }
 
     async fn execute(&self, operation: Operation) -> Result<(), String> {
@@ -123,6 +175,11 @@ impl Run<'_> {
             Operation::Order(actor) => self.order(actor).await?,
             Operation::Begin(actor, flow) => self.update(actor, |buyer| buyer.begin(flow)),
             Operation::Approach(actor) => self.approach(actor).await?,
+            Operation::FillCart(actor) => self.fill_cart(actor).await?,
+            Operation::RenewKey(actor) => self.update(actor, Buyer::renew_key),
+            Operation::Take(index, taken) => self.take(index, &taken).await?,
+            Operation::Assign(actor, taken) => self.assign(actor, &taken).await?,
+            Operation::Tally => self.tally().await?,
             Operation::Record => self.start_timeline().await,
             Operation::Finish(actor) => self.finish(actor).await?,
             Operation::Lockstep => self.lockstep().await?,

@@ -1,11 +1,15 @@
 //! Checks one observation against the invariants of a sale and the promises of the shop file.
 
+pub(super) mod cause;
+pub(super) mod ledger;
+
 use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::history::{Answer, Books, EventKind, Header, Observation};
-use super::trial::{Experiment, Flow, Variant};
+use self::ledger::Ledger;
+use super::history::{Answer, Books, Entry, EventKind, Header, Observation};
+use super::trial::{Experiment, Flow, MoveKind, Variant};
 
 /// The errors with which PostgreSQL and MySQL break a deadlock.
 const DEADLOCKS: [&str; 2] = ["ERROR 40P01", "ERROR 1213"];
@@ -36,6 +40,10 @@ pub(super) enum Symptom {
     LostUnit,
     /// Both have succeeded for one order, although in sequence each refuses the other.
     PaidAndCancelled,
+    /// Two actions have both succeeded, with a result that neither of their serial orders gives.
+    ConflictingActions,
+    /// One of the file's `invariants` has returned a row.
+    BrokenInvariant,
     /// A flow has failed without any race or fault, although it works in another state.
     FailedStep,
     StuckConsumer,
@@ -85,11 +93,61 @@ impl Symptom {
 
     /// Returns whether this is one of the ways in which a wrong stock count shows.
     pub(super) fn concerns_stock(self) -> bool {
-        self <= Self::PaidAndCancelled
+        self <= Self::BrokenInvariant
+    }
+
+    /// Returns whether both show units too many, or both show units too few, or they are equal.
+    pub(super) fn resembles(self, other: Self) -> bool {
+        let families = [
+            [Self::Oversold, Self::BooksDisagree],
+            [Self::Stranded, Self::LostUnit],
+        ];
+        self == other
+            || families
+                .iter()
+                .any(|it| it.contains(&self) && it.contains(&other))
     }
 }
 
 pub(super) fn violations(header: &Header, observation: &Observation) -> Vec<Violation> {
+    let mut symptoms = match observation.trial.walk {
+        Some(_) => Vec::from_iter(
+            of_walk(header, observation).filter(|_| observation.final_books.is_some()),
+        ),
+        None => of_attempts(header, observation),
+    };
+    // A warning must not hide a broken invariant.
+    let has_defect = symptoms
+        .iter()
+        .any(|it| severity(header, observation, *it) != Severity::Warning);
+    if !has_defect && !observation.broken.is_empty() && observation.is_decided() {
+        symptoms = vec![Symptom::BrokenInvariant];
+    }
+    let has_failed = observation.trial.experiment == Experiment::Walk
+        && observation.entries.iter().any(Entry::is_server_error);
+    symptoms.extend(of_events(observation).or(has_failed.then_some(Symptom::ServerError)));
+
+    let classify = |symptom| Violation {
+        severity: severity(header, observation, symptom),
+        symptom,
+    };
+    symptoms.into_iter().map(classify).collect()
+}
+
+/// Returns what is wrong with the books after the last entry of a walk, or with the result of its race.
+pub(super) fn of_walk(header: &Header, observation: &Observation) -> Option<Symptom> {
+    if let Some(mismatch) = Ledger::of(header, observation).mismatch {
+        return Some(mismatch.symptom);
+    }
+    let race = ledger::readings(observation).find(|entries| entries.len() > 1)?;
+    (!observation
+        .serial_sold
+        .as_ref()?
+        .contains(&race.last()?.sold()))
+    .then_some(Symptom::ConflictingActions)
+}
+
+fn of_attempts(header: &Header, observation: &Observation) -> Vec<Symptom> {
     let mut symptoms = Vec::new();
     if let Some(books) = &observation.final_books.or(observation.books) {
         // Further work of the shop can explain everything but an order too many.
@@ -117,18 +175,18 @@ pub(super) fn violations(header: &Header, observation: &Observation) -> Vec<Viol
             .as_ref()
             .map(|_| Symptom::StuckConsumer),
     );
+    // A buyer who retries the step that adds a line may have two units in one order.
+    let trial = &observation.trial;
+    let repeats_line = trial.experiment.is_failure()
+        && trial.flow == Flow::Purchase
+        && trial.position.as_ref().map(|it| it.step) == header.line_step;
     symptoms.extend(
         observation
             .books
+            .filter(|_| !repeats_line)
             .and_then(|books| of_duplicates(observation, &books)),
     );
-    symptoms.extend(of_events(observation));
-
-    let classify = |symptom| Violation {
-        severity: severity(header, observation, symptom),
-        symptom,
-    };
-    symptoms.into_iter().map(classify).collect()
+    symptoms
 }
 
 /// Returns the most serious way in which `books` contradict the stock and the buyers' responses.
@@ -146,10 +204,10 @@ pub(super) fn of_stock(observation: &Observation, books: &Books) -> Option<Sympt
         Some(Symptom::Oversold)
     } else if books.sold < winners.difference(&may_have_cancelled).count() as i64 {
         Some(Symptom::MissingOrder)
-    } else if books.left.is_some_and(|left| books.sold + left > stock) {
+    } else if books.left.is_some_and(|left| books.taken() + left > stock) {
         Some(Symptom::BooksDisagree)
     } else {
-        (has_late_buyers && books.sold < stock).then_some(Symptom::Stranded)
+        (has_late_buyers && books.taken() < stock).then_some(Symptom::Stranded)
     }
 }
 
@@ -164,7 +222,7 @@ pub(super) fn is_incomplete(observation: &Observation, books: &Books) -> bool {
 fn lacks_unit(observation: &Observation, books: &Books) -> bool {
     books
         .left
-        .is_some_and(|left| left > 0 && books.sold + left < observation.stock)
+        .is_some_and(|left| left > 0 && books.taken() + left < observation.stock)
 }
 
 fn lacks_cancellation(observation: &Observation, books: &Books) -> bool {
@@ -185,8 +243,8 @@ fn lacks_cancellation(observation: &Observation, books: &Books) -> bool {
 /// did not wait for the counter to settle, so their histories are not checked for this.
 fn of_counter(header: &Header, observation: &Observation, last: &Books) -> Option<Symptom> {
     let has_waited = header.format > 0 && observation.attempts.iter().any(|it| it.is_late);
-    let is_lost =
-        lacks_unit(observation, &observation.books?) && last.sold + last.left? < observation.stock;
+    let is_lost = lacks_unit(observation, &observation.books?)
+        && last.taken() + last.left? < observation.stock;
     (has_waited && is_lost).then_some(Symptom::LostUnit)
 }
 
@@ -278,18 +336,31 @@ fn severity(header: &Header, observation: &Observation, symptom: Symptom) -> Sev
     let trial = &observation.trial;
     let repeats_key = promises.idempotency_keys
         && header.keyed_flows.contains(&trial.flow)
-        && trial.experiment != Experiment::SecondOrder;
+        && !matches!(
+            trial.experiment,
+            Experiment::SecondOrder | Experiment::SecondTab
+        );
     // Nothing says how long a queue may take to recover from a failure.
     let may_catch_up =
         header.behavior.is_queued && trial.experiment.is_failure() && promises.recover_s.is_none();
 
     let is_promised = match symptom {
-        Symptom::Oversold | Symptom::PaidAndCancelled | Symptom::FailedStep => true,
-        Symptom::MissingOrder | Symptom::BooksDisagree | Symptom::MissingPayment => !may_catch_up,
+        Symptom::Oversold
+        | Symptom::PaidAndCancelled
+        | Symptom::ConflictingActions
+        | Symptom::FailedStep => true,
+        // A walk reports only the duplicates that a promise forbids.
+        Symptom::DuplicateOrder | Symptom::DuplicatePayment if trial.walk.is_some() => true,
+        Symptom::MissingOrder
+        | Symptom::BooksDisagree
+        | Symptom::BrokenInvariant
+        | Symptom::MissingPayment => !may_catch_up,
         Symptom::Stranded | Symptom::LostUnit | Symptom::StuckConsumer => {
             promises.recover_s.is_some()
         }
-        Symptom::DuplicateOrder => promises.one_order_per_user || repeats_key,
+        Symptom::DuplicateOrder => {
+            promises.one_order_per_user || repeats_key || repeats_cart(header, observation)
+        }
         Symptom::DuplicatePayment => repeats_key,
         Symptom::FalseRefusal | Symptom::Deadlock | Symptom::ServerError | Symptom::Crash => false,
     };
@@ -300,6 +371,19 @@ fn severity(header: &Header, observation: &Observation, symptom: Symptom) -> Sev
     } else {
         Severity::Defect
     }
+}
+
+/// Returns whether a cart was checked out twice, in a shop that promises one order for it.
+pub(super) fn repeats_cart(header: &Header, observation: &Observation) -> bool {
+    let trial = &observation.trial;
+    let is_repeat =
+        |entry: &Entry| matches!(entry.taken.kind, MoveKind::Resend | MoveKind::SecondTab);
+    header.promises.one_order_per_cart
+        && match trial.experiment {
+            Experiment::SecondTab | Experiment::DoubleClick => true,
+            Experiment::Walk => observation.entries.iter().any(is_repeat),
+            experiment => experiment.is_failure() && header.line_step.is_some(),
+        }
 }
 
 /// On a busy machine, a request can outlast a lease in any experiment.

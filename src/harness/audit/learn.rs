@@ -9,7 +9,7 @@ use super::buyer::Buyer;
 use super::cache::Key;
 use super::file::step::{self, Step};
 use super::history::{Behavior, Effect, Lane, Role, Site};
-use super::testbed::Testbed;
+use super::testbed::{Checkpoint, Testbed};
 use super::trial::Flow;
 
 /// A shop with a consumer is quiet only after this long, because the consumer may poll.
@@ -40,7 +40,7 @@ pub(super) async fn behavior(
     }
 
     warm_up(testbed, flows).await?;
-    testbed.take_snapshots().await?;
+    testbed.take_snapshots(Checkpoint::Warm).await?;
     for &flow in flows {
         let mut sites = common_sites(testbed, flow, &mut behavior.leases).await?;
         // A fast consumer may have stored the first order before the books were read.

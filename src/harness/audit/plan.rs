@@ -29,6 +29,9 @@ pub(crate) struct AuditPlan {
     /// whole experiment
     #[arg(long, value_name = "FILE", conflicts_with = "only")]
     replay: Option<PathBuf>,
+    /// The seed of the random walks, which is otherwise random
+    #[arg(long, conflicts_with = "replay")]
+    pub(super) seed: Option<u64>,
     /// Also fail on warnings (status 1), and on writes to the books that were not tested (status 3)
     #[arg(long)]
     pub(super) strict: bool,

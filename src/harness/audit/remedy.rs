@@ -1,11 +1,14 @@
 //! Chooses the usual remedy for a finding, if its timeline shows the cause.
 
+mod sequential;
+
 use serde::Serialize;
 
 use super::finding::Finding;
-use super::history::{Effect, Event, EventKind, Lane, Role, Site};
-use super::invariant::{Severity, Symptom};
-use super::trial::{Experiment, Flow};
+use super::history::{Effect, Event, EventKind, Header, Lane, Role, Site};
+use super::invariant::cause::Cause;
+use super::invariant::{self, Severity, Symptom};
+use super::trial::{Experiment, Flow, MoveKind};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -32,6 +35,15 @@ pub(super) enum Remedy {
     DeadLetter,
     ConfirmPublish,
     KeepQueuedUnits,
+    ConsumeCart,
+    SumLines,
+    CheckQuantity,
+    TakeStock,
+    TakeOnce,
+    ReturnStock,
+    ReturnOnlyTaken,
+    UndoRefusedStep,
+    ClearSoldOut,
     /// The timeline shows none of the usual causes.
     Unknown,
 }
@@ -46,8 +58,8 @@ struct Command<'a> {
     row: Option<&'a str>,
 }
 
-/// `sites` are those of the finding's flow.
-pub(super) fn of(finding: &Finding, sites: &[Site]) -> Remedy {
+pub(super) fn of(finding: &Finding, header: &Header) -> Remedy {
+    let sites = header.behavior.sites_of(finding.trial().flow);
     let experiment = finding.trial().experiment;
     let commands = commands(&finding.example.events);
     let remedy = match finding.violation.symptom {
@@ -60,8 +72,17 @@ pub(super) fn of(finding: &Finding, sites: &[Site]) -> Remedy {
             .any(Command::has_missed)
             .then_some(Remedy::RetryConflict),
         _ if experiment == Experiment::Sequence => None,
+        Symptom::DuplicateOrder
+            if invariant::repeats_cart(header, finding.example)
+                && !(experiment.is_failure() && header.behavior.has_consumer) =>
+        {
+            Some(Remedy::ConsumeCart)
+        }
+        Symptom::BrokenInvariant => None,
         _ if experiment.is_failure() => of_failure(finding, sites),
         Symptom::DuplicateOrder | Symptom::DuplicatePayment => Some(Remedy::UniqueKey),
+        symptom if experiment == Experiment::Walk => Cause::of(header, finding.example)
+            .and_then(|cause| sequential::of(symptom, &cause, &finding.example.entries)),
         _ => of_race(finding, sites, &commands),
     };
     remedy.unwrap_or(Remedy::Unknown)
@@ -141,6 +162,8 @@ fn of_race(finding: &Finding, sites: &[Site], commands: &[Command]) -> Option<Re
         Some(Remedy::CheckLock)
     } else if ignores_row_count(commands) {
         Some(Remedy::CheckRowCount)
+    } else if trial.experiment == Experiment::Actions {
+        of_actions(finding, commands)
     } else if trial.experiment == Experiment::CancelBuy {
         commands
             .iter()
@@ -154,6 +177,28 @@ fn of_race(finding: &Finding, sites: &[Site], commands: &[Command]) -> Option<Re
             .then_some(Remedy::DeduplicateFirst)
     } else {
         of_window(finding, sites, commands)
+    }
+}
+
+fn of_actions(finding: &Finding, commands: &[Command]) -> Option<Remedy> {
+    let raced = invariant::ledger::readings(finding.example).find(|it| it.len() > 1)?;
+    let concerns_one_order = raced.iter().all(|it| {
+        it.taken.kind != MoveKind::Purchase && (it.taken.buyer.is_some() || it.change.is_none())
+    });
+    if concerns_one_order {
+        commands
+            .iter()
+            .any(|it| it.verb() == "UPDATE" && !it.has_missed())
+            .then_some(Remedy::ConditionalTransition)
+    } else if finding.violation.symptom == Symptom::Oversold
+        && finding.example.entries.last()?.taken.kind != MoveKind::SellOut
+    {
+        Some(Remedy::ConditionalUpdate)
+    } else {
+        commands
+            .iter()
+            .any(Command::overwrites_count)
+            .then_some(Remedy::RelativeRestock)
     }
 }
 

@@ -3,6 +3,7 @@
 mod label;
 mod summary;
 mod timeline;
+mod walk;
 
 use std::path::Path;
 
@@ -23,7 +24,7 @@ pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
     let findings = audit
         .findings
         .iter()
-        .map(|it| finding_section(audit, it, dir));
+        .flat_map(|it| finding_sections(audit, it, dir));
     let method = Section::new(Text::EMPTY, label::method(audit), Table::default());
 
     let mut chapters = vec![
@@ -31,7 +32,10 @@ pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
         chapter(
             "experiments",
             text!("audit-experiments"),
-            vec![experiments(audit)],
+            [experiments(audit)]
+                .into_iter()
+                .chain(audit.walk.as_ref().map(walk::section))
+                .collect(),
         ),
         chapter("method", text!("chapter-method"), vec![method]),
     ];
@@ -53,7 +57,7 @@ pub(crate) fn test_suite(audit: &Audit, dir: &Path) -> TestSuite {
             .filter(|it| it.experiments.contains(&experiment.name));
         let details = findings.flat_map(|finding| {
             let mut lines = vec![label::headline(finding)];
-            lines.extend(timeline::lines(finding));
+            lines.extend(course(finding));
             lines.extend(label::explanation(finding));
             lines.push(replay_command(audit, finding, dir).into());
             lines
@@ -100,12 +104,44 @@ fn replay_command(audit: &Audit, finding: &FindingResult, dir: &Path) -> String 
     command(&[&audit.arguments[..], &["--replay".to_string(), file]].concat())
 }
 
-fn finding_section(audit: &Audit, finding: &FindingResult, dir: &Path) -> Section {
+/// Returns one line for each flow of the file, which says whether it has succeeded in a walk.
+pub(super) fn action_lines(audit: &Audit) -> impl Iterator<Item = Text> {
+    audit
+        .walk
+        .iter()
+        .flat_map(|it| &it.actions)
+        .map(walk::outcome)
+}
+
+/// Returns the few lines that show how a finding has come about.
+fn course(finding: &FindingResult) -> Vec<Text> {
+    finding
+        .sequence
+        .iter()
+        .flat_map(walk::lines)
+        .chain(timeline::lines(finding))
+        .collect()
+}
+
+fn finding_sections(audit: &Audit, finding: &FindingResult, dir: &Path) -> Vec<Section> {
     let note = Text::Sentences(label::explanation(finding));
-    Section {
+    let section = |table| Section {
         command: Some(replay_command(audit, finding, dir).into()),
-        ..Section::new(label::headline(finding), note, timeline::table(finding))
-    }
+        ..Section::new(label::headline(finding), note, table)
+    };
+    let timeline = timeline::table(finding);
+    let Some(sequence) = &finding.sequence else {
+        return vec![section(timeline)];
+    };
+    let title = if sequence.cause.is_some() {
+        text!("audit-last-commands")
+    } else {
+        text!("audit-raced-commands")
+    };
+    vec![
+        section(walk::table(sequence)),
+        Section::new(title, Text::EMPTY, timeline).collapsed(),
+    ]
 }
 
 fn experiments(audit: &Audit) -> Section {

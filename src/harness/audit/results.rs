@@ -1,14 +1,19 @@
 //! The verdicts of a stored audit, which are also the contents of its `report.json`.
 
+pub(super) mod walk;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
 use serde::Serialize;
 
+use self::walk::{Coverage, Sequence};
 use super::critical_section::{self, CriticalSection};
 use super::finding::{self, Finding};
-use super::history::{Books, Event, History, Observation, Repetition, Role, Site};
+use super::history::{
+    Books, BrokenInvariant, Event, History, Observation, Repetition, Role, Site, StockTaken,
+};
 use super::invariant::{Severity, Symptom};
 use super::remedy::{self, Remedy};
 use super::trial::{Experiment, Flow, Trial};
@@ -26,6 +31,9 @@ pub(crate) struct Audit {
     pub(super) findings: Vec<FindingResult>,
     pub(super) experiments: Vec<ExperimentResult>,
     pub(super) critical_section: Option<CriticalSection>,
+    pub(super) walk: Option<Coverage>,
+    #[serde(skip)]
+    pub(super) takes_stock_at_payment: bool,
     pub(super) ignores_redis: bool,
     /// Whether the shop has a consumer whose messages no proxy has seen.
     pub(super) has_untested_messages: bool,
@@ -63,6 +71,11 @@ pub(super) struct FindingResult {
     pub remedy: Remedy,
     pub replay_file: String,
     pub timeline: Vec<Event>,
+    pub sequence: Option<Sequence>,
+    pub broken_invariants: Vec<BrokenInvariant>,
+    /// The names that the races would give it without the walk.
+    #[serde(skip)]
+    aliases: BTreeSet<(Symptom, Experiment)>,
 }
 
 /// The stretch of A's flow in which the violation occurs.
@@ -148,6 +161,8 @@ impl Audit {
             findings,
             experiments,
             critical_section: critical_section::of(history),
+            walk: Coverage::new(history),
+            takes_stock_at_payment: header.stock_taken == Some(StockTaken::Payment),
             ignores_redis: header.behavior.ignores_redis,
             has_untested_messages: has_deferred_write
                 && purchase.iter().all(|it| it.role != Role::Deliver),
@@ -198,13 +213,29 @@ impl FindingResult {
             books,
             sold_late: books.sold - early.sold,
             window: Window::new(history, finding, example.trial.flow),
-            remedy: remedy::of(
-                finding,
-                history.header.behavior.sites_of(example.trial.flow),
-            ),
+            remedy: remedy::of(finding, &history.header),
             replay_file: format!("replay-{number}.json"),
             timeline: example.events.clone(),
+            sequence: Sequence::new(&history.header, example),
+            broken_invariants: example.broken.clone(),
+            aliases: finding
+                .explained
+                .iter()
+                .copied()
+                .filter(|_| example.trial.experiment == Experiment::Walk)
+                .collect(),
         };
+        if let Some(sequence) = &result.sequence
+            && let Some(last) = sequence.requests.last()
+        {
+            result.stock = last.total;
+            result.books = last
+                .entry
+                .books
+                .get(sequence.product)
+                .copied()
+                .unwrap_or(books);
+        }
         result.is_accepted = history
             .header
             .accepted
@@ -215,13 +246,18 @@ impl FindingResult {
 
     /// Returns whether `name` is its symptom, alone or with an experiment in which it was seen.
     pub(super) fn is_named(&self, name: &str) -> bool {
-        match name.split_once(':') {
-            Some((symptom, experiment)) => {
-                symptom == self.symptom.name()
-                    && self.experiments.iter().any(|it| it.name() == experiment)
+        let is_alias = |(symptom, experiment): &(Symptom, Experiment)| {
+            name == symptom.name()
+                || name.split_once(':') == Some((symptom.name(), experiment.name()))
+        };
+        self.aliases.iter().any(is_alias)
+            || match name.split_once(':') {
+                Some((symptom, experiment)) => {
+                    symptom == self.symptom.name()
+                        && self.experiments.iter().any(|it| it.name() == experiment)
+                }
+                None => name == self.symptom.name(),
             }
-            None => name == self.symptom.name(),
-        }
     }
 
     fn fails(&self, is_strict: bool) -> bool {
@@ -285,6 +321,10 @@ impl ExperimentResult {
             result.untested_writes += usize::from(is_write && result.tested == tested);
         }
 
+        if name == Experiment::Walk && planned.is_empty() {
+            result.count_walks(history);
+        }
+
         let seen = || findings.iter().filter(|it| it.experiments.contains(&name));
         let is_strict = history.header.is_strict;
         let is_undecided = result.tested == 0
@@ -292,7 +332,7 @@ impl ExperimentResult {
             || seen().any(|it| !it.is_confirmed && it.fails(is_strict));
         if seen().any(|it| it.is_confirmed && it.fails(is_strict)) {
             result.outcome = Outcome::Violated;
-        } else if !planned.is_empty() && (is_undecided || (is_strict && result.untested_writes > 0))
+        } else if result.planned > 0 && (is_undecided || (is_strict && result.untested_writes > 0))
         {
             result.outcome = Outcome::Unknown;
         }
@@ -303,13 +343,33 @@ impl ExperimentResult {
             .min();
         result.verdict = match severity {
             Some(Severity::Defect) => Verdict::Defect,
-            _ if planned.is_empty() => Verdict::NotApplicable,
+            _ if result.planned == 0 => Verdict::NotApplicable,
             _ if is_undecided => Verdict::Inconclusive,
             Some(Severity::Limit) => Verdict::Limit,
             Some(Severity::Warning) => Verdict::Warning,
             None => Verdict::Pass,
         };
         result
+    }
+
+    /// All walks together count as one trial, and each action that has never succeeded as an untested write.
+    fn count_walks(&mut self, history: &History) {
+        self.planned = 1;
+        let runs = Vec::from_iter(
+            walk::walks(history).filter(|it| !it.entries.is_empty() || it.doubt.is_some()),
+        );
+        let doubtful = Vec::from_iter(runs.iter().copied().filter(|it| {
+            it.doubt.is_some() && !history.runs_of(&it.trial).any(Observation::is_decided)
+        }));
+        self.count(
+            if doubtful.is_empty() {
+                &runs
+            } else {
+                &doubtful
+            },
+            0,
+        );
+        self.untested_writes = Coverage::new(history).map_or(0, |it| it.untested().count());
     }
 
     fn count(&mut self, runs: &[&Observation], round: usize) {

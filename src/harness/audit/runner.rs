@@ -1,15 +1,16 @@
 //! Runs the planned trials within the time limit, and repeats those that need it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::buyer::ORDER_LIMIT_REACHED;
-use super::history::{EventKind, History, Observation, Writer};
-use super::testbed::Testbed;
+use super::history::{Entry, EventKind, History, Observation, Writer};
+use super::interpreter::Pace;
+use super::invariant::ledger;
+use super::testbed::{ORDER_LIMIT_REACHED, Testbed};
 use super::trial::Trial;
 use super::{critical_section, finding, interpreter, invariant};
 use crate::harness::bench::progress::Progress;
@@ -31,8 +32,14 @@ struct Runner<'a> {
     deadline: Instant,
 }
 
-/// Runs the trials of the writer's header. `started` is when the shop became ready.
-pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> io::Result<()> {
+/// Runs the trials of the writer's header, after storing the finished `walks`. `started` is when the
+/// shop became ready.
+pub(super) async fn run(
+    testbed: &Testbed,
+    writer: Writer,
+    walks: Vec<Observation>,
+    started: Instant,
+) -> io::Result<()> {
     let header = &writer.history.header;
     let mut planned = VecDeque::from(header.planned.clone());
     let time_max = Duration::from_secs(header.time_max_s);
@@ -43,11 +50,21 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
         deadline: started + time_max,
     };
 
+    let earlier_runs = walks.len();
+    for mut observation in walks {
+        runner.prepare_for_storage(&mut observation);
+        runner.writer.add(observation)?;
+    }
+
+    if planned.is_empty() {
+        return runner.writer.finish();
+    }
+
     let progress = Progress::start(text!("progress-trials"), planned.len());
     let first_trial = Instant::now();
     let mut longest = Duration::ZERO;
     while let Some(trial) = &planned.pop_front() {
-        let runs = runner.writer.history.observations.len().max(1) as u32;
+        let runs = (runner.writer.history.observations.len() - earlier_runs).max(1) as u32;
         let reserve = (first_trial.elapsed() / runs * RESERVED_TRIALS)
             .max(longest)
             .min(time_max / 4);
@@ -60,7 +77,7 @@ pub(super) async fn run(testbed: &Testbed, writer: Writer, started: Instant) -> 
             print_notice(format_args!("The audit cannot continue: {problem}"));
             return Ok(());
         }
-        let new_runs = runner.writer.history.observations.len() as u32 - runs;
+        let new_runs = (runner.writer.history.observations.len() - earlier_runs) as u32 - runs;
         let duration = trial_started.elapsed() / new_runs.max(1);
         longest = longest.max(duration);
         if duration > SLOW_TRIAL && has_violation(&runner.writer.history, trial) {
@@ -79,10 +96,8 @@ impl Runner<'_> {
     /// Breaks with the reason that no further trial can run.
     async fn run_and_repeat(&mut self, trial: &Trial) -> io::Result<ControlFlow<String>> {
         for run in 1.. {
-            let history = &self.writer.history;
-            let mut observation =
-                interpreter::run(self.testbed, &history.header.behavior, trial, self.deadline)
-                    .await;
+            let mut observation = self.run_once(trial).await;
+            self.compare_with_serial_orders(&mut observation).await?;
             self.prepare_for_storage(&mut observation);
             let doubt = observation.doubt.clone();
             let deserves_second_run = !observation.is_decided()
@@ -108,6 +123,58 @@ impl Runner<'_> {
             }
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    async fn run_once(&self, trial: &Trial) -> Observation {
+        interpreter::run(
+            self.testbed,
+            &self.writer.history.header,
+            trial,
+            Pace::new(self.testbed, self.deadline),
+        )
+        .await
+    }
+
+    /// Runs the moves of a race in sequence, if it has failed or all of them have succeeded. That shows
+    /// whether the failure needs the race, and which results are possible without one.
+    async fn compare_with_serial_orders(&mut self, race: &mut Observation) -> io::Result<()> {
+        let (Some(walk), Some(entries)) = (
+            &race.trial.walk,
+            ledger::readings(race).find(|it| it.len() > 1),
+        ) else {
+            return Ok(());
+        };
+        let is_comparable = entries.iter().all(|it| {
+            it.has_succeeded()
+                && !self.testbed.file.changes_total(it.flow)
+                && it.taken.buyer <= Some(0)
+        });
+        if race.doubt.is_some()
+            || (!is_comparable
+                && invariant::violations(&self.writer.history.header, race).is_empty())
+        {
+            return Ok(());
+        }
+        let serial = walk.serial_orders().map(|walk| Trial::of_walk(walk, None));
+        for trial in &serial {
+            if self.writer.history.runs_of(trial).next().is_none() {
+                // A shop that has stopped working also ends the next trial.
+                let _is_stopped = Box::pin(self.run_and_repeat(trial)).await?;
+            }
+        }
+        let runs: Option<Vec<_>> = serial
+            .iter()
+            .map(|trial| {
+                self.writer
+                    .history
+                    .runs_of(trial)
+                    .find(|it| it.is_decided())
+            })
+            .collect();
+        race.serial_sold = runs
+            .filter(|_| is_comparable)
+            .and_then(|runs| serial_sold(&runs, entries));
+        Ok(())
     }
 
     /// Masks the timeline. Only a trial with a violation keeps its commands, which can be thousands.
@@ -139,6 +206,27 @@ impl Runner<'_> {
             }
         }
     }
+}
+
+/// Returns the numbers of sold units that can follow the success of each of the `raced` moves in a serial run.
+fn serial_sold(runs: &[&Observation], raced: &[Entry]) -> Option<BTreeSet<i64>> {
+    let after_success = |entry: &Entry| {
+        let is_success = |it: &&Entry| {
+            it.index >= raced[0].index
+                && it.taken == entry.taken
+                && it.has_succeeded()
+                && it.progress == entry.progress
+        };
+        let later = runs
+            .iter()
+            .flat_map(|run| run.entries.iter().skip_while(|it| !is_success(it)));
+        BTreeSet::from_iter(later.map(Entry::sold))
+    };
+    raced
+        .iter()
+        .map(after_success)
+        .filter(|it| !it.is_empty())
+        .reduce(|a, b| &a & &b)
 }
 
 fn has_violation(history: &History, trial: &Trial) -> bool {

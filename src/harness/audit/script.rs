@@ -1,6 +1,6 @@
 //! The language in which a trial is written. The interpreter runs it.
 
-use super::trial::{Flow, Position};
+use super::trial::{Flow, Move, Position};
 
 /// A buyer, together with the consumer of its order. Even ones send their requests to lane A.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +49,17 @@ pub(super) enum Operation {
     LockTables,
     /// Once the shop has settled, late buyers take the remaining units.
     SellTheRest,
+    /// The actor sends the steps before the checkout.
+    FillCart(Actor),
+    /// The actor continues with another idempotency key.
+    RenewKey(Actor),
+    /// The move with this index runs alone, and the books are read after each of its requests. If they stay
+    /// wrong, the script ends.
+    Take(usize, Move),
+    /// The actor is about to make a move. If that is impossible, the script ends.
+    Assign(Actor, Move),
+    /// The actors' moves are recorded, and the books are read.
+    Tally,
 }
 
 /// How long an actor waits for a lock of the held one.

@@ -1,5 +1,7 @@
 //! Tests the shop file with undisturbed purchases, before any experiment relies on it.
 
+mod walk;
+
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -7,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::buyer::Buyer;
 use super::file::step::{Action, Query, Step};
 use super::history::{Answer, Behavior, Books, Lane, Role};
-use super::testbed::Testbed;
+use super::testbed::{Checkpoint, Testbed};
 use super::traffic::Phase;
 use super::trial::Flow;
 
@@ -47,10 +49,14 @@ pub(super) async fn check(testbed: &Testbed) -> Result<Checked, String> {
     }
     traffic.vocabulary(|it| it.secrets = testbed.secrets.long_values());
     learn_background(testbed).await?;
+    if !file.actions.is_empty() || !file.invariants.is_empty() {
+        testbed.take_snapshots(Checkpoint::Unused).await?;
+    }
 
     testbed.show("Set the stock to 1");
     traffic.enter(Phase::Books);
     testbed.reset(1).await?;
+    walk::check_invariants(testbed)?;
     show_books(testbed, testbed.books().await?);
     testbed.wait_for_quiet().await;
 
@@ -58,6 +64,7 @@ pub(super) async fn check(testbed: &Testbed) -> Result<Checked, String> {
     traffic.enter(Phase::Login);
     let mut buyer = Buyer::new(testbed, A).await?;
     traffic.enter(Phase::Win);
+    walk::check_unpaid_order(testbed, &mut buyer).await?;
     checked.behavior.is_queued = first_purchase(testbed, &mut buyer).await?;
 
     testbed.show("Purchase through the other process, with no stock left");
@@ -104,6 +111,7 @@ pub(super) async fn check(testbed: &Testbed) -> Result<Checked, String> {
             )
             .await?;
     }
+    walk::check_lines(testbed).await?;
     Ok(checked)
 }
 
@@ -135,7 +143,10 @@ async fn check_cancellation<'a>(
 ) -> Result<Option<Flaw>, String> {
     if cancel(testbed, buyer).await.is_err() {
         *buyer = order_from_ample_stock(testbed).await?;
-        cancel(testbed, buyer).await?;
+        cancel(testbed, buyer).await.map_err(|problem| match testbed.file.purchase.len() {
+1 => problem,
+_ => format!("{problem}\nIf only a half-done purchase can be cancelled, write [[actions.cancel]] instead."),
+})?;
         let description = "The shop can cancel an order, but not at a stock of zero.".to_string();
         return Ok(Some(Flaw {
             description,
@@ -252,7 +263,13 @@ async fn first_purchase(testbed: &Testbed, buyer: &mut Buyer<'_>) -> Result<bool
             "the last unit was sold",
             |books| books.left,
         )
-        .await?;
+        .await
+        .map_err(|problem| match file.pay.len() {
+            0 => problem,
+            _ => format!(
+                "{problem}. If the shop takes its stock at payment, add stock_taken = \"payment\""
+            ),
+        })?;
         testbed.is_verbose.set(was_verbose);
     }
     expect_number(testbed, &queries.sold, "sold", 1, "one purchase", |books| {
@@ -317,6 +334,7 @@ fn show_books(testbed: &Testbed, books: Books) {
     let numbers = [
         ("sold", Some(books.sold)),
         ("left", books.left),
+        ("held", books.held),
         ("payments", books.payments),
     ];
     let numbers = numbers

@@ -1,5 +1,6 @@
 //! A running shop, whether the audit has started it or not: its stock, its books and its state.
 
+mod books;
 mod reset;
 mod steps;
 
@@ -9,8 +10,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
+use self::books::Baseline;
+pub(super) use self::reset::Checkpoint;
 pub(super) use self::steps::TOO_MANY_REQUESTS;
 use super::cache::{self, Cache, Key};
 use super::client::{Client, Session};
@@ -20,19 +23,20 @@ use super::deployment::Deployment;
 use super::file::ShopFile;
 use super::file::step::{Action, Query};
 use super::file::template::ENV_PREFIX;
-use super::history::Books;
 use super::logs::Logs;
 use super::secrets::Secrets;
 use super::statement::shorten;
 use super::traffic::{Traffic, wait_until};
+use super::trial::Flow;
 use crate::harness::bench::plan::Product;
 
+/// The error of a purchase that could exceed the number of orders which the run has announced.
+pub(super) const ORDER_LIMIT_REACHED: &str = "the run has placed as many orders as it may";
 /// The shop is quiet after this time without a command.
 const SILENCE: Duration = Duration::from_millis(25);
 const QUIET_WAIT_MAX: Duration = Duration::from_secs(5);
 /// The time within which the books must show a change, unless the file promises a longer one.
 const PATIENCE_MIN: Duration = Duration::from_secs(2);
-const BOOKS_POLL: Duration = Duration::from_millis(100);
 const SHOWN_CHARS_MAX: usize = 160;
 
 pub(super) struct Testbed {
@@ -55,15 +59,14 @@ pub(super) struct Testbed {
     pub throttled: Cell<Duration>,
     /// The database sessions that wait for a lock while the shop is idle.
     pub idle_lock_waits: Cell<usize>,
-    /// The session of `prepare`, `stock` and the books.
-    operator: RefCell<Session>,
-    /// The books at the start of the trial.
-    baseline: Cell<Books>,
+    /// The session of `prepare`, `stock`, the books and the operator's actions.
+    pub operator: RefCell<Session>,
+    baseline: RefCell<Baseline>,
     last_number: Cell<u64>,
     resets: Cell<u64>,
     /// The time that the last restoration of the tables has taken.
     restore_time: Cell<Duration>,
-    snapshots: Mutex<Option<(Snapshot, Option<cache::Snapshot>)>>,
+    snapshots: Mutex<BTreeMap<Checkpoint, (Snapshot, Option<cache::Snapshot>)>>,
 }
 
 impl Testbed {
@@ -115,6 +118,18 @@ impl Testbed {
             return Err(format!("{}: with --target, {advice}", file.locate(step)));
         }
 
+        if let Some(Query(step)) = file
+            .invariants
+            .values()
+            .next()
+            .filter(|_| database_url.is_none())
+        {
+            return Err(format!(
+                "{}: with --target, an invariant needs --books-url",
+                file.locate(step)
+            ));
+        }
+
         let mut testbed = Self::new(file, urls, secrets)?;
         if let Some(url) = database_url {
             let database = Database::connect_read_only(url).await;
@@ -148,7 +163,7 @@ impl Testbed {
             resets: Cell::default(),
             restore_time: Cell::default(),
             operator: RefCell::default(),
-            baseline: Cell::default(),
+            baseline: RefCell::default(),
             // The numbers fit 32 bits, and differ between the runs on one deployment.
             last_number: Cell::new(rand::random_range(100..2000) * 1_000_000),
             snapshots: Mutex::default(),
@@ -167,6 +182,27 @@ impl Testbed {
     /// Returns a session with the values of `prepare` and `stock`.
     pub(super) fn new_session(&self) -> Session {
         self.operator.borrow().fork()
+    }
+
+    /// Counts an order against the announced number, before the request that may place it.
+    pub(super) fn reserve_order(&self) -> Result<(), String> {
+        if self.orders_left.get() == Some(0) {
+            return Err(ORDER_LIMIT_REACHED.to_string());
+        }
+        self.orders_left.update(|left| left.map(|left| left - 1));
+        Ok(())
+    }
+
+    pub(super) fn release_order(&self) {
+        self.orders_left.update(|left| left.map(|left| left + 1));
+    }
+
+    /// Returns the flows that can run. A shop that was already running receives only HTTP requests.
+    pub(super) fn flows(&self) -> Vec<Flow> {
+        let can_run = |flow: &Flow| {
+            self.deployment.is_some() || self.file.actions.get(flow).is_none_or(|it| it.is_http())
+        };
+        self.file.flows().filter(can_run).collect()
     }
 
     /// Returns how long the books may take to show a change.
@@ -204,81 +240,6 @@ impl Testbed {
     pub(super) fn show(&self, line: &str) {
         if self.is_verbose.get() {
             println!("{}", shorten(&self.secrets.mask(line), SHOWN_CHARS_MAX));
-        }
-    }
-
-    pub(super) async fn books(&self) -> Result<Books, String> {
-        let baseline = self.baseline.get();
-        let queries = &self.file.books;
-        let optional = async |query: &Option<Query>| match query {
-            Some(query) => self.number(query).await.map(Some),
-            None => Ok(None),
-        };
-
-        Ok(Books {
-            sold: self.number(&queries.sold).await? - baseline.sold,
-            left: optional(&queries.left).await?,
-            payments: optional(&queries.payments)
-                .await?
-                .map(|it| it - baseline.payments.unwrap_or(0)),
-        })
-    }
-
-    /// Reads the books until they meet `condition`, or the patience has run out.
-    pub(super) async fn wait_for_books(
-        &self,
-        condition: impl Fn(&Books) -> bool,
-    ) -> Result<Books, String> {
-        self.wait_for_books_until(Instant::now() + self.patience(), condition)
-            .await
-    }
-
-    pub(super) async fn wait_for_books_until(
-        &self,
-        deadline: Instant,
-        condition: impl Fn(&Books) -> bool,
-    ) -> Result<Books, String> {
-        loop {
-            let is_last = Instant::now() >= deadline;
-            let books = self.books().await?;
-            if is_last || condition(&books) {
-                return Ok(books);
-            }
-            sleep(BOOKS_POLL).await;
-        }
-    }
-
-    /// Waits for the trial's first order, without reading any number but `sold`.
-    pub(super) async fn wait_for_order(&self) {
-        let deadline = Instant::now() + self.patience();
-        while self.number(&self.file.books.sold).await == Ok(self.baseline.get().sold)
-            && Instant::now() < deadline
-        {
-            sleep(BOOKS_POLL).await;
-        }
-    }
-
-    /// A sum of no rows, and a missing key, count as zero.
-    async fn number(&self, Query(step): &Query) -> Result<i64, String> {
-        let was_verbose = self.is_verbose.replace(false);
-        let output = self.run_as_operator(std::slice::from_ref(step)).await;
-        self.is_verbose.set(was_verbose);
-        let output = output?;
-        if output.rows > 1 {
-            let place = self.file.locate(step);
-            return Err(format!(
-                "{place}: expected one number, but got {} rows. Count them, or select one",
-                output.rows
-            ));
-        }
-        let value = output.value.unwrap_or_else(|| "0".to_string());
-        match value.trim().parse::<f64>() {
-            Ok(number) if number.fract() == 0.0 && number.abs() < 1e15 => Ok(number as i64),
-            _ => Err(format!(
-                "{}: expected a whole number, but got {:?}",
-                self.file.locate(step),
-                shorten(&self.secrets.mask(&value), SHOWN_CHARS_MAX)
-            )),
         }
     }
 }

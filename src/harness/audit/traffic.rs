@@ -193,6 +193,12 @@ pub(super) async fn wait_until(limit: Duration, condition: impl Fn() -> bool) ->
 }
 
 impl Sent {
+    pub(super) fn has_changed_data(&self) -> bool {
+        let has_no_rows = self.statement.role.is_sql()
+            && self.result.as_ref().is_some_and(|it| it.ends_with(" 0"));
+        self.statement.effect.changes_data() && !self.has_failed() && !has_no_rows
+    }
+
     pub(super) fn has_failed(&self) -> bool {
         self.result
             .as_ref()

@@ -1,6 +1,12 @@
 //! The experiments, and the trials of which they consist.
 
+mod flow;
+mod walk;
+
 use serde::{Deserialize, Serialize};
+
+pub(super) use self::flow::Flow;
+pub(super) use self::walk::{Line, Move, MoveKind, Walk};
 
 #[derive(
     Debug,
@@ -43,6 +49,12 @@ pub(super) enum Experiment {
     Restart,
     /// One request follows another, without any race or fault.
     Sequence,
+    /// A few buyers and the operator take random steps, one at a time.
+    Walk,
+    /// B checks out A's cart, with another idempotency key.
+    SecondTab,
+    /// A named action meets itself, or a flow that writes the same tables.
+    Actions,
 }
 
 /// A second way to run an experiment.
@@ -57,18 +69,6 @@ pub(super) enum Variant {
     SoldOut,
 }
 
-/// A list of steps that takes part in races.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display,
-)]
-#[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
-pub(super) enum Flow {
-    Purchase,
-    Cancel,
-    Pay,
-}
-
 /// One experiment at one position. A replay file contains this.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -80,6 +80,8 @@ pub(crate) struct Trial {
     pub(super) position: Option<Position>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) variant: Option<Variant>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) walk: Option<Walk>,
 }
 
 /// A point in a flow. An index would not do, because the number of commands varies between runs.
@@ -107,11 +109,26 @@ impl Trial {
             flow,
             position,
             variant: None,
+            walk: None,
+        }
+    }
+
+    pub(super) fn of_walk(walk: Walk, position: Option<Position>) -> Self {
+        let trial = match walk.raced.first() {
+            Some(held) => Self::new(Experiment::Actions, held.flow(), position),
+            None => Self::new(Experiment::Walk, Flow::Purchase, None),
+        };
+        Self {
+            walk: Some(walk),
+            ..trial
         }
     }
 
     /// Returns the flow of buyer B.
     pub(super) fn rival_flow(&self) -> Flow {
+        if let Some(rival) = self.walk.as_ref().and_then(|it| it.raced.last()) {
+            return rival.flow();
+        }
         match (self.experiment, self.flow) {
             (Experiment::CancelPay, Flow::Cancel) => Flow::Pay,
             (Experiment::CancelBuy, Flow::Cancel) => Flow::Purchase,

@@ -22,10 +22,15 @@ struct SavedTable {
 }
 
 impl Snapshot {
-    /// Copies the tables, and prepares the database for [`Self::restore`].
-    pub(in crate::harness::audit) async fn take(database: &Database) -> Result<Self, String> {
-        trigger::exempt_resets(database).await?;
-        let mut snapshot = Self::copy(database).await?;
+    /// Copies the tables, and prepares the database for [`Self::restore`]. `earlier` counts the other snapshots.
+    pub(in crate::harness::audit) async fn take(
+        database: &Database,
+        earlier: usize,
+    ) -> Result<Self, String> {
+        if earlier == 0 {
+            trigger::exempt_resets(database).await?;
+        }
+        let mut snapshot = Self::copy_to(database, &format!("{COPIES}{earlier}")).await?;
         for saved in &mut snapshot.0 {
             let count = database
                 .values(&format!("SELECT COUNT(*) FROM {}", saved.copy))
@@ -52,10 +57,14 @@ impl Snapshot {
 
     /// Copies the columns that can be written to the schema [`COPIES`].
     pub(in crate::harness::audit) async fn copy(database: &Database) -> Result<Self, String> {
-        let mut sql = format!("CREATE SCHEMA {COPIES};");
+        Self::copy_to(database, COPIES).await
+    }
+
+    async fn copy_to(database: &Database, schema: &str) -> Result<Self, String> {
+        let mut sql = format!("CREATE SCHEMA {schema};");
         let mut tables = Vec::new();
         for (index, table) in Table::all(database).await?.into_iter().enumerate() {
-            let copy = format!("{COPIES}.t{index}");
+            let copy = format!("{schema}.t{index}");
             sql += &format!(
                 "CREATE TABLE {copy} AS SELECT {} FROM {} {};",
                 table.columns,

@@ -1,4 +1,4 @@
-//! Lists the shop's tables.
+//! Lists the shop's tables, without the copies of snapshots.
 
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
 use crate::harness::bench::plan::Product;
@@ -8,7 +8,7 @@ const POSTGRES_TABLES: &str = "
       string_agg(quote_ident(attname), ', ') FILTER (WHERE attnum = ANY (indkey))
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
       LEFT JOIN pg_index ON indrelid = c.oid AND indisprimary
-    WHERE relkind = 'r' AND nspname !~ '^(pg_|information_schema$)'
+    WHERE relkind = 'r' AND nspname !~ '^(pg_|audit_snapshot|information_schema$)'
       AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
     GROUP BY nspname, relname";
 const MYSQL_TABLES: &str = "
@@ -19,7 +19,7 @@ const MYSQL_TABLES: &str = "
     FROM information_schema.tables t JOIN information_schema.columns c
       ON c.table_schema = t.table_schema AND c.table_name = t.table_name
     WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND COALESCE(generation_expression, '') = ''
-      AND t.table_schema NOT IN $SYSTEM
+      AND t.table_schema NOT IN $SYSTEM AND t.table_schema NOT LIKE 'audit_snapshot%'
     GROUP BY t.table_schema, t.table_name";
 
 /// The names in a table's description are quoted.

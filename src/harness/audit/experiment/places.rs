@@ -116,8 +116,18 @@ pub(super) fn under_leases(route: &Route) -> Vec<Place> {
 pub(super) fn for_repeats(route: &Route) -> Vec<Place> {
     let last = last_change(route);
     let fills_cart = route.flow == Flow::Purchase && !route.file.sends_key(route.flow);
-    let first = if fills_cart { last } else { 0 };
+    let first = match route.flow {
+        _ if fills_cart => last,
+        Flow::Purchase if route.file.has_cart() => route.file.checkout_step(),
+        _ => 0,
+    };
     races(route, |site| (first..=last).contains(&site.position.step))
+}
+
+pub(super) fn for_checkout(route: &Route) -> Vec<Place> {
+    races(route, |site| {
+        site.position.step >= route.file.checkout_step()
+    })
 }
 
 /// Returns the last step that changes the books. A later one may still fill a cache or run a rate
@@ -196,6 +206,6 @@ pub(super) fn for_sequence(route: &Route) -> Vec<Place> {
     };
     match route.flow {
         Flow::Purchase => vec![Place::default()],
-        Flow::Cancel | Flow::Pay => vec![Place::default(), sold_out],
+        Flow::Cancel | Flow::Pay | Flow::Action(_) => vec![Place::default(), sold_out],
     }
 }

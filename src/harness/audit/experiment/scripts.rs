@@ -1,12 +1,12 @@
 //! The scripts of the experiments.
 
 use crate::harness::audit::script::Operation::{
-    self, Approach, Begin, ExpireAbandonedLeases, ExpireLeases, Finish, Inject, LockTables,
-    Lockstep, LogIn, LogInRival, Order, Race, Record, Release, RestartOthers, Retry, RunTo,
-    SellTheRest,
+    self, Approach, Assign, Begin, ExpireAbandonedLeases, ExpireLeases, FillCart, Finish, Inject,
+    LockTables, Lockstep, LogIn, LogInRival, Order, Race, Record, Release, RenewKey, RestartOthers,
+    Retry, RunTo, SellTheRest, Take, Tally,
 };
 use crate::harness::audit::script::{A, Actor, B, Fault, Wait};
-use crate::harness::audit::trial::{Flow, Trial, Variant};
+use crate::harness::audit::trial::{Flow, Move, Trial, Variant};
 
 pub(in crate::harness::audit) const RUSH_BUYERS: usize = 20;
 const B_COPIES_A: Operation = Operation::Copy { actor: B, of: A };
@@ -58,6 +58,49 @@ pub(super) fn repeat(trial: &Trial) -> Vec<Operation> {
     [script, race(trial, &[B_COPIES_A]), vec![SellTheRest]].concat()
 }
 
+pub(super) fn second_tab(trial: &Trial) -> Vec<Operation> {
+    [
+        vec![LogIn(A), FillCart(A), B_COPIES_A, RenewKey(B)],
+        race(trial, &[]),
+        vec![SellTheRest],
+    ]
+    .concat()
+}
+
+pub(super) fn walk(trial: &Trial) -> Vec<Operation> {
+    let Some(walk) = &trial.walk else {
+        return Vec::new();
+    };
+    let moves = walk.moves.iter().cloned().enumerate();
+    let mut script = Vec::from_iter(moves.map(|(index, it)| Take(index, it)));
+    if walk.raced.is_empty() {
+        return script;
+    }
+
+    let actors = (0..walk.raced.len()).map(Actor);
+    script.extend(
+        actors
+            .clone()
+            .zip(walk.raced.clone())
+            .map(|(actor, it)| Assign(actor, it)),
+    );
+    script.extend(hold(trial));
+    if trial.position.is_some() {
+        script.extend(
+            actors
+                .clone()
+                .skip(1)
+                .map(|rival| Race(rival, Wait::Briefly)),
+        );
+        script.push(Release);
+        script.extend(actors.map(Finish));
+    } else {
+        script.push(Lockstep);
+    }
+    script.extend([Tally, Take(walk.all_moves().count(), Move::sell_out(0))]);
+    script
+}
+
 pub(super) fn expired_lease(trial: &Trial) -> Vec<Operation> {
     [
         vec![LogIn(A), LogInRival(B)],
@@ -92,7 +135,9 @@ fn cast(actor: Actor, flow: Flow) -> Vec<Operation> {
     match flow {
         Flow::Purchase if actor == B => vec![LogInRival(actor)],
         Flow::Purchase => vec![LogIn(actor)],
-        Flow::Cancel | Flow::Pay => vec![LogIn(actor), Order(actor), Begin(actor, flow)],
+        Flow::Cancel | Flow::Pay | Flow::Action(_) => {
+            vec![LogIn(actor), Order(actor), Begin(actor, flow)]
+        }
     }
 }
 

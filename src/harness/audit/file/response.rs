@@ -6,7 +6,7 @@ use reqwest::header::HeaderMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::template::text_of;
+use super::template::{self, Context, Variables, text_of};
 
 #[derive(Debug, Default)]
 pub(in crate::harness::audit) struct Response {
@@ -120,6 +120,15 @@ fn is_expected(actual: &Value, expected: &Value) -> bool {
 }
 
 impl Capture {
+    /// Fills in the placeholders of a pointer, if they all have a value.
+    pub(in crate::harness::audit) fn render(&self, variables: &Variables) -> Self {
+        let Self::Pointer(pointer) = self else {
+            return self.clone();
+        };
+        template::render(pointer, variables, Context::JsonPointer)
+            .map_or_else(|_| self.clone(), Self::Pointer)
+    }
+
     pub(in crate::harness::audit) fn extract(
         &self,
         response: &Response,

@@ -1,6 +1,6 @@
 //! One step of a flow, and one query of the books.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reqwest::Method;
 use serde::Deserialize;
@@ -13,15 +13,27 @@ use super::template;
 pub(in crate::harness::audit) const QUERY_VALUE: &str = "value";
 const ACTIONS: &str = "get, post, put, patch, delete, sql, redis and run";
 const POLL_S_MAX: u64 = 600;
+const LINES_DEFAULT: usize = 3;
+const LINES_MAX: u64 = 10;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::harness::audit) struct Step {
     pub line: usize,
     pub action: Action,
     pub capture: BTreeMap<String, Capture>,
+    pub lines: Option<Lines>,
 }
 
-#[derive(Debug)]
+/// How a step sends the lines of an order.
+#[derive(Debug, Clone)]
+pub(in crate::harness::audit) enum Lines {
+    /// It adds one line to a cart, and runs up to this many times.
+    Repeated(usize),
+    /// It sends them all as `{{lines}}`, each written by this template.
+    Listed(Value),
+}
+
+#[derive(Debug, Clone)]
 pub(in crate::harness::audit) enum Action {
     Http(Box<Request>),
     Sql(String),
@@ -29,7 +41,7 @@ pub(in crate::harness::audit) enum Action {
     Shell(String),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::harness::audit) struct Request {
     pub method: Method,
     pub url: String,
@@ -41,7 +53,7 @@ pub(in crate::harness::audit) struct Request {
     pub is_for_every_process: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::harness::audit) enum Body {
     None,
     Json(Value),
@@ -51,7 +63,7 @@ pub(in crate::harness::audit) enum Body {
 }
 
 /// A step that returns one number.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::harness::audit) struct Query(pub Step);
 
 #[derive(Default, Deserialize)]
@@ -74,10 +86,21 @@ pub(super) struct RawStep {
     refused: Option<Pattern>,
     capture: BTreeMap<String, Capture>,
     poll_s: Option<u64>,
+    repeat: Option<Value>,
+    line: Option<Value>,
+    pub by: Option<Value>,
+    pub on: Option<Value>,
+    pub adds: Option<Value>,
+    pub sets: Option<Value>,
+    pub restocks: Option<bool>,
 }
 
 impl Step {
     pub(super) fn new(mut raw: RawStep, line: usize) -> Result<Self, String> {
+        if raw.has_action_keys() {
+            return Err("`by`, `on`, `adds`, `sets` and `restocks` belong in the first step of [[actions.NAME]]".to_string());
+        }
+        let lines = Lines::new(raw.repeat.take(), raw.line.take())?;
         let mut targets: Vec<_> = [
             (Method::GET, raw.get.take()),
             (Method::POST, raw.post.take()),
@@ -112,6 +135,7 @@ impl Step {
             line,
             action,
             capture,
+            lines,
         })
     }
 
@@ -128,7 +152,7 @@ impl Step {
 
     /// Returns the names of the step's placeholders.
     pub(in crate::harness::audit) fn placeholders(&self) -> Vec<String> {
-        let templates = match &self.action {
+        let mut templates = match &self.action {
             Action::Sql(text) | Action::Redis(text) | Action::Shell(text) => vec![text.clone()],
             Action::Http(request) => {
                 let mut templates = vec![request.url.clone()];
@@ -144,16 +168,55 @@ impl Step {
                 templates
             }
         };
+        if let Some(Lines::Listed(line)) = &self.lines {
+            templates.push(line.to_string());
+        }
+        if let Some(Capture::Pointer(pointer)) = self.capture.get(QUERY_VALUE) {
+            templates.push(pointer.clone());
+        }
         let names = templates.iter().flat_map(|text| template::names(text));
         names.map(str::to_string).collect()
     }
 
+    /// `{{product.id}}` counts as a use of `product`.
     pub(in crate::harness::audit) fn uses(&self, placeholder: &str) -> bool {
-        self.placeholders().iter().any(|name| name == placeholder)
+        self.placeholders()
+            .iter()
+            .any(|name| name.split('.').next() == Some(placeholder))
+    }
+}
+
+impl Lines {
+    fn new(repeat: Option<Value>, line: Option<Value>) -> Result<Option<Self>, String> {
+        match (repeat, line) {
+            (None | Some(Value::Bool(false)), line) => Ok(line.map(Self::Listed)),
+            (Some(_), Some(_)) => Err("give this step only one of `repeat` and `line`".to_string()),
+            (Some(Value::Bool(true)), None) => Ok(Some(Self::Repeated(LINES_DEFAULT))),
+            (Some(count), None) => match count.as_u64() {
+                Some(count @ 1..=LINES_MAX) => Ok(Some(Self::Repeated(count as usize))),
+                _ => Err(format!(
+                    "`repeat` must be true, or a number from 1 to {LINES_MAX}"
+                )),
+            },
+        }
+    }
+
+    pub(in crate::harness::audit) fn count_max(&self) -> usize {
+        match self {
+            Self::Repeated(count) => *count,
+            Self::Listed(_) => LINES_DEFAULT,
+        }
     }
 }
 
 impl RawStep {
+    fn has_action_keys(&self) -> bool {
+        [&self.by, &self.on, &self.adds, &self.sets]
+            .iter()
+            .any(|it| it.is_some())
+            || self.restocks.is_some()
+    }
+
     fn has_http_keys(&self) -> bool {
         let has_body = self.json.is_some() || self.form.is_some() || self.body.is_some();
         let has_pattern = self.expect.is_some() || self.refused.is_some() || self.poll_s.is_some();
@@ -243,4 +306,20 @@ pub(in crate::harness::audit) fn last_write(steps: &[Step]) -> usize {
         .iter()
         .rposition(writes)
         .unwrap_or_else(|| last_request(steps))
+}
+
+pub(in crate::harness::audit) fn captures(steps: &[Step]) -> BTreeSet<String> {
+    steps
+        .iter()
+        .flat_map(|step| step.capture.keys().cloned())
+        .collect()
+}
+
+/// Returns the placeholders that `steps` use before they have captured them.
+pub(in crate::harness::audit) fn inputs(steps: &[Step]) -> BTreeSet<String> {
+    steps.iter().rev().fold(BTreeSet::new(), |mut later, step| {
+        later.retain(|name| !step.capture.contains_key(name));
+        later.extend(step.placeholders());
+        later
+    })
 }

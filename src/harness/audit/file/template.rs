@@ -17,6 +17,7 @@ pub(in crate::harness::audit) enum Context {
     /// A placeholder at the very start is a whole URL or path, and is not escaped.
     Url,
     Json,
+    JsonPointer,
 }
 
 /// Returns the placeholders of `text`. Other double braces are ordinary text, as in JSON.
@@ -76,6 +77,7 @@ pub(in crate::harness::audit) fn render(
                 let quoted = Value::from(value).to_string();
                 quoted[1..quoted.len() - 1].to_string()
             }
+            Context::JsonPointer => value.replace('~', "~0").replace('/', "~1"),
             Context::Plain | Context::Url => value,
         })
     })

@@ -1,11 +1,15 @@
 //! Finds the mistakes in a shop file that its syntax does not show.
 
+mod walk;
+
 use std::collections::BTreeSet;
 
+use super::action::{Subject, Total};
+use super::catalog::{LINES, PRODUCT};
 use super::launch::MAIN_PROGRAM;
-use super::step::{Action, Step};
+use super::step::{Action, Lines, Step};
 use super::template::{self, ENV_PREFIX};
-use super::{Mistake, RawFile, ShopFile, Source};
+use super::{BUYER_PLACEHOLDERS, Mistake, ShopFile, Source};
 use crate::service::logging::print_notice;
 
 const SERVER_PLACEHOLDERS: [&str; 8] = [
@@ -29,7 +33,11 @@ const RABBITMQ_PLACEHOLDERS: [&str; 6] = [
     "rabbitmq_vhost",
 ];
 /// Below `[env]`, TOML makes each of these a variable.
-const TOP_LEVEL_KEYS: [&str; 10] = [
+const TOP_LEVEL_KEYS: [&str; 14] = [
+    "products",
+    "bundles",
+    "quantity_max",
+    "stock_taken",
     "database",
     "redis",
     "rabbitmq",
@@ -58,24 +66,8 @@ pub(super) fn check(file: &ShopFile, source: Source) -> Result<(), Mistake> {
     check_settings(file, source)?;
     check_programs(file, source)?;
     check_flows(file)?;
-    check_placeholders(file, source)
-}
-
-/// Refuses the settings of a server that the file does not start.
-pub(super) fn check_servers(raw: &RawFile, source: Source) -> Result<(), Mistake> {
-    if raw.redis_password.is_some() && !raw.redis {
-        return Err(source.at_key("redis_password", "needs `redis = true`"));
-    }
-    let settings = [
-        ("rabbitmq_user", raw.rabbitmq_user.is_some()),
-        ("rabbitmq_password", raw.rabbitmq_password.is_some()),
-        ("rabbitmq_vhost", raw.rabbitmq_vhost.is_some()),
-        ("rabbitmq_queues", !raw.rabbitmq_queues.is_empty()),
-    ];
-    match settings.iter().find(|(_, is_set)| *is_set && !raw.rabbitmq) {
-        Some((key, _)) => Err(source.at_key(key, "needs `rabbitmq = true`")),
-        None => Ok(()),
-    }
+    check_placeholders(file, source)?;
+    walk::check(file, source)
 }
 
 fn check_programs(file: &ShopFile, source: Source) -> Result<(), Mistake> {
@@ -174,11 +166,20 @@ fn check_flows(file: &ShopFile) -> Result<(), Mistake> {
         ));
     }
 
-    let others = [&file.prepare, &file.stock, &file.login]
-        .into_iter()
-        .flatten();
-    let mut others = others.chain(file.books.all().map(|query| &query.0));
-    match others.find(|step| matches!(step.action, Action::Redis(_))) {
+    let mut of_actions = file.actions.values().flat_map(|it| &it.steps);
+    if let Some(step) =
+        of_actions.find(|step| step.request().is_some_and(|it| it.is_for_every_process))
+    {
+        return Err(Mistake::at(
+            step.line,
+            "an action's request goes to one process",
+        ));
+    }
+
+    match file
+        .all_steps()
+        .find(|step| matches!(step.action, Action::Redis(_)))
+    {
         Some(step) if file.launch.redis.is_none() => Err(Mistake::at(
             step.line,
             "this needs `redis = true` at the top of the file",
@@ -202,6 +203,7 @@ fn check_placeholders(file: &ShopFile, source: Source) -> Result<(), Mistake> {
     servers.extend(launch.redis.iter().flat_map(|_| REDIS_PLACEHOLDERS));
     servers.extend(launch.rabbitmq.iter().flat_map(|_| RABBITMQ_PLACEHOLDERS));
     servers.extend(ports.iter().map(String::as_str));
+    let of_catalog = file.catalog.placeholders();
     let empty = Scope {
         source,
         names: BTreeSet::new(),
@@ -220,17 +222,44 @@ fn check_placeholders(file: &ShopFile, source: Source) -> Result<(), Mistake> {
     let stocked = prepared
         .with(&["stock", "trial", "trial_index"])
         .with(&["total"])
+        .with(&Vec::from_iter(of_catalog.iter().map(String::as_str)))
         .after(&file.stock)?;
-    for query in file.books.all() {
+    for item in file.catalog.items() {
+        template::names(&item.to_string()).try_for_each(|name| stocked.check(name, 1))?;
+    }
+    for query in file.queries() {
         stocked.after(std::slice::from_ref(&query.0))?;
     }
     let logged_in = stocked
-        .with(&["user", "user_id", "phone", "email", "key"])
+        .with(&BUYER_PLACEHOLDERS)
+        .with(&["key"])
         .after(&file.login)?;
     logged_in.after(&file.rival_purchase)?;
     let ordered = logged_in.after(&file.purchase)?;
     ordered.after(&file.cancel)?;
     ordered.after(&file.pay)?;
+    for (flow, action) in &file.actions {
+        // An action waits for the values that another one captures for the same order, or for the stock.
+        let is_on_stock = action.on == Subject::Stock;
+        let others = file
+            .flows()
+            .filter(|it| it != flow && (file.subject(*it) == Subject::Stock) == is_on_stock);
+        let captured = others
+            .flat_map(|it| file.steps(it))
+            .flat_map(|step| step.capture.keys());
+        let scope = if action.needs_buyer() {
+            &logged_in
+        } else {
+            &stocked
+        };
+        let scope = scope
+            .with(&["key"])
+            .with(&Vec::from_iter(captured.map(String::as_str)))
+            .after(&action.steps)?;
+        for name in action.total.iter().flat_map(Total::placeholders) {
+            scope.check(name, action.steps[0].line)?;
+        }
+    }
 
     let mut headers = file
         .headers
@@ -252,6 +281,7 @@ impl<'a> Scope<'a> {
         for step in steps {
             let visible = match step.action {
                 Action::Shell(_) => scope.with(&self.servers),
+                _ if matches!(step.lines, Some(Lines::Listed(_))) => scope.with(&[LINES]),
                 Action::Http(_) | Action::Sql(_) | Action::Redis(_) => scope.clone(),
             };
             for name in step.placeholders() {
@@ -269,7 +299,10 @@ impl<'a> Scope<'a> {
                 format!("needs the environment variable {variable}, which is not set")
             }
             None if self.names.contains(name) => return Ok(()),
-            None if REDIS_PLACEHOLDERS.contains(&name) && self.names.contains("tmp") => {
+            None if name == PRODUCT && !self.names.iter().any(|it| it.starts_with(PRODUCT)) => {
+"has no value here. List `products` at the top of the file, or capture it in an earlier step".to_string()
+}
+None if REDIS_PLACEHOLDERS.contains(&name) && self.names.contains("tmp") => {
                 "needs `redis = true` at the top of the file".to_string()
             }
             None if RABBITMQ_PLACEHOLDERS.contains(&name) && self.names.contains("tmp") => {

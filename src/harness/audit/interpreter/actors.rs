@@ -114,6 +114,13 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
+    pub(super) async fn fill_cart(&self, actor: Actor) -> Result<(), String> {
+        let mut buyer = self.buyer(actor);
+        buyer.advance_to(self.testbed.file.checkout_step()).await?;
+        self.set(actor, buyer);
+        Ok(())
+    }
+
     pub(super) async fn finish(&self, actor: Actor) -> Result<(), String> {
         self.is_paused.set(false);
         wait_until(Duration::MAX, || !self.is_running(actor)).await;
@@ -142,6 +149,7 @@ impl<'a> Run<'a> {
         self.is_paused.set(true);
         self.start(actor, Some(position));
         let Some(hold) = holds.recv().await else {
+            self.has_ended.set(true);
             return self.finish(actor).await;
         };
 

@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Run;
+use super::{RETRY_DELAY, Run};
 use crate::harness::audit::buyer::Buyer;
 use crate::harness::audit::history::{Answer, Attempt, Books};
 use crate::harness::audit::invariant::{self, Symptom};
 
-/// The pause before late buyers try again for a unit that nobody could buy.
-const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// At the time limit, books that have been wrong for this long are a reason for doubt.
 const SUSPICIOUS_AFTER: Duration = Duration::from_secs(2);
 const LAST_READ_MAX: Duration = Duration::from_secs(2);
@@ -45,7 +43,7 @@ impl Run<'_> {
                 testbed.wait_for_quiet().await;
             }
             books = testbed.books().await?;
-            if is_last || books.sold >= stock {
+            if is_last || books.taken() >= stock {
                 break;
             }
             sleep(RETRY_DELAY).await;
@@ -64,6 +62,14 @@ impl Run<'_> {
         let books = testbed
             .wait_for_books(|books| self.are_final(books, since))
             .await?;
+        let mut broken = testbed.broken_invariants().await?;
+        let deadline = Instant::now() + testbed.patience();
+        let is_balanced = invariant::of_stock(&self.observation.borrow(), &books).is_none();
+        while !broken.is_empty() && is_balanced && Instant::now() < deadline {
+            sleep(RETRY_DELAY).await;
+            broken = testbed.broken_invariants().await?;
+        }
+        self.observation.borrow_mut().broken = broken;
         self.observation.borrow_mut().final_books = Some(books);
         if is_quiet {
             Ok(())
@@ -101,6 +107,12 @@ impl Run<'_> {
 
     /// Returns a doubt if the time limit has ended the wait for wrong books to become right.
     pub(super) async fn doubt_at_time_limit(&self) -> Option<String> {
+        if self.observation.borrow().trial.walk.is_some() {
+            return Some(format!(
+                "the time limit ended a walk whose books showed {}",
+                self.symptom_of_walk()?.name()
+            ));
+        }
         let since = self.recovering_since.get()?;
         let books = timeout(LAST_READ_MAX, self.testbed.books())
             .await

@@ -28,6 +28,10 @@ const LEASE_SHARE: f64 = 0.8;
 
 impl Run<'_> {
     pub(super) async fn race(&self, actor: Actor, wait: Wait) -> Result<(), String> {
+        // A later move waits for the rival before it.
+        if self.running.borrow().iter().any(|other| *other != A) {
+            return Ok(());
+        }
         // A consumer may share its held connection to Redis or the broker with its process's requests.
         let is_lane_b_held = self.hold.borrow().as_ref().is_some_and(|hold| {
             hold.origin.lane == Lane::B && hold.origin.program.is_none() && !hold.site.role.is_sql()
@@ -94,7 +98,7 @@ impl Run<'_> {
                 }
             }
 
-            let is_waiting = self.waits_for_database().await?;
+            let is_waiting = self.waits_for_database(actor).await?;
             let sent = self.rival_commands(started);
             let silence = sent.last().map_or(started, |command| command.at).elapsed();
             let has_subscribed = sent.iter().map(|it| &it.statement).any(|it| {
@@ -135,10 +139,12 @@ impl Run<'_> {
         self.testbed.traffic.is_quiet(silence, responded)
     }
 
-    async fn waits_for_database(&self) -> Result<bool, String> {
+    async fn waits_for_database(&self, actor: Actor) -> Result<bool, String> {
+        // The SQL and the commands of an action bypass the proxies.
+        let is_unseen = !self.buyer(actor).is_http();
         let testbed = self.testbed;
         match &testbed.database {
-            Some(database) if testbed.traffic.awaits_database(self.rival_lanes()) => {
+            Some(database) if is_unseen || testbed.traffic.awaits_database(self.rival_lanes()) => {
                 Ok(database.lock_waits().await? > testbed.idle_lock_waits.get())
             }
             _ => Ok(false),
@@ -169,7 +175,7 @@ impl Run<'_> {
         let is_same_user = attempt.buyer == self.buyer(A).attempt().buyer;
         match attempt.answer {
             Answer::Succeeded | Answer::TimedOut => true,
-            Answer::Refused if attempt.is_sold_out => true,
+            Answer::Refused if attempt.is_sold_out || !buyer.is_http() => true,
             // Without any command, the other process cannot know of the user's first request.
             Answer::Refused if is_same_user => !sent.is_empty(),
             Answer::Refused => has_touched_books || buyer.status() != Some(TOO_MANY_REQUESTS),

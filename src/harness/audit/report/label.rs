@@ -1,5 +1,6 @@
 //! The words for an audit's experiments, findings and verdicts.
 
+use super::walk;
 use crate::harness::audit::experiment::{ALL_FLOWS, Kind};
 use crate::harness::audit::history::{Answer, EventKind};
 use crate::harness::audit::invariant::{Severity, Symptom};
@@ -28,12 +29,19 @@ pub(super) fn experiment(experiment: Experiment) -> Text {
         Experiment::Lease => text!("audit-lease"),
         Experiment::Redelivery => text!("audit-redelivery"),
         Experiment::Restart => text!("audit-restart"),
+        Experiment::Walk => text!("audit-walk"),
+        Experiment::SecondTab => text!("audit-second-tab"),
+        Experiment::Actions => text!("audit-actions"),
         Experiment::Sequence => text!("audit-sequence"),
     }
 }
 
 pub(super) fn verdict(audit: &Audit, result: &ExperimentResult) -> Text {
     match result.verdict {
+        Verdict::Pass if result.name == Experiment::Walk => text!(
+            "audit-verdict-not-found",
+            tries = audit.walk.as_ref().map_or(1, |it| it.walks)
+        ),
         Verdict::Pass if audit.database.is_none() || result.name == Experiment::Rush => {
             text!("audit-verdict-not-found", tries = result.tested)
         }
@@ -53,8 +61,12 @@ pub(super) fn verdict(audit: &Audit, result: &ExperimentResult) -> Text {
                 text!("audit-needs-proxies")
             }
             Experiment::SecondOrder => text!("audit-needs-promise"),
+            Experiment::SecondTab => text!("audit-needs-cart"),
             Experiment::Lease => text!("audit-needs-lease"),
             Experiment::Redelivery | Experiment::Restart => text!("audit-needs-queue"),
+            name if name.kind() == Kind::Pair && audit.takes_stock_at_payment => {
+                text!("audit-raced-as-actions")
+            }
             name if name.kind() == Kind::Pair => text!("audit-needs-steps"),
             _ => text!("audit-needs-positions"),
         },
@@ -87,8 +99,22 @@ pub(super) fn symptom(finding: &FindingResult) -> Text {
         }
         Symptom::Stranded => text!("audit-stranded", count = stock - sold, stock = stock),
         Symptom::MissingPayment => text!("audit-missing-payment"),
+        Symptom::DuplicateOrder if finding.remedy == Remedy::ConsumeCart => {
+            text!("audit-duplicate-cart")
+        }
         Symptom::DuplicateOrder => text!("audit-duplicate-order"),
         Symptom::DuplicatePayment => text!("audit-duplicate-payment"),
+        Symptom::ConflictingActions => text!("audit-conflicting-actions"),
+        Symptom::BrokenInvariant => text!(
+            "audit-broken-invariant",
+            names = Text::List(
+                finding
+                    .broken_invariants
+                    .iter()
+                    .map(|it| it.name.as_str().into())
+                    .collect()
+            )
+        ),
         Symptom::Deadlock => text!("audit-deadlock"),
         Symptom::ServerError => server_error(finding),
         Symptom::Crash => text!("audit-crash"),
@@ -111,6 +137,16 @@ pub(super) fn symptom(finding: &FindingResult) -> Text {
 pub(super) fn headline(finding: &FindingResult) -> Text {
     let name = experiment(finding.trial.experiment);
     let occasion = match finding.trial.flow {
+        _ if finding.trial.experiment == Experiment::Walk => text!(
+            "audit-in-sequence",
+            count = finding.sequence.as_ref().map_or(0, |it| it.steps)
+        ),
+        flow if finding.trial.experiment == Experiment::Actions => text!(
+            "audit-against",
+            held = flow.name(),
+            rival = finding.trial.rival_flow().name()
+        ),
+        Flow::Action(_) => name,
         _ if finding.trial.experiment.definition().flows != ALL_FLOWS => name,
         Flow::Purchase => text!("audit-in-purchase", experiment = name),
         Flow::Cancel => text!("audit-in-cancellation", experiment = name),
@@ -141,12 +177,23 @@ fn server_error(finding: &FindingResult) -> Text {
         } => Some(format!("{} → {status}", quote(request))),
         _ => None,
     });
-    text!("audit-server-error", response = named.unwrap_or_default())
+    let mut entries = finding
+        .sequence
+        .iter()
+        .flat_map(|it| &it.requests)
+        .map(|it| &it.entry);
+    let of_walk = entries
+        .find(|it| it.is_server_error())
+        .and_then(|it| Some(format!("{} → {}", quote(&it.request), it.status?)));
+    text!(
+        "audit-server-error",
+        response = named.or(of_walk).unwrap_or_default()
+    )
 }
 
 /// Returns the window, the remedy, and whatever else belongs below the timeline.
 pub(super) fn explanation(finding: &FindingResult) -> Vec<Text> {
-    let mut sentences = Vec::new();
+    let mut sentences = walk::evidence(finding);
     if finding.sold_late > 0 && finding.symptom == Symptom::Oversold {
         sentences.push(text!("audit-sold-late", count = finding.sold_late));
     }
@@ -205,6 +252,15 @@ pub(super) fn remedy(remedy: Remedy) -> Text {
         Remedy::DeadLetter => text!("audit-remedy-dead-letter"),
         Remedy::ConfirmPublish => text!("audit-remedy-confirm-publish"),
         Remedy::KeepQueuedUnits => text!("audit-remedy-keep-queued-units"),
+        Remedy::ConsumeCart => text!("audit-remedy-consume-cart"),
+        Remedy::SumLines => text!("audit-remedy-sum-lines"),
+        Remedy::CheckQuantity => text!("audit-remedy-check-quantity"),
+        Remedy::TakeStock => text!("audit-remedy-take-stock"),
+        Remedy::TakeOnce => text!("audit-remedy-take-once"),
+        Remedy::ReturnStock => text!("audit-remedy-return-stock"),
+        Remedy::ReturnOnlyTaken => text!("audit-remedy-return-only-taken"),
+        Remedy::UndoRefusedStep => text!("audit-remedy-undo-refused-step"),
+        Remedy::ClearSoldOut => text!("audit-remedy-clear-sold-out"),
         Remedy::Unknown => text!("audit-remedy-unknown"),
     }
 }

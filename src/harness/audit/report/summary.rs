@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{label, replay_command, timeline};
+use super::{course, label, replay_command, walk};
 use crate::harness::audit::critical_section::CriticalSection;
 use crate::harness::audit::invariant::Severity;
 use crate::harness::audit::results::{Audit, ExperimentResult, Verdict};
@@ -39,6 +39,7 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
     let mut notes = verdicts(audit);
     let untested = total(|it| it.untested);
     notes.extend((untested > 0).then(|| text!("audit-untested", count = untested)));
+    notes.extend(audit.walk.iter().flat_map(walk::notes));
     notes.extend(left_out(audit));
     notes.extend(circumstances(audit));
     notes.extend(finding_names(audit));
@@ -79,11 +80,16 @@ fn conclusions(audit: &Audit) -> Vec<Conclusion> {
     };
     for (index, finding) in audit.findings.iter().enumerate().take(HEADLINES_MAX) {
         let reasons = match index {
-            0 if finding.severity == Severity::Warning && !finding.symptom.concerns_stock() => {
+            0 if finding.severity == Severity::Warning
+                && !finding.symptom.concerns_stock()
+                && finding.sequence.is_none() =>
+            {
                 label::explanation(finding)
             }
-            0 => [timeline::lines(finding), label::explanation(finding)].concat(),
-            _ if index < REMEDIES_MAX => vec![label::remedy(finding.remedy)],
+            0 => [course(finding), label::explanation(finding)].concat(),
+            _ if index < REMEDIES_MAX => {
+                [walk::evidence(finding), vec![label::remedy(finding.remedy)]].concat()
+            }
             _ => Vec::new(),
         };
         conclusions.push(conclusion(label::headline(finding), reasons));
@@ -117,6 +123,17 @@ fn passing_headline(audit: &Audit) -> Text {
     );
     reservations.extend(
         (tested < planned).then(|| text!("audit-coverage", tested = tested, planned = planned)),
+    );
+    let untested = Vec::from_iter(
+        audit
+            .walk
+            .iter()
+            .flat_map(|it| it.untested())
+            .map(|it| it.name.into()),
+    );
+    reservations.extend(
+        (!untested.is_empty())
+            .then(|| text!("audit-untested-actions", names = Text::List(untested))),
     );
     if reservations.is_empty() {
         text!("audit-no-defect")
@@ -183,8 +200,12 @@ fn verdicts(audit: &Audit) -> Vec<Text> {
     let mut groups: Vec<(Verdict, Text, Vec<Text>)> = Vec::new();
     for verdict in order {
         for result in audit.experiments.iter().filter(|it| it.verdict == verdict) {
-            // The double click already covers most shops to which this does not apply.
-            if (result.name, verdict) == (Experiment::SecondOrder, Verdict::NotApplicable) {
+            // Most files have no use for these.
+            let is_optional = matches!(
+                result.name,
+                Experiment::SecondOrder | Experiment::SecondTab | Experiment::Actions
+            );
+            if is_optional && verdict == Verdict::NotApplicable {
                 continue;
             }
             let words = label::verdict(audit, result);

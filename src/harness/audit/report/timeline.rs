@@ -176,22 +176,7 @@ fn describe_action(event: &Event, chars_max: usize) -> Text {
             request,
             status,
             answer,
-        } => {
-            let status = status
-                .map(|status| format!(" → {status}"))
-                .unwrap_or_default();
-            let answer = match answer {
-                Answer::Succeeded => text!("audit-succeeded"),
-                Answer::Refused => text!("audit-refused"),
-                Answer::Failed => text!("audit-failed"),
-                Answer::TimedOut => text!("audit-timed-out"),
-            };
-            text!(
-                "qualified",
-                name = format!("{}{status}", shorten(request, chars_max)),
-                qualifier = answer
-            )
-        }
+        } => response(&shorten(request, chars_max), *status, *answer),
         EventKind::Held => text!("audit-event-held"),
         EventKind::Released => text!("audit-event-released"),
         EventKind::Blocked => text!("audit-event-blocked"),
@@ -203,5 +188,25 @@ fn describe_action(event: &Event, chars_max: usize) -> Text {
         EventKind::Requeued => text!("audit-event-requeued"),
         EventKind::TablesLocked => text!("audit-event-tables-locked"),
         EventKind::Exited => text!("audit-event-exited"),
+    }
+}
+
+pub(super) fn response(request: &str, status: Option<u16>, ending: Answer) -> Text {
+    let status = status
+        .map(|status| format!(" → {status}"))
+        .unwrap_or_default();
+    text!(
+        "qualified",
+        name = format!("{request}{status}"),
+        qualifier = answer(ending)
+    )
+}
+
+pub(super) fn answer(answer: Answer) -> Text {
+    match answer {
+        Answer::Succeeded => text!("audit-succeeded"),
+        Answer::Refused => text!("audit-refused"),
+        Answer::Failed => text!("audit-failed"),
+        Answer::TimedOut => text!("audit-timed-out"),
     }
 }

@@ -8,7 +8,8 @@ use super::Testbed;
 use crate::harness::audit::database::snapshot::Snapshot;
 use crate::harness::audit::deployment::Deployment;
 use crate::harness::audit::file::Reset;
-use crate::harness::audit::file::step::Query;
+use crate::harness::audit::file::catalog::PRODUCT;
+use crate::harness::audit::file::step::Step;
 use crate::harness::audit::traffic::{Message, wait_until};
 
 /// Spring AMQP reconnects after 5 s.
@@ -18,57 +19,74 @@ const BUSY_MAX: Duration = Duration::from_secs(1);
 const ROUNDS_MAX: usize = 3;
 const SLOW_RESTORE: Duration = Duration::from_millis(250);
 
+/// A state to which the tables and keys can return.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::harness::audit) enum Checkpoint {
+    /// Before the first purchase. It has no order that a job could expire during a walk.
+    Unused,
+    /// After the first purchases.
+    Warm,
+}
+
 impl Testbed {
-    /// Makes the current state the one to which [`Self::reset`] returns.
-    pub(in crate::harness::audit) async fn take_snapshots(&self) -> Result<(), String> {
+    /// Saves the current state as `checkpoint`.
+    pub(in crate::harness::audit) async fn take_snapshots(
+        &self,
+        checkpoint: Checkpoint,
+    ) -> Result<(), String> {
         let (Some(_), Some(database)) = (&self.deployment, &self.database) else {
             return Ok(());
         };
         if self.file.reset != Reset::None {
-            let tables = Snapshot::take(database).await;
+            let mut snapshots = self.snapshots.lock().await;
+            let tables = Snapshot::take(database, snapshots.len()).await;
             let tables = tables.map_err(|error| format!("the tables cannot be copied: {error}"))?;
             let keys = match self.cache() {
                 Some(cache) => Some(cache.snapshot().await?),
                 None => None,
             };
-            *self.snapshots.lock().await = Some((tables, keys));
+            snapshots.insert(checkpoint, (tables, keys));
         }
         Ok(())
     }
 
     /// Starts a trial with `stock` units for sale.
     pub(in crate::harness::audit) async fn reset(&self, stock: i64) -> Result<(), String> {
+        self.reset_to(Checkpoint::Warm, stock).await
+    }
+
+    /// Like [`Self::reset`], from `checkpoint`, or from the next one if that was not saved.
+    pub(in crate::harness::audit) async fn reset_to(
+        &self,
+        checkpoint: Checkpoint,
+        stock: i64,
+    ) -> Result<(), String> {
         match &self.deployment {
             Some(deployment) if self.traffic.has_consumer() => {
-                self.restore_with_consumers(deployment).await?
+                self.restore_with_consumers(deployment, checkpoint).await?
             }
-            Some(deployment) => self.restore(deployment).await?,
+            Some(deployment) => self.restore(deployment, checkpoint).await?,
             None => {}
         }
         self.set_stock(stock).await?;
-
-        self.baseline.take();
-        let books = self
-            .wait_for_books(|books| books.left.is_none_or(|left| left == stock))
-            .await?;
-        self.baseline.set(books);
-        match (books.left, &self.file.books.left) {
-            (Some(left), Some(Query(step))) if left != stock => Err(format!(
-                "{}: `left` is {left} after the [[stock]] steps, which must leave {{{{stock}}}} = {stock} units",
-                self.file.locate(step)
-            )),
-            _ => Ok(()),
-        }
+        self.open_books(stock).await
     }
 
     /// Returns the name and the rows of the largest table, if the last reset was slow.
     pub(in crate::harness::audit) async fn slow_table(&self) -> Option<(String, u64)> {
-        let largest = self.snapshots.lock().await.as_ref()?.0.largest_table();
+        let largest = self
+            .snapshots
+            .lock()
+            .await
+            .values()
+            .last()?
+            .0
+            .largest_table();
         largest.filter(|_| self.restore_time.get() > SLOW_RESTORE)
     }
 
     /// Empties the queues, and restores the keys and tables.
-    async fn restore(&self, deployment: &Deployment) -> Result<(), String> {
+    async fn restore(&self, deployment: &Deployment, checkpoint: Checkpoint) -> Result<(), String> {
         if let Some(broker) = &deployment.broker {
             for queue in self.traffic.consumers(|it| it.amqp_queues.clone()) {
                 if !broker.purge(&queue).await? {
@@ -77,8 +95,9 @@ impl Testbed {
             }
         }
         self.traffic.consumers(|it| it.message = Message::Settled);
-        if let (Some((tables, keys)), Some(database)) =
-            (&mut *self.snapshots.lock().await, &self.database)
+        let mut snapshots = self.snapshots.lock().await;
+        if let (Some((_, (tables, keys))), Some(database)) =
+            (snapshots.range_mut(checkpoint..).next(), &self.database)
         {
             let started = Instant::now();
             tables
@@ -95,10 +114,14 @@ impl Testbed {
 
     /// A message that a consumer still holds would become an order of the next trial, and a consumer
     /// that has died would lose that trial's orders.
-    async fn restore_with_consumers(&self, deployment: &Deployment) -> Result<(), String> {
+    async fn restore_with_consumers(
+        &self,
+        deployment: &Deployment,
+        checkpoint: Checkpoint,
+    ) -> Result<(), String> {
         for _ in 0..ROUNDS_MAX {
             let started = Instant::now();
-            self.restore(deployment).await?;
+            self.restore(deployment, checkpoint).await?;
             if !self.have_consumers_returned().await {
                 break;
             }
@@ -119,7 +142,7 @@ impl Testbed {
             .iter()
             .for_each(|process| process.kill());
         self.wait_for_quiet().await;
-        self.restore(deployment).await?;
+        self.restore(deployment, checkpoint).await?;
         self.restart().await
     }
 
@@ -148,18 +171,39 @@ impl Testbed {
         self.operator
             .borrow_mut()
             .set("trial_index", self.resets.get());
+        let mut totals = Vec::new();
         if steps.iter().any(|step| step.uses("total")) {
-            let sold = self.number(&self.file.books.sold).await?;
-            self.operator.borrow_mut().set("total", sold + stock);
+            for product in 0..self.file.catalog.stocked() {
+                totals.push(self.number(&self.file.books.sold, product).await? + stock);
+            }
         }
 
         let first_request = steps.iter().position(|step| step.request().is_some());
         let (direct, requests) = steps.split_at(first_request.unwrap_or(steps.len()));
-        self.run_as_operator(direct).await?;
+        self.stock_products(direct, &totals).await?;
         if self.file.reset == Reset::Restart {
             self.restart().await?;
         }
-        self.run_as_operator(requests).await.map(drop)
+        self.stock_products(requests, &totals).await?;
+        self.choose_product(0)
+    }
+
+    /// Consecutive steps that use `{{product}}` run once for each product.
+    async fn stock_products(&self, steps: &[Step], totals: &[i64]) -> Result<(), String> {
+        for group in steps.chunk_by(|a, b| a.uses(PRODUCT) == b.uses(PRODUCT)) {
+            let products = if group[0].uses(PRODUCT) {
+                self.file.catalog.stocked()
+            } else {
+                1
+            };
+            for product in 0..products {
+                if let Some(total) = totals.get(product) {
+                    self.operator.borrow_mut().set("total", *total);
+                }
+                self.run_for_product(group, product).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Restarts all processes. Does nothing to a shop that was already running.

@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep};
 
 use super::Testbed;
 use crate::harness::audit::client::{Exchange, Session};
-use crate::harness::audit::database::ResultSet;
+use crate::harness::audit::database::{Database, ResultSet};
+use crate::harness::audit::file::catalog::PRODUCT;
 use crate::harness::audit::file::quoting;
 use crate::harness::audit::file::response::{Capture, Response};
 use crate::harness::audit::file::step::{Action, QUERY_VALUE, Step};
@@ -30,8 +31,8 @@ pub(in crate::harness::audit) struct Output {
     /// The first value.
     pub value: Option<String>,
     pub rows: usize,
-    /// The first row of an SQL result, by column.
-    columns: serde_json::Map<String, Value>,
+    /// Empty unless the step is SQL.
+    pub result: ResultSet,
 }
 
 impl Testbed {
@@ -95,6 +96,70 @@ impl Testbed {
         output
     }
 
+    pub(super) fn choose_product(&self, product: usize) -> Result<(), String> {
+        self.file
+            .catalog
+            .choose(product, 1, &mut self.operator.borrow_mut().variables)
+    }
+
+    /// Runs `steps` as the operator, whose `{{product}}` is otherwise the first.
+    pub(super) async fn run_for_product(
+        &self,
+        steps: &[Step],
+        product: usize,
+    ) -> Result<Output, String> {
+        // A product may be a value that these steps have yet to capture.
+        if !steps.iter().any(|step| step.uses(PRODUCT)) {
+            return self.run_as_operator(steps).await;
+        }
+        self.choose_product(product)?;
+        let output = self.run_as_operator(steps).await;
+        self.choose_product(0).and(output)
+    }
+
+    /// Runs a step of an action that is no request. An `UPDATE` or `DELETE` of no row counts as refused.
+    pub(in crate::harness::audit) async fn perform(
+        &self,
+        session: &mut Session,
+        step: &Step,
+    ) -> Result<Exchange, String> {
+        // It may wait for the locks of a held request, while the audit's own connection watches it.
+        let database = match (&step.action, &self.database) {
+            (Action::Sql(_), Some(database)) => Some(database.reconnect().await?),
+            _ => None,
+        };
+        let (Action::Sql(text) | Action::Redis(text) | Action::Shell(text)) = &step.action else {
+            return Err(format!("{}: expected a command", self.file.locate(step)));
+        };
+        let words = Vec::from_iter(text.split_whitespace());
+        let is_update = database.is_some()
+            && words
+                .first()
+                .is_some_and(|it| ["UPDATE", "DELETE"].contains(&it.to_uppercase().as_str()));
+
+        let output = self
+            .run_command(&step.action, &session.variables, database.as_ref())
+            .await;
+        let output =
+            output.and_then(|output| self.capture(step, &output, session).map(|()| output));
+        let exchange = match output {
+            Ok(output) if is_update && output.result.rows_affected == 0 => {
+                Exchange::without_response(Answer::Refused, "no row")
+            }
+            Ok(_) => Exchange::without_response(Answer::Succeeded, ""),
+            Err(error) => Exchange::without_response(Answer::Failed, &self.secrets.mask(&error)),
+        };
+        let request = if is_sensitive(text) {
+            self.file.locate(step)
+        } else {
+            self.secrets.mask(&words.join(" "))
+        };
+        Ok(Exchange {
+            request,
+            ..exchange
+        })
+    }
+
     /// Runs steps that must succeed, and returns the output of the last one.
     pub(in crate::harness::audit) async fn run(
         &self,
@@ -120,7 +185,7 @@ impl Testbed {
                 output = Output::default();
             } else {
                 output = self
-                    .run_command(&step.action, &session.variables)
+                    .run_command(&step.action, &session.variables, self.database.as_ref())
                     .await
                     .map_err(located)?;
                 self.capture(step, &output, session).map_err(located)?;
@@ -132,8 +197,13 @@ impl Testbed {
         Ok(output)
     }
 
-    async fn run_command(&self, action: &Action, variables: &Variables) -> Result<Output, String> {
-        match (action, &self.database, self.cache(), &self.deployment) {
+    async fn run_command(
+        &self,
+        action: &Action,
+        variables: &Variables,
+        database: Option<&Database>,
+    ) -> Result<Output, String> {
+        match (action, database, self.cache(), &self.deployment) {
             (Action::Sql(text), Some(database), ..) => {
                 let sql = quoting::sql(text, variables, database.product)?;
                 let statement = Statement::of_sql(&sql);
@@ -171,7 +241,7 @@ impl Testbed {
 
     fn capture(&self, step: &Step, output: &Output, session: &mut Session) -> Result<(), String> {
         for (name, capture) in &step.capture {
-            let value = output.extract(capture).ok_or_else(|| {
+            let value = output.extract(&capture.render(&session.variables)).ok_or_else(|| {
                 format!(r#"the result lacks the value to capture as `{name}`. "" is its first value, and "/NAME" a column"#)
             })?;
             self.secrets.add_opaque(name, &text_of(&value));
@@ -202,15 +272,11 @@ impl Testbed {
 }
 
 impl Output {
-    fn of_rows(ResultSet { columns, rows }: ResultSet) -> Self {
-        let first = rows.first().cloned().unwrap_or_default();
+    fn of_rows(result: ResultSet) -> Self {
         Self {
-            value: first.first().cloned().flatten(),
-            rows: rows.len(),
-            columns: columns
-                .into_iter()
-                .zip(first.into_iter().map(Value::from))
-                .collect(),
+            value: result.rows.first().and_then(|row| row.first()?.clone()),
+            rows: result.rows.len(),
+            result,
         }
     }
 
@@ -228,8 +294,9 @@ impl Output {
             return self.value.clone().map(Value::from);
         }
         let body = self.value.clone().unwrap_or_default();
+        let first_row = self.result.rows.first().into_iter().flatten().cloned();
         let documents = [
-            self.columns.clone().into(),
+            Value::from_iter(self.result.columns.iter().zip(first_row)),
             serde_json::from_str(&body).unwrap_or_default(),
         ];
         documents.into_iter().find_map(|json| {

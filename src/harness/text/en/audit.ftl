@@ -121,6 +121,15 @@ audit-remedy-read-pending = The message was neither acknowledged nor delivered a
 audit-remedy-dead-letter = The consumer retries a message that cannot succeed. Treat a duplicate key as success, and move any other message to a dead-letter queue after a few tries.
 audit-remedy-confirm-publish = The order was confirmed although its message never reached the queue. Wait for the publisher confirm, and keep each reservation in an outbox until then.
 audit-remedy-keep-queued-units = A starting process overwrote the counter in Redis while an order was queued. Set it only if it is missing (SET NX), because the database's stock still includes queued orders.
+audit-remedy-consume-cart = One cart was checked out twice. Close the cart in the order's transaction (UPDATE cart … WHERE state = 'open') and check the row count, or put a unique key on the order's cart id.
+audit-remedy-sum-lines = Each line of a product is checked against the stock alone. Add up the lines of each product first, or deduct each with a conditional UPDATE.
+audit-remedy-check-quantity = The last step took more units than were left. Every step that adds units to a live order must deduct them conditionally (WHERE stock >= quantity), and refuse otherwise.
+audit-remedy-take-stock = A step added units to a live order without taking them all from the stock. Deduct the same units in that transaction, and refuse the step if they are not there.
+audit-remedy-take-once = A step took more units from the stock than it added to orders. Record what each order has taken, and deduct only the difference.
+audit-remedy-return-stock = A step removed units from an order without returning them all. Restock every line's quantity in that transaction. If the units are meant to be gone, give the action restocks = false.
+audit-remedy-return-only-taken = A step returned units that the order had never taken, or had already returned. Record what each order has taken, and return only that.
+audit-remedy-undo-refused-step = A step that did not succeed still changed the books. Check before you write, or undo every line that it has already written.
+audit-remedy-clear-sold-out = The units returned to the counter, but buyers are still refused. When stock returns, also update whatever else says “sold out”, such as a flag or a cached count.
 audit-remedy-unknown = The timeline shows none of the usual causes, so no remedy is suggested.
 audit-remedy-error = Look for the error in shop-A.log and shop-B.log in the run directory. A lost race should end in a refusal, and a failed command should not end the process.
 
@@ -159,3 +168,56 @@ audit-no-critical-section = A did not block B at any position. If the stock is s
 
 audit-method = Two copies of the shop ran behind proxies. Buyer A, or the consumer of its order, was held before one command or message, or between two requests. It then met a fault, or buyer B used the other copy. Late buyers then took what remained, and the books were compared with the stock and the responses. A confirmed finding was seen at least twice at one position. A pass covers two buyers and one hold or fault at the positions that were tried; it does not cover failovers, other products or servers without a proxy. The ceiling counts only round trips, so the servers' own time makes the real rate lower.
 audit-method-target = The buyers sent their requests simultaneously to a running deployment, and late buyers then took what remained. Nothing was held, so a race shows only if the requests happen to meet. A pass means that nothing was found in that many tries.
+
+## Walks
+
+audit-walk = Random walk
+audit-second-tab = Second tab
+audit-actions = Races of actions
+audit-needs-cart = Needs one_order_per_cart
+audit-conflicting-actions = Two actions both succeeded, with a result that neither gives in sequence
+audit-broken-invariant = Broken invariant: { $names }
+audit-duplicate-cart = Duplicate order: one cart has made two
+audit-in-sequence = { $count }-step sequence without a race
+audit-against = “{ $held }” against “{ $rival }”
+audit-step = { $number }. { $action } → { $books }
+audit-step-races = concurrently with the next
+audit-step-start = The stock starts at { $stock }.
+audit-step-start-of = The stock of { $product } starts at { $stock }.
+audit-sold = { $count } sold
+audit-held = { $count } held
+audit-left = { $count } left
+audit-product = product { $id }
+audit-units-of = { $count } × { $product }
+audit-move-purchase = Buyer { $buyer } orders { $lines }
+audit-move-continue = Buyer { $buyer } goes on with the purchase
+audit-move-resend = The last request of buyer { $buyer }'s “{ $name }” is sent again
+audit-move-second-tab = Buyer { $buyer } checks the same cart out again
+audit-move-sell-out = New buyers take what they can
+audit-move-on-order = “{ $name }” for buyer { $buyer }
+audit-move-on-stock = “{ $name }”
+audit-move-pause = { $action }, and stops before request { $step }
+audit-cause = Step { $step } (“{ $name }”) changed the units left by { $actual } instead of { $expected }.
+audit-not-shortest = Shrinking did not finish, so a shorter sequence may exist.
+audit-rows = Rows of “{ $name }” ({ $count }): { $rows }.
+audit-walked = The walk took { $steps } steps (--seed { $seed }). Successes: { $counts }.
+audit-unraced = Actions that were tested only in sequence: { $names }.
+audit-broken-before = “{ $name }” already returned rows when a walk began, so only new rows counted.
+audit-action-failed = “{ $name }” is untested, because it never succeeded. Its last try: { $response }
+audit-action-untried = “{ $name }” is untested, because it never ran. It may lack time or a captured value, or need more than HTTP with --target.
+audit-action-succeeded = “{ $name }” succeeded in { $count } of { $tries } tries.
+audit-untested-actions = No defect was found, but these actions are untested: { $names }.
+audit-last-commands = Commands of the last request
+audit-raced-commands = Timeline of the race
+audit-column-step = Step
+audit-column-request = Request
+audit-column-sold = Sold
+audit-column-held = Held
+audit-column-left = Left
+audit-column-total = Total
+audit-column-tried = Tried
+audit-column-succeeded = Succeeded
+audit-column-changed = Changed the books
+audit-column-raced = Races
+audit-method-walk = Up to four buyers and the operator took steps, one request at a time, and the books were checked after each. A walk that failed was shrunk and repeated, and later walks left one of its actions out.
+audit-raced-as-actions = Left to the double click and the races of actions, because the stock is taken at payment

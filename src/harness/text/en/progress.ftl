@@ -12,6 +12,7 @@ progress-journals-deleted = Deleted the journals, and kept the reports.
 progress-journals-kept = Kept the journals, because they explain this outcome.
 
 progress-delayed = { $stage }, delayed
+progress-walking = Taking random steps (--seed { $seed })
 progress-trials = Trials
 progress-lock-checks = Lock checks
 progress-faults = Fault scenarios

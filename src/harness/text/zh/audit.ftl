@@ -121,6 +121,15 @@ audit-remedy-read-pending = 消息既未确认，也未再次投递。请在出�
 audit-remedy-dead-letter = 消费者不断重试无法成功的消息。请把唯一键冲突视为成功，其他消息重试几次后转入死信队列。
 audit-remedy-confirm-publish = 消息没有进入队列，订单却已确认。请等待发布确认，在此之前把预留记录保存在发件箱中。
 audit-remedy-keep-queued-units = 订单还在排队时，启动中的进程覆盖了 Redis 计数器。数据库库存仍包含排队中的订单，请只在计数器不存在时设置（SET NX）。
+audit-remedy-consume-cart = 同一个购物车被结算了两次。请在创建订单的事务中关闭购物车（UPDATE cart … WHERE state = 'open'）并检查影响行数，或为订单的购物车 id 建唯一键。
+audit-remedy-sum-lines = 同一商品的每一行都被单独与库存比较。请先按商品合计数量，或对每一行使用条件 UPDATE 扣减。
+audit-remedy-check-quantity = 最后一步占用的数量超过了剩余库存。凡是增加有效订单数量的步骤，都应按条件扣减（WHERE stock >= quantity），否则拒绝。
+audit-remedy-take-stock = 某一步增加了有效订单的数量，却没有如数扣减库存。请在同一事务中如数扣减，库存不足时拒绝该操作。
+audit-remedy-take-once = 某一步扣减的库存多于订单增加的数量。请记录每个订单已占用的数量，只扣减差额。
+audit-remedy-return-stock = 某一步减少了订单的数量，却没有如数归还库存。请在同一事务中归还每一行的数量。如果本就不应归还，请为该操作加上 restocks = false。
+audit-remedy-return-only-taken = 某一步归还了订单从未占用或已经归还的库存。请记录每个订单已占用的数量，只归还这一部分。
+audit-remedy-undo-refused-step = 某一步没有成功，却改变了账目。请先检查再写入，或撤销它已写入的每一行。
+audit-remedy-clear-sold-out = 库存已归还到计数器，买家却仍被拒绝。归还库存时，请同时更新售罄标记或缓存的数量。
 audit-remedy-unknown = 时间线没有显示常见的原因，因此不给出修复建议。
 audit-remedy-error = 请在运行目录的 shop-A.log 和 shop-B.log 中查找该错误。竞争失败时应返回拒绝，命令失败时进程不应退出。
 
@@ -159,3 +168,56 @@ audit-no-critical-section = A 在任何位置都没有阻塞 B。如果库存被
 
 audit-method = 商店的两个副本运行在代理之后。买家 A 或其订单的消费者在某条命令或消息之前、或在两个请求之间被暂停，随后遇到故障，或由买家 B 使用另一个副本。随后的买家买走剩余库存，再将账目与库存和响应比对。每项已确认的发现都在同一位置至少出现两次。通过仅涵盖两个买家在已尝试位置上的一次暂停或故障，不涵盖故障切换、其他商品或没有代理的服务器。速度上限只计算往返，服务器自身的耗时会使实际速率更低。
 audit-method-target = 买家同时向运行中的部署发送请求，随后的买家买走剩余库存。没有任何请求被暂停，因此只有请求恰好相遇时竞争才会显现。通过表示在这些尝试中未发现问题。
+
+## Walks
+
+audit-walk = 随机游走
+audit-second-tab = 第二个标签页
+audit-actions = 操作竞争
+audit-needs-cart = 需要 one_order_per_cart
+audit-conflicting-actions = 两个操作都成功了，但无论按哪种顺序执行都得不到这个结果
+audit-broken-invariant = 不变量被破坏：{ $names }
+audit-duplicate-cart = 重复订单：一个购物车生成了两个订单
+audit-in-sequence = 无竞争的 { $count } 步序列
+audit-against = “{ $held }”与“{ $rival }”竞争
+audit-step = { $number }. { $action } → { $books }
+audit-step-races = 与下一步并发
+audit-step-start = 初始库存为 { $stock }。
+audit-step-start-of = { $product } 的初始库存为 { $stock }。
+audit-sold = 已售 { $count }
+audit-held = 预占 { $count }
+audit-left = 剩余 { $count }
+audit-product = 商品 { $id }
+audit-units-of = { $product } × { $count }
+audit-move-purchase = 买家 { $buyer } 购买 { $lines }
+audit-move-continue = 买家 { $buyer } 继续购买
+audit-move-resend = 重发买家 { $buyer } 的“{ $name }”请求
+audit-move-second-tab = 买家 { $buyer } 再次结算同一个购物车
+audit-move-sell-out = 新买家买走剩余库存
+audit-move-on-order = 对买家 { $buyer } 执行“{ $name }”
+audit-move-on-stock = 执行“{ $name }”
+audit-move-pause = { $action }，在第 { $step } 个请求之前停下
+audit-cause = 第 { $step } 步（“{ $name }”）使剩余库存变化了 { $actual }，而应为 { $expected }。
+audit-not-shortest = 缩减未完成，可能还有更短的序列。
+audit-rows = “{ $name }”返回的行（{ $count }）：{ $rows }。
+audit-walked = 随机游走共 { $steps } 步（--seed { $seed }）。成功次数：{ $counts }。
+audit-unraced = 仅按顺序测试过的操作：{ $names }。
+audit-broken-before = “{ $name }”在游走开始时已返回行，因此只计入新增的行。
+audit-action-failed = “{ $name }”从未成功，因此未被测试。最后一次尝试：{ $response }
+audit-action-untried = “{ $name }”从未运行，因此未被测试。可能是时间不足、缺少捕获的值，或在 --target 下需要 HTTP 以外的步骤。
+audit-action-succeeded = “{ $name }”尝试 { $tries } 次，成功 { $count } 次。
+audit-untested-actions = 未发现缺陷，但以下操作未被测试：{ $names }。
+audit-last-commands = 最后一个请求的命令
+audit-raced-commands = 竞争的时间线
+audit-column-step = 步骤
+audit-column-request = 请求
+audit-column-sold = 已售
+audit-column-held = 预占
+audit-column-left = 剩余
+audit-column-total = 总量
+audit-column-tried = 尝试
+audit-column-succeeded = 成功
+audit-column-changed = 改变账目
+audit-column-raced = 竞争次数
+audit-method-walk = 最多四位买家和运营者逐个发送请求，每个请求之后都核对账目。失败的序列会被缩减并重复，之后的游走会避开其中的一个操作。
+audit-raced-as-actions = 库存在支付时扣减，因此由重复点击和操作竞争代替

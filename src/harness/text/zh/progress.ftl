@@ -12,6 +12,7 @@ progress-journals-deleted = 已删除日志，只保留报告。
 progress-journals-kept = 日志可解释本次结果，因此予以保留。
 
 progress-delayed = { $stage }（加网络延迟）
+progress-walking = 正在随机游走（--seed { $seed }）
 progress-trials = 试验
 progress-lock-checks = 锁检查
 progress-faults = 故障场景

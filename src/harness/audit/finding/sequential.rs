@@ -1,0 +1,83 @@
+//! Tells whether a failed walk accounts for the violation of another trial.
+
+use super::Finding;
+use crate::harness::audit::history::{Answer, Entry};
+use crate::harness::audit::invariant::Symptom;
+use crate::harness::audit::trial::{Experiment, Flow, Line, MoveKind};
+
+/// Returns whether `other` shows a similar symptom, and contains everything that `walk` needs.
+pub(super) fn explains(walk: &Finding, other: &Finding) -> bool {
+    let ours = walk.violation.symptom;
+    let theirs = other.violation.symptom;
+    if !ours.concerns_stock() {
+        return ours == theirs;
+    }
+    let breaks_the_same = other
+        .example
+        .broken
+        .iter()
+        .all(|it| walk.example.broken.iter().any(|ours| ours.name == it.name));
+    let is_similar = if theirs == Symptom::BrokenInvariant {
+        breaks_the_same
+    } else {
+        ours.resembles(theirs)
+    };
+
+    let mut available = match other.trial().walk {
+        Some(_) => flows(&other.example.entries),
+        None => other.example.attempts.iter().map(|it| it.flow).collect(),
+    };
+    let has_flows = flows(&walk.example.entries).into_iter().all(|flow| {
+        available
+            .iter()
+            .position(|it| *it == flow)
+            .map(|at| available.swap_remove(at))
+            .is_some()
+    });
+    is_similar
+        && has_flows
+        && walk
+            .example
+            .entries
+            .iter()
+            .all(|entry| has_purchase_like(entry, other))
+}
+
+fn flows(entries: &[Entry]) -> Vec<Flow> {
+    entries
+        .iter()
+        .map(|it| it.flow)
+        .filter(|it| *it != Flow::Purchase)
+        .collect()
+}
+
+fn has_purchase_like(entry: &Entry, other: &Finding) -> bool {
+    let taken = &entry.taken;
+    let experiment = other.trial().experiment;
+    let their_moves = || other.example.entries.iter().map(|it| &it.taken);
+    let mut early = other
+        .example
+        .attempts
+        .iter()
+        .filter(|it| !it.is_late && it.flow == Flow::Purchase);
+    let buys_twice = early
+        .next()
+        .is_some_and(|first| early.any(|it| it.buyer == first.buyer));
+    let is_repeat = matches!(taken.kind, MoveKind::Resend | MoveKind::SecondTab)
+        || (taken.kind == MoveKind::Purchase
+            && entry.answer == Answer::Refused
+            && !entry.is_sold_out);
+
+    let has_lines = taken.lines.is_empty()
+        || taken.lines == [Line::UNIT]
+        || their_moves().any(|it| it.lines == taken.lines);
+    let has_pause = taken.until.is_none()
+        || their_moves().any(|it| it.until.is_some())
+        || experiment == Experiment::Rush
+        || (other.violation.symptom == Symptom::Oversold
+            && (other.spans_requests() || experiment == Experiment::Actions));
+    let has_repeat = !is_repeat
+        || buys_twice
+        || their_moves().any(|it| it.kind == taken.kind && experiment == Experiment::Walk);
+    entry.flow != Flow::Purchase || (has_lines && has_pause && has_repeat)
+}

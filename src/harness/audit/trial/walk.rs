@@ -1,0 +1,131 @@
+//! A sequence of moves by buyers and the operator, as data that can be shrunk and replayed.
+
+use serde::{Deserialize, Serialize};
+
+use super::flow::Flow;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::harness::audit) struct Walk {
+    /// The units of each product at the start.
+    pub stock: i64,
+    pub moves: Vec<Move>,
+    /// Moves that follow. The first is held while the others run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub raced: Vec<Move>,
+}
+
+/// One step of a walk. A move that is impossible at its turn is skipped, so any sequence is valid.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::harness::audit) struct Move {
+    pub kind: MoveKind,
+    /// The buyer who moves, or whose order the operator changes.
+    pub buyer: Option<usize>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lines: Vec<Line>,
+    /// The step of the purchase before which the buyer stops.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(in crate::harness::audit) enum MoveKind {
+    Purchase,
+    /// The buyer goes on with a purchase that is half done, or retries its refused step.
+    Continue,
+    /// The buyer's last request is sent again, with the same idempotency key.
+    Resend,
+    /// The buyer checks the same cart out again, with another idempotency key.
+    SecondTab,
+    Act(Flow),
+    /// New buyers take one unit each, until they are refused.
+    SellOut,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::harness::audit) struct Line {
+    /// An index into the file's products, followed by its bundles.
+    pub product: usize,
+    pub quantity: i64,
+}
+
+impl Line {
+    pub(in crate::harness::audit) const UNIT: Self = Self {
+        product: 0,
+        quantity: 1,
+    };
+}
+
+impl Walk {
+    pub(in crate::harness::audit) fn new(stock: i64, moves: Vec<Move>) -> Self {
+        Self {
+            stock,
+            moves,
+            raced: Vec::new(),
+        }
+    }
+
+    pub(in crate::harness::audit) fn all_moves(&self) -> impl Iterator<Item = &Move> + Clone {
+        self.moves.iter().chain(&self.raced)
+    }
+
+    /// Returns the walks in which the held move runs before its rivals, and after them.
+    pub(in crate::harness::audit) fn serial_orders(&self) -> [Self; 2] {
+        let (held, rivals) = self.raced.split_at(1);
+        [[held, rivals], [rivals, held]]
+            .map(|[first, second]| Self::new(self.stock, [&self.moves, first, second].concat()))
+    }
+}
+
+impl Move {
+    pub(in crate::harness::audit) fn new(kind: MoveKind, buyer: usize) -> Self {
+        Self {
+            kind,
+            buyer: Some(buyer),
+            lines: Vec::new(),
+            until: None,
+        }
+    }
+
+    pub(in crate::harness::audit) fn purchase(buyer: usize) -> Self {
+        Self {
+            lines: vec![Line::UNIT],
+            ..Self::new(MoveKind::Purchase, buyer)
+        }
+    }
+
+    pub(in crate::harness::audit) fn sell_out(product: usize) -> Self {
+        Self {
+            kind: MoveKind::SellOut,
+            buyer: None,
+            lines: vec![Line {
+                product,
+                quantity: 1,
+            }],
+            until: None,
+        }
+    }
+
+    pub(in crate::harness::audit) fn flow(&self) -> Flow {
+        match self.kind {
+            MoveKind::Act(flow) => flow,
+            _ => Flow::Purchase,
+        }
+    }
+
+    pub(in crate::harness::audit) fn first_line(&self) -> Line {
+        self.lines.first().copied().unwrap_or(Line::UNIT)
+    }
+
+    pub(in crate::harness::audit) fn repeats_product(&self) -> bool {
+        let mut lines = self.lines.iter().enumerate();
+        lines.any(|(index, line)| {
+            self.lines[..index]
+                .iter()
+                .any(|it| it.product == line.product)
+        })
+    }
+}
