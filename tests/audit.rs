@@ -1,5 +1,6 @@
 //! `flashlock audit` finds the classic bugs of shops, and passes their correct twins.
 
+mod actions;
 mod classic;
 mod file;
 mod java;
@@ -12,6 +13,7 @@ mod steps;
 mod symptoms;
 mod target;
 mod verdicts;
+mod walk;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -24,6 +26,7 @@ use crate::docs::read;
 
 const FLASHLOCK: &str = env!("CARGO_BIN_EXE_flashlock");
 const PYTHON_SHOP: &str = "examples/shops/python/shop.toml";
+const CART_SHOP: &str = "examples/shops/python/carts.toml";
 const QUEUED_SHOP: &str = "tests/audit/queued/shop.toml";
 const INCONCLUSIVE: i32 = 3;
 
@@ -42,6 +45,9 @@ fn command(dir: &TempDir, file: &Path, options: &str) -> Command {
         .arg(file)
         .args(options.split_whitespace());
     command.arg("--out").arg(dir.path().join("run"));
+    if !options.contains("--seed") && !options.contains("--replay") {
+        command.args(["--seed", "1"]);
+    }
     if !options.contains("--time-max-s") {
         command.args(["--time-max-s", "900"]);
     }
@@ -90,6 +96,26 @@ fn with_more_designs(changes: &[(&str, &str)]) -> Variant {
         ("\"packages\"", "\".:packages\""),
     ];
     Variant::of(PYTHON_SHOP, &[&launch, changes].concat())
+}
+
+/// Audits a class of `more_cart_designs.py`, with a changed copy of the file of the shop with carts.
+#[track_caller]
+fn audit_carts(design: &str, changes: &[(&str, &str)], options: &str, status: i32) -> Run {
+    let launch = [
+        (
+            "carts.py",
+            r#"\"$CARGO_MANIFEST_DIR/tests/audit/more_cart_designs.py\""#,
+        ),
+        ("\"packages\"", "\".:packages\""),
+    ];
+    let variant = Variant::of(CART_SHOP, &[&launch, changes].concat());
+    audit(variant.path(), &[("DESIGN", design)], options, status)
+}
+
+/// Returns the part of the file of the shop with carts from `start` up to `end`.
+fn cart_section(start: &str, end: &str) -> String {
+    let text = read(CART_SHOP);
+    text[text.find(start).unwrap()..text.find(end).unwrap()].to_string()
 }
 
 #[track_caller]
@@ -180,6 +206,12 @@ impl Run {
         let findings = self.findings();
         let is_found = findings.iter().any(|it| it.starts_with(expected));
         assert!(is_found, "{expected}: {findings:?} {}", self.output);
+    }
+
+    /// Expects exactly these findings.
+    #[track_caller]
+    fn assert_findings(&self, expected: &[&str]) {
+        assert_eq!(self.findings(), expected, "{}", self.output);
     }
 
     /// Ignores how the output is wrapped.

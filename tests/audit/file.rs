@@ -50,7 +50,7 @@ fn mistakes_in_the_text_are_found_before_anything_starts() {
             "{{user}}",
             "{{buyer}}",
             "{{buyer}}",
-            "use one of: base_url, email, key, phone, stock",
+            "use one of: base_url, email, key, phone, quantity, stock",
         ],
         [
             "{{user}}",

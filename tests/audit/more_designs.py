@@ -163,6 +163,13 @@ def no_restock(order):
         tx.write("UPDATE orders SET state = 'cancelled' WHERE id = %s", order)
 
 
+@design("cancel")
+def double_restock(order):
+    conditional_cancel(order)
+    with transaction() as tx:
+        tx.write(RESTOCK)
+
+
 memory = set()
 
 

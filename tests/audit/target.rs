@@ -135,6 +135,26 @@ async fn a_correct_deployment_gets_orders_only_after_confirmation() {
 }
 
 #[tokio::test]
+async fn a_walk_stays_within_the_announced_orders_and_sends_only_http() {
+    let staging = Staging::start("conditional-update").await;
+    let actions = r#"[[actions.purge]]
+        sql = "DELETE FROM orders"
+        [[actions.close]]
+        post = "/orders/{{order}}/cancel"
+        refused = 409
+        [invariants]
+        no-debt = "SELECT id, stock FROM product WHERE stock < 0"
+        [promises]"#;
+    let variant = Variant::of(PYTHON_SHOP, &[("[promises]", actions)]);
+    let run = audit(variant.path(), &[], &staging.options("walk"), 0);
+    run.assert_prints("up to 203 real orders");
+    run.assert_prints("these actions are untested: purge.");
+    assert!((50..=203).contains(&staging.orders().await));
+    audit(variant.path(), &[], &staging.options("actions"), 0)
+        .assert_prints("tries: Races of actions");
+}
+
+#[tokio::test]
 async fn requests_go_only_to_the_target() {
     let staging = Staging::start("conditional-update").await;
     let elsewhere = TcpListener::bind("127.0.0.1:0").unwrap();

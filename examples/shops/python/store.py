@@ -26,7 +26,8 @@ SCHEMA = [
     "INSERT INTO product VALUES (1, 0)",
 ]
 
-cache = redis.Redis.from_url(os.environ["REDIS_URL"])
+# The shop with carts has no Redis, and never connects.
+cache = redis.Redis.from_url(os.environ.get("REDIS_URL", "unix:///dev/null"))
 idle_connections: queue.LifoQueue[Any] = queue.LifoQueue()
 
 if IS_POSTGRES:
@@ -55,6 +56,10 @@ class Transaction:
         self.cursor.execute(sql, values)
         row = self.cursor.fetchone()
         return row and row[0]
+
+    def rows(self, sql: str, *values: object) -> list[Any]:
+        self.cursor.execute(sql, values)
+        return list(self.cursor.fetchall())
 
 
 def connect() -> Any:

@@ -1,0 +1,7 @@
+CREATE TABLE product (id VARCHAR(16) PRIMARY KEY, stock INT NOT NULL);
+CREATE TABLE cart (id VARCHAR(64) PRIMARY KEY, state VARCHAR(16) NOT NULL);
+CREATE TABLE cart_line (cart_id VARCHAR(64) NOT NULL, product VARCHAR(16) NOT NULL, quantity INT NOT NULL);
+CREATE TABLE orders (id CHAR(36) PRIMARY KEY, state VARCHAR(16) NOT NULL, deadline BIGINT NOT NULL);
+CREATE TABLE order_line (order_id CHAR(36) NOT NULL, product VARCHAR(16) NOT NULL, quantity INT NOT NULL);
+CREATE TABLE payment (order_id CHAR(36) NOT NULL);
+INSERT INTO product VALUES ('tea', 0), ('cup', 0);

@@ -1,0 +1,98 @@
+"""Runs the Python shop with carts with further designs: races of actions, and correct shops that look wrong."""
+
+import runpy
+import sys
+import time
+
+from cart_designs import (
+    DESIGNS,
+    TakeAtOrder,
+    TakeAtPayment,
+    lines_of,
+    restock,
+    take,
+    transition,
+)
+from store import Refused, transaction
+
+
+class HoldInCart(TakeAtOrder):
+    def add_line(self, tx, cart, product, quantity):
+        super().add_line(tx, cart, product, quantity)
+        take(tx, [(product, quantity)])
+
+    def reserve(self, tx, lines):
+        pass
+
+    def reopen(self, tx, order):
+        super().reopen(tx, order)
+        take(tx, lines_of(tx, order))
+
+
+class CancelPaidToo(TakeAtPayment):
+    def cancel(self, tx, order):
+        try:
+            self.refund(tx, order)
+        except Refused:
+            super().cancel(tx, order)
+
+
+class AlwaysRestock(TakeAtPayment):
+    def cancel(self, tx, order):
+        if not tx.write("UPDATE orders SET state = 'cancelled' WHERE id = %s AND state IN ('pending', 'paid')", order):
+            raise Refused("closed")
+        restock(tx, lines_of(tx, order))
+
+
+class RefundOneUnit(TakeAtOrder):
+    def refund(self, tx, order):
+        transition(tx, order, "paid", "refunded")
+        restock(tx, [(product, 1) for product, _ in lines_of(tx, order)])
+
+
+class WriteOff(TakeAtOrder):
+    def refund(self, tx, order):
+        transition(tx, order, "paid", "refunded")
+
+
+class UnrecordedPayment(TakeAtOrder):
+    def pay(self, tx, order):
+        transition(tx, order, "pending", "paid")
+
+
+class CheckThenExpire(TakeAtOrder):
+    def expire(self, tx):
+        for (order,) in tx.rows("SELECT id FROM orders WHERE state = 'pending' AND deadline < %s", int(time.time())):
+            if tx.write("UPDATE orders SET state = 'expired' WHERE id = %s AND state IN ('pending', 'paid')", order):
+                restock(tx, lines_of(tx, order))
+
+
+class CheckDeadlineThenPay(TakeAtOrder):
+    def pay(self, tx, order):
+        if tx.read("SELECT state FROM orders WHERE id = %s AND deadline > 0", order) != "pending":
+            raise Refused("too late")
+        tx.write("UPDATE orders SET state = 'paid' WHERE id = %s", order)
+        tx.write("INSERT INTO payment VALUES (%s)", order)
+
+
+class CheckThenRefund(TakeAtOrder):
+    def refund(self, tx, order):
+        if tx.read("SELECT state FROM orders WHERE id = %s", order) != "paid":
+            raise Refused("not paid")
+        tx.write("UPDATE orders SET state = 'refunded' WHERE id = %s", order)
+        restock(tx, lines_of(tx, order))
+
+
+class CheckThenCloseCart(TakeAtOrder):
+    def close_cart(self, tx, cart):
+        if tx.read("SELECT state FROM cart WHERE id = %s", cart) != "open":
+            raise Refused("already ordered")
+        tx.write("UPDATE cart SET state = 'ordered' WHERE id = %s", cart)
+
+
+if sys.argv[1] == "expire":
+    with transaction() as job:
+        TakeAtOrder().expire(job)
+else:
+    DESIGNS[sys.argv[1]] = globals()[sys.argv[1]]()
+    runpy.run_module("carts")
