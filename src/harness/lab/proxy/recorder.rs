@@ -8,17 +8,16 @@ mod values;
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
 pub(crate) use self::amqp::Method;
 pub(crate) use self::values::Column;
 use self::values::Values;
+use super::forwarder::{self, Fault, Policy, Reader};
 use super::pending::{Completed, Pending};
 use super::protocol::{Parser, Protocol};
 use super::resp;
@@ -54,8 +53,7 @@ pub(crate) enum Action {
     Forward,
     /// The server executes it, and the connection closes in place of the response.
     LoseReply,
-    /// The server responds with an error without executing it. If no server would reject it, as is
-    /// true of `COMMIT`, it is dropped instead.
+    /// The server responds with an error, as [`Fault::Reject`] describes.
     Reject,
     /// The connection closes without forwarding it.
     Drop,
@@ -110,9 +108,7 @@ async fn forward(
     usual_port: u16,
     observer: &dyn Observer,
 ) -> io::Result<()> {
-    let server = TcpStream::connect(server).await?;
-    client.set_nodelay(true)?;
-    server.set_nodelay(true)?;
+    let server = forwarder::connect(&client, server).await?;
     if usual_port == RABBITMQ.port {
         return amqp::forward(id, client, server, observer).await;
     }
@@ -126,10 +122,11 @@ async fn forward(
             parser: Parser::new(protocol),
             pending: Pending::new(protocol),
             values: Values::default(),
+            has_responded: true,
+            round_trips: 0,
         }),
-        has_responded: AtomicBool::new(true),
     };
-    connection.forward(client, server).await
+    forwarder::forward(client, server, protocol, &connection).await
 }
 
 /// A connection whose server responds to the requests in order.
@@ -138,101 +135,21 @@ struct Connection<'a> {
     protocol: Protocol,
     observer: &'a dyn Observer,
     state: Mutex<State>,
-    /// Whether the server has sent anything since the client's previous message.
-    has_responded: AtomicBool,
 }
 
 struct State {
     parser: Parser,
     pending: Pending<(u64, Action)>,
     values: Values,
+    /// Whether the server has sent anything since the client's previous message.
+    has_responded: bool,
+    /// The round trips since the previous command.
+    round_trips: u32,
 }
 
 impl Connection<'_> {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("the mutex is not poisoned")
-    }
-
-    async fn forward(&self, mut client: TcpStream, mut server: TcpStream) -> io::Result<()> {
-        let startup = self.protocol.read_startup(&mut client).await?;
-        server.write_all(&startup).await?;
-
-        let (from_client, to_client) = client.into_split();
-        let (from_server, to_server) = server.into_split();
-        tokio::select! {
-            result = self.forward_requests(from_client, to_server) => result,
-            result = self.forward_responses(from_server, to_client) => result,
-        }
-    }
-
-    async fn forward_requests(
-        &self,
-        client: OwnedReadHalf,
-        mut server: OwnedWriteHalf,
-    ) -> io::Result<()> {
-        let mut client = BufReader::new(client);
-        let mut round_trips = 0;
-        loop {
-            let is_pipelined = !client.buffer().is_empty();
-            let mut message = self.protocol.read_request(&mut client).await?;
-            let has_responded = self.has_responded.swap(false, Ordering::Relaxed);
-            round_trips += u32::from(has_responded && !is_pipelined);
-
-            let text = self.state().parser.request(&message);
-            let parameters = self.state().values.request(self.protocol, &message);
-            let mut decision = None;
-            if let Some(command) = self.command(&text, parameters) {
-                let round_trips = std::mem::take(&mut round_trips);
-                decision = Some(self.observer.request(self.id, command, round_trips).await);
-            }
-            match decision {
-                Some((_, Action::Drop)) => return Ok(()),
-                Some((_, Action::Reject)) => match self.protocol.invalid_request(&message, &text) {
-                    Some(invalid) => message = invalid,
-                    None => return Ok(()),
-                },
-                _ => {}
-            }
-
-            let abandoned = self.state().pending.send(&message, &text, decision);
-            server.write_all(&message).await?;
-            if self.report(abandoned, &[]).await {
-                return Ok(());
-            }
-        }
-    }
-
-    async fn forward_responses(
-        &self,
-        server: OwnedReadHalf,
-        client: OwnedWriteHalf,
-    ) -> io::Result<()> {
-        let mut server = BufReader::new(server);
-        let mut client = BufWriter::new(client);
-        loop {
-            let mut message = match self.protocol {
-                Protocol::Redis => resp::read_reply(&mut server).await?,
-                protocol => protocol.read_message(&mut server).await?,
-            };
-            self.has_responded.store(true, Ordering::Relaxed);
-
-            let (is_lost, completed) = {
-                let state = &mut *self.state();
-                state.values.response(&state.parser, &message);
-                let is_lost = matches!(state.pending.first(), Some((_, Action::LoseReply)));
-                let result = state.parser.response(&mut message);
-                (is_lost, state.pending.receive(&message, result))
-            };
-            if self.report(completed, &message).await {
-                return client.flush().await;
-            }
-            if !is_lost {
-                client.write_all(&message).await?;
-            }
-            if server.buffer().is_empty() {
-                client.flush().await?;
-            }
-        }
     }
 
     fn command(&self, text: &str, parameters: Vec<String>) -> Option<Command> {
@@ -260,5 +177,76 @@ impl Connection<'_> {
             must_close |= action == Action::LoseReply;
         }
         must_close
+    }
+}
+
+impl Policy for Connection<'_> {
+    type Note = Option<(u64, Action)>;
+
+    fn parse(&self, request: &[u8]) -> String {
+        self.state().parser.request(request)
+    }
+
+    async fn on_request(
+        &self,
+        request: &[u8],
+        text: &str,
+        is_pipelined: bool,
+    ) -> (Option<Fault>, Self::Note) {
+        let parameters = {
+            let state = &mut *self.state();
+            state.round_trips +=
+                u32::from(std::mem::take(&mut state.has_responded) && !is_pipelined);
+            state.values.request(self.protocol, request)
+        };
+        let Some(command) = self.command(text, parameters) else {
+            return (None, None);
+        };
+        let round_trips = std::mem::take(&mut self.state().round_trips);
+        let (id, action) = self.observer.request(self.id, command, round_trips).await;
+        let fault = match action {
+            Action::Drop => Some(Fault::Close),
+            Action::Reject => Some(Fault::Reject),
+            Action::Forward | Action::LoseReply | Action::Requeue => None,
+        };
+        (fault, Some((id, action)))
+    }
+
+    fn on_send(
+        &self,
+        request: &[u8],
+        text: &str,
+        note: Self::Note,
+    ) -> impl Future<Output = io::Result<()>> {
+        let abandoned = self.state().pending.send(request, text, note);
+        async move {
+            if self.report(abandoned, &[]).await {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+            Ok(())
+        }
+    }
+
+    async fn read_reply(&self, server: &mut Reader) -> io::Result<Vec<u8>> {
+        match self.protocol {
+            Protocol::Redis => resp::read_reply(server).await,
+            protocol => protocol.read_message(server).await,
+        }
+    }
+
+    async fn on_reply(&self, reply: &mut Vec<u8>) -> Option<Fault> {
+        let (is_lost, completed) = {
+            let state = &mut *self.state();
+            state.has_responded = true;
+            state.values.response(&state.parser, reply);
+            let is_lost = matches!(state.pending.first(), Some((_, Action::LoseReply)));
+            let result = state.parser.response(reply);
+            (is_lost, state.pending.receive(reply, result))
+        };
+        if self.report(completed, reply).await {
+            Some(Fault::Close)
+        } else {
+            is_lost.then_some(Fault::Discard)
+        }
     }
 }
