@@ -3,3 +3,4 @@
 pub mod command;
 mod compare;
 mod doctor;
+mod help;

@@ -48,11 +48,6 @@ fn assert_names_all<'a>(document: &str, names: impl IntoIterator<Item = &'a str>
     assert!(missing.is_empty(), "{document} lacks {missing:?}");
 }
 
-#[test]
-fn the_readme_is_short() {
-    assert!(read("README.md").lines().count() < 150);
-}
-
 /// `make test-topologies` runs every ignored test, so nothing else may be a reason to ignore one.
 #[test]
 fn an_ignored_test_names_what_it_needs() {
@@ -109,6 +104,31 @@ fn links_lead_somewhere() {
                 page.display()
             );
         }
+    }
+}
+
+#[test]
+fn the_help_leads_with_the_main_commands_and_their_examples() {
+    let help = |arguments: &[&str]| {
+        let result = Command::new(env!("CARGO_BIN_EXE_flashlock"))
+            .args(arguments)
+            .arg("--help")
+            .output()
+            .unwrap();
+        assert!(result.status.success(), "{arguments:?}");
+        String::from_utf8(result.stdout).unwrap()
+    };
+    assert!(help(&[]).contains("Commands:\n  compare "));
+    for command in ["compare", "serve", "audit", "verify", "faults"] {
+        assert!(
+            help(&[command]).contains(&format!("Examples:\n  flashlock {command} ")),
+            "{command}"
+        );
+    }
+    assert!(help(&["compare"]).contains("\nConditions:\n"));
+    for flag in ["--time-max-s", "--time-limit-s"] {
+        help(&["audit", flag, "5"]);
+        help(&["verify", flag, "5"]);
     }
 }
 

@@ -11,6 +11,7 @@ use clap_complete::Shell;
 
 use super::compare::Compare;
 use super::doctor::Doctor;
+use super::help;
 use crate::harness::advise::SaleRequirements;
 use crate::harness::audit;
 use crate::harness::bench;
@@ -38,11 +39,68 @@ const EXIT_ERROR: u8 = 2;
 #[derive(Parser)]
 #[command(
     version,
-    about = "Compare distributed locks on real servers, or run a flash-sale service that uses them"
+    about = "Compare flash-sale designs on real servers, run a sale, and test your own shop or lock", after_help = help::MAIN
 )]
 enum Command {
+    /// Compare the strategies' correctness, throughput and latency under the same load
+    #[command(after_help = help::COMPARE, mut_args(help::group_compare_option))]
+    #[command(disable_help_flag = true, arg(help::short_help()))]
+    Compare(Box<Compare>),
     /// Run the flash-sale service
+    #[command(after_help = help::SERVE)]
     Serve(Box<Options>),
+    /// Test your own shop for oversells, in any language and without changing its code
+    ///
+    /// FILE describes how to start the shop, buy from it and read its books; see docs/audit.md.
+    /// Exits with status 0 without defects, 1 with a defect, 2 if the file or the shop does not
+    /// work, and 3 if the result is inconclusive.
+    #[command(after_help = help::AUDIT)]
+    Audit {
+        #[command(flatten)]
+        plan: audit::AuditPlan,
+        #[command(flatten)]
+        servers: ServerOptions,
+        /// A new directory for the history and the report
+        #[arg(long, default_value_os_t = report::new_folder("audit"))]
+        out: PathBuf,
+        #[command(flatten)]
+        presentation: report::Presentation,
+    },
+    /// Check a lock for known mistakes with leases and ownership, and sell under it with faults
+    ///
+    /// COMMAND is an adapter: a small program that wraps the library and speaks JSON lines, as
+    /// described in docs/verify.md. Exits with status 0 without defects, 1 with a defect, 2 if the
+    /// adapter is faulty, and 3 if the result is inconclusive.
+    #[command(after_help = help::VERIFY)]
+    Verify {
+        #[command(flatten)]
+        plan: verify::VerifyPlan,
+        #[command(flatten)]
+        servers: ServerOptions,
+        /// A new directory for the journals and the report
+        #[arg(long, default_value_os_t = report::new_folder("verify"))]
+        out: PathBuf,
+        #[command(flatten)]
+        presentation: report::Presentation,
+    },
+    /// Inject faults during a purchase and check for overselling
+    #[command(after_help = help::FAULTS)]
+    Faults {
+        #[command(flatten)]
+        options: bench::fault::FaultOptions,
+        #[command(flatten)]
+        servers: ServerOptions,
+        /// A new directory for the journals and the report
+        #[arg(long, default_value_os_t = report::new_folder("faults"))]
+        out: PathBuf,
+        /// Run only the scenarios that could not be run in this earlier run of compare or faults,
+        /// and complete its report
+        #[arg(long, value_name = "DIR")]
+        #[arg(conflicts_with_all = ["out", "only", "strategies", "profile", "database"])]
+        repeat: Option<PathBuf>,
+        #[command(flatten)]
+        presentation: report::Presentation,
+    },
     /// Race strategies and break locks in a browser
     ///
     /// Starts the installed servers and two service processes, prints a URL and waits for Ctrl-C.
@@ -64,25 +122,6 @@ enum Command {
         #[arg(value_name = "URL", default_value = config::DEFAULT_DATABASE_URL)]
         database_url: String,
     },
-    /// Compare the strategies' correctness, throughput and latency under the same load
-    Compare(Box<Compare>),
-    /// Inject faults during a purchase and check for overselling
-    Faults {
-        #[command(flatten)]
-        options: bench::fault::FaultOptions,
-        #[command(flatten)]
-        servers: ServerOptions,
-        /// A new directory for the journals and the report
-        #[arg(long, default_value_os_t = report::new_folder("faults"))]
-        out: PathBuf,
-        /// Run only the scenarios that could not be run in this earlier run of compare or faults,
-        /// and complete its report
-        #[arg(long, value_name = "DIR")]
-        #[arg(conflicts_with_all = ["out", "only", "strategies", "profile", "database"])]
-        repeat: Option<PathBuf>,
-        #[command(flatten)]
-        presentation: report::Presentation,
-    },
     /// Reproduce a well-known failure on real servers, then run the same load with its fix
     ///
     /// Each incident takes less than a minute. Exits with status 5 if a failure did not reproduce,
@@ -95,38 +134,6 @@ enum Command {
         out: PathBuf,
         #[command(flatten)]
         options: report::Options,
-    },
-    /// Check a lock for known mistakes with leases and ownership, and sell under it with faults
-    ///
-    /// COMMAND is an adapter: a small program that wraps the library and speaks JSON lines, as
-    /// described in docs/verify.md. Exits with status 0 without defects, 1 with a defect, 2 if the
-    /// adapter is faulty, and 3 if the result is inconclusive.
-    Verify {
-        #[command(flatten)]
-        plan: verify::VerifyPlan,
-        #[command(flatten)]
-        servers: ServerOptions,
-        /// A new directory for the journals and the report
-        #[arg(long, default_value_os_t = report::new_folder("verify"))]
-        out: PathBuf,
-        #[command(flatten)]
-        presentation: report::Presentation,
-    },
-    /// Test your own shop for oversells, in any language and without changing its code
-    ///
-    /// FILE describes how to start the shop, buy from it and read its books; see docs/audit.md.
-    /// Exits with status 0 without defects, 1 with a defect, 2 if the file or the shop does not
-    /// work, and 3 if the result is inconclusive.
-    Audit {
-        #[command(flatten)]
-        plan: audit::AuditPlan,
-        #[command(flatten)]
-        servers: ServerOptions,
-        /// A new directory for the history and the report
-        #[arg(long, default_value_os_t = report::new_folder("audit"))]
-        out: PathBuf,
-        #[command(flatten)]
-        presentation: report::Presentation,
     },
     /// Act as the adapter of flashlock's own locks for `flashlock verify`
     #[command(hide = true)]

@@ -42,7 +42,12 @@ pub(crate) struct AuditPlan {
     #[arg(long, value_parser = Product::parser(|product| product != Product::Sqlite), conflicts_with = "target")]
     pub(super) database: Option<Product>,
     /// The time limit, from when the shop has started. The likeliest trials run first
-    #[arg(long, value_name = "SECONDS", default_value_t = 180)]
+    #[arg(
+        long,
+        visible_alias = "time-limit-s",
+        value_name = "SECONDS",
+        default_value_t = 180
+    )]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(super) time_max_s: u64,
     /// Base URLs of a running deployment of the shop, which flashlock then does not start

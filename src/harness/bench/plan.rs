@@ -158,7 +158,8 @@ pub struct Plan {
     /// Database that stores the orders
     #[arg(long, value_enum, default_value_t)]
     pub database: Database,
-    /// Servers to run on
+    /// Servers to run on: temporary ones (lab), or those in FLASHLOCK_DATABASE_URL and related variables
+    /// (config), where the data of earlier comparisons is deleted
     #[arg(long, value_enum, default_value_t)]
     pub servers: Servers,
     /// Durability of acknowledged database writes, if the server can configure it
@@ -206,7 +207,7 @@ pub struct Plan {
     #[arg(long, value_enum, default_value_t)]
     pub arrivals: Arrivals,
     /// Seed for the order of trials and the arrival times (random by default)
-    #[arg(long, default_value_t = rand::random_range(0..1_000_000))]
+    #[arg(long, default_value_t = rand::random_range(0..1_000_000), hide_default_value = true)]
     pub seed: u64,
 }
 

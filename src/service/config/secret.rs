@@ -95,10 +95,11 @@ fn add_file_options(command: Command) -> Command {
          A secret can be read from a file, as in --{example}-file FILE or {variable}_FILE. This applies to --{}.",
         names.join(", --")
     );
+    let examples = command.get_after_help().map(|it| format!("\n\n{it}"));
     command
         .args(files)
         .mut_args(|option| option.hide_env(true))
-        .after_help(help)
+        .after_help(help + &examples.unwrap_or_default())
 }
 
 /// Makes each file's contents the default value of its secret.

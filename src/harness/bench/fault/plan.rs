@@ -23,10 +23,10 @@ pub(crate) struct FaultOptions {
 #[derive(Debug, clap::Args, Serialize, Deserialize)]
 pub struct FaultPlan {
     /// Scenarios to run, as FAULT, FAULT.STRATEGY, FAULT.STRATEGY.GUARD or
-    /// FAULT.STRATEGY.GUARD.POINT (default: all)
+    /// FAULT.STRATEGY.GUARD.POINT (default: those of --profile)
     #[arg(value_parser = parse_cell_name)]
     pub only: Vec<String>,
-    /// Strategies to test (default: all)
+    /// Strategies to test (default: every one that has a selected scenario)
     #[arg(long, value_delimiter = ',')]
     pub strategies: Vec<StrategyKind>,
     /// Set of scenarios to run. A name that matches nothing in this set selects from all scenarios
