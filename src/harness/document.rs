@@ -305,3 +305,9 @@ impl Cell {
         }
     }
 }
+
+/// Quotes `word` for a command that a reader copies into a shell.
+pub(crate) fn shell_word(word: &str) -> String {
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a NUL can be refused").into_owned()
+}

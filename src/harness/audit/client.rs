@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use cookie::Cookie;
+use cookie::time::OffsetDateTime;
 use reqwest::header::{
     ACCEPT_ENCODING, CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, LOCATION,
     RETRY_AFTER, SET_COOKIE,
@@ -279,15 +281,12 @@ impl Client {
 
     fn store_cookies(&self, response: &Response, session: &mut Session) {
         let headers = response.headers.get_all(SET_COOKIE).iter();
-        for header in headers.filter_map(|header| header.to_str().ok()) {
-            let mut parts = header.split(';').map(str::trim);
-            let Some((name, value)) = parts.next().and_then(|pair| pair.split_once('=')) else {
-                continue;
-            };
-            if value.is_empty() || parts.any(|part| part.eq_ignore_ascii_case("max-age=0")) {
+        for cookie in headers.filter_map(|header| Cookie::parse(header.to_str().ok()?).ok()) {
+            let (name, value) = cookie.name_value();
+            if value.is_empty() || has_expired(&cookie) {
                 session.cookies.remove(name);
             } else {
-                self.secrets.add_opaque(name, value.trim_matches('"'));
+                self.secrets.add_opaque(name, cookie.value_trimmed());
                 session.cookies.insert(name.to_string(), value.to_string());
             }
         }
@@ -353,6 +352,15 @@ impl Exchange {
     }
 }
 
+fn has_expired(cookie: &Cookie) -> bool {
+    match cookie.max_age() {
+        Some(age) => !age.is_positive(),
+        None => cookie
+            .expires_datetime()
+            .is_some_and(|at| at <= OffsetDateTime::now_utc()),
+    }
+}
+
 async fn receive(request: RequestBuilder) -> reqwest::Result<Response> {
     let mut response = request.send().await?;
     if let Some(location) = resolve_location(&response) {
@@ -384,4 +392,21 @@ fn resolve_location(response: &reqwest::Response) -> Option<HeaderValue> {
         .as_str()
         .try_into()
         .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_cookie_expires_by_its_max_age_or_else_by_its_date() {
+        for (attributes, is_expired) in [
+            ("Path=/", false),
+            ("Max-Age=0", true),
+            ("Max-Age=-1", true),
+            ("Expires=Thu, 01 Jan 1970 00:00:00 GMT", true),
+            ("Max-Age=60; Expires=Thu, 01 Jan 1970 00:00:00 GMT", false),
+        ] {
+            let cookie = super::Cookie::parse(format!("cart=deleted; {attributes}")).unwrap();
+            assert_eq!(super::has_expired(&cookie), is_expired, "{attributes}");
+        }
+    }
 }

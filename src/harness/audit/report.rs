@@ -10,7 +10,7 @@ use std::path::Path;
 pub(crate) use self::summary::summary;
 use super::results::{Audit, ExperimentResult, FindingResult, Verdict};
 use crate::harness::document::{
-    Cell, Chapter, Document, Section, Status, Table, TestCase, TestSuite,
+    Cell, Chapter, Document, Section, Status, Table, TestCase, TestSuite, shell_word,
 };
 use crate::harness::run::Outcome;
 use crate::harness::text::{Text, text};
@@ -83,20 +83,8 @@ pub(crate) fn test_suite(audit: &Audit, dir: &Path) -> TestSuite {
 
 /// Returns `flashlock audit` with `arguments`, quoted for a shell.
 pub(super) fn command(arguments: &[String]) -> String {
-    let quote = |argument: &String| {
-        if argument
-            .chars()
-            .all(|c| c.is_alphanumeric() || "-_./:,=@+".contains(c))
-        {
-            argument.clone()
-        } else {
-            format!("'{}'", argument.replace('\'', r"'\''"))
-        }
-    };
-    format!(
-        "flashlock audit {}",
-        Vec::from_iter(arguments.iter().map(quote)).join(" ")
-    )
+    let words = Vec::from_iter(arguments.iter().map(|it| shell_word(it)));
+    format!("flashlock audit {}", words.join(" "))
 }
 
 fn replay_command(audit: &Audit, finding: &FindingResult, dir: &Path) -> String {

@@ -24,6 +24,7 @@ pub(super) use self::notes::unrecorded_gates;
 pub(super) use self::ordinary::java_reference;
 pub(super) use self::own_sale::closest;
 pub(super) use self::safety::finding_cell;
+pub(super) use crate::harness::document::shell_word;
 use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::Run;
 use crate::harness::text::{Text, text};
@@ -95,18 +96,6 @@ fn performance_sections(run: &Run) -> Vec<Section> {
         performance::cost(run),
     ];
     sections.into_iter().flatten().collect()
-}
-
-/// Quotes `word` for a POSIX shell, unless it needs no quoting.
-pub(super) fn shell_word(word: &str) -> String {
-    if word
-        .chars()
-        .all(|c| c.is_alphanumeric() || "-_./,=".contains(c))
-    {
-        word.to_string()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
 
 /// Returns the distinct items in the order of their first appearance.

@@ -75,7 +75,7 @@ impl Survey {
                 moves: held.prefix.clone(),
                 raced: raced.concat(),
             };
-            let own = &[held.taken.clone()];
+            let own = std::slice::from_ref(&held.taken);
             for rival in occasions()
                 .filter(|rival| conflict(held, rival) && !bypasses_shop(file, held.taken.flow()))
             {
