@@ -1,5 +1,8 @@
 //! The comparison harness: it starts servers, generates load, injects faults, checks invariants and
 //! writes reports.
+//!
+//! `compare`, `faults`, `incident`, `audit` and `verify` store what they observe in a run directory.
+//! Verdicts, reports and advice are computed from that directory alone.
 
 pub mod advise;
 pub(crate) mod audit;
@@ -7,6 +10,7 @@ pub mod bench;
 pub(crate) mod demo;
 mod document;
 pub(crate) mod incident;
+mod json_lines;
 pub mod lab;
 pub(crate) mod live_check;
 pub(crate) mod program;

@@ -95,6 +95,25 @@ print(*(case.get('name') + ':' + case[0].tag for case in xml.parse(sys.argv[1]).
 }
 
 #[test]
+fn a_damaged_history_makes_a_pass_inconclusive_and_hides_no_defect() {
+    let broken = ["python3", "examples/adapters/broken.py", "plain-del"];
+    for (adapter, before, after) in [(&TEXTBOOK[..], 0, 3), (&broken[..], 1, 1)] {
+        let run = verify("--backend redis --only stale-release", adapter, before);
+        let path = run.file("histories.ndjson");
+        std::fs::write(&path, &read(&path)[1..]).unwrap();
+        for command in ["report", "check"] {
+            let result = Command::new(FLASHLOCK)
+                .arg(command)
+                .arg(run.file(""))
+                .output()
+                .unwrap();
+            assert_eq!(result.status.code(), Some(after), "{command}: {result:?}");
+        }
+        assert_eq!(run.report()["damaged_lines"], 1);
+    }
+}
+
+#[test]
 fn the_textbook_lock_passes_and_oversells_only_without_a_fence() {
     let checks = "load,contention,crash,renewal,stale-holder,stale-release,lost-reply,interleaving";
     let options = format!("--backend redis --only {checks},holder_pause");

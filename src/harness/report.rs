@@ -2,6 +2,12 @@
 //!
 //! [`load`] computes a [`Run`] from the journals. The run is laid out as a language-independent
 //! document of typed tables, which one exporter per format then renders.
+//!
+//! | Modules | Job |
+//! |---|---|
+//! | `section`, `incident`, `advice` | Lay out a run, a run of incidents, and advice. `audit` and `verify` each have their own `report` module |
+//! | `export` | One module per format: terminal, HTML, Markdown, SVG, JSON, CSV and JUnit |
+//! | `baseline`, `limit`, `check` | `--against`, `--fail-if`, and the `check` command |
 
 pub(crate) mod advice;
 mod baseline;
@@ -11,6 +17,7 @@ mod export;
 mod incident;
 mod limit;
 mod section;
+mod stored;
 #[cfg(test)]
 mod tests;
 
@@ -20,17 +27,16 @@ use std::{fs, io};
 pub use self::check::check;
 use self::export::{csv, html, json, junit, markdown, svg, terminal};
 pub use self::limit::Limit;
-use crate::harness::audit::{self, Audit};
+use self::stored::StoredRun;
+use crate::harness::audit;
 use crate::harness::bench::progress::announce;
 use crate::harness::bench::run_directory::{delete_journals, has_journals};
 use crate::harness::document::{CHARTS_DIRECTORY, Document};
-use crate::harness::incident::Results;
 pub use crate::harness::run::{Outcome, Row, Run, Value, load};
 use crate::harness::run::{file_error, load_run_or_report, load_without_slices};
 pub use crate::harness::text::Language;
 use crate::harness::text::text;
 use crate::harness::verify;
-use crate::harness::verify::results::Verification;
 
 /// The presentation options of a report.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -69,29 +75,34 @@ pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
     let mut evidence = Vec::new();
 
     // The files come first, so that they exist even if standard output is closed early.
-    let (document, outcome) = if let Some(results) = Verification::load(dir)? {
-        write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
-        let suite = verify::report::test_suite(&results);
-        write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
-        evidence = verify::report::evidence(&results);
-        (verify::report::document(&results), results.outcome)
-    } else if let Some(results) = Audit::load(dir)? {
-        write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
-        let suite = audit::report::test_suite(&results, dir);
-        write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
-        for (name, trial) in results.replay_files() {
-            write(dir, name, &serde_json::to_vec_pretty(trial)?)?;
+    let (document, outcome) = match StoredRun::load(dir)? {
+        StoredRun::Verify(results) => {
+            write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
+            let suite = verify::report::test_suite(&results);
+            write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
+            evidence = verify::report::evidence(&results);
+            (verify::report::document(&results), results.outcome)
         }
-        (audit::report::document(&results, dir), results.outcome)
-    } else if let Some(results) = Results::load(dir)? {
-        write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
-        is_detailed = true;
-        (incident::document(&results, dir), results.outcome)
-    } else {
-        refuse_to_erase_results(dir)?;
-        let run = load(dir)?;
-        write_data(dir, &run)?;
-        (section::document(&run, dir), run.outcome)
+        StoredRun::Audit(results) => {
+            write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
+            let suite = audit::report::test_suite(&results, dir);
+            write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
+            for (name, trial) in results.replay_files() {
+                write(dir, name, &serde_json::to_vec_pretty(trial)?)?;
+            }
+            (audit::report::document(&results, dir), results.outcome)
+        }
+        StoredRun::Incident(results) => {
+            write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
+            is_detailed = true;
+            (incident::document(&results, dir), results.outcome)
+        }
+        StoredRun::Journals => {
+            refuse_to_erase_results(dir)?;
+            let run = load(dir)?;
+            write_data(dir, &run)?;
+            (section::document(&run, dir), run.outcome)
+        }
     };
     write_pages(dir, &document, language)?;
 

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::Trial;
+use crate::harness::json_lines::JsonLines;
 pub use crate::service::strategy::locked::record::{LockStep, Step, now};
 
 /// The earlier name of [`EventKind`].
@@ -314,22 +315,20 @@ pub fn read(dir: &Path) -> io::Result<Vec<(Trial, Vec<Event>)>> {
 
 /// Reads the trial of one journal, and returns it with an iterator that reads the events.
 pub(crate) fn open(path: &Path) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
-    File::open(path)
+    JsonLines::open(path)
         .and_then(parse)
         .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
-fn parse(file: File) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
-    let mut lines = BufReader::new(file).lines();
-    let header = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
-    let trial: Trial = serde_json::from_str(&header)?;
+fn parse(mut lines: JsonLines) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
+    let trial: Trial = lines.header()?;
     if trial.strategy.parse::<StrategyKind>().is_err() {
         let message = format!("unknown strategy {:?}", trial.strategy);
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
 
-    let events = lines.map_while(|line| serde_json::from_str(&line.ok()?).ok());
-    Ok((trial, events))
+    // A journal is one trial, which is void without its last event.
+    Ok((trial, lines.values().map_while(Result::ok)))
 }
 
 #[cfg(test)]

@@ -4,15 +4,14 @@ use std::io;
 use std::path::Path;
 
 use super::export::terminal;
+use super::stored::StoredRun;
 use super::{incident, section};
-use crate::harness::audit::{self, Audit};
+use crate::harness::audit;
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::explain::explain;
-use crate::harness::incident::Results;
 use crate::harness::run::{Outcome, Row, StoredJournal};
 use crate::harness::text::{Language, Text, by_id, text};
 use crate::harness::verify;
-use crate::harness::verify::results::Verification;
 
 /// Checks the invariants and prints each violation with the events that show it.
 ///
@@ -20,12 +19,23 @@ use crate::harness::verify::results::Verification;
 /// scenarios are expected to oversell. If it is a single journal, any violation in it gives
 /// [`Outcome::Violated`].
 pub fn check(dir: &Path) -> io::Result<Outcome> {
-    if let Some(results) = Audit::load(dir)? {
-        let summary = audit::report::summary(&results, dir);
-        print!("{}", terminal::summary(&summary, Language::En));
-        return Ok(results.outcome);
-    }
+    let (summary, outcome) = match StoredRun::load(dir)? {
+        StoredRun::Audit(results) => (audit::report::summary(&results, dir), results.outcome),
+        StoredRun::Verify(results) => {
+            check_journals(dir)?;
+            (verify::report::summary(&results), results.outcome)
+        }
+        StoredRun::Incident(results) => {
+            check_journals(dir)?;
+            (incident::summary(&results), results.outcome)
+        }
+        StoredRun::Journals => return Ok(print_verdict(dir, &check_journals(dir)?)),
+    };
+    print!("{}", terminal::summary(&summary, Language::En));
+    Ok(outcome)
+}
 
+fn check_journals(dir: &Path) -> io::Result<Vec<Row>> {
     let mut journals = 0_usize;
     let mut events = 0_usize;
     let rows = Row::read_all(dir, |journal| {
@@ -43,28 +53,18 @@ pub fn check(dir: &Path) -> io::Result<Outcome> {
         println!("{note}");
     }
 
-    if let [row] = rows.as_slice()
+    Ok(rows)
+}
+
+fn print_verdict(dir: &Path, rows: &[Row]) -> Outcome {
+    if let [row] = rows
         && dir.is_file()
     {
-        return Ok(print_journal_verdict(row));
+        return print_journal_verdict(row);
     }
-    if let Some(results) = Results::load(dir)? {
-        print!(
-            "{}",
-            terminal::summary(&incident::summary(&results), Language::En)
-        );
-        return Ok(results.outcome);
-    }
-    if let Some(results) = Verification::load(dir)? {
-        print!(
-            "{}",
-            terminal::summary(&verify::report::summary(&results), Language::En)
-        );
-        return Ok(results.outcome);
-    }
-    let outcome = Outcome::of(&rows);
+    let outcome = Outcome::of(rows);
     println!("{}", outcome.says());
-    Ok(outcome)
+    outcome
 }
 
 fn print_problems(journal: &StoredJournal) {

@@ -1,8 +1,8 @@
 //! Everything that one experiment did and observed. A history contains no verdict.
 
 use std::collections::HashSet;
-use std::fs::{File, OpenOptions};
-use std::io::{self, BufRead, BufReader, Write};
+use std::fs::OpenOptions;
+use std::io::{self, Write};
 use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::adapter::protocol::{Backend, Capabilities};
 use super::record::{Action, Finding, Process, Record};
+use crate::harness::json_lines::{Damaged, JsonLines};
 use crate::harness::run::file_error;
 
 const FILE: &str = "histories.ndjson";
@@ -282,23 +283,21 @@ impl History {
     }
 
     /// Passes each history of the run in `dir` to `visit`, with its line. A run may have none.
-    pub(super) fn for_each(dir: &Path, mut visit: impl FnMut(usize, &Self)) -> io::Result<()> {
+    /// Returns the number of damaged lines.
+    pub(super) fn for_each(dir: &Path, mut visit: impl FnMut(usize, &Self)) -> io::Result<usize> {
         let path = dir.join(FILE);
         if !path.exists() {
-            return Ok(());
+            return Ok(0);
         }
-        let mut read = || {
-            for (text, line) in BufReader::new(File::open(&path)?).lines().zip(1..) {
-                let history: Self = serde_json::from_str(&text?)?;
-                if !history.is_consistent() {
-                    let problem = format!("line {line} refers to a call that it does not contain");
-                    return Err(io::Error::other(problem));
-                }
-                visit(line, &history);
+        let lines = JsonLines::open(&path).map_err(|error| file_error(&path, error))?;
+        let mut damaged = 0;
+        for (history, line) in lines.values::<Self>().zip(1..) {
+            match history {
+                Ok(history) if history.is_consistent() => visit(line, &history),
+                Ok(_) | Err(Damaged) => damaged += 1,
             }
-            Ok(())
-        };
-        read().map_err(|error| file_error(&path, error))
+        }
+        Ok(damaged)
     }
 
     fn is_consistent(&self) -> bool {

@@ -34,6 +34,8 @@ pub(crate) struct Verification {
     /// The name of each distinct defect, as `--accept` takes it.
     pub defects: BTreeSet<String>,
     pub unexplained_errors: UnexplainedErrors,
+    /// The histories that could not be checked again. A defect that the run recorded for one still counts.
+    pub damaged_lines: usize,
     pub environment: BTreeMap<String, Facts>,
 }
 
@@ -81,7 +83,7 @@ impl Verification {
             return Ok(None);
         };
         let mut unexplained_errors = UnexplainedErrors::default();
-        History::for_each(dir, |line, history| {
+        let damaged_lines = History::for_each(dir, |line, history| {
             check_again(&mut record, line, history);
             unexplained_errors.add(history);
         })?;
@@ -114,7 +116,8 @@ impl Verification {
             .collect();
 
         Ok(Some(Self {
-            outcome: outcome(&record, &faults),
+            outcome: outcome(&record, &faults, damaged_lines),
+            damaged_lines,
             tokens_issued_by: if record.library.capabilities.fencing_token {
                 Issuer::Library
             } else {
@@ -182,11 +185,12 @@ fn check_again(record: &mut Record, line: usize, history: &History) {
     }
 }
 
-fn outcome(record: &Record, faults: &[FaultResult]) -> Outcome {
+fn outcome(record: &Record, faults: &[FaultResult], damaged_lines: usize) -> Outcome {
     let mut findings = record.checks.iter().map(|result| &result.finding);
     if record.has_defect() {
         Outcome::Violated
     } else if !record.is_finished
+        || damaged_lines > 0
         || findings.any(|finding| matches!(finding, Finding::Inconclusive(_)))
         || faults.iter().any(FaultResult::is_undecided)
     {

@@ -1,6 +1,6 @@
 //! Stores a history as one JSON value per line, so that an interrupted run keeps its finished trials.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{FORMAT, Header, History, Observation};
+use crate::harness::json_lines::{Damaged, JsonLines};
 use crate::harness::run::file_error;
 
 /// The extension differs from that of journals, which have another format.
@@ -35,27 +36,22 @@ impl History {
             return Ok(None);
         }
         let invalid = |problem: &str| file_error(&path, io::Error::other(problem));
-        let bytes = fs::read(&path).map_err(|error| file_error(&path, error))?;
-        let lines = bytes
-            .split(|byte| *byte == b'\n')
-            .filter(|line| !line.trim_ascii().is_empty());
+        let mut lines = JsonLines::open(&path).map_err(|error| file_error(&path, error))?;
         // A later format may have a header that this version cannot parse.
-        let first: Value =
-            serde_json::from_slice(lines.clone().next().unwrap_or_default()).unwrap_or_default();
+        let first: Value = lines.header().unwrap_or_default();
         if first["header"]["format"].as_u64() > Some(FORMAT.into()) {
             return Err(invalid("a later version of flashlock has written it"));
         }
-        let mut lines = lines.map(serde_json::from_slice);
-        let Some(Ok(Line::Header(header))) = lines.next() else {
+        let Ok(Line::Header(header)) = serde_json::from_value(first) else {
             return Err(invalid("the first line is damaged"));
         };
 
         let mut history = Self::new(*header);
-        for line in lines {
+        for line in lines.values() {
             match line {
                 Ok(Line::Trial(observation)) => history.observations.push(*observation),
                 Ok(Line::End) => history.is_finished = true,
-                Ok(Line::Header(_)) | Err(_) => history.damaged_lines += 1,
+                Ok(Line::Header(_)) | Err(Damaged) => history.damaged_lines += 1,
             }
         }
         Ok(Some(history))

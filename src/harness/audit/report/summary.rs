@@ -151,8 +151,7 @@ fn circumstances(audit: &Audit) -> impl Iterator<Item = Text> {
     let notes = [
         (audit.is_strict && untested_writes > 0)
             .then(|| text!("audit-untested-writes", count = untested_writes)),
-        (audit.damaged_lines > 0)
-            .then(|| text!("audit-damaged-lines", count = audit.damaged_lines)),
+        (audit.damaged_lines > 0).then(|| text!("damaged-lines", count = audit.damaged_lines)),
         audit
             .has_untested_messages
             .then(|| text!("audit-untested-messages")),

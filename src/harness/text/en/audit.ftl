@@ -60,7 +60,6 @@ audit-column-left-out = Left out
 audit-untested = Trials that are untested, because A never reached their position, or the shop turned B away for its session or a rate limit (429): { $count }.
 audit-untested-writes = Trials at writes to the books that --strict requires, and that have no result: { $count }.
 audit-untested-messages = The shop's queue has no proxy, so its messages were not tested. Its consumers' commands were.
-audit-damaged-lines = Lines of the history that are damaged, and may hide a finding: { $count }.
 audit-throttled = The audit waited { $seconds } s after responses with status 429. Raise the shop's rate limit to test more.
 audit-slow-table = Resets are slow, and the largest table is { $name }, with { $rows } rows. Load fewer, or use reset = "none".
 audit-left-out = The limit of { $seconds } s left out these less likely trials: { $counts }. Raise it with --time-max-s.

@@ -20,6 +20,7 @@ client-bound = client-bound
 labelled = { $label }: { $content }
 result = Result
 count-of-total = { $count } of { $total }
+damaged-lines = Lines of the history that are damaged, and may hide a finding: { $count }.
 damaged-journals = Truncated or damaged journals: { $files }.
 qualified = { $name } ({ $qualifier })
 abbreviated = { $shown } and { $count } more

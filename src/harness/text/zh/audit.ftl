@@ -60,7 +60,6 @@ audit-column-left-out = 未运行
 audit-untested = 有 { $count } 次试验未测试，因为买家 A 没有到达其位置，或买家 B 因会话或限流（429）被挡在门外。
 audit-untested-writes = --strict 要求测试对账目的写入，其中 { $count } 次试验没有结果。
 audit-untested-messages = 商店的队列没有代理，因此未测试其消息，只测试了消费者的命令。
-audit-damaged-lines = 历史记录中有 { $count } 行已损坏，可能掩盖了发现。
 audit-throttled = 审计因状态码 429 等待了 { $seconds } 秒。放宽商店的限流可以测试更多。
 audit-slow-table = 重置较慢，最大的表是 { $name }，有 { $rows } 行。请减少数据，或使用 reset = "none"。
 audit-left-out = 受 { $seconds } 秒时限所限，以下可能性较低的试验未运行：{ $counts }。可用 --time-max-s 提高时限。

@@ -20,6 +20,7 @@ client-bound = 受压测客户端限制
 labelled = { $label }：{ $content }
 result = 结果
 count-of-total = { $count } / { $total }
+damaged-lines = 历史记录中有 { $count } 行已损坏，可能掩盖了发现。
 damaged-journals = 以下日志被截断或已损坏：{ $files }。
 qualified = { $name }（{ $qualifier }）
 abbreviated = { $shown } 及另外 { $count } 项

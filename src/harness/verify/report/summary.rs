@@ -90,6 +90,9 @@ fn reasons(results: &Verification) -> Vec<Text> {
 
     reasons.extend(defect_names(results));
     reasons.extend(error_warning(results));
+    reasons.extend(
+        (results.damaged_lines > 0).then(|| text!("damaged-lines", count = results.damaged_lines)),
+    );
     reasons.extend(record.search.iter().flat_map(search));
     let files: Vec<_> = record
         .checks
