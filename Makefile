@@ -176,7 +176,7 @@ test test-quick soak: export RUST_TEST_THREADS ?= 6
 # The servers keep their files in memory, if it has 4 GiB free and can hold programs.
 TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk '$$1 > 2^32 { print "/dev/shm"; exit }')
 IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
-TESTS = $(IN_MEMORY) $(CARGO) test --locked
+TESTS = $(IN_MEMORY) $(CARGO) test --locked --config 'target."cfg(unix)".runner="$(CURDIR)/.ci/test-runner"'
 
 # `#[ignore]` selects the tier: this runs the tests that are not ignored. See tests/all.rs.
 test: test-deps
@@ -185,10 +185,12 @@ test: test-deps
 	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
 	$(TESTS) --test all -- --test-threads 1 ::alone::
 	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
+	@echo 'The slowest tests of target/test-times.txt, in seconds:'; sort -rn target/test-times.txt | sed -n 1,10p
 
 .PHONY: test-deps test-units openapi-linters shop-drivers
 test-deps:
 	@bash scripts/deps.sh --tests
+	@mkdir -p target && : >target/test-times.txt
 
 shop-drivers:
 	examples/shops/python/install.sh
