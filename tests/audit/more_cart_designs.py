@@ -44,6 +44,22 @@ class AlwaysRestock(TakeAtPayment):
         restock(tx, lines_of(tx, order))
 
 
+class RestockAbandoned(CancelPaidToo):
+    """A cart remembers its last order. If that is unpaid, the next checkout returns units for it."""
+
+    def close_cart(self, tx, cart):
+        pass
+
+    def check_out(self, tx, cart):
+        earlier = tx.read("SELECT orders.id FROM orders JOIN cart ON cart.state = LEFT(orders.id, 16) WHERE cart.id = %s", cart)
+        if tx.read("SELECT state FROM orders WHERE id = %s", earlier) == "pending":
+            restock(tx, lines_of(tx, earlier))
+        order = super().check_out(tx, cart)
+        tx.write("UPDATE cart SET state = %s WHERE id = %s", order[:16], cart)
+        tx.write("DELETE FROM cart_line WHERE cart_id = %s", cart)
+        return order
+
+
 class RefundOneUnit(TakeAtOrder):
     def refund(self, tx, order):
         transition(tx, order, "paid", "refunded")

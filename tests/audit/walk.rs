@@ -161,6 +161,24 @@ fn a_file_need_not_say_that_the_stock_is_taken_at_payment() {
 }
 
 #[test]
+fn a_buyer_abandons_an_unpaid_order_and_starts_again() {
+    let changes = [
+        (&*all_actions(), ""),
+        ("[[purchase]]", "[[login]]"),
+        (", \"cup\"]", "]\nstock_taken = \"payment\""),
+        ("'pending', 'paid'", "'paid'"),
+    ];
+    let run = audit_carts("RestockAbandoned", &changes, "--only walk", 1);
+    assert_eq!(
+        run.report()["findings"][0]["sequence"]["steps"],
+        2,
+        "{}",
+        run.output
+    );
+    run.assert_prints("2. Buyer 1 orders");
+}
+
+#[test]
 fn a_refund_that_ignores_the_quantity_loses_a_unit() {
     let others = cart_section("[[actions.pass-deadline]]", "[invariants]");
     let run = audit_carts("RefundOneUnit", &[(&others, "")], "--only walk", 1);

@@ -45,29 +45,20 @@ impl Feature {
             return Self::Action(flow);
         }
         let of_entry = |entry: &Entry| {
-            let Move {
-                kind,
-                lines,
-                buyer,
-                until,
-            } = &entry.taken;
-            let has_bought = entries
-                .iter()
-                .any(|it| it.index < entry.index && it.taken.buyer == *buyer);
-            match kind {
-                MoveKind::Purchase | MoveKind::Resend | MoveKind::SecondTab if has_bought => {
-                    Self::Repeats
-                }
-                _ if lines.len() > 1 => Self::Lines,
-                _ if entry.taken.first_line().quantity > 1 => Self::Quantities,
-                _ if entry.taken.first_line().product > 0 => Self::Products,
-                _ if until.is_some() => Self::Pauses,
-                _ => Self::Purchases,
-            }
+            let taken = &entry.taken;
+            let used = [
+                (Self::Repeats, entry.repeats_purchase(entries)),
+                (Self::Lines, taken.lines.len() > 1),
+                (Self::Quantities, taken.first_line().quantity > 1),
+                (Self::Products, taken.first_line().product > 0),
+                (Self::Pauses, taken.until.is_some()),
+            ];
+            used.into_iter()
+                .filter_map(|(feature, is_used)| is_used.then_some(feature))
         };
         entries
             .iter()
-            .map(of_entry)
+            .flat_map(of_entry)
             .max()
             .unwrap_or(Self::Purchases)
     }
@@ -193,7 +184,7 @@ impl<'a> Generator<'a> {
                 }
                 Feature::Action(flow) => kinds.push((MoveKind::Act(*flow), 3)),
                 Feature::Repeats => kinds.extend([
-                    (MoveKind::Purchase, 2),
+                    (MoveKind::Purchase, 5),
                     (MoveKind::Resend, 2),
                     (MoveKind::SecondTab, usize::from(self.file.has_cart())),
                 ]),

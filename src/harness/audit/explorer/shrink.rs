@@ -90,6 +90,27 @@ fn with_fewer_moves(walk: &Walk) -> Vec<Walk> {
         }
     }
 
+    // A purchase may start where it was continued.
+    for (end, later) in walk
+        .moves
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| it.kind == MoveKind::Continue)
+    {
+        if let Some(start) = walk.moves[..end]
+            .iter()
+            .rposition(|it| it.buyer == later.buyer && it.until.is_some())
+        {
+            let mut merged = walk.clone();
+            merged.moves[end] = Move {
+                until: later.until,
+                ..walk.moves[start].clone()
+            };
+            merged.moves.remove(start);
+            walks.push(merged);
+        }
+    }
+
     // A move may only serve to use up stock, or to add some.
     for (index, removed) in walk.moves.iter().enumerate().take(count.saturating_sub(1)) {
         for line in &removed.lines {

@@ -1,9 +1,9 @@
 //! Tells whether a failed walk accounts for the violation of another trial.
 
 use super::Finding;
-use crate::harness::audit::history::{Answer, Entry};
+use crate::harness::audit::history::Entry;
 use crate::harness::audit::invariant::Symptom;
-use crate::harness::audit::trial::{Experiment, Flow, Line, MoveKind};
+use crate::harness::audit::trial::{Experiment, Flow, Line};
 
 /// Returns whether `other` shows a similar symptom, and contains everything that `walk` needs.
 pub(super) fn explains(walk: &Finding, other: &Finding) -> bool {
@@ -40,7 +40,7 @@ pub(super) fn explains(walk: &Finding, other: &Finding) -> bool {
             .example
             .entries
             .iter()
-            .all(|entry| has_purchase_like(entry, other))
+            .all(|entry| has_purchase_like(entry, walk, other))
 }
 
 fn flows(entries: &[Entry]) -> Vec<Flow> {
@@ -51,7 +51,7 @@ fn flows(entries: &[Entry]) -> Vec<Flow> {
         .collect()
 }
 
-fn has_purchase_like(entry: &Entry, other: &Finding) -> bool {
+fn has_purchase_like(entry: &Entry, walk: &Finding, other: &Finding) -> bool {
     let taken = &entry.taken;
     let experiment = other.trial().experiment;
     let their_moves = || other.example.entries.iter().map(|it| &it.taken);
@@ -63,10 +63,7 @@ fn has_purchase_like(entry: &Entry, other: &Finding) -> bool {
     let buys_twice = early
         .next()
         .is_some_and(|first| early.any(|it| it.buyer == first.buyer));
-    let is_repeat = matches!(taken.kind, MoveKind::Resend | MoveKind::SecondTab)
-        || (taken.kind == MoveKind::Purchase
-            && entry.answer == Answer::Refused
-            && !entry.is_sold_out);
+    let their_entries = &other.example.entries;
 
     let has_lines = taken.lines.is_empty()
         || taken.lines == [Line::UNIT]
@@ -76,8 +73,10 @@ fn has_purchase_like(entry: &Entry, other: &Finding) -> bool {
         || experiment == Experiment::Rush
         || (other.violation.symptom == Symptom::Oversold
             && (other.spans_requests() || experiment == Experiment::Actions));
-    let has_repeat = !is_repeat
+    let has_repeat = !entry.repeats_purchase(&walk.example.entries)
         || buys_twice
-        || their_moves().any(|it| it.kind == taken.kind && experiment == Experiment::Walk);
+        || their_entries
+            .iter()
+            .any(|it| it.repeats_purchase(their_entries));
     entry.flow != Flow::Purchase || (has_lines && has_pause && has_repeat)
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Answer, Books};
-use crate::harness::audit::trial::{Flow, Move};
+use crate::harness::audit::trial::{Flow, Move, MoveKind};
 
 /// One request of a purchase, or one whole action, and the books after it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -68,6 +68,18 @@ impl Entry {
 
     pub(in crate::harness::audit) fn is_server_error(&self) -> bool {
         self.answer == Answer::Failed && self.status >= Some(500)
+    }
+
+    /// Returns whether its buyer orders again, after an earlier move in `entries`.
+    pub(in crate::harness::audit) fn repeats_purchase(&self, entries: &[Self]) -> bool {
+        self.flow == Flow::Purchase
+            && matches!(
+                self.taken.kind,
+                MoveKind::Purchase | MoveKind::Resend | MoveKind::SecondTab
+            )
+            && entries
+                .iter()
+                .any(|it| it.index < self.index && it.taken.buyer == self.taken.buyer)
     }
 
     /// Returns the units that are sold of all products.

@@ -8,6 +8,7 @@ use super::entries::entry;
 use super::walker::{self, Walker};
 use super::{RETRY_DELAY, Run};
 use crate::harness::audit::buyer::Buyer;
+use crate::harness::audit::file::Reset;
 use crate::harness::audit::file::action::Subject;
 use crate::harness::audit::history::{Answer, Entry, Lane, Progress, Trace};
 use crate::harness::audit::invariant::Symptom;
@@ -72,6 +73,12 @@ impl<'a> Run<'a> {
         taken: &Move,
         walker: &Walker<'a>,
     ) -> Result<(), String> {
+        // Without a reset, the hold of an abandoned cart could return its units during a later trial.
+        let abandons = taken.kind == MoveKind::Purchase && walker.progress == Progress::HalfDone;
+        if abandons && (self.testbed.deployment.is_none() || self.testbed.file.reset == Reset::None)
+        {
+            return Ok(());
+        }
         let Some(mut walker) = walker.turn_to(taken)? else {
             return Ok(());
         };

@@ -41,7 +41,7 @@ impl<'a> Walker<'a> {
         };
         let position = self.buyer.position;
         match (taken.kind, self.progress) {
-            (MoveKind::Purchase, Progress::None | Progress::Complete) => {
+            (MoveKind::Purchase, _) => {
                 next.buyer.begin_purchase(&self.after_login);
                 next.buyer.choose(&taken.lines)?;
                 next.pending = taken.lines.iter().rev().copied().collect();

@@ -26,6 +26,8 @@ pub(in crate::harness::audit) struct Ledger<'a> {
     pub mismatch: Option<Mismatch>,
     /// The latest purchase of each buyer.
     purchases: BTreeMap<usize, Purchase>,
+    /// The half-done purchases whose buyers have started another.
+    abandoned: Vec<Purchase>,
     /// The units that the buyers have asked for, apart from forbidden duplicates.
     ordered: i64,
     /// Whether a purchase has lowered the counter before its units counted as sold.
@@ -100,6 +102,7 @@ impl<'a> Ledger<'a> {
                 .collect(),
             mismatch: None,
             purchases: BTreeMap::new(),
+            abandoned: Vec::new(),
             ordered: 0,
             has_seen_hold: false,
             has_unknown_cart: false,
@@ -218,7 +221,14 @@ impl<'a> Ledger<'a> {
             is_disturbed: false,
             is_paid: false,
         };
-        self.purchases.insert(buyer, purchase);
+        let previous = self
+            .purchases
+            .insert(buyer, purchase)
+            .filter(|it| it.state != State::Ended);
+        self.abandoned.extend(previous.map(|it| Purchase {
+            state: State::Interrupted,
+            ..it
+        }));
     }
 
     /// A limit of one order per user may apply to each product separately.
@@ -230,7 +240,10 @@ impl<'a> Ledger<'a> {
         let is_promised = (promises.one_order_per_user && has_same_products)
             || (promises.one_order_per_cart && kind != MoveKind::Purchase)
             || (kind == MoveKind::Resend && self.promises_key(Flow::Purchase));
-        is_promised && !previous.is_disturbed && previous.counted.iter().sum::<i64>() > 0
+        is_promised
+            && previous.state == State::Ended
+            && !previous.is_disturbed
+            && previous.counted.iter().sum::<i64>() > 0
     }
 
     fn promises_key(&self, flow: Flow) -> bool {
@@ -267,6 +280,7 @@ impl<'a> Ledger<'a> {
         self.purchases
             .values()
             .filter(|it| it.state != State::Ended)
+            .chain(&self.abandoned)
     }
 
     /// Returns the units that `sold` may count although the shop takes them only at payment.

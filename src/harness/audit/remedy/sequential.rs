@@ -41,7 +41,7 @@ fn of_unchecked_stock(entry: &Entry, entries: &[Entry]) -> Remedy {
         .rfind(|it| it.taken.buyer == entry.taken.buyer && it.taken.kind == MoveKind::Purchase);
     match entry.taken.kind {
         MoveKind::Purchase | MoveKind::Continue
-            if start.is_some_and(|it| it.taken.repeats_product()) =>
+            if start.is_some_and(|it| it.taken.lines.len() > 1) =>
         {
             Remedy::SumLines
         }

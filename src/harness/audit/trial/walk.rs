@@ -119,13 +119,4 @@ impl Move {
     pub(in crate::harness::audit) fn first_line(&self) -> Line {
         self.lines.first().copied().unwrap_or(Line::UNIT)
     }
-
-    pub(in crate::harness::audit) fn repeats_product(&self) -> bool {
-        let mut lines = self.lines.iter().enumerate();
-        lines.any(|(index, line)| {
-            self.lines[..index]
-                .iter()
-                .any(|it| it.product == line.product)
-        })
-    }
 }

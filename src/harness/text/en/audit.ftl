@@ -121,7 +121,7 @@ audit-remedy-dead-letter = The consumer retries a message that cannot succeed. T
 audit-remedy-confirm-publish = The order was confirmed although its message never reached the queue. Wait for the publisher confirm, and keep each reservation in an outbox until then.
 audit-remedy-keep-queued-units = A starting process overwrote the counter in Redis while an order was queued. Set it only if it is missing (SET NX), because the database's stock still includes queued orders.
 audit-remedy-consume-cart = One cart was checked out twice. Close the cart in the order's transaction (UPDATE cart … WHERE state = 'open') and check the row count, or put a unique key on the order's cart id.
-audit-remedy-sum-lines = Each line of a product is checked against the stock alone. Add up the lines of each product first, or deduct each with a conditional UPDATE.
+audit-remedy-sum-lines = Each line is checked against the stock alone. Add up the units of each product first, or deduct each with a conditional UPDATE.
 audit-remedy-check-quantity = The last step took more units than were left. Every step that adds units to a live order must deduct them conditionally (WHERE stock >= quantity), and refuse otherwise.
 audit-remedy-take-stock = A step added units to a live order without taking them all from the stock. Deduct the same units in that transaction, and refuse the step if they are not there.
 audit-remedy-take-once = A step took more units from the stock than it added to orders. Record what each order has taken, and deduct only the difference.
