@@ -59,11 +59,7 @@ pub(crate) struct VerifyPlan {
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_defect_name)]
     pub accept: Vec<String>,
     /// End the run after this time, of which exploration gets most [default: 175]
-    #[arg(
-        long = "time-max-s",
-        visible_alias = "time-limit-s",
-        value_name = "SECONDS"
-    )]
+    #[arg(long, visible_alias = "time-max-s", value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     time_limit_s: Option<u64>,
     /// The time that the adapter may take to start or to reply, in addition to a requested wait
