@@ -26,7 +26,7 @@ help:
 	@echo 'make dist      Build a tarball and a Debian package in target/dist'
 	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -model, -sale, -faults and the next two'
 	@echo 'make results-incidents'
-	@echo '               Reproduce the incidents, and regenerate the tables of docs/incidents.md'
+	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
 	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, round-trips, generator, designs, refuse, book, mysql, tls, grow, locks, backlog, console, shop, ordinary, java-spike or one-request)'

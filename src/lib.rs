@@ -15,14 +15,9 @@
 //!
 //! # The other modules
 //!
-//! They make up the `flashlock` program. Each layer imports only the layers below it and [`lock`].
-//!
-//! | Layer | Modules |
-//! |---|---|
-//! | Command line | `command` |
-//! | Comparison harness | `report`, `advise`, `bench`, `lab`, `server` |
-//! | Service | `serve`, `config`, `http`, `app`, `strategy`, `gate`, `store`, `tls` |
-//! | Domain | `activity`, `order`, `error` |
+//! **Only [`lock`] is meant as API.** The other modules make up the `flashlock` program. Their public
+//! items stay so that code written against a release keeps compiling, but new code should use the
+//! command line or the REST API instead.
 
 pub mod lock;
 

@@ -2,6 +2,10 @@
 //!
 //! `make test` runs the tests that are not ignored, and `make test-topologies` those that are. Both
 //! run the tests in modules named `alone` last and one at a time.
+//!
+//! The core sale tests run every strategy on PostgreSQL. On SQLite and MariaDB they run the database
+//! strategies, `redis-set-nx` and `redis-lua`. One scenario of every fault runs on PostgreSQL, MariaDB and
+//! MySQL.
 
 mod audit;
 mod compare;

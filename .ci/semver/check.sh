@@ -2,6 +2,11 @@
 # Checks the public Rust API of the working tree against a released commit. Nothing may break, and new public
 # paths outside `lock` must be listed in new-paths.txt.
 # Usage: check.sh COMMIT
+#
+# `cargo-semver-checks` does not compare types, so `.ci/semver/signatures.jq` does. Moving or renaming an
+# item passes if `pub use` keeps its released path. Types are compared as written: replacing a type with an
+# alias or a generic parameter counts as a change. Lifetimes, bounds of named type parameters, the types in
+# trait implementations and the dependencies between Cargo features are not compared.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Replaces the results in docs/incidents.md with those of a run.
+# Replaces the results in docs/results/incidents.md with those of a run.
 # Usage: incidents.sh FLASHLOCK INCIDENTS_RUN [PAGE]
 set -euo pipefail
 
@@ -7,7 +7,7 @@ if [ $# -lt 2 ]; then
   echo "usage: $0 FLASHLOCK INCIDENTS_RUN [PAGE]" >&2
   exit 2
 fi
-page=${3:-$(dirname "$0")/../incidents.md}
+page=${3:-$(dirname "$0")/incidents.md}
 
 # Status 5 means that a failure did not reproduce, which is a result too.
 if ! { "$1" report "$2" >/dev/null || [ $? = 5 ]; }; then

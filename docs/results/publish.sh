@@ -4,7 +4,7 @@
 #        publish.sh --check    only check that nothing but generated results has changed
 set -euo pipefail
 
-changes=$(git -C "$(dirname "$0")" status --porcelain -uno -- :/ ':/!docs/results' ':/!docs/incidents.md')
+changes=$(git -C "$(dirname "$0")" status --porcelain -uno -- :/ ':/!docs/results')
 if [ -n "$changes" ]; then
   printf 'A published result names its commit, so commit these changes first:\n%s\n' "$changes" >&2
   exit 1

@@ -1,4 +1,12 @@
 //! Recommends a configuration for a sale's requirements, from the measurements of a run.
+//!
+//! | Modules | Job |
+//! |---|---|
+//! | `requirements`, `lenient`, `prompt` | Read the requirements from TOML or from the terminal |
+//! | `candidate` | Evaluates one configuration: its rate for this sale, and the objections to it |
+//! | `ranking` | Orders the candidates, under the run's condition that matches the requirements |
+//! | `spike` | Applies the result of the run's spike to the requirements |
+//! | `own_sale` | Turns requirements into the plan of `compare --requirements` |
 
 mod candidate;
 mod lenient;

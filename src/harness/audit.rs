@@ -7,6 +7,9 @@
 //! | Walk | [`selection`], [`explorer`] | Take random steps, shrink a failure, and find the states in which actions can race |
 //! | Run | [`experiment`], [`schedule`], [`runner`], [`interpreter`] | Run the [`script`] of each trial, and write the [`history`] |
 //! | Check | [`invariant`], [`finding`], [`results`] | Compute the verdicts from that history alone |
+//!
+//! The audit knows a shop only by its file, so it has its own testbed and history. To add an experiment,
+//! add an entry to the table in [`experiment`].
 
 mod broker;
 mod buyer;

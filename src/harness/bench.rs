@@ -11,6 +11,12 @@
 //! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
 //! | Compute metrics | [`metrics`], [`holds`], [`impact`], [`stats`] |
+//!
+//! Every trial has one lifecycle: start a topology, run the load, inject and confirm a fault, settle, read
+//! everything, and check. `lifecycle` owns a scenario's timeout, retries and journal. A comparison runs many
+//! trials between one start and `finish`. With `--target`, the testbed starts nothing and reads through REST.
+//!
+//! The service knows the harness through one value, `Instruments`, which it receives at startup.
 
 pub mod buyers;
 pub mod check;

@@ -3,6 +3,15 @@
 //! Each lab reserves a subnet of 127.0.0.0/8 and gives every node an address in it, so all servers
 //! can use their default ports without conflicts. The servers stop when the lab is dropped or this
 //! process exits. The lab requires Linux.
+//!
+//! | Modules | Job |
+//! |---|---|
+//! | `node`, `shell`, `process` | Start and query a server; pause, kill, restart and measure it with its descendants |
+//! | `proxy/forwarder`, `proxy/protocol` | Split a connection into messages, and apply a fault to one |
+//! | `proxy` | Stops at one breakpoint in traffic that we know |
+//! | `proxy/recorder` | Shows every command to an observer, which can delay or fail it. `audit` uses it |
+//! | `distance`, `partition`, `clock.c` | Add network latency, partition a ZooKeeper or etcd cluster, and shift a process's clock |
+//! | `platform` | All code that is specific to Linux |
 
 pub mod distance;
 mod node;

@@ -4,6 +4,15 @@
 //! sale with one configuration and one load. A *block* runs every trial once, in random order, and
 //! a [`Row`] aggregates a trial's repetitions across blocks. Throughput comes from *slices*, short
 //! timed trials that belong to the row of their configuration's sell-out trials.
+//!
+//! | Modules | Job |
+//! |---|---|
+//! | `files`, `published` | Read a run directory, or restore a run from its `report.json` alone |
+//! | `row`, `metrics`, `value` | Aggregate trials into rows, whose metrics have confidence intervals |
+//! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
+//! | `spike` | Decides whether the oversubscribed sale needed Redis in front |
+//! | `fault`, `timeline` | Describe the result of a fault scenario, and what each process did |
+//! | `coverage`, `outcome` | Compare the run with its plan, and give its overall result |
 
 mod condition;
 mod coverage;

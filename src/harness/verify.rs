@@ -1,13 +1,17 @@
 //! `flashlock verify`: tests any lock library through an adapter process.
 //!
-//! | Stage | Module | Question |
-//! |---|---|---|
-//! | Load | [`load`] | Is the lock exclusive without faults, and how fast is it? |
-//! | Checks and exploration | [`schedule`], [`checks`], [`coverage`] | Does the library have a defect? |
-//! | Fault matrix | [`faults`] | Does a sale under this lock oversell? |
+//! The checks, the exploration and `--replay` share one language of sequences. Running a sequence records a
+//! history and decides nothing. Only the model gives verdicts, so `flashlock report` can check a run again.
 //!
-//! In the first two, [`execution`] runs a [`sequence`] and records a [`history`], and only the
-//! [`model`] gives verdicts.
+//! | Stage | Modules | Job |
+//! |---|---|---|
+//! | Start | `plan`, `servers`, `adapter`, `testbed` | Start the backend's servers, and three adapter processes with their proxies. `builtin` is the adapter of our own locks |
+//! | Load | `load` | Measures the library without faults or proxies |
+//! | Choose | `sequence`, `checks`, `trace`, `coverage`, `generator` | Define the scripted sequences, learn the library's commands, and derive the explored sequences |
+//! | Run | `schedule`, `lane`, `execution`, `recorder`, `history` | Run batches of sequences on several testbeds, and store their histories |
+//! | Check | `model`, `verdict`, `search` | Apply the rules of a leased lock to a history, build a failure's timeline, and shrink its sequence |
+//! | Sell | `faults` | Runs fault scenarios of `bench` with the adapter in place of the service's lock |
+//! | Present | `record`, `results`, `report` | Write `verify.json`, compute the verdicts of a stored run, and lay them out |
 
 pub(crate) mod adapter;
 pub(crate) mod builtin;

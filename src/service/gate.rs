@@ -3,6 +3,19 @@
 //! It admits about as many purchases as there are units, which shields the database from a spike.
 //! The database remains the source of truth, so the gate may be wrong briefly after a fault without
 //! overselling.
+//!
+//! Redis keeps three hashes per activity: `left` (unreserved units by SKU), `holds` (reservations) and `buyers` (each user's
+//! latest purchase, and a marker for each ended one). `lua/admit.lua` reserves units, and `lua/restock.lua` returns them.
+//!
+//! | Result of admission | Handling |
+//! |---|---|
+//! | `Admitted` | The order is booked, or left to the consumers of the queue |
+//! | `Replay`, or `Buyer` (the user has another purchase) | The earlier order is looked up in Redis, then in the database |
+//! | `SoldOut` | The database is checked for an existing order before the refusal is sent |
+//! | `Full` | Units are left, but 4,000 reservations are waiting, the queue is full, or `redis-watch` has lost 20 races, so the response is 503 |
+//! | `Unknown` | Redis has no count. It is loaded, and the call is repeated. If the activity does not sell, the database decides |
+//! | An error, or no reply within 100 ms (1 s with async booking) | The gate is bypassed for a second. Redis may still have made the reservation |
+//! | `NOSCRIPT` | Redis has restarted or failed over. It is reconciled, and the call is repeated |
 
 mod connection;
 pub(crate) mod field;

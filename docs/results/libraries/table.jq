@@ -86,9 +86,9 @@ def track_record:
   | map(select(.unseen)) as $unseen
   | map(select(.first_attempt and counts)) as $attempts
   | "**On first attempts, `verify` caught \(($attempts | map(select(.first_attempt == "caught")) | length) + unlisted.caught) of \(($attempts | length) + unlisted.tried) defects that it had never been shown.**",
-    "The tables list \($attempts | length) of them. The other \(unlisted.tried), of which it caught \(unlisted.caught), ran on a busy machine and mostly without the sales, and none of them",
+    "The tables list \($attempts | length) of them. The other \(unlisted.tried), of which it caught \(unlisted.caught), are scored on a busy machine, mostly without the sales, and none of them",
     "breaks mutual exclusion. That score estimates",
-    "the odds of finding an unknown defect. With one default run each, it now catches \(score(is_caught)) defects on this page, but we knew most of those when we wrote it.",
+    "the odds of finding an unknown defect. With one default run each, it catches \(score(is_caught)) defects on this page, but we knew most of those when we wrote it.",
     "Some are races, so another run can score differently.\n",
     "Each one is [reproduced without flashlock](defects.md), and traced in the library's source. It counts as caught only if the run shows",
     "that defect's own timeline, and the fixed version's run does not. A run is inconclusive if its time limit ended it, as on a busy",
@@ -97,10 +97,10 @@ def track_record:
     "flashlock verify --backend BACKEND -- $(examples/adapters/build.sh ADAPTER VERSION) [ARGUMENT]",
     "```\n",
     "### Unseen defects\n",
-    "These were chosen from trackers and changelogs before any of them was run. Exploration was extended after the first attempt, so only that column is an independent test.\n",
+    "Each was chosen from a tracker or changelog before its first run. Only that first attempt is an independent test.\n",
     ($unseen | defect_table),
     "### Defects that we knew\n",
-    "A first attempt in this table is that of release 850ab16, which did not explore. The checks were written for the other rows.\n",
+    "A first attempt here is without exploration. The checks were written for the other rows.\n",
     (map(select(.unseen | not)) | defect_table);
 
 def findings: if .outcome == "violated" then "defect: " + (.defects | kinds) elif .outcome == "held" then "no defect" else "inconclusive" end;

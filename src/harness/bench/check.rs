@@ -1,4 +1,11 @@
 //! The invariants of a sale. Each check is a pure function of a trial's history.
+//!
+//! Every check is shown to fail on a seeded defect:
+//!
+//! - On real servers, the control, the unguarded locks and the seeded bugs violate S1, S2 and L3.
+//! - `tests/compare/planted.rs` edits journals so that they violate S2 to S7, L4, L7 and A1.
+//! - A fault that has no effect, and a journal without its evidence, must give *unknown*.
+//! - A property test compares the checks with brute-force implementations on random journals (`tests/compare/oracle.rs`).
 
 mod lock;
 mod orders;

@@ -1,4 +1,8 @@
 //! The options of a comparison, and the trials that they expand to.
+//!
+//! A lock without a guard has a slice in every tenth block if it also runs with one. In a run of 20 or more
+//! fixed blocks, an unbatched lock that also runs batched has one in every second block after the fifth. In
+//! such a run, variants and ordinary transactions have a slice in every second block too.
 
 mod conditions;
 mod options;

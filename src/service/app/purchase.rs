@@ -1,5 +1,17 @@
 //! The steps of a purchase: validation, limits, pre-check, reservation in Redis, and booking in the
 //! database.
+//!
+//! | Step | In `src/service` | Possible response |
+//! |---|---|---|
+//! | Parse the request, and derive the order id from activity, user and key | `http`. A valid purchase skips the router (`http/shortcut.rs`), except with `--base-path` | 400 |
+//! | Validate the cart, and apply the user's rate limit | `app/purchase.rs` | 400, 429 |
+//! | Pre-check with one database read that concurrent requests share. It is skipped for a second after finding stock | `app/precheck.rs` | 200 for a replay, 409, 410, 422, 503 if paused |
+//! | Apply the SKUs' rate limits and the activity's concurrency limit | `app/rate_limit.rs`, `app/limit.rs` | 429 |
+//! | Wait for a slot, unless the sale is overloaded | `app/booking_queue.rs` | 503 |
+//! | Reserve units in Redis, if the activity has a gate | `app/admission.rs` | 202 with `booking: async` |
+//! | Join the next batch of up to `batch_max` purchases | `app/batch.rs` | 503 after 5 s without a batch |
+//! | *Book* the batch: read, check, write orders and stock, commit | `strategy/` | 201 |
+//! | If the order was left out, pre-check and retry. Then settle the reservation | `app/booking.rs` | As for the pre-check |
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -43,7 +43,7 @@ impl App {
         let mut sales = Vec::new();
         let mut surveys = Vec::new();
         for activity in activities {
-            // The stock audit reports an activity that cannot be loaded.
+            // The stock check reports an activity that cannot be loaded.
             if let Ok(sale) = self.sale(activity.id).await {
                 sales.push(Arc::clone(&sale));
                 surveys.push(self.survey(sale, activity));

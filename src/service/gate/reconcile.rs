@@ -5,6 +5,19 @@
 //! subtracted, and only its pending entries are looked up. Entries that are delivered between the
 //! read of Redis and that of the database may be subtracted twice, so a count is left alone if it
 //! exceeds the result by no more than their units.
+//!
+//! # With a queue
+//!
+//! The keys start with `flashlock:{SHARD}:ACTIVITY:`, so they share a hash slot with the gate.
+//!
+//! | Key | Contents |
+//! |---|---|
+//! | `queue` | The stream, with the consumer group `booking`. An entry is *waiting* until it is delivered, then *pending* until it is acknowledged |
+//! | `queue-index` | The same orders by purchase id, for polling and replays |
+//! | `queue-state` | `closes_at`, running totals of the units of each SKU, and the failures of orders that fail alone |
+//!
+//! Every second, reconciliation checks that the unreserved units in Redis equal the database's available units minus those of the
+//! unbooked entries. It looks up only the pending entries, of which there are fewer than 4,500. A count that is too high is lowered immediately. One that is too low is raised once purchases stop changing it, at the latest at zero.
 
 use std::collections::{BTreeMap, HashSet};
 

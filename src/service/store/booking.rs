@@ -1,4 +1,13 @@
 //! Allocates stock to a batch of purchases. Each database family then books it in one round trip.
+//!
+//! | | PostgreSQL | MariaDB and MySQL |
+//! |---|---|---|
+//! | The write | One statement. Behind PgBouncer, `BEGIN` and `COMMIT` are separate requests | Several statements in one request. A proxy must allow multi-statement queries, and return each statement's result |
+//! | What keeps it atomic | The statement | Autocommit is off. `COMMIT` runs only if a savepoint from before the first insert still exists, and the orders are counted after it |
+//! | The stock condition | `SET available = CASE WHEN available >= n THEN available - n ELSE -1 END` | `SET available = available - n WHERE available >= n`, followed by a check of `ROW_COUNT()` |
+//! | A failed condition | Violates `activity_sku_available_check` or `stock_bucket_available_check`, which the server logs | Raises error 1690. The service then sends `ROLLBACK` |
+//! | A duplicate order | Is skipped | Raises error 1062 in the insert of the orders. The transaction continues without the duplicates, which takes two to four more requests |
+//! | `db-for-update`, `db-advisory` | Write and `COMMIT` are separate requests | Write and `COMMIT` are one request. `db-advisory` then releases its lock |
 
 mod mysql;
 mod postgres;

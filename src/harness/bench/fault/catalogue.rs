@@ -3,6 +3,15 @@
 //!
 //! The arguments of [`cells`] are the profile, the strategies, the guards, the injection point, the
 //! expected outcome, the server's response to the victim, and the explanation.
+//!
+//! The partitions stop the traffic between the leader and its followers without closing a connection. So
+//! that the majority expires the lock before the victim's statement times out, ZooKeeper runs with
+//! `tickTime=200` and sessions of 1.6 s, and etcd with an election timeout of 500 ms. These scenarios run
+//! last, one at a time.
+//!
+//! After a fault, the allowance for the next sale is the fault's duration (at least one lease, at most 5 s)
+//! plus 4 s, or plus 6 s for a partition, 10 s for `db_restart`, 12 s for the queue and 15 s for a database
+//! failover.
 
 pub(crate) mod clock;
 pub(crate) mod consensus;

@@ -1,13 +1,13 @@
-//! Decides when an activity's stock is audited.
+//! Decides when an activity's stock is checked.
 //!
-//! An audit sums all live orders, so its intervals grow with their number. That keeps its share of
+//! A check sums all live orders, so its intervals grow with their number. That keeps its share of
 //! the database's time constant.
 
 use std::time::{Duration, Instant};
 
 use crate::service::store::Watched;
 
-/// While the stock changes, an audit waits this many times as long as the last one took.
+/// While the stock changes, a check waits this many times as long as the last one took.
 const COOLDOWN_FACTOR: u32 = 20;
 const COOLDOWN_MAX: Interval = Interval {
     min: Duration::from_secs(30),
@@ -41,7 +41,7 @@ pub(super) enum Due {
 #[derive(Debug)]
 pub(super) struct LastAudit {
     pub stock: Watched,
-    /// `None` if the audit has to be retried.
+    /// `None` if the check has to be retried.
     pub live_orders: Option<i64>,
     pub started_at: Instant,
     pub took: Duration,
@@ -55,14 +55,14 @@ impl Interval {
 }
 
 impl LastAudit {
-    /// Returns whether the audit has completed after the activity's end.
+    /// Returns whether the check has completed after the activity's end.
     pub fn is_final(&self) -> bool {
         self.stock.is_over && self.live_orders.is_some()
     }
 
     pub fn next(&self, current: &Watched, now: Instant) -> Option<Due> {
         let age = now - self.started_at;
-        // A settled activity is never audited again.
+        // A settled activity is never checked again.
         if current.is_over && !self.stock.is_over {
             return Some(Due::Sum);
         }

@@ -1,4 +1,4 @@
-//! The job that audits the database's stock counts against the orders.
+//! The job that checks the database's stock counts against the orders.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use crate::service::store::{Book, Store, Watched};
 /// A scan that takes longer continues in the background, so that it delays no other activity.
 const SCAN_WAIT: Duration = Duration::from_secs(2);
 
-/// The progress of this process in auditing one activity.
+/// The progress of this process in checking one activity.
 #[derive(Debug, Default)]
 pub(in crate::service::app) struct AuditState {
     last: Option<LastAudit>,
@@ -45,7 +45,7 @@ enum Scan {
 }
 
 impl App {
-    /// Audits the current activities that are due, and settles those that have ended. Always
+    /// Checks the current activities that are due, and settles those that have ended. Always
     /// returns `false`: no work remains.
     pub async fn check_stocks(&self) -> Result<bool, Refusal> {
         let activities = self.store.watched().await?;
@@ -67,7 +67,7 @@ impl App {
         Ok(false)
     }
 
-    /// Returns whether this process has audited the activity since it ended.
+    /// Returns whether this process has checked the activity since it ended.
     pub(super) fn has_final_audit(&self, id: Uuid) -> bool {
         let audits = lock(&self.audits);
         let last = audits.get(&id).and_then(|state| state.last.as_ref());
@@ -78,7 +78,7 @@ impl App {
         action(lock(&self.audits).entry(id).or_default())
     }
 
-    /// Starts an audit if one is due, and finishes it if its scan has ended.
+    /// Starts a check if one is due, and finishes it if its scan has ended.
     async fn advance_audit(&self, activity: &Watched) {
         let Some(mut audit) = self.current_audit(activity).await else {
             return;
@@ -95,7 +95,7 @@ impl App {
         }
     }
 
-    /// Takes the running audit, or starts the one that is due.
+    /// Takes the running check, or starts the one that is due.
     async fn current_audit(&self, activity: &Watched) -> Option<Audit> {
         let id = activity.id;
         if let Some(running) = self.with_audit_state(id, |state| state.running.take()) {
@@ -148,7 +148,7 @@ impl App {
         let live_orders = match result {
             Ok(live_orders) => Some(live_orders),
             Err(error) => {
-                tracing::warn!(activity = %id, %error, "cannot audit the stock");
+                tracing::warn!(activity = %id, %error, "cannot check the stock");
                 // A retry cannot help, for example because this process lacks the strategy's server.
                 error.is_final().then_some(0)
             }
