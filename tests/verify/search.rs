@@ -1,8 +1,11 @@
 //! Exploration finds defects that no check was written for, `--search` shrinks them, and `--replay` repeats it.
 
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
-use super::{FLASHLOCK, Run, TEXTBOOK, verify};
+use super::{FLASHLOCK, Run, TEXTBOOK, command, verify};
 use crate::docs::read;
 
 const UNUSUAL: &str = "tests/verify/unusual.py";
@@ -16,6 +19,47 @@ fn replay(file: &Value, adapter: &[&str], status: i32) -> Run {
         adapter,
         status,
     )
+}
+
+/// Explores until the run has stored a defect whose name contains `name`, and returns its report.
+#[track_caller]
+fn explore_until(name: &str, adapter: &[&str]) -> Run {
+    let mut run = Run {
+        dir: tempfile::tempdir().unwrap(),
+        output: String::new(),
+    };
+    let mut exploration = command(
+        &run.dir,
+        "--backend redis --only search --time-limit-s 150",
+        adapter,
+    )
+    .stdout(Stdio::null())
+    .stderr(Stdio::null())
+    .spawn()
+    .unwrap();
+    let mut record = None;
+    let mut status = None;
+    let mut is_over = false;
+    while !is_over {
+        std::thread::sleep(Duration::from_millis(200));
+        is_over = exploration.try_wait().unwrap().is_some();
+        let latest = std::fs::read(run.file("verify.json")).ok();
+        if latest != record {
+            record = latest;
+            let result = Command::new(FLASHLOCK)
+                .arg("report")
+                .arg(run.file(""))
+                .output()
+                .unwrap();
+            status = result.status.code();
+            run.output = String::from_utf8([result.stdout, result.stderr].concat()).unwrap();
+            is_over |= status == Some(1) && run.report()["defects"].to_string().contains(name);
+        }
+    }
+    exploration.kill().unwrap();
+    exploration.wait().unwrap();
+    assert_eq!(status, Some(1), "{adapter:?}: {}", run.output);
+    run
 }
 
 fn file(steps: Value) -> Value {
@@ -76,11 +120,7 @@ fn exploration_finds_defects_that_pass_every_check() {
             .into_iter()
             .chain(variant.split(' '))
             .collect();
-        let run = verify(
-            "--backend redis --only search --time-limit-s 150",
-            &adapter,
-            1,
-        );
+        let run = explore_until(name, &adapter);
         let report = run.report();
         assert!(
             report["defects"].as_array().unwrap().contains(&name.into()),
@@ -93,7 +133,7 @@ fn exploration_finds_defects_that_pass_every_check() {
 
 /// These verdicts need a responsive machine.
 mod alone {
-    use super::{TEXTBOOK, UNUSUAL, file, json, replay, verify};
+    use super::{TEXTBOOK, UNUSUAL, explore_until, file, json, replay};
 
     #[test]
     fn repeated_delays_expose_a_renewal_that_drifts() {
@@ -135,12 +175,7 @@ mod alone {
                         .into_iter()
                         .chain(variant.split(' '))
                         .collect();
-                    verify(
-                        "--backend redis --only search --time-limit-s 150",
-                        &adapter,
-                        1,
-                    )
-                    .assert_prints(name);
+                    explore_until(name, &adapter).assert_prints(name);
                 });
             }
         });
@@ -156,11 +191,7 @@ fn a_defect_of_one_operation_does_not_hide_the_commands_of_the_others() {
         "extend",
         "no-renewal",
     ];
-    let run = verify(
-        "--backend redis --only search --time-limit-s 90",
-        &adapter,
-        1,
-    );
+    let run = explore_until("extend", &adapter);
     // Five faults at one command of each of six operations, a cancellation of the two that wait, and
     // two delays during a hand-over for each of a wait and a release. Three more hit each of a
     // timeout and a refusal.

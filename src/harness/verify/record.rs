@@ -133,7 +133,9 @@ impl Record {
     }
 
     pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
-        fs::write(dir.join(FILE), serde_json::to_vec_pretty(self)?)
+        let part = dir.join(FILE).with_extension("part");
+        fs::write(&part, serde_json::to_vec_pretty(self)?)?;
+        fs::rename(part, dir.join(FILE))
     }
 }
 

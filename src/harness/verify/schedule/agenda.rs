@@ -380,6 +380,10 @@ impl<'a> Agenda<'a> {
             return Ok(());
         }
         self.record.checks.push(result);
+        if new_defect.is_some() {
+            // An interrupted run keeps its defects.
+            self.record.write(self.dir)?;
+        }
         if let Some(exploration) = &mut self.exploration
             && let Some(later) = exploration.coverage_after_defect
             && self.record.has_defect()
