@@ -30,7 +30,7 @@ fn no_lock_oversells() {
 fn a_database_strategy_passes() {
     let run = audit_activity(
         r#""strategy": "db-for-update""#,
-        "interleaving,pairs,lost-reply",
+        "walk,interleaving,pairs,lost-reply",
         0,
     );
     assert!(run.findings().is_empty(), "{}", run.output);

@@ -165,7 +165,7 @@ audit-no-critical-section = A did not block B at any position. If the stock is s
 
 ## Method
 
-audit-method = Two copies of the shop ran behind proxies. Buyer A, or the consumer of its order, was held before one command or message, or between two requests. It then met a fault, or buyer B used the other copy. Late buyers then took what remained, and the books were compared with the stock and the responses. A confirmed finding was seen at least twice at one position. A pass covers two buyers and one hold or fault at the positions that were tried; it does not cover failovers, other products or servers without a proxy. The ceiling counts only round trips, so the servers' own time makes the real rate lower.
+audit-method = Two copies of the shop ran behind proxies. Buyer A, or the consumer of its order, was held before one command or message, or between two requests. It then met a fault, or buyer B used the other copy. Late buyers then took what remained, and the books were compared with the stock and the responses. A confirmed finding was seen at least twice at one position. A pass covers two buyers and one hold or fault at the positions that were tried; it does not cover failovers, races for other products or servers without a proxy. The ceiling counts only round trips, so the servers' own time makes the real rate lower.
 audit-method-target = The buyers sent their requests simultaneously to a running deployment, and late buyers then took what remained. Nothing was held, so a race shows only if the requests happen to meet. A pass means that nothing was found in that many tries.
 
 ## Walks
