@@ -308,6 +308,7 @@ fn a_counter_has_lost_a_unit_only_if_it_was_short_while_positive() {
     let with_left = |left| {
         let mut observation = run(Experiment::DoublePay, 0, &[1], 3);
         observation.books = Some(Books {
+            held: None,
             sold: 1,
             left: Some(left),
             payments: None,
