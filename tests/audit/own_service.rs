@@ -37,6 +37,11 @@ fn a_database_strategy_passes() {
 }
 
 #[test]
+fn tables_that_the_held_buyer_has_locked_leave_the_audit_conclusive() {
+    audit_activity(r#""strategy": "db-buckets""#, "interleaving", 0).assert_findings(&[]);
+}
+
+#[test]
 fn a_fenced_lock_passes_where_an_unfenced_one_meets_the_limit_of_leases() {
     let fenced = audit_activity(r#""strategy": "redis-set-nx""#, "interleaving,lease", 0);
     assert!(

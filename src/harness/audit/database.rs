@@ -19,6 +19,8 @@ use self::table::Table;
 use crate::harness::bench::plan::Product;
 
 const MYSQL_SYSTEM_SCHEMAS: &str = "('mysql', 'sys', 'information_schema', 'performance_schema')";
+/// The words of PostgreSQL and MySQL. The lab runs its servers in English.
+const LOCK_TIMEOUTS: [&str; 2] = ["lock timeout", "Lock wait timeout"];
 const STATEMENT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Database {
@@ -110,8 +112,9 @@ impl Database {
         rows
     }
 
-    /// Blocks writes to the tables with the lower-case `names`, until [`Self::unlock_tables`].
-    pub(super) async fn lock_tables(&self, names: &BTreeSet<String>) -> Result<(), String> {
+    /// Blocks writes to the tables with the lower-case `names`, until [`Self::unlock_tables`]. Returns false
+    /// if another session keeps a lock on them.
+    pub(super) async fn lock_tables(&self, names: &BTreeSet<String>) -> Result<bool, String> {
         let mut sql = "BEGIN".to_string();
         for table in Table::all(self)
             .await?
@@ -123,7 +126,12 @@ impl Database {
                 _ => format!("; SELECT COUNT(*) FROM {} FOR UPDATE", table.name),
             };
         }
-        self.rows(&sql).await.map(drop)
+        match self.rows(&sql).await {
+            Err(error) if LOCK_TIMEOUTS.iter().any(|it| error.contains(it)) => {
+                self.unlock_tables().await.map(|()| false)
+            }
+            result => result.map(|_| true),
+        }
     }
 
     pub(super) async fn unlock_tables(&self) -> Result<(), String> {

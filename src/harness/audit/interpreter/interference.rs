@@ -9,7 +9,7 @@ use super::Run;
 use crate::harness::audit::cache::Key;
 use crate::harness::audit::deployment::Deployment;
 use crate::harness::audit::history::{Answer, EventKind, Lane, Role};
-use crate::harness::audit::script::Fault;
+use crate::harness::audit::script::{A, Fault};
 use crate::harness::audit::traffic::{Hold, Origin, wait_until};
 use crate::harness::lab::proxy::recorder::Action;
 
@@ -51,9 +51,16 @@ impl Run<'_> {
         let hold = self.take_hold()?;
         if let Some(database) = &self.testbed.database {
             self.has_locked_tables.set(true);
-            database
+            // Preparing a statement inside a transaction already locks its tables.
+            if !database
                 .lock_tables(&traffic.vocabulary(|it| it.book_names()))
-                .await?;
+                .await?
+            {
+                self.observation.borrow_mut().is_reached = false;
+                self.has_ended.set(true);
+                hold.resume(Action::Forward);
+                return self.finish(A).await;
+            }
         }
         traffic.note_at(&hold.origin, EventKind::TablesLocked);
         hold.resume(Action::Forward);
