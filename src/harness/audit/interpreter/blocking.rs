@@ -110,7 +110,9 @@ impl Run<'_> {
             {
                 state = Rival::Blocked;
             }
-            if wait == Wait::Briefly && (state == Rival::Blocked || silence > SILENCE_MAX) {
+            // A command of an action bypasses the proxies, so it is silent however well it progresses.
+            let has_stalled = silence > SILENCE_MAX && self.buyer(actor).is_http();
+            if wait == Wait::Briefly && (state == Rival::Blocked || has_stalled) {
                 break;
             }
             was_waiting = is_waiting;
