@@ -214,7 +214,7 @@ mod alone {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_activity_is_settled_only_after_its_last_audit_has_succeeded() {
+async fn an_activity_is_settled_only_after_its_last_stock_check_has_succeeded() {
     join_all(
         ["db-conditional-update", "redis-lua"].map(async |strategy| {
             let mut shop = Shop::open("postgres", 1, "--without-jobs").await;
@@ -228,8 +228,8 @@ async fn an_activity_is_settled_only_after_its_last_audit_has_succeeded() {
                 .await
                 .unwrap();
             shop.start_service(&[("OPTIONS", String::new())]).await;
-            let has_failed = async || shop.services[1].log().contains("cannot audit the stock");
-            eventually("the audit fails", has_failed).await;
+            let has_failed = async || shop.services[1].log().contains("cannot check the stock");
+            eventually("the stock check fails", has_failed).await;
             blocker.rollback().await.unwrap();
 
             let settled = "SELECT COUNT(settled_at) FROM activity";
