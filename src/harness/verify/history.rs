@@ -282,9 +282,12 @@ impl History {
             .map_err(|error| file_error(&path, error))
     }
 
-    /// Passes each history of the run in `dir` to `visit`, with its line. A run may have none.
-    /// Returns the number of damaged lines.
-    pub(super) fn for_each(dir: &Path, mut visit: impl FnMut(usize, &Self)) -> io::Result<usize> {
+    /// Passes each history of the run in `dir` to `visit`, and returns the number of damaged lines. A run
+    /// may have no history. Damage can split or join lines, so only the histories before it have a line number.
+    pub(super) fn for_each(
+        dir: &Path,
+        mut visit: impl FnMut(Option<usize>, &Self),
+    ) -> io::Result<usize> {
         let path = dir.join(FILE);
         if !path.exists() {
             return Ok(0);
@@ -293,7 +296,9 @@ impl History {
         let mut damaged = 0;
         for (history, line) in lines.values::<Self>().zip(1..) {
             match history {
-                Ok(history) if history.is_consistent() => visit(line, &history),
+                Ok(history) if history.is_consistent() => {
+                    visit((damaged == 0).then_some(line), &history);
+                }
                 Ok(_) | Err(Damaged) => damaged += 1,
             }
         }

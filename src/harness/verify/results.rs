@@ -34,7 +34,7 @@ pub(crate) struct Verification {
     /// The name of each distinct defect, as `--accept` takes it.
     pub defects: BTreeSet<String>,
     pub unexplained_errors: UnexplainedErrors,
-    /// The histories that could not be checked again. A defect that the run recorded for one still counts.
+    /// From the first damaged line on, the histories keep the verdicts that the run recorded.
     pub damaged_lines: usize,
     pub environment: BTreeMap<String, Facts>,
 }
@@ -84,7 +84,9 @@ impl Verification {
         };
         let mut unexplained_errors = UnexplainedErrors::default();
         let damaged_lines = History::for_each(dir, |line, history| {
-            check_again(&mut record, line, history);
+            if let Some(line) = line {
+                check_again(&mut record, line, history);
+            }
             unexplained_errors.add(history);
         })?;
         record.checks.sort_by_key(|result| result.check);

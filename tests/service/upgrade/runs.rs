@@ -120,6 +120,20 @@ fn the_histories_of_1bc9cdd_give_the_recorded_results() {
 }
 
 #[test]
+fn damage_that_splits_or_joins_lines_gives_no_check_the_history_of_another() {
+    let recorded: Value = RELEASE_1BC9CDD.json("verify-report.json");
+    for (old, new) in [(",", "\n"), ("\n", " ")] {
+        let workspace = Workspace::with(RELEASE_1BC9CDD, &["verify"]);
+        let path = workspace.0.path().join("verify/histories.ndjson");
+        std::fs::write(&path, crate::docs::read(&path).replacen(old, new, 2)).unwrap();
+
+        let report = workspace.report("verify", 1);
+        assert_ne!(report["damaged_lines"], 0);
+        assert_includes(&report["checks"], &recorded["checks"], "checks");
+    }
+}
+
+#[test]
 fn a_shop_file_and_a_replay_file_of_1bc9cdd_show_their_defect_only_in_the_broken_shop() {
     let workspace = Workspace::with(RELEASE_1BC9CDD, &["audit"]);
     let directory = workspace.0.path();
