@@ -1,7 +1,5 @@
 //! The RabbitMQ sink.
 
-use std::iter::once;
-
 use flashlock::lab::Node;
 use flashlock::server::rabbitmq::RABBITMQ;
 use lapin::options::{BasicGetOptions, QueueDeclareOptions};
@@ -16,6 +14,7 @@ use crate::service::tls;
 
 const EXCHANGE: &str = "flashlock.events";
 const QUEUE: &str = "orders";
+const AWAIT_STARTUP: &str = "rabbitmqctl await_startup";
 
 struct Broker {
     node: Node,
@@ -28,6 +27,7 @@ impl Broker {
         let node = tls::start(&RABBITMQ).await;
         let url = format!("amqp://shop:{SECRET}@{}/", node.ip);
         let broker = Self { node, url };
+        broker.administer(AWAIT_STARTUP).await;
         broker.administer(&documented("RabbitMQ user")).await;
         assert_healthy(&broker.options()).await;
         broker
@@ -36,7 +36,7 @@ impl Broker {
     /// Runs one command per line. Each starts an Erlang VM, which takes many seconds on a busy
     /// machine, so they must not share a time limit.
     async fn administer(&self, commands: &str) {
-        for command in once("rabbitmqctl await_startup").chain(commands.lines()) {
+        for command in commands.lines() {
             self.node.sh(&format!(". ./env; {command}")).await.unwrap();
         }
     }
@@ -111,7 +111,7 @@ async fn rabbitmq_conforms_over_mutual_tls() {
         fail_if_no_peer_cert=true} >>conf";
     broker.administer(enable_tls).await;
     broker.recover().await;
-    broker.administer("").await;
+    broker.administer(AWAIT_STARTUP).await;
 
     let dir = broker.node.dir.display();
     broker.url = format!(
