@@ -27,6 +27,16 @@ fn a_deadline_passes_and_a_command_expires_the_order_while_its_payment_is_held()
     );
     run.assert_findings(&["defect books-disagree conditional-transition"]);
     run.assert_prints("“pay” against “expire”");
+
+    // A command is silent while it runs, and a request that is silent for 3 s counts as stalled.
+    let slow_command = command.replace("python3", "sleep 3.5; python3");
+    audit_carts(
+        "CheckDeadlineThenPay",
+        &[(&others, ""), ("post = \"/jobs/expire\"", &slow_command)],
+        &format!("--replay {}", run.file("replay-1.json").display()),
+        1,
+    )
+    .assert_findings(&["defect books-disagree conditional-transition"]);
 }
 
 #[test]
@@ -74,6 +84,17 @@ fn an_action_that_never_succeeds_is_untested() {
         "--only actions --strict",
         INCONCLUSIVE,
     );
+}
+
+#[test]
+fn only_the_operator_has_the_cookies_of_prepare() {
+    let others = cart_section("[[actions.refund]]", "[invariants]");
+    let login = (&*others, "[[prepare]]\nget = \"/login\"\n");
+    audit_carts("OperatorLogin", &[login], "--only actions --strict", 0).assert_findings(&[]);
+
+    let as_buyer = ("by = \"operator\"", "by = \"buyer\"");
+    audit_carts("OperatorLogin", &[login, as_buyer], "--only actions", 0)
+        .assert_prints("/reopen → 403");
 }
 
 #[test]

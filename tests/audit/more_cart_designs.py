@@ -3,7 +3,9 @@
 import runpy
 import sys
 import time
+from http.server import BaseHTTPRequestHandler
 
+import web
 from cart_designs import (
     DESIGNS,
     TakeAtOrder,
@@ -104,6 +106,28 @@ class CheckThenCloseCart(TakeAtOrder):
         if tx.read("SELECT state FROM cart WHERE id = %s", cart) != "open":
             raise Refused("already ordered")
         tx.write("UPDATE cart SET state = 'ordered' WHERE id = %s", cart)
+
+
+class OperatorOnly(BaseHTTPRequestHandler):
+    """Reopening an order needs the cookie that /login sets."""
+
+    def parse_request(self):
+        if not super().parse_request():
+            return False
+        if self.path == "/login":
+            self.send_response(204)
+            self.send_header("Set-Cookie", "role=operator")
+            self.end_headers()
+            return False
+        if self.path.endswith("/reopen") and self.headers["Cookie"] != "role=operator":
+            self.send_error(403)
+            return False
+        return True
+
+
+class OperatorLogin(TakeAtOrder):
+    def __init__(self):
+        web.BaseHTTPRequestHandler = OperatorOnly
 
 
 if sys.argv[1] == "expire":

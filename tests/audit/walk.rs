@@ -137,10 +137,36 @@ fn a_seed_repeats_its_walks() {
     assert_ne!(first, walks(8));
 }
 
+const BOOKS_WITH_HELD: &str = "[books]\nheld = \"SELECT SUM(quantity) FROM cart_line JOIN cart ON id = cart_id WHERE state = 'open' AND product = '{{product}}'\"";
+
+#[test]
+fn an_action_on_a_cart_must_return_the_units_that_it_removes() {
+    let audit_removal = |restock: &str, status| {
+        let action = format!(
+            r#"[[actions.empty-cart]]
+            on = "cart"
+            sql = "{restock} DELETE FROM cart_line WHERE cart_id = '{{{{cart}}}}'"
+            "#
+        );
+        let changes = [
+            (&*all_actions(), &*action),
+            ("[books]", BOOKS_WITH_HELD),
+            (", \"cup\"]", "]\nquantity_max = 1"),
+        ];
+        audit_carts("HoldInCart", &changes, "--only walk --strict", status)
+    };
+    let run = audit_removal("", 1);
+    run.assert_finds("defect lost-unit");
+    run.assert_prints("(“empty-cart”)");
+
+    let restock = "UPDATE product SET stock = stock + \
+        (SELECT COUNT(*) FROM cart_line WHERE cart_id = '{{cart}}' AND product = id);";
+    audit_removal(restock, 0).assert_findings(&[]);
+}
+
 #[test]
 fn units_in_a_carts_hold_are_not_lost() {
-    let held = "[books]\nheld = \"SELECT SUM(quantity) FROM cart_line JOIN cart ON id = cart_id WHERE state = 'open' AND product = '{{product}}'\"";
-    for books in ["[books]", held] {
+    for books in ["[books]", BOOKS_WITH_HELD] {
         audit_carts(
             "HoldInCart",
             &[(&all_actions(), ""), ("[books]", books)],
