@@ -99,7 +99,7 @@ results-compare: servers release
 results-mysql: servers mysql release
 	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql $(ALL_BLOCKS))
 
-MODEL_OPTIONS := --vary rtt_ms=1,2,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
+MODEL_OPTIONS := --vary rtt_ms=1,2,3,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
 results-model: servers release
 	$(call publish,model,$(MODEL_RUN),compare $(MODEL_OPTIONS))
 
