@@ -243,10 +243,16 @@ fn mistakes_of_holders_and_waiters_are_caught() {
     assert_all_found(UNUSUAL, &mistakes);
 }
 
-/// Some of these verdicts need a responsive machine, so the runs do not overlap.
+/// Some verdicts under faults need a responsive machine, so one test starts one run at a time.
+fn assert_found_in_turn(mistakes: &[Mistake]) {
+    for mistake in mistakes {
+        mistake.assert_found(UNUSUAL);
+    }
+}
+
 #[test]
-fn mistakes_under_faults_are_caught() {
-    let mistakes = [
+fn mistakes_under_faults_of_requests_and_clocks_are_caught() {
+    assert_found_in_turn(&[
         Mistake {
             variant: "IgnoresErrors",
             check: "failed-request",
@@ -283,6 +289,12 @@ fn mistakes_under_faults_are_caught() {
             defect: "overlap",
             step: "Clock is set to +60 s",
         },
+    ]);
+}
+
+#[test]
+fn mistakes_under_faults_of_waiters_and_holders_are_caught() {
+    assert_found_in_turn(&[
         Mistake {
             variant: "YieldsToWaiters no-renewal",
             check: "waiters",
@@ -319,10 +331,7 @@ fn mistakes_under_faults_are_caught() {
             defect: "never-expires",
             step: "Cancels the acquire",
         },
-    ];
-    for mistake in mistakes {
-        mistake.assert_found(UNUSUAL);
-    }
+    ]);
 }
 
 #[test]

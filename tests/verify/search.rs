@@ -94,17 +94,25 @@ fn a_search_shrinks_a_failure_to_a_file_that_replays_it() {
     replay(&shrunken, &TEXTBOOK, 0);
 }
 
+#[track_caller]
+fn assert_search_passes(backend: &str, adapter: &[&str]) {
+    let run = verify(
+        &format!("--backend {backend} --only search --search 30 --seed 1"),
+        adapter,
+        0,
+    );
+    assert!(run.report()["search"]["sequences"].as_u64() >= Some(5));
+    assert_eq!(run.report()["search"]["coverage"][1]["planned"], 32);
+}
+
 #[test]
-fn a_search_passes_correct_locks() {
-    for (backend, adapter) in [("redis", TEXTBOOK), ("etcd", [FLASHLOCK, "adapter"])] {
-        let run = verify(
-            &format!("--backend {backend} --only search --search 30 --seed 1"),
-            &adapter,
-            0,
-        );
-        assert!(run.report()["search"]["sequences"].as_u64() >= Some(5));
-        assert_eq!(run.report()["search"]["coverage"][1]["planned"], 32);
-    }
+fn a_search_passes_the_textbook_lock() {
+    assert_search_passes("redis", &TEXTBOOK);
+}
+
+#[test]
+fn a_search_passes_our_lock_on_etcd() {
+    assert_search_passes("etcd", &[FLASHLOCK, "adapter"]);
 }
 
 #[test]
