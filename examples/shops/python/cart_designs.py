@@ -81,10 +81,14 @@ class TakeAtOrder:
         restock(tx, lines_of(tx, order))
 
     def expire(self, tx: Transaction) -> None:
-        sql = "SELECT id FROM orders WHERE state = 'pending' AND deadline < %s FOR UPDATE"
-        for (order,) in tx.rows(sql, int(time.time())):
-            transition(tx, order, "pending", "expired")
-            self.release(tx, lines_of(tx, order))
+        """On MySQL, a locking scan would also lock the gaps, and deadlock with a checkout's insert."""
+        now = int(time.time())
+        overdue = "state = 'pending' AND deadline < %s"
+        lines: Lines = []
+        for (order,) in tx.rows(f"SELECT id FROM orders WHERE {overdue} ORDER BY id", now):
+            if tx.write(f"UPDATE orders SET state = 'expired' WHERE id = %s AND {overdue}", order, now):
+                lines += lines_of(tx, order)
+        self.release(tx, lines)
 
 
 class LinesCheckedAlone(TakeAtOrder):
