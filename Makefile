@@ -146,7 +146,7 @@ peers:
 	target/peers/bin/pip install --quiet --requirement examples/adapters/requirements.txt
 	npm install --silent --no-package-lock --prefix examples/adapters
 	[ -e /usr/share/java/curator-recipes.jar ] || \
-		apt-get install --yes --quiet --no-install-recommends libcurator-recipes-java libjackson2-databind-java default-jdk-headless
+		EXTRA_PACKAGES='libcurator-recipes-java libjackson2-databind-java default-jdk-headless' sh scripts/deps.sh --dist
 	javac @examples/adapters/curator.args -d target/peers/classes $(addprefix examples/adapters/java/,Kit.java CuratorAdapter.java) \
 		benches/speed/LockWorker.java benches/speed/Curator.java
 	@# Status 3 means that Maven, or the library, is unavailable.

@@ -11,8 +11,10 @@
 #
 # EXTRA_PACKAGES names further packages to install.
 #
-# Exit status: 0 if everything is installed or the missing packages were listed, 1 if apt failed,
-# 2 for an invalid argument. The script is idempotent, and fast if nothing is missing.
+# Nothing is removed, and no server is upgraded. Whatever would need that is skipped.
+#
+# Exit status: 0 if everything is installed or the missing packages were listed or skipped, 1 if apt
+# failed, 2 for an invalid argument. The script is idempotent, and fast if nothing is missing.
 set -eu
 
 check_only=no
@@ -33,28 +35,31 @@ case "${1-}" in
     ;;
 esac
 
+# The tests set this to a directory that stands in for the system.
+root=${DPKG_ROOT-}
+
 # mariadbd is in an sbin directory, which a regular user's PATH often omits.
-PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
+PATH="$PATH:$root/usr/local/sbin:$root/usr/sbin:$root/sbin"
 
 has() { command -v "$1" >/dev/null 2>&1; }
 
 has_postgres() {
     has postgres && has initdb && return 0
-    for dir in /usr/lib/postgresql/*/bin; do
+    for dir in "$root"/usr/lib/postgresql/*/bin; do
         [ -x "$dir/postgres" ] && [ -x "$dir/initdb" ] && return 0
     done
     return 1
 }
 
 # These paths must match the class path in src/harness/server/zookeeper.rs.
-has_zookeeper() { [ -e /usr/share/java/zookeeper.jar ] && [ -e /usr/share/java/slf4j-simple.jar ]; }
+has_zookeeper() { [ -e "$root"/usr/share/java/zookeeper.jar ] && [ -e "$root"/usr/share/java/slf4j-simple.jar ]; }
 
 has_mariadb() { has mariadbd && has mariadb-install-db; }
 
 # These names must match those in tests/browser/browser.mjs.
 has_chromium() { has "${CHROMIUM:-chromium}" || has chromium-browser || has google-chrome; }
 
-# Prints the names of the missing Debian packages.
+# Prints the missing Debian packages. Those on one line are installed or skipped together.
 missing() {
     for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
     if [ "$dist_only" = yes ]; then
@@ -70,8 +75,11 @@ missing() {
         return 0
     fi
     has redis-server || echo redis-server
-    has java || echo default-jre-headless
-    has_zookeeper || echo zookeeper libslf4j-java
+    if has java; then
+        has_zookeeper || echo libzookeeper-java libslf4j-java
+    else
+        echo libzookeeper-java libslf4j-java default-jre-headless
+    fi
     has_postgres || echo postgresql
     has_mariadb || echo mariadb-server
     has etcd || echo etcd-server
@@ -84,8 +92,8 @@ missing() {
     has etcdctl || echo etcd-client
     has pgbouncer || echo pgbouncer
     [ "$for_tests" = yes ] || return 0
-    [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] || echo rabbitmq-server
-    [ -e /usr/lib/galera/libgalera_smm.so ] || echo galera-4
+    [ -x "$root"/usr/lib/rabbitmq/bin/rabbitmq-server ] || echo rabbitmq-server
+    [ -e "$root"/usr/lib/galera/libgalera_smm.so ] || echo galera-4
     has git || echo git
     has openssl || echo openssl
     has npm || echo nodejs npm
@@ -108,7 +116,7 @@ print_manual_steps() {
         case "$package" in
         redis-server) echo "    Redis 7 or newer: the program redis-server in PATH" >&2 ;;
         default-jre-headless) echo "    a Java runtime, 11 or newer: java in PATH" >&2 ;;
-        zookeeper)
+        libzookeeper-java)
             echo "    ZooKeeper 3.6 or newer: zookeeper.jar, its dependencies" \
                 "and slf4j-simple.jar in /usr/share/java" >&2
             ;;
@@ -150,39 +158,108 @@ forbid_services() {
     as_root chmod 755 "$policy"
 }
 
+# Succeeds if the installed package $1 has a service, or holds the program of a server.
+is_server() {
+    case $1 in
+    postgresql-[0-9]* | *-server | *-server-* | redis-tools | valkey-tools | libzookeeper-java) ;;
+    *) dpkg-query --listfiles "$1" 2>/dev/null | grep -Eq '^/etc/init\.d/|/systemd/system/[^/]*\.service$' ;;
+    esac
+}
+
+# Prints what installing the packages would do to the user's own, or nothing if it is harmless.
+# Fails, with apt's explanation, if they cannot be installed.
+harm_of() {
+    if ! simulation=$(LC_ALL=C apt-get install --simulate --no-install-recommends --no-upgrade \
+        -o APT::Get::AutomaticRemove=false "$@" 2>&1 </dev/null); then
+        echo "$simulation" | grep -E '^E: |Depends: |Conflicts: |Breaks: '
+        return 1
+    fi
+    removed=$(echo "$simulation" | awk '/^(Remv|Purg) / { print $2 }' | xargs)
+    if [ -n "$removed" ]; then
+        echo "remove $removed"
+        return
+    fi
+    for upgraded in $(echo "$simulation" | awk '/^Inst [^ ]+ \[/ { print $2 }'); do
+        if is_server "$upgraded"; then
+            echo "upgrade $upgraded"
+            return
+        fi
+    done
+    # These packages adopt, convert or move the data that they find, which no simulation shows.
+    for package; do
+        case $package in
+        mariadb-server) data=$(ls -d "$root"/var/lib/mysql 2>/dev/null) || continue ;;
+        postgresql) data=$(ls -d "$root"/etc/postgresql/*/*/ 2>/dev/null) || continue ;;
+        *) continue ;;
+        esac
+        echo "take over the database of $(echo "$data" | xargs)"
+    done
+}
+
+# Drops the harmful lines of $wanted. If $1 is "final", it also drops those that apt cannot install,
+# and checks each together with the earlier ones. Before that, apt's lists may be stale or empty.
+select_harmless() {
+    selected=
+    earlier=
+    while read -r line; do
+        # shellcheck disable=SC2086 # These are lists of packages.
+        if harm=$(harm_of $earlier $line); then
+            if [ -n "$harm" ]; then
+                echo "Skipping $line, because installing it would $harm." >&2
+                continue
+            fi
+        elif [ "$1" = final ]; then
+            printf 'Skipping %s, which apt cannot install:\n%s\n' "$line" "$harm" >&2
+            status=1
+            continue
+        fi
+        [ "$1" != final ] || earlier="$earlier $line"
+        selected=$(printf '%s\n' ${selected:+"$selected"} "$line")
+    done <<LINES
+$wanted
+LINES
+    wanted=$selected
+}
+
+packages() { echo "$wanted" | xargs; }
+
 check_toolchain
-packages=$(missing | tr '\n' ' ')
-packages=${packages% }
-if [ -z "$packages" ]; then
-    exit 0
-fi
-echo "missing: $packages" >&2
-if [ "$check_only" = yes ]; then
-    exit 0
-fi
+status=0
+wanted=$(missing)
+[ -n "$wanted" ] || exit 0
+echo "missing: $(packages)" >&2
+[ "$check_only" = no ] || exit 0
 if ! has apt-get; then
-    print_manual_steps "$packages"
+    print_manual_steps "$(packages)"
     exit 0
 fi
+
+# A conflict that is already known should not cost a password at every run.
+select_harmless preliminary
+[ -n "$wanted" ] || exit 0
 if [ "$(id -u)" -ne 0 ] && ! has sudo; then
     echo "sudo is not available; run this as root:" >&2
-    echo "    apt-get update && apt-get install --no-install-recommends $packages" >&2
+    echo "    ${EXTRA_PACKAGES:+EXTRA_PACKAGES=\"$EXTRA_PACKAGES\" }sh $0 $*" >&2
     exit 0
 fi
+
+echo "Installing with apt, as root: $(packages)" >&2
+as_root true || exit 1
+as_root apt-get update -q || echo 'Continuing with the package lists that apt has.' >&2
+select_harmless final
+[ -n "$wanted" ] || exit "$status"
 
 trap allow_services EXIT
 trap 'exit 1' HUP INT TERM
 forbid_services
-# $packages is split into words on purpose. env is needed because sudo clears the environment.
-# shellcheck disable=SC2086
-if ! as_root apt-get update -q ||
-    ! as_root env DEBIAN_FRONTEND=noninteractive \
-        apt-get install -y -q --no-install-recommends $packages; then
-    echo "apt could not install: $packages" >&2
+# shellcheck disable=SC2046 # This is a list of packages.
+if ! as_root env DEBIAN_FRONTEND=noninteractive \
+    apt-get install -y -q --no-install-recommends --no-upgrade --no-remove $(packages); then
+    echo "apt could not install: $(packages)" >&2
     exit 1
 fi
 EXTRA_PACKAGES=
-left=$(missing | tr '\n' ' ')
-if [ -n "${left% }" ]; then
+if left=$(missing | grep -Fx "$wanted"); then
     print_manual_steps "$left"
 fi
+exit "$status"

@@ -67,6 +67,8 @@ stage() {
   } >"$prefix/share/doc/flashlock/copyright"
 }
 
+# apt removes packages to satisfy a recommendation, so the alternatives name what a user may have instead.
+# MariaDB conflicts with every MySQL, and even with MySQL's client.
 write_control() {
   local libraries
   # dpkg-shlibdeps expects both.
@@ -82,7 +84,11 @@ Section: devel
 Priority: optional
 Installed-Size: $(du -sk "$prefix" | cut -f 1)
 Depends: ${libraries#shlibs:Depends=}, ca-certificates, curl
-Recommends: postgresql, mariadb-server, redis-server, etcd-server, zookeeper, libslf4j-java, default-jre-headless, python3
+Recommends: postgresql | postgresql-common,
+ mariadb-server | virtual-mysql-server | virtual-mysql-server-core | virtual-mysql-client | virtual-mysql-client-core
+ | mysql-common | percona-server-common | percona-xtradb-cluster-common,
+ redis-server | redis-sentinel | redis-stack-server | valkey-server | valkey-redis-compat,
+ etcd-server | etcd, libzookeeper-java, libslf4j-java, default-jre-headless | java11-runtime-headless, python3
 Suggests: python3-pip
 Description: flash-sale service, and tests of distributed locks on real servers
  flashlock compares distributed locks and their alternatives, tests shops for
