@@ -4,7 +4,7 @@
 CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
-RELEASED ?= 1bc9cdd
+RELEASED ?= 2451d25
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql
@@ -21,7 +21,7 @@ LIBRARIES_RUN ?= run/results/libraries
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
-	@echo 'make compare   Install missing servers, build, and compare the strategies'
+	@echo 'make compare   Install the servers that the run needs, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make dist      Build a tarball and a Debian package in target/dist'
 	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -model, -sale, -faults and the next two'
@@ -41,7 +41,7 @@ help:
 	@echo '               Run only the tests of the console, the demo and the HTML report in Chromium'
 	@echo 'make test-install'
 	@echo '               Install the last commit from a package and from Git, and run it outside the checkout'
-	@echo 'make test-dist Install the Debian package in a minimal root, and run the examples of the README there'
+	@echo 'make test-dist Test the package, the first run and the image in minimal roots (ARGS=package, debian-13 or container)'
 	@echo 'make semver    Check the public Rust API against the last release, and refuse unlisted new paths'
 	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
@@ -56,8 +56,17 @@ mysql:
 	@bash scripts/mysql.sh
 
 # A comparison skips the servers that could not be installed.
+OR_CONTINUE := || echo 'Continuing with the servers that are installed.' >&2
 servers:
-	@bash scripts/deps.sh --servers || echo 'Continuing with the servers that are installed.' >&2
+	@bash scripts/deps.sh --servers $(OR_CONTINUE)
+
+# Usage: $(call install_for,COMMAND). Installs only what the command needs with ARGS.
+install_for = @sh scripts/deps.sh --for $1 $(ARGS) $(OR_CONTINUE)
+
+SERVERS_FOR := $(addprefix servers-for-,compare faults demo lab incident)
+.PHONY: $(SERVERS_FOR)
+$(SERVERS_FOR): servers-for-%:
+	$(call install_for,$*)
 
 # With huge pages in its allocator, rustc is about 5% faster.
 release build: export MALLOC_CONF ?= thp:always,metadata_thp:always
@@ -69,7 +78,7 @@ dist: release
 	@sh scripts/deps.sh --dist
 	CARGO=$(CARGO) bash scripts/dist.sh target/release/flashlock target/dist
 
-compare faults: servers release
+compare faults demo lab: %: servers-for-% release
 	./target/release/flashlock $@ $(ARGS)
 
 # The parts run one after another even with -j, because each needs the whole machine.
@@ -85,6 +94,7 @@ results:
 # Usage: $(call publish,NAME,RUN,COMMAND). A run replaces the previous one only in the default directory.
 define publish
 	bash docs/results/publish.sh --check
+	$(call install_for,$3)
 	$(RM) -r $(filter run/results/$1,$2)
 	./target/release/flashlock $3 --out $2 $(ARGS)
 	bash docs/results/publish.sh target/release/flashlock $1=$2
@@ -93,21 +103,21 @@ endef
 # The time limit is generous, so that a slower machine publishes as much evidence as a faster one.
 ALL_BLOCKS := --blocks 20 --time-max-s 7200
 
-results-compare: servers release
+results-compare: release
 	$(call publish,compare,$(COMPARE_RUN),compare --profile standard $(ALL_BLOCKS))
 
-results-mysql: servers mysql release
+results-mysql: mysql release
 	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql $(ALL_BLOCKS))
 
 MODEL_OPTIONS := --vary rtt_ms=1,2,3,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
-results-model: servers release
+results-model: release
 	$(call publish,model,$(MODEL_RUN),compare $(MODEL_OPTIONS))
 
-results-sale: servers mysql release
+results-sale: mysql release
 	$(call publish,sale,$(SALE_RUN),compare --requirements examples/sale.toml)
 	$(call publish,batched-sale,$(BATCHED_SALE_RUN),compare --requirements examples/batched-sale.toml)
 
-results-faults: servers release
+results-faults: release
 	$(call publish,faults,$(FAULTS_RUN),faults --profile full)
 
 # ARGS names the libraries, or defects such as known/curator, to run again. The table includes the stored runs of the others.
@@ -117,13 +127,10 @@ results-libraries: servers mysql release peers
 
 # Status 5 means that a failure did not reproduce, which is published too.
 .PHONY: results-incidents
-results-incidents: servers release
+results-incidents: servers-for-incident release
 	$(RM) -r $(filter run/results/incidents,$(INCIDENTS_RUN))
 	./target/release/flashlock incident --out $(INCIDENTS_RUN) || [ $$? = 5 ]
 	bash docs/results/incidents.sh target/release/flashlock $(INCIDENTS_RUN)
-
-demo: servers release
-	./target/release/flashlock demo $(ARGS)
 
 browser:
 	@bash scripts/deps.sh --browser
@@ -146,15 +153,12 @@ peers:
 	target/peers/bin/pip install --quiet --requirement examples/adapters/requirements.txt
 	npm install --silent --no-package-lock --prefix examples/adapters
 	[ -e /usr/share/java/curator-recipes.jar ] || \
-		EXTRA_PACKAGES='libcurator-recipes-java libjackson2-databind-java default-jdk-headless' sh scripts/deps.sh --dist
+		EXTRA_PACKAGES='libcurator-recipes-java libjackson2-databind-java default-jdk-headless' sh scripts/deps.sh --extra
 	javac @examples/adapters/curator.args -d target/peers/classes $(addprefix examples/adapters/java/,Kit.java CuratorAdapter.java) \
 		benches/speed/LockWorker.java benches/speed/Curator.java
 	@# Status 3 means that Maven, or the library, is unavailable.
 	if examples/adapters/build.sh redisson; then $(BUILD_REDISSON_WORKER); else [ $$? = 3 ]; fi
 	! command -v go || go -C examples/adapters/go build -o $(CURDIR)/target/peers/redsync-worker $(GO_WORKER)
-
-lab: deps release
-	./target/release/flashlock lab $(ARGS)
 
 LINTED := check build check-library test test-units test-quick test-browser test-topologies soak
 $(LINTED): export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/.ci/rustc
@@ -181,7 +185,8 @@ TESTS = $(IN_MEMORY) $(CARGO) test --locked --config 'target."cfg(unix)".runner=
 # `#[ignore]` selects the tier: this runs the tests that are not ignored. See tests/all.rs.
 test: test-deps
 	@# The linters run, and the browser is installed, while the compiler runs.
-	$(MAKE) browser openapi-linters shop-drivers lint-python lint-js lint-java lint-go & others=$$!; $(MAKE) build && wait $$others
+	$(MAKE) browser openapi-linters shop-drivers lint-python lint-js lint-java lint-go lint-shell test-installer & \
+		others=$$!; $(MAKE) build && wait $$others
 	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
 	$(TESTS) --test all -- --test-threads 1 ::alone::
 	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
@@ -194,6 +199,13 @@ test-deps:
 
 shop-drivers:
 	examples/shops/python/install.sh
+
+.PHONY: test-installer lint-shell
+test-installer:
+	bash tests/installer.sh
+
+lint-shell:
+	shellcheck --external-sources scripts/*.sh tests/*.sh tests/dist/*.sh
 
 test-units:
 	$(TESTS) --lib
@@ -211,8 +223,9 @@ test-install:
 	CARGO=$(CARGO) bash tests/install.sh $(ARGS)
 
 test-dist: dist
-	@EXTRA_PACKAGES=$$(command -v mmdebstrap >/dev/null || echo mmdebstrap) sh scripts/deps.sh --dist
-	bash tests/dist.sh target/dist
+	@EXTRA_PACKAGES=$$(command -v mmdebstrap >/dev/null || echo mmdebstrap; command -v ip >/dev/null || echo iproute2) \
+		sh scripts/deps.sh --extra
+	bash tests/dist.sh target/dist $(ARGS)
 
 soak: deps
 	SOAK_S=$${SOAK_S:-120} $(CARGO) test --locked --test all -- --nocapture service::soak::

@@ -8,32 +8,32 @@
 #   scripts/deps.sh --tests   add what only `make test` needs, such as RabbitMQ and Galera
 #   scripts/deps.sh --browser install only what the browser tests need
 #   scripts/deps.sh --dist    install only what `make dist` needs
+#   scripts/deps.sh --extra   install only EXTRA_PACKAGES
+#   scripts/deps.sh --for COMMAND [ARGUMENT...]
+#                             install only what this command of flashlock needs
 #
 # EXTRA_PACKAGES names further packages to install.
 #
-# Nothing is removed, and no server is upgraded. Whatever would need that is skipped.
+# Nothing is removed, and no server is upgraded. Whatever would need that is skipped. New services
+# start neither now nor at boot.
 #
 # Exit status: 0 if everything is installed or the missing packages were listed or skipped, 1 if apt
 # failed, 2 for an invalid argument. The script is idempotent, and fast if nothing is missing.
 set -eu
 
-check_only=no
-servers_only=no
-browser_only=no
-dist_only=no
-for_tests=no
-case "${1-}" in
-'') ;;
---check) check_only=yes ;;
---servers) servers_only=yes ;;
---tests) for_tests=yes ;;
---browser) browser_only=yes ;;
---dist) dist_only=yes ;;
+scripts=$(dirname "$0")
+mode=${1-}
+needs='redis zookeeper postgres mariadb etcd curl'
+case $mode in
+'' | --check | --servers | --tests) ;;
+--browser | --dist | --extra) needs= ;;
+--for) needs=$(shift && sh "$scripts/needs.sh" "$@") || exit 2 ;;
 *)
-    echo "usage: $0 [--check | --servers | --tests | --browser | --dist]" >&2
+    echo "usage: $0 [--check | --servers | --tests | --browser | --dist | --extra | --for COMMAND...]" >&2
     exit 2
     ;;
 esac
+command=${2-}
 
 # The tests set this to a directory that stands in for the system.
 root=${DPKG_ROOT-}
@@ -56,48 +56,78 @@ has_zookeeper() { [ -e "$root"/usr/share/java/zookeeper.jar ] && [ -e "$root"/us
 
 has_mariadb() { has mariadbd && has mariadb-install-db; }
 
+# These places must match src/harness/server/mysql.rs.
+has_mysql() {
+    for program in mysqld "${TOPOLOGY_TOOLS:-$root/var/tmp/flashlock-topologies-$(id -u)}/bin/mysqld"; do
+        "$program" --version 2>/dev/null | grep -qv MariaDB && return 0
+    done
+    return 1
+}
+
 # These names must match those in tests/browser/browser.mjs.
 has_chromium() { has "${CHROMIUM:-chromium}" || has chromium-browser || has google-chrome; }
 
-# Prints the missing Debian packages. Those on one line are installed or skipped together.
-missing() {
-    for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
-    if [ "$dist_only" = yes ]; then
-        has dpkg-shlibdeps || echo dpkg-dev
-        has git || echo git
-        has jq || echo jq
-        return 0
-    fi
-    if [ "$browser_only" = yes ]; then
-        has_chromium || echo chromium fonts-wqy-microhei
-        has npm || echo nodejs npm
-        has sqlite3 || echo sqlite3
-        return 0
-    fi
-    has redis-server || echo redis-server
-    if has java; then
-        has_zookeeper || echo libzookeeper-java libslf4j-java
-    else
-        echo libzookeeper-java libslf4j-java default-jre-headless
-    fi
-    has_postgres || echo postgresql
-    has_mariadb || echo mariadb-server
-    has etcd || echo etcd-server
-    has curl || echo curl
-    [ "$servers_only" = no ] || return 0
+# Prints the missing packages for a name from needs.sh.
+missing_for() {
+    case $1 in
+    curl) has curl || echo curl ;;
+    etcd) has etcd || echo etcd-server ;;
+    mariadb) has_mariadb || echo mariadb-server ;;
+    mysql)
+        has_mysql && return
+        echo 'MySQL is not installed: "make mysql" installs it from conda-forge.' >&2
+        # MariaDB stands in for it in the other commands.
+        [ "$command" = lab ] || missing_for mariadb
+        ;;
+    postgres) has_postgres || echo postgresql ;;
+    rabbitmq) [ -x "$root"/usr/lib/rabbitmq/bin/rabbitmq-server ] || echo rabbitmq-server ;;
+    redis) if has redis-server; then missing_for redis-cli; else echo redis-server; fi ;;
+    redis-cli) has redis-cli || echo redis-tools ;;
+    zookeeper)
+        {
+            has_zookeeper || echo libzookeeper-java libslf4j-java
+            has java || echo default-jre-headless
+        } | xargs -r
+        ;;
+    esac
+}
+
+missing_tools() {
     has jq || echo jq
     has wrk || echo wrk
     has promtool || echo prometheus
     has haproxy || echo haproxy
     has etcdctl || echo etcd-client
     has pgbouncer || echo pgbouncer
-    [ "$for_tests" = yes ] || return 0
-    [ -x "$root"/usr/lib/rabbitmq/bin/rabbitmq-server ] || echo rabbitmq-server
-    [ -e "$root"/usr/lib/galera/libgalera_smm.so ] || echo galera-4
-    has git || echo git
-    has openssl || echo openssl
-    has npm || echo nodejs npm
-    python3 -m pip --version >/dev/null 2>&1 || echo python3-pip
+}
+
+# Prints the missing Debian packages. Those on one line are installed or skipped together.
+missing() {
+    for package in ${EXTRA_PACKAGES-}; do echo "$package"; done
+    for need in $needs; do missing_for "$need"; done
+    case $mode in
+    '' | --check) missing_tools ;;
+    --tests)
+        missing_tools
+        missing_for rabbitmq
+        [ -e "$root"/usr/lib/galera/libgalera_smm.so ] || echo galera-4
+        has git || echo git
+        has openssl || echo openssl
+        has shellcheck || echo shellcheck
+        has npm || echo nodejs npm
+        python3 -m pip --version >/dev/null 2>&1 || echo python3-pip
+        ;;
+    --browser)
+        has_chromium || echo chromium fonts-wqy-microhei
+        has npm || echo nodejs npm
+        has sqlite3 || echo sqlite3
+        ;;
+    --dist)
+        has dpkg-shlibdeps || echo dpkg-dev
+        has git || echo git
+        has jq || echo jq
+        ;;
+    esac
 }
 
 check_toolchain() {
@@ -136,26 +166,6 @@ as_root() {
     else
         sudo "$@"
     fi
-}
-
-# Prevent apt from starting the installed services. The lab starts its own servers, and additional
-# ones would distort measurements.
-policy=/usr/sbin/policy-rc.d
-policy_is_ours=no
-
-allow_services() {
-    if [ "$policy_is_ours" = yes ]; then
-        policy_is_ours=no
-        as_root rm -f "$policy"
-    fi
-}
-
-forbid_services() {
-    # Never overwrite an administrator's existing policy.
-    [ -e "$policy" ] && return 0
-    policy_is_ours=yes
-    printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null
-    as_root chmod 755 "$policy"
 }
 
 # Succeeds if the installed package $1 has a service, or holds the program of a server.
@@ -228,7 +238,7 @@ status=0
 wanted=$(missing)
 [ -n "$wanted" ] || exit 0
 echo "missing: $(packages)" >&2
-[ "$check_only" = no ] || exit 0
+[ "$mode" != --check ] || exit 0
 if ! has apt-get; then
     print_manual_steps "$(packages)"
     exit 0
@@ -249,17 +259,13 @@ as_root apt-get update -q || echo 'Continuing with the package lists that apt ha
 select_harmless final
 [ -n "$wanted" ] || exit "$status"
 
-trap allow_services EXIT
-trap 'exit 1' HUP INT TERM
-forbid_services
 # shellcheck disable=SC2046 # This is a list of packages.
-if ! as_root env DEBIAN_FRONTEND=noninteractive \
-    apt-get install -y -q --no-install-recommends --no-upgrade --no-remove $(packages); then
+if ! as_root sh "$scripts/apt-install.sh" $(packages); then
     echo "apt could not install: $(packages)" >&2
     exit 1
 fi
 EXTRA_PACKAGES=
-if left=$(missing | grep -Fx "$wanted"); then
+if left=$(missing 2>/dev/null | grep -Fx "$wanted"); then
     print_manual_steps "$left"
 fi
 exit "$status"

@@ -39,6 +39,7 @@ step() {
         set -e
         "${@:2}"
     )
+    # shellcheck disable=SC2181
     [ $? = 0 ] || failed_steps+=("$1")
     set -e
 }
@@ -80,7 +81,7 @@ build_released() {
     echo "Building release $released in $source" >&2
     mkdir -p "$source"
     git archive "$1" | tar -x -C "$source"
-    (cd "$source" && RUSTC_WORKSPACE_WRAPPER= CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target)
+    (cd "$source" && RUSTC_WORKSPACE_WRAPPER='' CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target)
     mv "$source/target/debug/flashlock" "$2"
     rm -rf "$source"
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs as root in a minimal Debian system, with the output of `make dist` in /dist. Installs the package,
 # and runs the examples of the README as an ordinary user.
+# shellcheck disable=SC2016 # The shell of the user expands the commands.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
 
