@@ -14,7 +14,12 @@ no_cluster=$root/etc/postgresql-common/createcluster.d/flashlock.conf
 forbid_starts() {
     # Never overwrite an administrator's policy.
     [ ! -e "$policy" ] || return 0
-    printf '#!/bin/sh\nflock --shared --nonblock "%s" true || exit 101\n' "$lock" >"$policy"
+    cat >"$policy" <<POLICY
+#!/bin/sh
+flock --shared --nonblock "$lock" true || exit 101
+# As without a policy, refuse to start a disabled service, whose action is in parentheses.
+case "\$*" in *'('*) exit 101 ;; esac
+POLICY
     chmod 755 "$policy"
 }
 

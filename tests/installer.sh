@@ -46,7 +46,7 @@ create_repository() {
 # The installer's PATH has no servers, an apt that only simulates, and a sudo that grants nothing.
 create_programs() {
   local name
-  for name in awk chmod cut dirname dpkg dpkg-deb dpkg-query echo find flock grep ln ls make mkdir realpath rm sed sh sort tar tr \
+  for name in awk cat chmod cut dirname dpkg dpkg-deb dpkg-query echo find flock grep ln ls make mkdir realpath rm sed sh sort tar tr \
     true xargs; do
     ln -s "$(type -P $name)" "$work/bin"
   done
