@@ -1,0 +1,10 @@
+# Compares the strategies in a container, and leaves the report under run/. See docs/install.md.
+#   docker compose -f compose/compare.yaml run --build --rm flashlock compare
+name: flashlock-compare
+
+services:
+  flashlock:
+    build: {context: .., target: compare}
+    # Killed servers leave orphans, which process 1 must reap.
+    init: true
+    volumes: [..:/work]
