@@ -37,10 +37,10 @@ services:
   flashlock-1: *flashlock
   flashlock-2: *flashlock
   haproxy:
-    image: haproxy:2.6
+    image: haproxy:3.0
     restart: unless-stopped
     depends_on: [flashlock-1, flashlock-2]
-    ports: ["127.0.0.1:8080:8080"]
+    ports: ["127.0.0.1:${HAPROXY_PORT:-8080}:8080"]
     environment:
       PROXY_LISTEN: ":8080"
       PROXY_SOCKET: /tmp/haproxy.sock
@@ -52,22 +52,22 @@ services:
     restart: unless-stopped
     environment: {POSTGRES_USER: flashlock, POSTGRES_PASSWORD: flashlock}
     healthcheck: {test: pg_isready -h 127.0.0.1 -U flashlock, interval: 2s, retries: 30}
-    ports: ["127.0.0.1:5432:5432"]
+    ports: ["127.0.0.1:${POSTGRES_PORT:-5432}:5432"]
     volumes: [postgres:/var/lib/postgresql/data]
-  redis: {<<: *redis, ports: ["127.0.0.1:6379:6379"], volumes: [redis:/data]}
+  redis: {<<: *redis, ports: ["127.0.0.1:${REDIS_PORT:-6379}:6379"], volumes: [redis:/data]}
 
   redlock-1: {<<: *redis, profiles: [redlock], volumes: [redlock-1:/data]}
   redlock-2: {<<: *redis, profiles: [redlock], volumes: [redlock-2:/data]}
   redlock-3: {<<: *redis, profiles: [redlock], volumes: [redlock-3:/data]}
   zookeeper:
     profiles: [zookeeper]
-    image: zookeeper:3.8
+    image: zookeeper:3.9
     restart: unless-stopped
     environment: {ZOO_AUTOPURGE_PURGEINTERVAL: 1}
     volumes: [zookeeper:/data, zookeeper-log:/datalog]
   etcd:
     profiles: [etcd]
-    image: quay.io/coreos/etcd:v3.5.17
+    image: quay.io/coreos/etcd:v3.5.33
     restart: unless-stopped
     command: >-
       etcd --data-dir /data --auto-compaction-retention 1h
@@ -75,26 +75,26 @@ services:
     volumes: [etcd:/data]
   rabbitmq:
     profiles: [rabbitmq]
-    image: rabbitmq:3-management
+    image: rabbitmq:4-management
     restart: unless-stopped
     # The data directory is named after the host.
     hostname: rabbitmq
-    ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
+    ports: ["127.0.0.1:${RABBITMQ_PORT:-5672}:5672", "127.0.0.1:${RABBITMQ_MANAGEMENT_PORT:-15672}:15672"]
     environment: {RABBITMQ_DEFAULT_USER: flashlock, RABBITMQ_DEFAULT_PASS: flashlock}
     volumes: [rabbitmq:/var/lib/rabbitmq]
 
   prometheus:
     profiles: [monitoring]
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.13.2
     command: --config.file=/etc/prometheus/prometheus.yaml
-    ports: ["127.0.0.1:9090:9090"]
+    ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
     volumes:
       - ./prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
       - ./alerts.yaml:/etc/prometheus/alerts.yaml:ro
   grafana:
     profiles: [monitoring]
-    image: grafana/grafana:12.1.0
-    ports: ["127.0.0.1:3000:3000"]
+    image: grafana/grafana:12.4.9
+    ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /dashboards/dashboard.json
