@@ -19,8 +19,9 @@ mount_root() {
 # Usage: expect_report RUN JQ_CONDITION...
 expect_report() {
   local condition
+  local is_on_disk='.environment | (.postgres // .mariadb)["an answer survives"] == "fsync"'
   [ -s "$1/report.html" ] || fail "$1 has no report.html"
-  for condition in '.outcome == "held"' '.environment.machine.file_system != "tmpfs"' "${@:2}"; do
+  for condition in '.outcome == "held"' "$is_on_disk" "${@:2}"; do
     jq --exit-status "$condition" "$1/report.json" >/dev/null || fail "$1/report.json does not meet: $condition"
   done
 }
