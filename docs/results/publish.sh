@@ -40,7 +40,7 @@ prepare() {
     -exec ln -s -t "$run" {} +
 
   if ! "$flashlock" report "$run" ||
-    ! jq -e '(.validity.is_partial or .environment.skipped or .environment.mariadb.stands_in_for) | not' \
+    ! jq -e '(.validity.is_partial or .environment.skipped or .environment.outdated or .environment.mariadb.stands_in_for) | not' \
       "$run/report.json" >/dev/null; then
     echo "$2 failed, is partial or lacked a server, so nothing was published." >&2
     exit 1

@@ -28,7 +28,6 @@ mod invariant;
 mod learn;
 mod logs;
 mod plan;
-mod port;
 mod remedy;
 pub(crate) mod report;
 mod results;

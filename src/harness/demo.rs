@@ -71,7 +71,12 @@ async fn serve(listener: TcpListener, stop: &CancellationToken) -> Result<(), La
     let connections = ConnectionLimit::of_process();
     let mut installed = Selection::new()?;
     let lab = Lab::new()?;
-    let deployment = Deployment::start(&lab, &mut installed).await?;
+    let deployment = loop {
+        match Deployment::start(&lab, &mut installed).await {
+            Ok(deployment) => break deployment,
+            Err(error) => installed.note_failure(error)?,
+        }
+    };
 
     let (runner, jobs) = Runner::new();
     let menu = Menu::new(&deployment, &installed);

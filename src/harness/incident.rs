@@ -14,17 +14,18 @@ use std::io;
 use std::path::Path;
 
 use clap::ValueEnum;
-use rustix::process::{Resource, getrlimit, setrlimit};
 
 pub(crate) use self::catalogue::{Incident, IncidentPlan, Version};
 pub(crate) use self::result::{Conclusion, IncidentResult, Measurement, Results};
 use self::sale::IncidentSale;
 use crate::harness::bench::compare::{begin, describe};
 use crate::harness::bench::installed::Selection;
+use crate::harness::bench::open_files;
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::testbed::Servers;
 use crate::harness::bench::topology::{Server, Topology};
 use crate::harness::lab::{Lab, LabError};
+use crate::service::logging::print_notice;
 
 /// Runs the plan in a new lab and writes its journals to `out`, which must be empty or absent.
 pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError> {
@@ -32,10 +33,14 @@ pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError>
     incidents.retain(|incident| plan.incidents.is_empty() || plan.incidents.contains(incident));
     let plan = IncidentPlan { incidents, ..*plan };
 
+    open_files::raise_limit();
     let installed = Selection::new()?;
+    let mut specs = Vec::new();
     for incident in &plan.incidents {
         installed.require(incident.servers())?;
-        allow_connections(plan.clients.unwrap_or(incident.spec().load.clients))?;
+        let mut spec = incident.spec();
+        spec.load.clients = clients(plan.clients, spec.load.clients)?;
+        specs.push(spec);
     }
     begin(out, &plan)?;
 
@@ -49,9 +54,7 @@ pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError>
     let servers = Servers::start(&lab, &topology).await?;
     describe(out, &servers.nodes).await?;
 
-    for &incident in &plan.incidents {
-        let mut spec = incident.spec();
-        spec.load.clients = plan.clients.unwrap_or(spec.load.clients);
+    for (&incident, spec) in plan.incidents.iter().zip(specs) {
         let progress = Progress::start(<&str>::from(incident), Version::BOTH.len());
         for version in Version::BOTH {
             let trial = spec.trial(incident, version);
@@ -66,19 +69,25 @@ pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError>
     Ok(())
 }
 
-/// Raises the open file limit. Otherwise, failed connections would count as failed attempts.
-fn allow_connections(clients: u16) -> io::Result<()> {
-    /// An allowance for page requests, connections that are closing, and other files.
-    const OTHER_FILES: u64 = 512;
-
-    let needed = u64::from(clients) + OTHER_FILES;
-    let mut limit = getrlimit(Resource::Nofile);
-    if let Some(maximum) = limit.maximum.filter(|maximum| *maximum < needed) {
-        return Err(io::Error::other(format!(
-            "{clients} clients need {needed} open files, but the limit is {maximum}: \
-             raise it with ulimit -n, or lower --clients"
-        )));
+/// Fits an incident's `usual` clients to the open file limit, or fails if the `named` ones exceed it.
+/// Otherwise, failed connections would count as failed attempts.
+fn clients(named: Option<u16>, usual: u16) -> io::Result<u16> {
+    let allowed = u16::try_from(open_files::for_buyers()).unwrap_or(u16::MAX);
+    let limit = format!(
+        "the limit of {} open files allows {allowed} clients",
+        open_files::limit()
+    );
+    match named {
+        Some(clients) if clients > allowed => Err(io::Error::other(format!(
+            "{limit}: raise it with ulimit -n, or lower --clients"
+        ))),
+        Some(clients) => Ok(clients),
+        None if usual > allowed => {
+            print_notice(format_args!(
+                "An incident has {usual} clients, but {limit}."
+            ));
+            Ok(allowed)
+        }
+        None => Ok(usual),
     }
-    limit.current = limit.maximum;
-    Ok(setrlimit(Resource::Nofile, limit)?)
 }

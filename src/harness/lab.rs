@@ -1,25 +1,29 @@
 //! Runs real servers on loopback addresses for tests, benchmarks and fault injection.
 //!
 //! Each lab reserves a subnet of 127.0.0.0/8 and gives every node an address in it, so all servers
-//! can use their default ports without conflicts. The servers stop when the lab is dropped or this
-//! process exits. The lab requires Linux.
+//! can use their default ports unless another program listens there on all addresses. The servers stop
+//! when the lab is dropped or this process exits. The lab requires Linux.
 //!
 //! | Modules | Job |
 //! |---|---|
-//! | `node`, `shell`, `process` | Start and query a server; pause, kill, restart and measure it with its descendants |
+//! | `node`, `shell`, `mysql`, `process` | Start and query a server; pause, kill, restart and measure it with its descendants |
 //! | `proxy/forwarder`, `proxy/protocol` | Split a connection into messages, and apply a fault to one |
 //! | `proxy` | Stops at one breakpoint in traffic that we know |
 //! | `proxy/recorder` | Shows every command to an observer, which can delay or fail it. `audit` uses it |
 //! | `distance`, `partition`, `clock.c` | Add network latency, partition a ZooKeeper or etcd cluster, and shift a process's clock |
+//! | `port`, `version` | Replace the ports that are taken, and recognize servers that are too old |
 //! | `platform` | All code that is specific to Linux |
 
 pub mod distance;
+mod mysql;
 mod node;
 pub(crate) mod partition;
 mod platform;
+pub(crate) mod port;
 pub mod process;
 pub mod proxy;
 mod shell;
+pub(crate) mod version;
 
 /// The earlier name of [`proxy`].
 pub mod tap {
@@ -39,19 +43,20 @@ use futures::future::try_join_all;
 use tokio::sync::OnceCell;
 
 pub use self::node::Node;
+pub(crate) use self::node::READY_TIMEOUT;
+use self::port::Ports;
 use self::process::Process;
 use crate::harness::server::{self, ServerKind};
 
 /// Divides 127.0.0.0/8 into 8,191 usable subnets of 2,046 addresses each.
 const HOST_BITS: u32 = 11;
 const NETWORK_TRIES: u32 = 100;
+/// Unlike `/tmp`, this must survive a reboot, so it is on a disk.
+const DISK_DIR: &str = "/var/tmp";
 const MEMORY_DIR: &str = "/dev/shm";
 const MEMORY_BYTES_MIN: u64 = 2 << 30;
 /// The database that is created on every new database server.
 const DATABASE: &str = "flashlock";
-
-/// The variable that moves a standalone server away from its usual port.
-const PORT: &str = "LAB_PORT";
 
 /// A cleanup script that blocks until its stdin closes, which happens however this process exits.
 ///
@@ -59,7 +64,11 @@ const PORT: &str = "LAB_PORT";
 /// directory. It tries SIGTERM first, because a killed PostgreSQL leaks shared memory. It also kills
 /// the processes that have inherited [`Lab::mark`].
 const REAPER: &str = r#"read -r
-    servers() { find /proc/[0-9]*/cwd -maxdepth 0 -lname "$0/*" 2>/dev/null | cut -d/ -f3; }
+    visible() { "$@" find /proc/[0-9]*/cwd -maxdepth 0 -lname "$0/*" 2>/dev/null | cut -d/ -f3; }
+    # Without CAP_SYS_PTRACE, root cannot inspect the servers that run as another user.
+    servers() {
+        { visible; ((EUID)) || visible setpriv --reuid nobody --regid nogroup --clear-groups; } | sort -u
+    }
     marked() { grep -lzxF "FLASHLOCK_LAB=$0" /proc/[0-9]*/environ | cut -d/ -f3; }
     kill -TERM $(servers) $(marked); kill -CONT $(servers)
     for _ in {1..60}; do [ -z "$(servers)" ] && break; sleep 0.05; done
@@ -72,6 +81,7 @@ pub struct Lab {
     /// Always a newly created directory, so that cleanup cannot affect anyone else's files.
     pub(crate) dir: PathBuf,
     network: Ipv4Addr,
+    ports: Ports,
     addresses_used: AtomicU32,
     shared: Mutex<HashMap<&'static str, Arc<SharedNodes>>>,
     /// The process that runs [`REAPER`]. Dropping it closes its stdin, which starts the cleanup.
@@ -88,7 +98,7 @@ pub type Variable = (&'static str, String);
 #[derive(Debug, thiserror::Error)]
 pub enum LabError {
     /// The server's executable was not found.
-    #[error("{} is not installed: apt install {}", .0.name, .0.packages)]
+    #[error("{} is not installed: apt install {} --no-remove", .0.name, .0.packages)]
     NotInstalled(&'static ServerKind),
     /// A shell command failed, or a server did not become ready.
     #[error("{line} failed on {kind}: {said}")]
@@ -121,21 +131,39 @@ impl LabError {
 }
 
 impl Lab {
-    /// Reserves an unused subnet by creating a temporary directory named after it.
+    /// Reserves an unused subnet by creating a temporary directory named after it. That is in
+    /// `TMPDIR`, or else in `/tmp`, or in `/var/tmp` if `/tmp` is in memory.
     ///
     /// # Errors
     ///
     /// Fails with [`io::ErrorKind::Unsupported`] on systems other than Linux. Also fails if the
     /// directory cannot be created or Bash cannot be started.
     pub fn new() -> io::Result<Self> {
-        Self::under(&std::env::temp_dir())
+        if let Some(dir) = named_directory() {
+            return Self::under(&std::path::absolute(dir)?);
+        }
+        let usual = Path::new("/tmp");
+        if platform::is_tmpfs(usual) {
+            return Self::under(DISK_DIR.as_ref()).or_else(|_| Self::under(usual));
+        }
+        Self::under(usual)
+    }
+
+    /// Returns whether the servers' files are in memory, where no write is durable.
+    pub(crate) fn is_in_memory(&self) -> bool {
+        platform::is_tmpfs(&self.dir)
+    }
+
+    /// Returns the port that this lab's servers and proxies use in place of `usual`.
+    pub(crate) fn port(&self, usual: u16) -> u16 {
+        self.ports.get(usual)
     }
 
     /// Like [`Self::new`], but keeps the servers' files in memory if there is room and `TMPDIR` is
     /// not set. Databases are then created and removed much faster, but their speed is unrealistic.
     pub(crate) fn preferring_memory() -> io::Result<Self> {
         let is_suitable = platform::usable_bytes(MEMORY_DIR.as_ref()) >= MEMORY_BYTES_MIN;
-        if is_suitable && std::env::var_os("TMPDIR").is_none() {
+        if is_suitable && named_directory().is_none() {
             return Self::under(MEMORY_DIR.as_ref()).or_else(|_| Self::new());
         }
         Self::new()
@@ -154,7 +182,11 @@ impl Lab {
                 Ok(()) => break (network, dir),
                 Err(error)
                     if error.kind() == io::ErrorKind::AlreadyExists && tries < NETWORK_TRIES => {}
-                Err(error) => return Err(error),
+                Err(error) => {
+                    let message =
+                        format!("cannot create a directory in {}: {error}", parent.display());
+                    return Err(io::Error::new(error.kind(), message));
+                }
             }
         };
 
@@ -166,6 +198,7 @@ impl Lab {
         Ok(Self {
             dir,
             network,
+            ports: Ports::choose(network)?,
             addresses_used: AtomicU32::new(0),
             shared: Mutex::default(),
             _reaper: reaper,
@@ -225,18 +258,6 @@ impl Lab {
         self.start_at(kind, &self.addresses(kind.nodes)?, env).await
     }
 
-    /// Starts a standalone database, Redis or RabbitMQ on `port`. [`Node::url`] ignores that port.
-    pub(crate) async fn start_on_port(
-        &self,
-        kind: &'static ServerKind,
-        port: u16,
-        env: &[Variable],
-    ) -> Result<Node, LabError> {
-        // Each database reads the same variable as its clients.
-        let ports = [PORT, "PGPORT", "MYSQL_TCP_PORT"].map(|name| (name, port.to_string()));
-        Ok(self.start(kind, &[env, &ports].concat()).await?.remove(0))
-    }
-
     /// Returns a variable by which the cleanup finds a process in any directory, even a daemon.
     pub(crate) fn mark(&self) -> Variable {
         ("FLASHLOCK_LAB", self.dir.display().to_string())
@@ -258,25 +279,44 @@ impl Lab {
                 ("IP", ip.to_string()),
                 ("N", n.to_string()),
                 ("ALL", address_list(ips)),
+                ("FIRST", ips[0].to_string()),
             ];
-            let env: Vec<_> = env.iter().cloned().chain(node_env).collect();
+            let env: Vec<_> = env
+                .iter()
+                .cloned()
+                .chain(node_env)
+                .chain(self.ports.variables())
+                .collect();
             let dir = self.dir.join(format!("{}-{ip}", kind.name));
             nodes.push(Node {
                 process: Process::start(shell::prepare_server(kind, &dir, &env)?)?,
                 kind,
                 ip,
+                port: self.port(kind.port),
                 dir,
                 env,
             });
         }
 
         try_join_all(nodes.iter().map(Node::wait_until_ready)).await?;
-        nodes[0].sh(kind.join).await?;
+        if kind.join.starts_with(mysql::PROMPT) {
+            for replica in &nodes[1..] {
+                replica.sh(kind.join).await?;
+            }
+        } else {
+            nodes[0].sh(kind.join).await?;
+        }
         if !kind.create.is_empty() {
             nodes[0].create_database(DATABASE).await?;
         }
         Ok(nodes)
     }
+}
+
+/// Returns the directory that `TMPDIR` names.
+pub(crate) fn named_directory() -> Option<PathBuf> {
+    let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
+    dir.map(PathBuf::from)
 }
 
 /// Joins addresses with spaces, for the scripts of a [`ServerKind`].

@@ -60,6 +60,7 @@ use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
 pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
 use crate::harness::bench::plan::{Database, Product, Variant};
+use crate::harness::bench::run_directory::FAILED_SECTION;
 use crate::harness::server::{Durability, Facts};
 
 /// Above this share of the cores, work waits for a processor. The kernel and the proxies that add
@@ -119,6 +120,10 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
         faults: Vec::new(),
     };
 
+    if run.outcome == Outcome::Held && run.environment.contains_key(FAILED_SECTION) {
+        run.outcome = Outcome::Unknown;
+    }
+
     let version = run.database_fact("version");
     let in_mysql_family = version.map(Product::of_mysql_family);
     let has_sweep = run.plan["vary"].is_object();
@@ -153,6 +158,12 @@ impl Run {
     /// Returns the candidate configurations: the results without the control and the A/A run.
     pub fn choices(&self) -> impl Iterator<Item = &Row> {
         self.results.iter().filter(|row| row.is_candidate())
+    }
+
+    /// Returns whether the run can recommend anything. An inconclusive check rules out only its own
+    /// configuration, whereas a violation casts doubt on all.
+    pub(crate) fn is_ranked(&self) -> bool {
+        matches!(self.outcome, Outcome::Held | Outcome::Unknown) && !self.is_partial()
     }
 
     /// Returns the ordinary transactions that ran beside the results, starting with the simplest.

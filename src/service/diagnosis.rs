@@ -8,6 +8,7 @@ mod database;
 pub(crate) mod durability;
 mod etcd;
 mod kafka;
+pub(crate) mod minimum;
 mod monitor;
 mod redis;
 mod report;

@@ -3,6 +3,7 @@
 mod conditions;
 mod faults;
 mod incident;
+mod machine;
 mod ordinary;
 mod recorded;
 mod spike;

@@ -149,7 +149,7 @@ pub(crate) async fn lock_wait_is_no_outage(bed: Testbed) {
     // The counter table is non-transactional, so it keeps the failed statement's update.
     bed.servers.nodes[0]
         .sh(
-            "mariadb --no-defaults -h $IP -u root --delimiter=/ flashlock -e \"
+            "mariadb --no-defaults --skip-ssl-verify-server-cert -h $IP -u root --delimiter=/ flashlock -e \"
             CREATE TABLE waits (n INT) ENGINE = MyISAM / INSERT INTO waits VALUES (1) /
             CREATE TRIGGER waits BEFORE UPDATE ON lock_lease FOR EACH ROW
                 IF (SELECT n FROM waits) > 0 THEN

@@ -88,7 +88,7 @@ async fn ids_round_trip_under_any_mariadb_defaults() {
     for (n, change) in changes.into_iter().enumerate() {
         server
             .sh(&format!(
-                "mariadb --no-defaults -h $IP -u root -e \"SET GLOBAL {change}\""
+                "mariadb --no-defaults --skip-ssl-verify-server-cert -h $IP -u root -e \"SET GLOBAL {change}\""
             ))
             .await
             .unwrap();
@@ -104,7 +104,7 @@ async fn ids_round_trip_under_any_mariadb_defaults() {
     let engines = "SELECT GROUP_CONCAT(DISTINCT engine) FROM information_schema.tables WHERE table_schema = 'defaults2'";
     let engines = server
         .sh(&format!(
-            "mariadb --no-defaults -h $IP -u root -Ne \"{engines}\""
+            "mariadb --no-defaults --skip-ssl-verify-server-cert -h $IP -u root -Ne \"{engines}\""
         ))
         .await
         .unwrap();

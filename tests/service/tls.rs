@@ -209,7 +209,7 @@ async fn mariadb_works_over_mutual_tls() {
     );
     write(&node.dir, "conf", &conf);
     node.restart().await.expect("MariaDB starts again");
-    let tls = "mariadb --no-defaults -h $IP -u root -e \"SET GLOBAL require_secure_transport = ON;
+    let tls = "mariadb --no-defaults --skip-ssl-verify-server-cert -h $IP -u root -e \"SET GLOBAL require_secure_transport = ON;
                CREATE USER shop REQUIRE SUBJECT '/CN=flashlock'; \
                GRANT ALL ON flashlock.* TO shop\"";
     node.sh(tls).await.expect("MariaDB takes TLS");
@@ -229,7 +229,7 @@ async fn mariadb_works_over_mutual_tls() {
     // A primary that was demoted to a replica is reported as unavailable, not as an internal error.
     let set = async |read_only: &str| {
         let set = format!(
-            "mariadb --no-defaults -h $IP -u root --ssl -e 'SET GLOBAL read_only = {read_only}'"
+            "mariadb --no-defaults --skip-ssl-verify-server-cert -h $IP -u root --ssl -e 'SET GLOBAL read_only = {read_only}'"
         );
         node.sh(&set).await.expect("is set");
     };

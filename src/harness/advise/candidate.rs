@@ -143,7 +143,12 @@ impl<'a> Candidate<'a> {
         if self.row.kind().has_lock() && self.run.confirmed_faults(self.row).next().is_none() {
             return Some(text!("objection-untested"));
         }
-        (verdict == Verdict::Unknown).then(|| text!("objection-unproven"))
+        let mut trials = self
+            .run
+            .rows_without_faults()
+            .filter(|row| row.has_configuration_of(self.row));
+        (verdict == Verdict::Unknown || trials.any(|row| row.worst() == Verdict::Unknown))
+            .then(|| text!("objection-unproven"))
     }
 
     fn batching_objection(&self) -> Option<Text> {

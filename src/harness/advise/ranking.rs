@@ -4,7 +4,7 @@ use super::candidate::Candidate;
 use super::requirements::SaleRequirements;
 use super::spike;
 use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
-use crate::harness::run::{Condition, Outcome, Row, Run};
+use crate::harness::run::{Condition, Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
 pub(crate) struct Ranking<'a> {
@@ -99,10 +99,10 @@ impl<'a> Ranking<'a> {
         }
     }
 
-    /// Returns the first choice, if the run passed and shows it to be fast enough.
+    /// Returns the first choice, if the run is ranked and shows it to be fast enough.
     pub(crate) fn recommended(&self) -> Option<Candidate<'a>> {
         let best = self.ranked.first().copied();
-        best.filter(|best| best.run.outcome == Outcome::Held && best.is_shown_fast_enough())
+        best.filter(|best| best.run.is_ranked() && best.is_shown_fast_enough())
     }
 
     /// Returns the fastest of the candidates that only their speed rules out.

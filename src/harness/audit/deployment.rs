@@ -25,11 +25,11 @@ use super::file::launch::{Launch, MAIN_PROGRAM, Program};
 use super::file::template::{self, Variables};
 use super::history::Lane;
 use super::logs::Logs;
-use super::port::Port;
 use super::secrets::Secrets;
 use super::traffic::{Origin, Traffic};
 use crate::harness::bench::plan::Product;
 use crate::harness::lab::Lab;
+use crate::harness::lab::port::Port;
 use crate::harness::lab::proxy::recorder;
 use crate::service::logging::print_notice;
 

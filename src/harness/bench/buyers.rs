@@ -14,6 +14,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::harness::bench::journal::{Answer, Change, EventKind, Phase, now};
+use crate::harness::bench::open_files;
 use crate::harness::bench::plan::{Arrivals, CONTROL, Trial};
 use crate::harness::bench::services::{Counters, SALE_MAX, Sale, Services};
 use crate::harness::lab::Node;
@@ -193,7 +194,7 @@ impl<'a> Buyers<'a> {
         let (schedule, concurrency) = match self.trial.rate {
             Some(rate) => (
                 arrivals(self.trial.arrivals, rate, self.trial.seed).left_stream(),
-                IN_FLIGHT_MAX,
+                IN_FLIGHT_MAX.min(open_files::requests_max()),
             ),
             None => (
                 stream::repeat_with(now).right_stream(),

@@ -24,16 +24,16 @@ mod throughput;
 use std::path::Path;
 
 use futures::future::{try_join, try_join_all};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio_util::sync::CancellationToken;
 
-use self::deployment::{Deployment, journal_file};
+use self::deployment::{Deployment, journal_file, required_servers};
 use self::leg::unless_interrupted;
 use self::stages::Comparison;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, StrategyKind};
 use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
+use crate::harness::bench::open_files;
 use crate::harness::bench::plan::{CompareOptions, Database, Plan, Servers, Target};
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::remote::Remote;
@@ -49,7 +49,7 @@ pub use crate::harness::bench::testbed::replace_ip;
 
 /// Runs the plan and writes one journal per trial to `out`, which must be empty or absent.
 ///
-/// A plan that names no strategies skips the servers that are not installed.
+/// A plan that names no strategies skips the servers that are missing, too old or fail to start.
 pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
     let options = CompareOptions::new(plan.clone());
     record_in(out, compare_with(options, out, &CancellationToken::new())).await
@@ -58,35 +58,13 @@ pub async fn compare(plan: &Plan, out: &Path) -> Result<(), LabError> {
 /// Like [`compare`], with all options of the command. Once `interrupt` is cancelled, it keeps the
 /// trials that have finished and fails.
 pub(crate) async fn compare_with(
-    mut options: CompareOptions,
+    options: CompareOptions,
     out: &Path,
     interrupt: &CancellationToken,
 ) -> Result<(), LabError> {
     options.validate().map_err(LabError::other)?;
-    let mut environment = match options.target.clone() {
-        Some(target) => {
-            unless_interrupted(interrupt, select_offered(&mut options, &target)).await?
-        }
-        None => select_installed(&mut options)?,
-    };
+    let (options, deployment) = unless_interrupted(interrupt, start(options, out)).await?;
     let faults = faults(&options);
-    environment.extend(faults.iter().map(|it| planned_scenarios(it.cells().len())));
-
-    let mut plan = options.to_json();
-    if options.target.is_some() {
-        plan[RUNNING_FIELD] = true.into();
-    }
-    begin(out, &plan)?;
-    if let Some(sale) = &options.own_sale {
-        std::fs::write(out.join(REQUIREMENTS_FILE), &sale.source)?;
-    }
-
-    raise_open_file_limit();
-    let progress = Progress::start(text!("progress-starting"), 1);
-    let deployment =
-        unless_interrupted(interrupt, Deployment::start(&options, out, environment)).await?;
-    progress.advance();
-    progress.finish();
 
     let mut comparison = Comparison {
         options: &options,
@@ -108,14 +86,69 @@ pub(crate) async fn compare_with(
     unless_interrupted(interrupt, run_last_stage(&comparison, faults)).await
 }
 
-/// Limits `options` to the installed servers, and returns the record of what that changed.
-fn select_installed(options: &mut CompareOptions) -> Result<Environment, LabError> {
+/// Starts as much of `requested` as can run here, and returns the options of that part.
+async fn start(
+    mut requested: CompareOptions,
+    out: &Path,
+) -> Result<(CompareOptions, Deployment), LabError> {
+    open_files::raise_limit();
+    open_files::fit(&mut requested.plan)?;
+    if let Some(target) = requested.target.clone() {
+        select_offered(&mut requested, &target).await?;
+        let deployment = deploy(&requested, out, Environment::new()).await?;
+        return Ok((requested, deployment));
+    }
+
+    // Each failure rules out one more server, so this loop ends.
     let mut selection = Selection::new()?;
+    loop {
+        let mut options = requested.clone();
+        select_installed(&mut options, &mut selection)?;
+        match record_in(out, deploy(&options, out, selection.environment())).await {
+            Ok(deployment) => return Ok((options, deployment)),
+            Err(error) => selection.note_failure(error)?,
+        }
+    }
+}
+
+/// Describes the run in `out`, and starts its deployment.
+async fn deploy(
+    options: &CompareOptions,
+    out: &Path,
+    mut environment: Environment,
+) -> Result<Deployment, LabError> {
+    environment.extend(faults(options).map(|it| planned_scenarios(it.cells().len())));
+    environment.insert("machine", open_files::describe());
+
+    let mut plan = options.to_json();
+    if options.target.is_some() {
+        plan[RUNNING_FIELD] = true.into();
+    }
+    begin(out, &plan)?;
+    if let Some(sale) = &options.own_sale {
+        std::fs::write(out.join(REQUIREMENTS_FILE), &sale.source)?;
+    }
+
+    let progress = Progress::start(text!("progress-starting"), 1);
+    let deployment = Deployment::start(options, out, environment).await?;
+    progress.advance();
+    progress.finish();
+    Ok(deployment)
+}
+
+/// Limits `options` to the usable servers. Fails if the user has named one that is not.
+fn select_installed(
+    options: &mut CompareOptions,
+    selection: &mut Selection,
+) -> Result<(), LabError> {
     if options.plan.servers == Servers::Lab {
         options.product = selection.database(options.product);
+        if options.is_product_named {
+            selection.require(options.product.server().as_slice())?;
+        }
     }
     let has_candidates = options.own_sale.is_some() && options.plan.servers == Servers::Lab;
-    if has_candidates {
+    if has_candidates && !options.has_named_strategies {
         selection.retain_runnable(&mut options.plan.strategies)?;
     } else {
         options.plan = selection.plan(&options.plan);
@@ -125,15 +158,14 @@ fn select_installed(options: &mut CompareOptions) -> Result<Environment, LabErro
         options.product = options.plan.database.into();
     }
     options.retain_default_ordinary();
-    options.validate().map_err(LabError::other)?;
-    Ok(selection.environment())
+    if options.plan.servers == Servers::Lab {
+        selection.require(&required_servers(options))?;
+    }
+    options.validate().map_err(LabError::other)
 }
 
 /// Limits `options` to the safe configurations that the target offers.
-async fn select_offered(
-    options: &mut CompareOptions,
-    target: &Target,
-) -> Result<Environment, LabError> {
+async fn select_offered(options: &mut CompareOptions, target: &Target) -> Result<(), LabError> {
     let mut offered = Remote::new(target)?.strategies().await?;
     offered.retain(|strategy| *strategy != StrategyKind::NoLock);
 
@@ -160,7 +192,7 @@ async fn select_offered(
             "a lock on a target needs a guard, or it could oversell",
         ));
     }
-    Ok(Environment::new())
+    Ok(())
 }
 
 /// Returns the pause scenarios, if a proxy can hold requests. Load alone never pauses a lock holder,
@@ -169,17 +201,6 @@ fn faults(options: &CompareOptions) -> Option<FaultPlan> {
     let plan = &options.plan;
     let is_lab = plan.servers == Servers::Lab && options.target.is_none();
     (is_lab && plan.database != Database::Sqlite).then(|| FaultPlan::holder_pause(plan.subjects()))
-}
-
-/// Thousands of clients need more connections than the usual soft limit allows. The service
-/// processes inherit the new limit.
-fn raise_open_file_limit() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let limit = Rlimit {
-        current: maximum,
-        maximum,
-    };
-    let _stays_as_it_was = setrlimit(Resource::Nofile, limit);
 }
 
 async fn run_last_stage(

@@ -1,27 +1,32 @@
-//! Limits a run to the servers that are installed.
+//! Limits a run to the servers that are installed, new enough, and able to start.
 
-use std::io;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use strum::IntoEnumIterator;
 
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{Database, Plan, Product, Servers, servers_of};
-use crate::harness::bench::run_directory::{Environment, SKIPPED_SECTION, STAND_IN_FIELD};
+use crate::harness::bench::run_directory::{
+    Environment, FAILED_SECTION, OUTDATED_SECTION, SKIPPED_SECTION, STAND_IN_FIELD,
+};
 use crate::harness::lab::LabError;
+use crate::harness::lab::version::{self, Outdated};
 use crate::harness::server::etcd::ETCD;
 use crate::harness::server::mariadb::MARIADB;
-use crate::harness::server::mysql;
+use crate::harness::server::mysql::{self, MYSQL};
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
-use crate::harness::server::{Facts, ServerKind, named};
+use crate::harness::server::{ServerKind, named};
 use crate::service::logging::print_notice;
 
 /// The programs and files that each server needs.
-const REQUIREMENTS: [(&ServerKind, &[&str]); 6] = [
+const REQUIREMENTS: [(&ServerKind, &[&str]); 7] = [
     (&POSTGRES, &["postgres", "initdb", "psql"]),
     (&MARIADB, &["mariadbd", "mariadb-install-db"]),
+    // MariaDB stands in for a missing MySQL.
+    (&MYSQL, &[]),
     (&REDIS, &["redis-server", "redis-cli"]),
     (&REDLOCK, &["redis-server", "redis-cli"]),
     (&ZOOKEEPER, &["java", "/usr/share/java/zookeeper.jar"]),
@@ -30,36 +35,111 @@ const REQUIREMENTS: [(&ServerKind, &[&str]); 6] = [
 
 /// Chooses among the installed servers, and remembers those that it had to skip.
 pub(crate) struct Selection {
-    missing: Vec<&'static str>,
-    /// The packages that would install each skipped server, by the server's name.
-    pub(crate) skipped: Facts,
+    servers: BTreeMap<&'static str, Installation>,
     /// Whether MariaDB runs although MySQL was requested.
     has_stand_in: bool,
 }
 
-impl Selection {
-    /// Inspects this machine. Fails without curl, with which the lab queries the service.
-    pub(crate) fn new() -> io::Result<Self> {
-        if !exists("curl") {
-            return Err(io::Error::other("curl is not installed: apt install curl"));
-        }
-        let missing = REQUIREMENTS
+struct Installation {
+    kind: &'static ServerKind,
+    files: &'static [&'static str],
+    /// This is determined on first use, because it runs the server's program.
+    problem: OnceLock<Option<Problem>>,
+    is_skipped: bool,
+}
+
+/// Why a server cannot be used.
+enum Problem {
+    Missing,
+    Outdated(Outdated),
+    /// It did not start, with this error.
+    Failed(String),
+}
+
+impl Installation {
+    fn problem(&self) -> Option<&Problem> {
+        let inspect = || {
+            if self.files.iter().any(|file| named::find(file).is_none()) {
+                return Some(Problem::Missing);
+            }
+            version::outdated(self.kind).map(Problem::Outdated)
+        };
+        self.problem.get_or_init(inspect).as_ref()
+    }
+
+    fn error(&self) -> Option<LabError> {
+        Some(match self.problem()? {
+            Problem::Missing => LabError::NotInstalled(self.kind),
+            Problem::Outdated(outdated) => LabError::other(outdated.clone()),
+            Problem::Failed(error) => LabError::other(error.clone()),
+        })
+    }
+
+    /// Returns whether `--server` names the server's program.
+    fn is_named(&self) -> bool {
+        named::chosen()
             .iter()
-            .filter(|(_, files)| !files.iter().all(|file| exists(file)))
-            .map(|(kind, _)| kind.name);
+            .any(|it| self.files.contains(&it.replaces))
+    }
+}
+
+impl Selection {
+    /// Fails without curl, with which the lab queries the service, or if `--server` names a server
+    /// that cannot be used.
+    pub(crate) fn new() -> Result<Self, LabError> {
+        if named::find("curl").is_none() {
+            return Err(LabError::other("curl is not installed: apt install curl"));
+        }
+        let installation = |(kind, files): (&'static ServerKind, _)| {
+            let installation = Installation {
+                kind,
+                files,
+                problem: OnceLock::new(),
+                is_skipped: false,
+            };
+            (kind.name, installation)
+        };
+        let servers = BTreeMap::from(REQUIREMENTS.map(installation));
+        if let Some(error) = servers
+            .values()
+            .filter(|it| it.is_named())
+            .find_map(Installation::error)
+        {
+            return Err(error);
+        }
         Ok(Self {
-            missing: missing.collect(),
-            skipped: Facts::new(),
+            servers,
             has_stand_in: false,
         })
     }
 
-    /// Fails unless all of `kinds` are installed.
+    /// Fails unless all of `kinds` can be used.
     pub(crate) fn require(&self, kinds: &[&'static ServerKind]) -> Result<(), LabError> {
-        match kinds.iter().find(|kind| self.missing.contains(&kind.name)) {
-            Some(kind) => Err(LabError::NotInstalled(kind)),
-            None => Ok(()),
+        let error = kinds
+            .iter()
+            .find_map(|kind| self.servers.get(kind.name)?.error());
+        error.map_or(Ok(()), Err)
+    }
+
+    /// Treats the server whose start failed with `error` as unusable from now on, so that the caller
+    /// can choose again. Returns the error if that would not help, or if the user named the server.
+    pub(crate) fn note_failure(&mut self, error: LabError) -> Result<(), LabError> {
+        let name = match &error {
+            LabError::Failed { kind, .. } => *kind,
+            LabError::NotInstalled(kind) => kind.name,
+            LabError::Io(_) | LabError::Http(_) => return Err(error),
+        };
+        match self.servers.get_mut(name) {
+            Some(server) if server.problem().is_none() && !server.is_named() => {
+                server.problem = Some(Problem::Failed(error.to_string())).into();
+                Ok(())
+            }
+            _ => Err(error),
         }
+    }
+
+    pub(crate) fn has_skipped(&self, kind: &ServerKind) -> bool {
+        self.servers.get(kind.name).is_some_and(|it| it.is_skipped)
     }
 
     /// Returns the product that the lab runs for `requested`. MariaDB stands in for MySQL.
@@ -77,7 +157,20 @@ impl Selection {
 
     /// Returns the sections of `environment.json` that record what was skipped or replaced.
     pub(crate) fn environment(&self) -> Environment {
-        let mut environment = Environment::from([(SKIPPED_SECTION, self.skipped.clone())]);
+        let mut environment = Environment::new();
+        for server in self.servers.values().filter(|it| it.is_skipped) {
+            let (section, detail) = match server.problem() {
+                Some(Problem::Missing) | None => (SKIPPED_SECTION, server.kind.packages),
+                Some(Problem::Outdated(outdated)) => (OUTDATED_SECTION, outdated.version.as_str()),
+                Some(Problem::Failed(error)) => {
+                    (FAILED_SECTION, error.lines().next().unwrap_or_default())
+                }
+            };
+            environment
+                .entry(section)
+                .or_default()
+                .insert(server.kind.name.to_string(), detail.to_string());
+        }
         if self.has_stand_in {
             let stand_in = (STAND_IN_FIELD.to_string(), Product::Mysql.to_string());
             environment.insert(MARIADB.name, [stand_in].into());
@@ -94,10 +187,10 @@ impl Selection {
         }
 
         if plan.database == Database::Postgres && !self.admits(&POSTGRES) {
-            plan.database = if self.missing.contains(&MARIADB.name) {
-                Database::Sqlite
-            } else {
+            plan.database = if self.admits(&MARIADB) {
                 Database::Mariadb
+            } else {
+                Database::Sqlite
             };
         }
         plan.strategies = self.strategies();
@@ -128,33 +221,19 @@ impl Selection {
         }
     }
 
+    /// Returns whether the server can be used. Otherwise, records and announces that it is skipped.
     pub(crate) fn admits(&mut self, kind: &ServerKind) -> bool {
-        let &ServerKind { name, packages, .. } = kind;
-        let is_missing = self.missing.contains(&name);
-        if is_missing && self.skipped.insert(name.into(), packages.into()).is_none() {
-            print_notice(format_args!(
-                "Skipping {name}, which is not installed: apt install {packages}"
-            ));
+        let Some(server) = self.servers.get_mut(kind.name) else {
+            return true;
+        };
+        let Some(error) = server.error() else {
+            return true;
+        };
+        if !std::mem::replace(&mut server.is_skipped, true) {
+            print_notice(format_args!("Skipping {}, because {error}", kind.name));
         }
-        !is_missing
+        false
     }
-}
-
-/// Returns whether an absolute path exists, or a program is in a directory that the lab searches.
-fn exists(file: &str) -> bool {
-    if named::chosen().iter().any(|it| it.replaces == file) {
-        return true;
-    }
-    let postgres = Path::new("/usr/lib/postgresql")
-        .read_dir()
-        .into_iter()
-        .flatten()
-        .flatten();
-    named::search_path()
-        .into_iter()
-        .chain([PathBuf::from("/usr/sbin")])
-        .chain(postgres.map(|version| version.path().join("bin")))
-        .any(|dir| dir.join(file).is_file())
 }
 
 #[cfg(test)]
@@ -163,11 +242,11 @@ mod tests {
     use crate::harness::bench::plan::tests::plan;
 
     fn without_servers() -> Selection {
-        Selection {
-            missing: REQUIREMENTS.iter().map(|(kind, _)| kind.name).collect(),
-            skipped: Facts::new(),
-            has_stand_in: false,
+        let mut selection = Selection::new().unwrap();
+        for server in selection.servers.values_mut() {
+            server.problem = Some(Problem::Missing).into();
         }
+        selection
     }
 
     #[test]
@@ -181,7 +260,10 @@ mod tests {
                 .iter()
                 .all(|kind| kind.spec().server.is_none())
         );
-        assert_eq!(selection.skipped["postgres"], "postgresql");
+        assert_eq!(
+            selection.environment()[SKIPPED_SECTION]["postgres"],
+            "postgresql"
+        );
     }
 
     #[test]

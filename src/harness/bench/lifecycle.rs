@@ -15,14 +15,15 @@ use crate::harness::bench::journal::{Cell, Event, EventKind, Journal, now};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::testbed::Testbed;
-use crate::harness::lab::LabError;
+use crate::harness::lab::{LabError, READY_TIMEOUT};
 
 /// The observer of what the harness itself does. Stored journals contain this name.
 pub(crate) const HARNESS: &str = "stage";
 /// The start of the note in the journal of a scenario that could not be run.
 pub(crate) const FAILURE_PREFIX: &str = "could not run: ";
-/// The time limit for starting or repairing a testbed.
-const START_TIMEOUT: Duration = Duration::from_secs(150);
+/// The time limit for starting or repairing a testbed. It leaves a server time to report why it
+/// did not start.
+const START_TIMEOUT: Duration = READY_TIMEOUT.saturating_add(Duration::from_secs(60));
 
 /// One trial with a testbed to itself.
 pub(crate) struct Scenario {

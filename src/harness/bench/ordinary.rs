@@ -171,8 +171,11 @@ impl Purchase<'_> {
             let Some([(1..), version]) = tx.read(READ_STOCK).await? else {
                 return tx.finish(Outcome::SoldOut).await;
             };
-            if tx.update(&update, &[version]).await? {
-                return self.insert_and_commit(tx).await;
+            match tx.update(&update, &[version]).await {
+                Ok(true) => return self.insert_and_commit(tx).await,
+                // With `innodb_snapshot_isolation`, MariaDB reports a changed row as error 1020.
+                Ok(false) | Err(Refusal::Conflict) => {}
+                Err(refusal) => return Err(refusal),
             }
             tx.finish(Outcome::SoldOut).await?;
         }

@@ -17,6 +17,10 @@ use crate::harness::server::{self, Facts, ServerKind};
 pub(crate) const DURABILITY_FIELD: &str = "an answer survives";
 /// The section of `environment.json` that maps servers which are not installed to their packages.
 pub(crate) const SKIPPED_SECTION: &str = "skipped";
+/// The section of `environment.json` that maps servers which are too old to their versions.
+pub(crate) const OUTDATED_SECTION: &str = "outdated";
+/// The section of `environment.json` that maps servers which did not start to their errors.
+pub(crate) const FAILED_SECTION: &str = "failed";
 /// The section of `environment.json` that describes the fault matrix at the time of a fault run.
 pub(crate) const MATRIX_SECTION: &str = "matrix";
 /// The field of [`MATRIX_SECTION`] that holds the number of scenarios which the plan selected.
@@ -28,6 +32,13 @@ pub(crate) const STAND_IN_FIELD: &str = "stands_in_for";
 
 /// The field of the section `machine` that holds the time for which the servers' disk syncs a write.
 pub(crate) const FSYNC_FIELD: &str = "fsync_ms";
+/// The field of the section `machine` that is set if the servers' files were in memory. It is
+/// [`BY_TMPDIR`] if that variable was the cause.
+pub(crate) const IN_MEMORY_FIELD: &str = "data_in_memory";
+pub(crate) const BY_TMPDIR: &str = "TMPDIR";
+/// The fields of the section `machine` that are set if the open file limit restricted the load.
+pub(crate) const OPEN_FILES_FIELD: &str = "open_files";
+pub(crate) const CONNECTIONS_FIELD: &str = "connections_max";
 /// The field of a server's section that says whether its connections were encrypted: `on` or `off`.
 pub(crate) const TLS_FIELD: &str = "tls";
 /// The copy of the file that `--requirements` named.
@@ -63,10 +74,10 @@ pub(super) fn write_plan(out: &Path, plan: &impl Serialize) -> io::Result<()> {
 
 /// Awaits a command that records a run in `out`. If it fails before its first journal, removes the
 /// files that describe the run, so that the corrected command can use the same directory.
-pub(crate) async fn record_in<E>(
+pub(crate) async fn record_in<T, E>(
     out: &Path,
-    command: impl Future<Output = Result<(), E>>,
-) -> Result<(), E> {
+    command: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
     let was_empty = std::fs::read_dir(out).map_or(true, |mut files| files.next().is_none());
     let result = command.await;
     if result.is_err() && was_empty && !has_journals(out) {

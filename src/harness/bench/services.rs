@@ -5,7 +5,6 @@ mod counters;
 mod response;
 mod terms;
 
-use std::net::SocketAddrV4;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -293,7 +292,7 @@ impl Services {
             Box::pin(send_purchase(request, key, body)).await
         } else {
             let node = &self.services[via % self.services.len()];
-            let service = SocketAddrV4::new(node.ip, node.kind.port);
+            let service = node.address();
             self.connections.post(service, &path, key, &body).await.ok()
         };
         let attempt = purchase_outcome(response, self.limits);

@@ -15,7 +15,7 @@ use crate::harness::bench::journal::{Answer, Call, EventKind, Phase, now};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Counters, Purchase, SALE_MAX, Services};
-use crate::harness::bench::statements;
+use crate::harness::bench::{open_files, statements};
 use crate::harness::lab::Node;
 
 /// No request is sent after this time. Those in flight still complete.
@@ -27,15 +27,11 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// Each retry waits twice as long as the one before, and at least for the response's `Retry-After`.
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
-/// Buyers share this many connections, as they would behind a gateway. The wait for one counts
-/// towards their latency.
-const CONNECTIONS_MAX: usize = 8000;
-/// The open files that the rest of the process needs.
-const OTHER_FILES: u64 = 500;
 
 struct Spike<'a> {
     services: &'a Services,
     record: &'a Record,
+    /// The wait for a connection counts towards a buyer's latency.
     connections: Semaphore,
     /// Whether this machine allows too few open files, so that a wait for a connection is the load
     /// generator's delay rather than the service's.
@@ -73,8 +69,8 @@ pub(super) async fn run(services: &Services, record: &Record, servers: &[&Node])
     let spike = Spike {
         services,
         record,
-        connections: Semaphore::new(connections_max()),
-        lacks_connections: connections_max() < CONNECTIONS_MAX,
+        connections: Semaphore::new(open_files::connections_max()),
+        lacks_connections: open_files::restricts_load(),
         stop_at: Instant::now() + time_limit(trial),
         accepted,
     };
@@ -193,13 +189,6 @@ async fn poll(services: &Services, record: &Record, orders: UnboundedReceiver<(A
         has_stopped.fetch_or(started.elapsed() >= SALE_MAX, Ordering::Relaxed);
     };
     orders.for_each_concurrent(POLLS_MAX, &poll_one).await;
-}
-
-/// Idle connections to one process stay open while others are busy, so half the limit is reserve.
-fn connections_max() -> usize {
-    let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    let usable = files.map_or(u64::MAX, |files| files.saturating_sub(OTHER_FILES) / 2);
-    usable.clamp(1, CONNECTIONS_MAX as u64) as usize
 }
 
 #[cfg(test)]

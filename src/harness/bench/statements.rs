@@ -9,8 +9,7 @@ pub(super) const OBSERVER: &str = "database";
 pub(super) const COUNTER: &str = "statements";
 
 const PSQL: &str = "psql -h $IP -U flashlock postgres -XAt -c";
-const MYSQL_COUNT: &str =
-    r#"mariadb --no-defaults -h $IP -u root -N -e "SHOW GLOBAL STATUS LIKE 'Questions'""#;
+const MYSQL_COUNT: &str = "mysql> SHOW GLOBAL STATUS LIKE 'Questions'";
 
 /// Restarts PostgreSQL with `pg_stat_statements`, if that is installed. MySQL always counts.
 ///

@@ -1,12 +1,34 @@
 //! A TCP proxy that adds network latency, such as that between two availability zones.
+//!
+//! The proxy shares its cores with what it measures. One thread therefore serves all connections, and
+//! each wake-up forwards everything that is due.
 
-use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::sync::Arc;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc;
-use std::thread;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::mpsc::{self, OwnedPermit, UnboundedReceiver, UnboundedSender};
+
+use super::platform::Timer;
+
+const CHUNK_BYTES: usize = 64 * 1024;
+/// A connection stops reading while this many chunks are under way in one direction.
+const CHUNKS_MAX: usize = 1024;
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
+
+static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
+    Builder::new_multi_thread()
+        .worker_threads(1)
+        .thread_name("delay-proxy")
+        .enable_all()
+        .build()
+});
 
 /// An adjustable latency, shared by all proxies that are started from this value or its clones.
 #[derive(Debug, Clone, Default)]
@@ -17,7 +39,7 @@ pub struct Distance {
 impl Distance {
     /// Sets the added round-trip time in milliseconds. Each direction is delayed by half of it.
     ///
-    /// Waking the proxy's threads adds a little more. That is not deducted, because it shrinks when
+    /// Waking the proxy's thread adds a little more. That is not deducted, because it shrinks when
     /// the cores are busy, and the delay must never be shorter than requested.
     pub fn set_round_trip(&self, ms: f64) {
         self.one_way_us
@@ -25,60 +47,109 @@ impl Distance {
     }
 
     /// Starts a proxy from `at:port` to `server:port`, which runs until this process exits.
-    ///
-    /// It uses threads, because Tokio's timers can be a millisecond late.
     pub fn lead(&self, at: Ipv4Addr, server: Ipv4Addr, port: u16) -> io::Result<()> {
-        let listener = TcpListener::bind((at, port))?;
-        let distance = self.clone();
-        thread::spawn(move || {
-            for client in listener.incoming().flatten() {
-                if let Ok(server) = TcpStream::connect((server, port)) {
-                    let _closed = distance
-                        .forward(&client, &server)
-                        .and_then(|()| distance.forward(&server, &client));
-                }
-            }
-        });
+        let _context = RUNTIME.as_ref().map_err(io::Error::other)?.enter();
+        let listener = std::net::TcpListener::bind((at, port))?;
+        listener.set_nonblocking(true)?;
+
+        let (queue, chunks) = mpsc::unbounded_channel();
+        let link = Link {
+            distance: self.clone(),
+            server: SocketAddrV4::new(server, port),
+            queue,
+        };
+        tokio::spawn(deliver(chunks, Timer::new()?));
+        tokio::spawn(link.accept(TcpListener::from_std(listener)?));
         Ok(())
     }
+}
 
-    /// Forwards one direction. One thread timestamps each read, and another writes it when due.
-    fn forward(&self, from: &TcpStream, to: &TcpStream) -> io::Result<()> {
-        let mut from = from.try_clone()?;
-        let mut to = to.try_clone()?;
-        to.set_nodelay(true)?;
+/// The path to one server, which all its connections share.
+#[derive(Clone)]
+struct Link {
+    distance: Distance,
+    server: SocketAddrV4,
+    /// All chunks have the same delay, so they become due in this order.
+    queue: UnboundedSender<Chunk>,
+}
 
-        let (sender, receiver) = mpsc::channel::<(Instant, Vec<u8>)>();
-        let delay_us = Arc::clone(&self.one_way_us);
-        thread::spawn(move || {
-            let mut bytes = vec![0; 64 * 1024];
-            while let Ok(count @ 1..) = from.read(&mut bytes) {
-                let due = Instant::now() + Duration::from_micros(delay_us.load(Ordering::Relaxed));
-                if sender.send((due, bytes[..count].to_vec())).is_err() {
-                    break;
-                }
+/// The bytes of one read.
+struct Chunk {
+    due: Instant,
+    bytes: Vec<u8>,
+    writer: OwnedPermit<Vec<u8>>,
+}
+
+impl Link {
+    async fn accept(self, listener: TcpListener) {
+        loop {
+            match listener.accept().await {
+                Ok((client, _)) => drop(tokio::spawn(self.clone().connect(client))),
+                Err(_out_of_files) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
             }
-        });
-        thread::spawn(move || {
-            // By default, Linux may end each sleep 50 µs late.
-            #[cfg(target_os = "linux")]
-            let _stays_late = rustix::thread::set_current_timer_slack(std::num::NonZero::new(1));
-
-            for (due, bytes) in receiver {
-                thread::sleep(due.saturating_duration_since(Instant::now()));
-                if to.write_all(&bytes).is_err() {
-                    break;
-                }
-            }
-            let _closed = to.shutdown(Shutdown::Both);
-        });
-        Ok(())
+        }
     }
+
+    async fn connect(self, mut client: TcpStream) -> io::Result<()> {
+        let mut server = TcpStream::connect(self.server).await?;
+        client.set_nodelay(true)?;
+        server.set_nodelay(true)?;
+
+        let (from_client, to_client) = client.split();
+        let (from_server, to_server) = server.split();
+        let (requests, responses) = tokio::join!(
+            self.forward(from_client, to_server),
+            self.forward(from_server, to_client)
+        );
+        requests.and(responses)
+    }
+
+    /// Forwards one direction, and then the end of its stream.
+    async fn forward(&self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
+        let (sender, mut due_chunks) = mpsc::channel::<Vec<u8>>(CHUNKS_MAX);
+        let reading = async move {
+            let mut buffer = vec![0; CHUNK_BYTES];
+            while let Ok(count @ 1..) = from.read(&mut buffer).await {
+                let delay_us = self.distance.one_way_us.load(Ordering::Relaxed);
+                let chunk = Chunk {
+                    due: Instant::now() + Duration::from_micros(delay_us),
+                    bytes: buffer[..count].to_vec(),
+                    writer: sender
+                        .clone()
+                        .reserve_owned()
+                        .await
+                        .map_err(io::Error::other)?,
+                };
+                self.queue.send(chunk).map_err(io::Error::other)?;
+            }
+            Ok(())
+        };
+        let writing = async {
+            while let Some(bytes) = due_chunks.recv().await {
+                to.write_all(&bytes).await?;
+            }
+            to.shutdown().await
+        };
+        tokio::try_join!(reading, writing).map(drop)
+    }
+}
+
+/// Hands each chunk to its connection when it is due.
+async fn deliver(mut chunks: UnboundedReceiver<Chunk>, timer: Timer) -> io::Result<()> {
+    while let Some(Chunk { due, bytes, writer }) = chunks.recv().await {
+        timer.sleep_until(due).await?;
+        writer.send(bytes);
+    }
+    Ok(())
 }
 
 // Only Linux routes all of 127.0.0.0/8 to the loopback interface by default.
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::io::{Read, Write};
+    use std::net::{Shutdown, TcpListener, TcpStream};
+    use std::thread;
+
     use super::*;
 
     #[test]
@@ -103,5 +174,13 @@ mod tests {
         client.read_exact(&mut response).unwrap();
         assert_eq!(&response, b"ping");
         assert!(started_at.elapsed() >= Duration::from_millis(20));
+
+        // Bytes that are under way when the client closes still arrive, in order.
+        let request: Vec<u8> = (0..1_000_000).map(|n| (n % 251) as u8).collect();
+        client.write_all(&request).unwrap();
+        client.shutdown(Shutdown::Write).unwrap();
+        let mut echo = Vec::new();
+        client.read_to_end(&mut echo).unwrap();
+        assert!(echo == request);
     }
 }

@@ -9,11 +9,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::process::Process;
-use super::{DATABASE, LabError, PORT, Variable, platform, shell};
+use super::{DATABASE, LabError, Variable, mysql, platform, shell, version};
 use crate::harness::server::{Durability, Facts, ServerKind, facts};
 
 /// The startup limit. MySQL, RabbitMQ and Kafka can need more than a minute on a busy machine.
-const READY_TIMEOUT: Duration = Duration::from_secs(180);
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(180);
 /// The lines of its log that explain why a server did not start.
 const LOG_LINES_MAX: usize = 20;
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
@@ -22,6 +22,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// The shell's exit status for a missing program.
 const COMMAND_NOT_FOUND: i32 = 127;
+/// The exit status of `timeout` if it has ended its command.
+const TIMED_OUT: i32 = 124;
 /// The key of the durability class. Saved runs contain it, so it must not change.
 const DURABILITY_KEY: &str = "an answer survives";
 
@@ -36,6 +38,7 @@ pub struct Node {
     pub ip: Ipv4Addr,
     /// The working directory, which holds the configuration, data and log.
     pub dir: PathBuf,
+    pub(super) port: u16,
     pub(super) env: Vec<Variable>,
 }
 
@@ -47,14 +50,17 @@ impl Node {
 
     /// Like [`Self::url`], but names this node alone, even if clients are given the whole cluster.
     pub(crate) fn own_url(&self) -> String {
-        expand_url(self.kind, self.ip, &self.ip.to_string(), DATABASE)
+        let own = [
+            ("ALL", self.ip.to_string()),
+            ("FIRST", self.ip.to_string()),
+            ("DATABASE", DATABASE.to_string()),
+        ];
+        self.expand(self.kind.url, &own)
     }
 
     /// Returns the address on which the server accepts clients.
     pub(crate) fn address(&self) -> SocketAddrV4 {
-        let moved = self.env.iter().find(|(name, _)| *name == PORT);
-        let port = moved.and_then(|(_, port)| port.parse().ok());
-        SocketAddrV4::new(self.ip, port.unwrap_or(self.kind.port))
+        SocketAddrV4::new(self.ip, self.port)
     }
 
     /// Returns whether the process has not exited. It may be paused.
@@ -72,12 +78,12 @@ impl Node {
     }
 
     fn database_url(&self, name: &str) -> String {
-        let all = self
-            .env
-            .iter()
-            .find(|(name, _)| *name == "ALL")
-            .map_or("", |(_, all)| all);
-        expand_url(self.kind, self.ip, all, name)
+        self.expand(self.kind.url, &[("DATABASE", name.to_string())])
+    }
+
+    /// Replaces the variables in `template`, preferring `overrides` to the node's own.
+    pub(crate) fn expand(&self, template: &str, overrides: &[Variable]) -> String {
+        expand(template, overrides.iter().chain(&self.env))
     }
 
     /// Creates an empty database on this server and returns its URL.
@@ -165,9 +171,19 @@ impl Node {
     ) -> Result<String, LabError> {
         // If this node is down, the command could reach an unrelated server bound to 0.0.0.0.
         if !self.process.listens(self.address()) {
-            return Err(self.failed(line, "the server is not listening".to_string()));
+            return Err(self.failed(
+                line,
+                format!("the server is not listening on {}", self.address()),
+            ));
         }
-        self.bash(line, timeout, env).await
+        let Some(sql) = line.strip_prefix(mysql::PROMPT) else {
+            return self.bash(line, timeout, env).await;
+        };
+        let query = Box::pin(mysql::query(self.address(), self.expand(sql, env)));
+        match tokio::time::timeout(timeout, query).await {
+            Ok(rows) => rows.map_err(|error| self.failed(line, error.to_string())),
+            Err(_elapsed) => Err(self.failed(line, no_response(timeout))),
+        }
     }
 
     async fn bash(
@@ -183,7 +199,11 @@ impl Node {
 
         let result = tokio::process::Command::from(bash).output().await?;
         if !result.status.success() {
-            let output = String::from_utf8_lossy(&result.stderr).into();
+            let output = match String::from_utf8_lossy(&result.stderr).trim() {
+                "" if result.status.code() == Some(TIMED_OUT) => no_response(timeout),
+                "" => result.status.to_string(),
+                message => message.to_string(),
+            };
             return Err(self.failed(line, output));
         }
         Ok(String::from_utf8_lossy(&result.stdout).into())
@@ -198,31 +218,50 @@ impl Node {
 
     pub(super) async fn wait_until_ready(&self) -> Result<(), LabError> {
         let started_at = Instant::now();
-        while !self.facts().await.contains_key(self.kind.shows[0]) {
-            let ended = self.process.ended();
-            if ended == Some(COMMAND_NOT_FOUND) {
-                return Err(LabError::NotInstalled(self.kind));
-            }
-            if ended.is_some() {
-                return Err(self.failed_to_start("it exited"));
-            }
-            if started_at.elapsed() > READY_TIMEOUT {
-                return Err(self.failed_to_start(&format!(
-                    "it was not ready after {} s, so the machine may be overloaded",
-                    READY_TIMEOUT.as_secs()
-                )));
-            }
-            // Each probe starts processes, which would slow down a server that is already slow.
-            tokio::time::sleep(PROBE_INTERVAL.max(started_at.elapsed() / 20)).await;
+        let mut last_error = None;
+        while let Err(error) = self.probe().await {
+            let cause = match self.process.ended() {
+                Some(COMMAND_NOT_FOUND) => return Err(LabError::NotInstalled(self.kind)),
+                Some(status) => format!("it exited with status {status}"),
+                None if started_at.elapsed() > READY_TIMEOUT => {
+                    format!("it was not ready after {} s", READY_TIMEOUT.as_secs())
+                }
+                None => {
+                    last_error = Some(error);
+                    // Each probe starts processes, which would slow down a server that is already slow.
+                    tokio::time::sleep(PROBE_INTERVAL.max(started_at.elapsed() / 20)).await;
+                    continue;
+                }
+            };
+            return Err(self.failed_to_start(&cause, &last_error.unwrap_or(error)));
         }
         Ok(())
     }
 
-    fn failed_to_start(&self, cause: &str) -> LabError {
+    /// Fails with the reason if the server is not ready.
+    async fn probe(&self) -> Result<(), String> {
+        let field = self.kind.shows[0];
+        match self.run(self.kind.ask, PROBE_TIMEOUT, &[]).await {
+            Ok(status) if facts(&status).contains_key(field) => Ok(()),
+            Ok(status) => Err(format!(
+                "its status lacks {field}, and begins with {:?}",
+                status.lines().next().unwrap_or_default()
+            )),
+            Err(LabError::Failed { said, .. }) => Err(said.replace('\n', " ")),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// The first line of the error makes sense alone, because summaries show only that.
+    fn failed_to_start(&self, cause: &str, probe_error: &str) -> LabError {
+        let mut message = format!("{cause}. The last probe failed: {probe_error}.");
+        if let Some(outdated) = version::outdated(self.kind) {
+            message += &format!(" {outdated}");
+        }
         let log = self.log();
         let lines: Vec<_> = log.lines().collect();
         let end = lines[lines.len().saturating_sub(LOG_LINES_MAX)..].join("\n");
-        self.failed("startup", format!("{cause}.\nIts log ends:\n{end}"))
+        self.failed("startup", format!("{message}\nIts log ends:\n{end}"))
     }
 
     fn failed(&self, line: &str, output: String) -> LabError {
@@ -234,11 +273,43 @@ impl Node {
     }
 }
 
-/// Fills in the URL template of `kind`. The addresses in `all` are separated by spaces.
-fn expand_url(kind: &ServerKind, ip: Ipv4Addr, all: &str, database: &str) -> String {
-    kind.url
-        .replace("$IP", &ip.to_string())
-        .replace("$FIRST", all.split(' ').next().unwrap_or_default())
-        .replace("$ALL", &all.replace(' ', ","))
-        .replace("$DATABASE", database)
+fn no_response(timeout: Duration) -> String {
+    format!("no response within {} s", timeout.as_secs())
+}
+
+/// Replaces each `$NAME` with the first of `variables` that has the name. `$ALL` becomes a list with
+/// commas, and a port after it applies to every address.
+fn expand<'a>(template: &str, variables: impl Iterator<Item = &'a Variable> + Clone) -> String {
+    let mut parts = template.split('$');
+    let start = parts.next().unwrap_or_default();
+    let mut end = String::new();
+    for part in parts.rev() {
+        let rest = part.trim_start_matches(|c: char| c.is_ascii_uppercase() || c == '_');
+        let name = &part[..part.len() - rest.len()];
+        end.insert_str(0, rest);
+        let value = match variables.clone().find(|(known, _)| *known == name) {
+            Some(("ALL", addresses)) => {
+                let port = end.split(|c: char| c != ':' && !c.is_ascii_digit()).next();
+                addresses.replace(' ', &format!("{},", port.unwrap_or_default()))
+            }
+            Some((_, value)) => value.clone(),
+            None => format!("${name}"),
+        };
+        end.insert_str(0, &value);
+    }
+    format!("{start}{end}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_host_of_a_url_has_the_port() {
+        let variables = [("ALL", "a b"), ("PGPORT", "7"), ("DATABASE", "$ALL")];
+        let variables = variables.map(|(name, value)| (name, value.to_string()));
+        let url = expand("x://$ALL:$PGPORT/$DATABASE?$OTHER", variables.iter());
+        assert_eq!(url, "x://a:7,b:7/$ALL?$OTHER");
+        assert_eq!(expand("x://$ALL#m", variables.iter()), "x://a,b#m");
+    }
 }

@@ -51,10 +51,16 @@ impl Partition {
         let relays = lab.addresses(cluster.kind.nodes)?;
         let isolated = watch::Sender::new(None);
         for (&relay, &member) in relays.iter().zip(&members) {
-            for &port in cluster.peer_ports {
+            for &usual_port in cluster.peer_ports {
+                let port = lab.port(usual_port);
                 let listener = TcpListener::bind((relay, port)).await?;
                 let destination = SocketAddrV4::new(member, port);
-                tokio::spawn(accept(listener, destination, isolated.subscribe()));
+                tokio::spawn(accept(
+                    listener,
+                    destination,
+                    usual_port,
+                    isolated.subscribe(),
+                ));
             }
         }
 
@@ -96,7 +102,7 @@ pub(crate) async fn leader(cluster: &Consensus, nodes: &[Node]) -> Result<usize,
 
 async fn is_leader(cluster: &Consensus, node: &Node) -> bool {
     let query = async {
-        let mut connection = TcpStream::connect((node.ip, node.kind.port)).await?;
+        let mut connection = TcpStream::connect(node.address()).await?;
         let request = cluster.status_request.as_bytes();
         connection.write_all(request).await?;
         let mut response = String::new();
@@ -110,12 +116,14 @@ async fn is_leader(cluster: &Consensus, node: &Node) -> bool {
 async fn accept(
     listener: TcpListener,
     destination: SocketAddrV4,
+    usual_port: u16,
     isolated: watch::Receiver<Option<Member>>,
 ) {
     while let Ok((client, SocketAddr::V4(source))) = listener.accept().await {
         let link = Link {
             source,
             destination,
+            usual_port,
             isolated: isolated.clone(),
             crosses_partition: OnceLock::new(),
         };
@@ -127,6 +135,7 @@ async fn accept(
 struct Link {
     source: SocketAddrV4,
     destination: SocketAddrV4,
+    usual_port: u16,
     isolated: watch::Receiver<Option<Member>>,
     crosses_partition: OnceLock<bool>,
 }
@@ -137,7 +146,7 @@ impl Link {
         let mut server = self.connect().await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
-        if self.destination.port() == ELECTION_PORT {
+        if self.usual_port == ELECTION_PORT {
             forward_server_id(&mut client, &mut server).await?;
         }
 

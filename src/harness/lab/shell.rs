@@ -52,8 +52,8 @@ pub(super) fn prepare_server(
 /// Returns a command that runs `script` in `dir` under a `launcher` such as `timeout 30`. `PATH` is
 /// extended with the directories in which Debian installs servers, and `--server` overrides it.
 pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]) -> Command {
-    let mut prelude =
-        "for bin in /usr/sbin /usr/lib/postgresql/*/bin; do PATH=$PATH:$bin; done".to_string();
+    // Unlike the databases' clients, this one reads no variable. A later `-p` overrides the port.
+    let mut prelude = r#"redis-cli() { command redis-cli -p $REDIS_PORT "$@"; }"#.to_string();
     let mut programs = Vec::new();
     for (index, server) in named::chosen().iter().enumerate() {
         prelude += &format!("; hash -p \"$SERVER_{index}\" {}", server.replaces);

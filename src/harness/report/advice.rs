@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 
 use super::Presentation;
 use super::export::{self, terminal};
-use super::section::{closest, java_reference, servers_cell, setup, shortlist};
+use super::section::{closest, java_reference, machine_limits, servers_cell, setup, shortlist};
 use crate::harness::advise::{
     Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, redis_advice,
     redis_in_front, tie, unmeasured, variations,
@@ -75,6 +75,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
 
     let mut warnings = Vec::from_iter(assumption(run, requirements));
     warnings.extend(unmeasured(run, requirements, ranking.condition));
+    warnings.extend(machine_limits(run));
     if run.outcome != Outcome::Held {
         warnings.push(run.outcome.summary());
     }

@@ -20,7 +20,7 @@ mod sweep;
 use std::path::Path;
 
 pub(super) use self::decision::{servers_cell, shortlist};
-pub(super) use self::notes::unrecorded_gates;
+pub(super) use self::notes::{machine_limits, unrecorded_gates};
 pub(super) use self::ordinary::java_reference;
 pub(super) use self::own_sale::closest;
 pub(super) use self::safety::finding_cell;

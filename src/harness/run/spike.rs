@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Outcome, Row, Run, format_number};
+use super::{Row, Run, format_number};
 use crate::harness::text::{Text, text};
 
 pub(crate) const LOSER_P99: &str = "loser_p99_ms";
@@ -43,10 +43,10 @@ impl Run {
         rows
     }
 
-    /// Returns a comparison for each kind of transaction in the spike, if the run passed.
+    /// Returns a comparison for each kind of transaction in the spike, if the run is ranked.
     pub(crate) fn redis_in_front(&self) -> Vec<RedisInFront<'_>> {
         let spikes = self.spikes();
-        if spikes.is_empty() || self.outcome != Outcome::Held || self.is_partial() {
+        if spikes.is_empty() || !self.is_ranked() {
             return Vec::new();
         }
         let kinds = spikes.chunk_by(|a, b| a.is_batched() == b.is_batched());

@@ -4,6 +4,8 @@ use serde_json::Value;
 
 use super::{Consensus, Durability, ServerKind};
 
+pub(super) const RAFT_PORT: u16 = 2380;
+
 /// A single etcd member.
 pub const ETCD: ServerKind = ServerKind {
     name: "etcd",
@@ -14,19 +16,19 @@ pub const ETCD: ServerKind = ServerKind {
     port: 2379,
     conf: "",
     run: "peers=(${PEERS:-$ALL})
-          n=0; for ip in ${peers[@]}; do all=$all,n$((++n))=http://$ip:2380; done
+          n=0; for ip in ${peers[@]}; do all=$all,n$((++n))=http://$ip:$RAFT_PORT; done
           exec etcd --name n$N --data-dir data --initial-cluster ${all#,} \
-              --listen-client-urls http://$IP:2379 --advertise-client-urls http://$IP:2379 \
-              --listen-peer-urls http://$IP:2380 \
-              --initial-advertise-peer-urls http://${peers[N - 1]}:2380 $OPTIONS",
-    ask: "curl -fs http://$IP:2379/health &&
-          curl -fs http://$IP:2379/version | tr ',{}' '\\n\\n\\n' &&
-          curl -fs http://$IP:2379/metrics |
+              --listen-client-urls http://$IP:$GRPC_PORT --advertise-client-urls http://$IP:$GRPC_PORT \
+              --listen-peer-urls http://$IP:$RAFT_PORT \
+              --initial-advertise-peer-urls http://${peers[N - 1]}:$RAFT_PORT $OPTIONS",
+    ask: "curl -fsS http://$IP:$GRPC_PORT/health &&
+          curl -fsS http://$IP:$GRPC_PORT/version | tr ',{}' '\\n\\n\\n' &&
+          curl -fsS http://$IP:$GRPC_PORT/metrics |
               awk '/^grpc_server_msg_received_total/ { n += $2 }
                    END { printf \"grpc_received %d\", n }'",
     join: "",
     create: "",
-    url: "http://$IP:2379",
+    url: "http://$IP:$GRPC_PORT",
     shows: &["etcdserver"],
     work: &["grpc_received"],
     durability: |_| Durability::Fsync,
@@ -35,7 +37,7 @@ pub const ETCD: ServerKind = ServerKind {
 /// A cluster of three members.
 pub(crate) const CONSENSUS: Consensus = Consensus {
     kind: &ServerKind { nodes: 3, ..ETCD },
-    peer_ports: &[2380],
+    peer_ports: &[RAFT_PORT],
     status_request: "POST /v3/maintenance/status HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}",
     is_leader,
 };

@@ -12,14 +12,14 @@ pub const FLASHLOCK: ServerKind = ServerKind {
     user: None,
     port: 8080,
     conf: "",
-    run: "FLASHLOCK_LISTEN=$IP:8080 \
+    run: "FLASHLOCK_LISTEN=$IP:$SERVICE_PORT \
           exec \"${FLASHLOCK_BIN:-flashlock-is-not-running-this}\" ${SUBCOMMAND:-serve} $OPTIONS",
-    ask: "curl -fs http://$IP:8080/healthz >/dev/null && echo healthy:yes &&
-          { curl -fs http://$IP:8080/metrics | grep ^flashlock_fence_refusals_total ||
+    ask: "curl -fsS http://$IP:$SERVICE_PORT/healthz >/dev/null && echo healthy:yes &&
+          { curl -fsS http://$IP:$SERVICE_PORT/metrics | grep ^flashlock_fence_refusals_total ||
             echo flashlock_fence_refusals_total 0; }",
     join: "",
     create: "",
-    url: "http://$IP:8080",
+    url: "http://$IP:$SERVICE_PORT",
     shows: &["healthy"],
     work: &[
         "flashlock_fence_refusals_total",

@@ -15,12 +15,12 @@ pub const MARIADB: ServerKind = ServerKind {
               --skip-name-resolve --auth-root-authentication-method=normal || exit
           exec mariadbd --defaults-file=$PWD/conf --datadir=$PWD/data --bind-address=$IP \
               --socket=sock $OPTIONS",
-    ask: "mariadb --no-defaults -h $IP -u root -N -e \"SHOW GLOBAL VARIABLES;
-              SHOW GLOBAL STATUS LIKE 'Innodb_os_log_written'\" |
-          sed s/^Innodb_os_log_written/log_bytes/",
+    ask: "mysql> SHOW GLOBAL VARIABLES;
+          SELECT 'log_bytes', variable_value FROM information_schema.global_status
+          WHERE variable_name = 'Innodb_os_log_written'",
     join: "",
-    create: "mariadb --no-defaults -h $IP -u root -e \"CREATE DATABASE \\`$DATABASE\\`\"",
-    url: "mysql://root@$IP/$DATABASE",
+    create: "mysql> CREATE DATABASE `$DATABASE`",
+    url: "mysql://root@$IP:$MYSQL_TCP_PORT/$DATABASE",
     shows: &["version", "innodb_flush_log_at_trx_commit"],
     work: &["log_bytes"],
     durability: |node| match says(node, "innodb_flush_log_at_trx_commit") {
@@ -32,11 +32,12 @@ pub const MARIADB: ServerKind = ServerKind {
 /// A primary and an asynchronous replica. The URL names the primary, which needs `--log-bin`.
 pub(crate) const REPLICATED: ServerKind = ServerKind {
     nodes: 2,
-    join: "mariadb --no-defaults -h ${ALL#* } -u root -e \"
+    join: "mysql>
                SET GLOBAL server_id = 2, rpl_semi_sync_slave_enabled = ON;
-               CHANGE MASTER TO MASTER_HOST = '$IP', MASTER_USER = 'root';
-               START REPLICA\"",
-    url: "mysql://root@$FIRST/$DATABASE",
+               CHANGE MASTER TO MASTER_HOST = '$FIRST', MASTER_PORT = $MYSQL_TCP_PORT, MASTER_USER = 'root',
+                   MASTER_SSL_VERIFY_SERVER_CERT = 0;
+               START REPLICA",
+    url: "mysql://root@$FIRST:$MYSQL_TCP_PORT/$DATABASE",
     ..MARIADB
 };
 
@@ -47,7 +48,7 @@ pub const GALERA: ServerKind = ServerKind {
     nodes: 2,
     run: include_str!("conf/galera.sh"),
     join: "for ip in $ALL; do
-               until mariadb --no-defaults -h $ip -u root -e 'SHOW STATUS' | grep -w Synced
+               until mariadb --no-defaults --skip-ssl -h $ip -u root -e 'SHOW STATUS' | grep -w Synced
                do sleep 0.05; done
            done",
     ..MARIADB

@@ -9,24 +9,26 @@ use std::{env, fs};
 use super::ServerKind;
 use super::mariadb::{self, MARIADB};
 
-/// A MySQL server with default settings, whose `root` user has no password. It is queried with
-/// MariaDB's client.
+/// A MySQL server with default settings, whose `root` user has no password.
 pub const MYSQL: ServerKind = ServerKind {
     name: "mysql",
-    packages: "mysql-server mariadb-client",
+    packages: "mysql-server",
     conf: "[mysqld]\n",
     run: include_str!("conf/mysql.sh"),
+    ask: "mysql> SHOW GLOBAL VARIABLES;
+          SELECT 'log_bytes', variable_value FROM performance_schema.global_status
+          WHERE variable_name = 'Innodb_os_log_written'",
     ..MARIADB
 };
 
 /// A primary and an asynchronous replica. The URL names the primary.
 pub(crate) const REPLICATED: ServerKind = ServerKind {
     nodes: 2,
-    join: "mariadb --no-defaults -h ${ALL#* } -u root -e \"
+    join: "mysql>
                INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so';
                SET GLOBAL server_id = 2, rpl_semi_sync_replica_enabled = ON;
-               CHANGE REPLICATION SOURCE TO SOURCE_HOST = '$IP', SOURCE_USER = 'root';
-               START REPLICA\"",
+               CHANGE REPLICATION SOURCE TO SOURCE_HOST = '$FIRST', SOURCE_PORT = $MYSQL_TCP_PORT, SOURCE_USER = 'root';
+               START REPLICA",
     url: mariadb::REPLICATED.url,
     ..MYSQL
 };
@@ -41,7 +43,6 @@ pub(crate) fn program() -> Option<&'static Path> {
     static PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
         super::named::search_path()
             .into_iter()
-            .chain([PathBuf::from("/usr/sbin")])
             .chain(tools_directory().map(|tools| tools.join("bin")))
             // The server finds its plugins relative to its own path, so links are resolved.
             .filter_map(|dir| dir.join("mysqld").canonicalize().ok())

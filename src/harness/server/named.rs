@@ -1,5 +1,6 @@
 //! Server programs that the user names in place of the installed ones.
 
+use std::cmp::Reverse;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -48,6 +49,16 @@ impl Named {
         Ok(Self { replaces, path })
     }
 
+    /// Returns the client that came with a Redis or Valkey. The installed one may be old or absent.
+    fn redis_client(&self) -> Option<Self> {
+        let product = self.path.file_name()?.to_str()?.strip_suffix("-server")?;
+        let path = self.path.with_file_name(format!("{product}-cli"));
+        path.is_file().then_some(Self {
+            replaces: "redis-cli",
+            path,
+        })
+    }
+
     /// Returns the directory of the tools that must have the server's version, such as `initdb`.
     pub(crate) fn tools(&self) -> Option<&Path> {
         let has_tools = matches!(self.replaces, "postgres" | "mariadbd" | "mysqld");
@@ -69,7 +80,8 @@ impl ServerOptions {
                 ));
             }
         }
-        CHOSEN.get_or_init(|| self.programs.clone());
+        let clients = self.programs.iter().filter_map(Named::redis_client);
+        CHOSEN.get_or_init(|| self.programs.iter().cloned().chain(clients).collect());
         Ok(())
     }
 }
@@ -78,12 +90,34 @@ pub(crate) fn chosen() -> &'static [Named] {
     CHOSEN.get().map_or(&[], Vec::as_slice)
 }
 
-/// Returns the directories in which programs are searched: those of the named servers, then `PATH`.
+/// Returns the directories in which programs are searched: those of the named servers, `PATH`, and
+/// those in which Debian installs servers.
 pub(crate) fn search_path() -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let tools = chosen().iter().filter_map(Named::tools);
     tools
         .map(Path::to_path_buf)
         .chain(std::env::split_paths(&path))
+        .chain([PathBuf::from("/usr/sbin")])
+        .chain(postgres_directories())
         .collect()
+}
+
+/// Finds a program as the lab does. An absolute path is returned if it exists.
+pub(crate) fn find(program: &str) -> Option<PathBuf> {
+    let named = chosen().iter().filter(|it| it.replaces == program);
+    let installed = search_path().into_iter().map(|dir| dir.join(program));
+    named
+        .map(|it| it.path.clone())
+        .chain(installed)
+        .find(|path| path.is_file())
+}
+
+/// Returns the directories of Debian's PostgreSQL servers, newest first.
+fn postgres_directories() -> impl Iterator<Item = PathBuf> {
+    let entries = Path::new("/usr/lib/postgresql").read_dir();
+    let mut versions: Vec<_> = entries.into_iter().flatten().flatten().collect();
+    versions.sort_by_key(|it| Reverse(it.file_name().to_string_lossy().parse::<u32>().ok()));
+    let directories = versions.into_iter().map(|it| it.path().join("bin"));
+    directories.filter(|dir| dir.join("postgres").is_file())
 }

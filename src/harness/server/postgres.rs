@@ -20,7 +20,7 @@ pub const POSTGRES: ServerKind = ServerKind {
               -c \"SELECT 'log_syncs', wal_sync FROM pg_stat_wal\" -c 'SHOW ALL'",
     join: "",
     create: "createdb -h $IP -U flashlock \"$DATABASE\"",
-    url: "postgres://flashlock@$IP/$DATABASE?sslmode=disable",
+    url: "postgres://flashlock@$IP:$PGPORT/$DATABASE?sslmode=disable",
     shows: &["server_version", "fsync", "synchronous_commit"],
     work: &["log_bytes", "log_syncs"],
     durability: |node| match [says(node, "fsync"), says(node, "synchronous_commit")] {
@@ -43,6 +43,6 @@ pub const STANDBY: ServerKind = ServerKind {
           exec postgres -D data -c config_file=$PWD/conf -h $IP -k '' $OPTIONS",
     join: "until psql -h $IP -U flashlock postgres -Xc 'TABLE pg_stat_replication' | grep streaming
            do sleep 0.05; done",
-    url: "postgres://flashlock@$ALL/$DATABASE?sslmode=disable",
+    url: "postgres://flashlock@$ALL:$PGPORT/$DATABASE?sslmode=disable",
     ..POSTGRES
 };

@@ -16,7 +16,7 @@ pub const RABBITMQ: ServerKind = ServerKind {
     ask: r"sed -n 's/.*Starting RabbitMQ \([0-9.]*\).*/version:\1/p' log",
     join: "",
     create: "",
-    url: "amqp://guest:guest@$IP:5672",
+    url: "amqp://guest:guest@$IP:$AMQP_PORT",
     shows: &["version"],
     work: &[],
     durability: |_| Durability::Fsync,

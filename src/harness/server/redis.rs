@@ -2,6 +2,9 @@
 
 use super::{Durability, ServerKind, says};
 
+pub(super) const CLUSTER_BUS_PORT: u16 = 16379;
+pub(crate) const SENTINEL_PORT: u16 = 26379;
+
 /// A standalone Redis server with an append-only file.
 pub const REDIS: ServerKind = ServerKind {
     name: "redis",
@@ -11,12 +14,13 @@ pub const REDIS: ServerKind = ServerKind {
     user: None,
     port: 6379,
     conf: include_str!("conf/redis.conf"),
-    run: "exec redis-server conf --bind $IP --port ${LAB_PORT:-6379} $OPTIONS",
-    ask: "cli() { redis-cli -h $IP -p ${LAB_PORT:-6379} \"$@\"; }
-          cli ping | grep -q PONG && cli info everything && cli config get '*' | paste -d: - -",
+    run: "exec redis-server conf --bind $IP --port $REDIS_PORT $OPTIONS",
+    ask: "cli() { redis-cli -h $IP \"$@\"; }
+          reply=$(cli ping); [ \"$reply\" = PONG ] || { echo \"$reply\" >&2; exit 1; }
+          cli info everything && cli config get '*' | paste -d: - -",
     join: "",
     create: "",
-    url: "redis://$IP:6379",
+    url: "redis://$IP:$REDIS_PORT",
     shows: &[
         "redis_version",
         "appendonly",
@@ -43,10 +47,10 @@ pub const REDLOCK: ServerKind = ServerKind {
 pub(crate) const PAIR: ServerKind = ServerKind {
     name: "redis-replica",
     nodes: 2,
-    run: "exec redis-server conf --bind $IP --bind-source-addr $IP --protected-mode no $OPTIONS",
-    join: "redis-cli -e -h ${ALL#* } replicaof $IP 6379 &&
+    run: "exec redis-server conf --port $REDIS_PORT --bind $IP --bind-source-addr $IP --protected-mode no $OPTIONS",
+    join: "redis-cli -e -h ${ALL#* } replicaof $IP $REDIS_PORT &&
            until redis-cli -h $IP info replication | grep -q state=online; do sleep 0.05; done",
-    url: "redis://$FIRST:6379",
+    url: "redis://$FIRST:$REDIS_PORT",
     ..REDIS
 };
 
@@ -57,9 +61,10 @@ pub(crate) const PAIR: ServerKind = ServerKind {
 pub const CLUSTER: ServerKind = ServerKind {
     name: "redis-cluster",
     nodes: 3,
-    run: "exec redis-server conf --bind $IP --bind-source-addr $IP --protected-mode no \
-              --cluster-enabled yes --cluster-announce-ip $IP --cluster-node-timeout 1000 $OPTIONS",
-    join: "redis-cli --cluster create ${ALL// /:6379 }:6379 --cluster-yes &&
+    run: "exec redis-server conf --port $REDIS_PORT --bind $IP --bind-source-addr $IP --protected-mode no \
+              --cluster-enabled yes --cluster-port $CLUSTER_BUS_PORT \
+              --cluster-announce-ip $IP --cluster-node-timeout 1000 $OPTIONS",
+    join: "redis-cli --cluster create ${ALL// /:$REDIS_PORT }:$REDIS_PORT --cluster-yes &&
            for ip in $ALL; do
                until redis-cli -h $ip cluster info | grep -q state:ok; do sleep 0.05; done
            done",
@@ -70,7 +75,7 @@ pub const CLUSTER: ServerKind = ServerKind {
 /// which a replica cannot be promoted.
 pub const REPLICATED: ServerKind = ServerKind {
     nodes: 6,
-    join: "redis-cli --cluster create ${ALL// /:6379 }:6379 --cluster-replicas 1 --cluster-yes &&
+    join: "redis-cli --cluster create ${ALL// /:$REDIS_PORT }:$REDIS_PORT --cluster-replicas 1 --cluster-yes &&
            for ip in $ALL; do until redis-cli -h $ip cluster info | grep -q state:ok &&
                redis-cli -h $ip info replication | grep -qE 'role:master|link_status:up'
            do sleep 0.05; done; done",
@@ -83,21 +88,21 @@ pub const SENTINEL: ServerKind = ServerKind {
     nodes: 3,
     run: r#"own="--bind $IP --bind-source-addr $IP --protected-mode no"
             touch sentinel
-            redis-server sentinel --sentinel $own &
-            exec redis-server conf $own $OPTIONS"#,
+            redis-server sentinel --sentinel --port $SENTINEL_PORT $own &
+            exec redis-server conf --port $REDIS_PORT $own $OPTIONS"#,
     join: "set -e; master=${ALL%% *}
-           for ip in ${ALL#* }; do redis-cli -e -h $ip replicaof $master 6379; done
+           for ip in ${ALL#* }; do redis-cli -e -h $ip replicaof $master $REDIS_PORT; done
            until [ $(redis-cli -h $master info replication | grep -c state=online) = 2 ]
            do sleep 0.05; done
            for ip in $ALL; do
-               redis-cli -e -h $ip -p 26379 sentinel monitor flashlock $master 6379 2
-               redis-cli -e -h $ip -p 26379 sentinel set flashlock \
+               redis-cli -e -h $ip -p $SENTINEL_PORT sentinel monitor flashlock $master $REDIS_PORT 2
+               redis-cli -e -h $ip -p $SENTINEL_PORT sentinel set flashlock \
                    down-after-milliseconds 1000 failover-timeout 3000
            done
            for ip in $ALL; do
-               until redis-cli -h $ip -p 26379 sentinel ckquorum flashlock | grep -q 'OK 3'
+               until redis-cli -h $ip -p $SENTINEL_PORT sentinel ckquorum flashlock | grep -q 'OK 3'
                do sleep 0.05; done
            done",
-    url: "redis-sentinel://$ALL#flashlock",
+    url: "redis-sentinel://$ALL:$SENTINEL_PORT#flashlock",
     ..REDIS
 };

@@ -2,7 +2,7 @@
 
 use super::{Consensus, Durability, ServerKind};
 
-const QUORUM_PORT: u16 = 2888;
+pub(super) const QUORUM_PORT: u16 = 2888;
 pub(crate) const ELECTION_PORT: u16 = 3888;
 
 /// A standalone ZooKeeper server. `$OPTIONS` holds further settings, as `name=value`.
@@ -16,16 +16,16 @@ pub const ZOOKEEPER: ServerKind = ServerKind {
     conf: include_str!("conf/zookeeper.conf"),
     run: "mkdir -p data; echo $N >data/myid
           peers=(${PEERS:-$ALL}); peers[N - 1]=$IP
-          { cat conf; printf '%s\\n' clientPortAddress=$IP $OPTIONS
-            n=0; for ip in ${peers[@]}; do echo server.$((++n))=$ip:2888:3888; done; } >zoo.cfg
+          { cat conf; printf '%s\\n' clientPortAddress=$IP clientPort=$ZOOKEEPER_PORT $OPTIONS
+            n=0; for ip in ${peers[@]}; do echo server.$((++n))=$ip:$QUORUM_PORT:$ELECTION_PORT; done; } >zoo.cfg
           exec java -cp /usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar -Xmx256m \
               -Dzookeeper.forceSync=yes \
               org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg",
-    ask: "for word in mntr conf; do exec 3<>/dev/tcp/$IP/2181 || exit
+    ask: "for word in mntr conf; do exec 3<>/dev/tcp/$IP/$ZOOKEEPER_PORT || exit
           echo $word >&3; cat <&3; done",
     join: "",
     create: "",
-    url: "$IP:2181",
+    url: "$IP:$ZOOKEEPER_PORT",
     shows: &["zk_version", "zk_server_state", "tickTime"],
     work: &["zk_packets_received"],
     durability: |_| Durability::Fsync,

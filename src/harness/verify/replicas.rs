@@ -49,7 +49,9 @@ pub(super) async fn prevent_spontaneous_failover(
     nodes: &[Node],
 ) -> Result<(), LabError> {
     let setting = match backend {
-        Backend::RedisSentinel => "-p 26379 sentinel set flashlock down-after-milliseconds 60000",
+        Backend::RedisSentinel => {
+            "-p $SENTINEL_PORT sentinel set flashlock down-after-milliseconds 60000"
+        }
         Backend::RedisCluster => "config set cluster-node-timeout 60000",
         _ => return Ok(()),
     };
@@ -82,7 +84,7 @@ pub(super) async fn fail_over(backend: Backend, nodes: &[Node]) -> Result<(), La
             "for ip in $replicas; do redis-cli -e -h $ip cluster failover takeover; done"
         }
         Backend::RedisSentinel => {
-            "until redis-cli -e -h $IP -p 26379 sentinel failover flashlock; do sleep 0.1; done"
+            "until redis-cli -e -h $IP -p $SENTINEL_PORT sentinel failover flashlock; do sleep 0.1; done"
         }
         _ => "redis-cli -e -h $replicas replicaof no one",
     };
@@ -91,7 +93,7 @@ pub(super) async fn fail_over(backend: Backend, nodes: &[Node]) -> Result<(), La
         Backend::RedisCluster => {
             "for ip in $masters; do until has_role $ip slave; do sleep 0.02; done; done"
         }
-        _ => "redis-cli -e -h $masters replicaof $promoted 6379",
+        _ => "redis-cli -e -h $masters replicaof $promoted $REDIS_PORT",
     };
     run(nodes, &[DISCONNECT, promote, RECONNECT, demote].concat()).await
 }

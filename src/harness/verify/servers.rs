@@ -9,9 +9,8 @@ use super::replicas;
 use crate::harness::bench::plan::Product;
 use crate::harness::lab::proxy::{Aliases, Proxy};
 use crate::harness::lab::{Lab, LabError, Node};
+use crate::harness::server::redis::SENTINEL_PORT;
 use crate::harness::server::{ServerKind, etcd, mariadb, mysql, postgres, redis, zookeeper};
-
-const SENTINEL_PORT: u16 = 26379;
 
 /// Returns the database that holds the sale, and with a SQL backend the locks too.
 pub(super) fn database(backend: Backend) -> Product {
@@ -43,17 +42,18 @@ pub(super) async fn start(lab: &Lab, backend: Backend) -> Result<Vec<Node>, LabE
     Ok(nodes)
 }
 
-/// Returns the form in which an adapter receives the address of a server.
-fn address(backend: Backend, ip: Ipv4Addr) -> String {
+/// Returns the form in which an adapter receives the address of `node`, or of its proxy at `ip`.
+fn address(backend: Backend, node: &Node, ip: Ipv4Addr) -> String {
+    let port = node.address().port();
     match backend {
         Backend::Redis | Backend::RedisReplica | Backend::RedisCluster | Backend::Redlock => {
-            format!("redis://{ip}:6379")
+            format!("redis://{ip}:{port}")
         }
-        Backend::RedisSentinel => format!("redis://{ip}:{SENTINEL_PORT}"),
-        Backend::Zookeeper => format!("{ip}:2181"),
-        Backend::Etcd => format!("http://{ip}:2379"),
-        Backend::Postgres => format!("postgres://flashlock@{ip}:5432/flashlock?sslmode=disable"),
-        Backend::Mysql => format!("mysql://root@{ip}:3306/flashlock"),
+        Backend::RedisSentinel => node.expand(&format!("redis://{ip}:$SENTINEL_PORT"), &[]),
+        Backend::Zookeeper => format!("{ip}:{port}"),
+        Backend::Etcd => format!("http://{ip}:{port}"),
+        Backend::Postgres => format!("postgres://flashlock@{ip}:{port}/flashlock?sslmode=disable"),
+        Backend::Mysql => format!("mysql://root@{ip}:{port}/flashlock"),
     }
 }
 
@@ -63,7 +63,7 @@ pub(super) fn direct(launch: &Launch, servers: &[Node]) -> Launch {
     let backend = launch.hello.backend;
     launch.hello.servers = servers
         .iter()
-        .map(|node| address(backend, node.ip))
+        .map(|node| address(backend, node, node.ip))
         .collect();
     launch
 }
@@ -86,12 +86,12 @@ pub(super) async fn proxied(
 
     let mut launch = direct(launch, &[]);
     let mut proxies = Vec::new();
-    for &(server, entry) in &routes {
-        proxies.push(Proxy::by_command(entry, server, kind(backend).port, &aliases).await?);
+    for (node, &(server, entry)) in servers.iter().zip(&routes) {
+        proxies.push(Proxy::by_command(lab, entry, server, kind(backend).port, &aliases).await?);
         if backend == Backend::RedisSentinel {
-            Proxy::by_command(entry, server, SENTINEL_PORT, &aliases).await?;
+            Proxy::by_command(lab, entry, server, SENTINEL_PORT, &aliases).await?;
         }
-        launch.hello.servers.push(address(backend, entry));
+        launch.hello.servers.push(address(backend, node, entry));
     }
     Ok((launch, proxies))
 }

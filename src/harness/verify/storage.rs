@@ -73,7 +73,7 @@ async fn on_masters(servers: &[Node], script: &str) -> io::Result<Vec<Rows>> {
 }
 
 async fn master(node: &Node) -> redis::RedisResult<Option<MultiplexedConnection>> {
-    let client = redis::Client::open(format!("redis://{}:{}", node.ip, node.kind.port))?;
+    let client = redis::Client::open(format!("redis://{}", node.address()))?;
     let mut connection = client.get_multiplexed_async_connection().await?;
     let replication: String = redis::cmd("INFO")
         .arg("replication")

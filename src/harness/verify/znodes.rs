@@ -4,7 +4,7 @@ use crate::harness::lab::Node;
 
 /// Deletes the ephemeral nodes of ZooKeeper whose paths contain one of `names`.
 pub(super) async fn delete(node: &Node, names: &[String]) -> Result<(), zookeeper_client::Error> {
-    let address = format!("{}:{}", node.ip, node.kind.port);
+    let address = node.address().to_string();
     let client = zookeeper_client::Client::connect(&address).await?;
     // The locks of other testbeds have other UUIDs in their paths.
     let is_wanted = |path: &str| names.iter().any(|name| path.contains(name));

@@ -9,6 +9,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AnyConnection, AssertSqlSafe, Connection, Executor};
 
 use super::durability::{self, Durability, Replication, Settings};
+use super::minimum;
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use super::semi_sync::{self, SemiSync};
@@ -132,13 +133,13 @@ impl DatabaseProbe {
     fn check_version(&self, settings: &Settings, report: &mut Report) {
         let version = settings.version.as_deref();
         let is_mariadb = version.is_some_and(|version| version.contains("MariaDB"));
-        let (product, minimum) = match self.dialect {
-            Dialect::Sqlite => ("SQLite", "3.42"),
-            Dialect::Postgres => ("PostgreSQL", "13"),
-            Dialect::Mariadb | Dialect::Mysql if is_mariadb => ("MariaDB", "10.6"),
-            Dialect::Mariadb | Dialect::Mysql => ("MySQL", "8.0.22"),
+        let minimum = match self.dialect {
+            Dialect::Sqlite => minimum::SQLITE,
+            Dialect::Postgres => minimum::POSTGRES,
+            Dialect::Mariadb | Dialect::Mysql if is_mariadb => minimum::MARIADB,
+            Dialect::Mariadb | Dialect::Mysql => minimum::MYSQL,
         };
-        report.version(product, version, minimum);
+        report.version(version, minimum);
     }
 
     fn check_durability(&self, settings: &Settings, report: &mut Report) {

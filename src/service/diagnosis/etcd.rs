@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use etcd_client::{Client, Error, GetOptions, Txn, TxnOp};
 use futures::future::join_all;
 
+use super::minimum;
 use super::monitor::{PROBE_TAG, Probe, ProbeResult};
 use super::report::{Check, Report};
 use crate::lock::etcd::{PERMISSION_DENIED, RESOURCE_EXHAUSTED};
@@ -48,7 +49,7 @@ impl Probe for EtcdProbe {
 
         let first = members.first().ok_or_else(|| failures.join(", "))?;
         report.pass(Check::Connectivity, "connected");
-        report.version("etcd", first.version.as_deref(), "3.4");
+        report.version(first.version.as_deref(), minimum::ETCD);
         report.pass(Check::Permissions, "lock keys are readable and writable");
         for failure in failures {
             report.warn(Check::Topology, failure, "restore this member");

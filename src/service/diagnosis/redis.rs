@@ -7,13 +7,12 @@ use redis::aio::MultiplexedConnection;
 use redis::{RedisResult, Value, cmd, from_redis_value_ref};
 
 use super::durability::{Replication, Settings, connect_redis, read_redis};
+use super::minimum;
 use super::monitor::{PROBE_TAG, Probe, ProbeResult};
 use super::report::{Check, Report, Status};
 use crate::lock::redis::{Master, with_address};
 use crate::service::sink::{STREAM, STREAM_ENTRY_BYTES};
 
-/// The gate's scripts use flags that older versions do not support.
-const VERSION_MIN: &str = "7";
 const GRANT: &str = "grant the ACL rules in docs/deployment.md";
 
 /// Returns the calls in `ARGV` that the ACL denies. It writes nothing, but the shebang declares
@@ -87,7 +86,7 @@ impl RedisProbe {
         };
 
         report.pass(Check::Connectivity, "connected");
-        report.version("Redis", settings.version.as_deref(), VERSION_MIN);
+        report.version(settings.version.as_deref(), minimum::REDIS);
         check_durability(&settings, report);
         self.check_replication(&settings, report);
         self.check_topology(&settings, report);

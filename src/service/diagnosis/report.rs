@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Display};
 
+use super::minimum::{Minimum, numbers};
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum Check {
@@ -86,12 +88,16 @@ impl Report {
     }
 
     /// Compares the leading numbers of `version` with those of `minimum`.
-    pub(super) fn version(&mut self, product: &str, version: Option<&str>, minimum: &str) {
+    pub(super) fn version(&mut self, version: Option<&str>, minimum: Minimum) {
+        let product = minimum.product;
         match version.filter(|version| !numbers(version).is_empty()) {
             None => self.unknown(Check::Version, "the server does not report it"),
-            Some(version) if numbers(version) < numbers(minimum) => self.fail(
+            Some(version) if !minimum.is_met_by(version) => self.fail(
                 Check::Version,
-                format!("this is {product} {version}, and flashlock needs {minimum} or newer"),
+                format!(
+                    "this is {product} {version}, and flashlock needs {} or newer",
+                    minimum.version
+                ),
                 "upgrade the server",
             ),
             Some(version) => self.pass(Check::Version, format!("{product} {version}")),
@@ -106,13 +112,6 @@ impl Report {
             remedy: remedy.map(String::from),
         });
     }
-}
-
-fn numbers(version: &str) -> Vec<u32> {
-    version
-        .split(|c: char| !c.is_ascii_digit())
-        .map_while(|number| number.parse().ok())
-        .collect()
 }
 
 impl Display for Finding {

@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError};
 
+use super::minimum;
 use super::monitor::{PROBE_TAG, Probe, ProbeResult};
 use super::report::{Check, Report};
 use crate::lock::zookeeper::connect;
@@ -86,7 +87,7 @@ impl ZooKeeperProbe {
                 None => report.unknown(Check::Topology, format!("{host} reports no mode")),
             }
         }
-        report.version("ZooKeeper", version.as_deref(), "3.6");
+        report.version(version.as_deref(), minimum::ZOOKEEPER);
     }
 }
 

@@ -292,6 +292,27 @@ fn a_row_that_did_not_always_sell_out_has_no_throughput() {
 }
 
 #[test]
+fn a_design_that_is_too_slow_to_sell_out_costs_only_its_own_rank() {
+    let stalled = Sale {
+        last_response: Answer::Busy,
+        ..Sale::sold_out("db-conditional-update")
+    };
+    let mut sales = vec![
+        stalled,
+        Sale::sold_out("db-advisory"),
+        Sale::oversold("no-lock"),
+    ];
+    let report = Report::of(&sales);
+    assert_eq!(report.outcome, Outcome::Unknown);
+    assert_eq!(report.json["recommendation"], "db-advisory");
+
+    sales.push(Sale::oversold("db-version"));
+    let report = Report::of(&sales);
+    assert_eq!(report.outcome, Outcome::Violated);
+    assert!(report.json["recommendation"].is_null());
+}
+
+#[test]
 fn only_violations_are_highlighted_in_either_language() {
     let dir = run_of(&[Sale::sold_out("db-version"), Sale::oversold("no-lock")]);
     for lang in [Language::En, Language::Zh] {

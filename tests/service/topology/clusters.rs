@@ -27,7 +27,7 @@ const GROUP: ServerKind = ServerKind {
     ),
     join: r#"bootstrap=ON
         for ip in $ALL; do
-            mariadb --no-defaults -h $ip -u root -e "RESET BINARY LOGS AND GTIDS;
+            mariadb --no-defaults --skip-ssl-verify-server-cert -h $ip -u root -e "RESET BINARY LOGS AND GTIDS;
                 SET GLOBAL group_replication_bootstrap_group = $bootstrap;
                 START GROUP_REPLICATION USER = 'root'" || exit
             bootstrap=OFF
@@ -42,7 +42,7 @@ async fn start_group() -> Vec<Node> {
     let ports = [("GROUP_PORTS", ports.join(" "))];
     let nodes = Lab::of_process().start(&GROUP, &ports).await.unwrap();
 
-    let online = "mariadb --no-defaults -h $IP -u root -Ne \"SELECT COUNT(*) \
+    let online = "mariadb --no-defaults --skip-ssl-verify-server-cert -h $IP -u root -Ne \"SELECT COUNT(*) \
         FROM performance_schema.replication_group_members WHERE member_state = 'ONLINE'\"";
     eventually("both members are online", async || {
         nodes[0].sh(online).await.unwrap().trim() == "2"
@@ -93,7 +93,7 @@ async fn a_process_that_started_on_a_standalone_server_sells_exactly_on_galera()
 
     let copy = format!(
         "mariadb-dump --no-defaults -h $IP -u root --skip-add-locks flashlock |
-         mariadb --no-defaults -h {} -u root flashlock",
+         mariadb --no-defaults --skip-ssl-verify-server-cert -h {} -u root flashlock",
         nodes[0].ip
     );
     standalone.sh(&copy).await.unwrap();

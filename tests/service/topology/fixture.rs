@@ -39,7 +39,7 @@ pub async fn sql(node: &Node, sql: &str) -> String {
     let client = if node.url().starts_with("postgres") {
         r#"psql -h $IP -U flashlock -XAtq -v ON_ERROR_STOP=1 <<<"$SQL""#
     } else {
-        r#"mariadb --no-defaults -h $IP -u root -N flashlock <<<"$SQL""#
+        r#"mariadb --no-defaults --skip-ssl-verify-server-cert -h $IP -u root -N flashlock <<<"$SQL""#
     };
     let output = node.sh_with(client, &[("SQL", sql.to_string())]).await;
     output.unwrap().trim().to_string()

@@ -12,11 +12,14 @@ use crate::harness::audit::database::snapshot::{COPIES, Snapshot};
 use crate::harness::audit::file::launch::Launch;
 use crate::harness::audit::file::template::Variables;
 use crate::harness::bench::plan::Product;
+use crate::harness::document::shell_word;
+use crate::harness::server::{mysql, named};
 use crate::service::logging::print_notice;
 
 pub(super) const SETUP_MAX: Duration = Duration::from_secs(3600);
 const POSTGRES_OPTIONS: &str = "-h {{db_host}} -p {{db_port}} -U flashlock";
-const MYSQL_OPTIONS: &str = "--no-defaults -h {{db_host}} -P {{db_port}} --default-character-set=utf8mb4 --max-allowed-packet=1G";
+const MYSQL_OPTIONS: &str =
+    "-h {{db_host}} -P {{db_port}} --default-character-set=utf8mb4 --max-allowed-packet=1G";
 /// MariaDB defaults to Latin-1, and MySQL's binary log refuses most stored functions.
 const MYSQL_SETTINGS: &str = "SET GLOBAL character_set_server = utf8mb4, GLOBAL log_bin_trust_function_creators = 1, \
     SESSION character_set_server = utf8mb4; ALTER DATABASE flashlock CHARACTER SET utf8mb4";
@@ -84,7 +87,7 @@ async fn load_file(
         for (user, host) in dump.missing_definers() {
             admin.ensure_mysql_account(user, host).await?;
         }
-        format!("mariadb {MYSQL_OPTIONS} -u root")
+        format!("{} -u root", mysql_client("mariadb", "mysql")?)
     };
     let mut variables = servers.variables(None);
     variables.insert("db_name".into(), name.into());
@@ -140,9 +143,10 @@ pub(super) async fn save(
         std::fs::write(&path, format!("{script}DROP SCHEMA {COPIES};\n"))
             .map_err(|error| error.to_string())?;
         variables.insert("rows".into(), path.display().to_string().into());
+        let client = mysql_client("mariadb-dump", "mysqldump")?;
         format!(
             r#"mapfile -t names <<< {{{{names}}}}
-            dump() {{ MYSQL_PWD={{{{db_password}}}} mariadb-dump {MYSQL_OPTIONS} -u {{{{db_user}}}} --hex-blob --databases "$@"; }}
+            dump() {{ MYSQL_PWD={{{{db_password}}}} {client} -u {{{{db_user}}}} --hex-blob --databases "$@"; }}
             dump --no-data --skip-triggers --routines --events "${{names[@]}}" && dump {COPIES} && cat {{{{rows}}}} &&
             dump --no-data --no-create-info --no-create-db "${{names[@]}}""#
         )
@@ -155,6 +159,23 @@ pub(super) async fn save(
         .run(&format!("DROP SCHEMA IF EXISTS {COPIES}"))
         .await
         .map(drop)
+}
+
+/// Returns the start of a command that runs whichever product's client is installed.
+fn mysql_client(of_mariadb: &str, of_mysql: &str) -> Result<String, String> {
+    let beside_server = mysql::program().map(|server| server.with_file_name(of_mysql));
+    let (program, options) = if let Some(program) = named::find(of_mariadb) {
+        // Since 11.4, it would refuse the self-signed certificate of the lab's server.
+        (program, "--skip-ssl-verify-server-cert")
+    } else {
+        let program = beside_server
+            .filter(|it| it.is_file())
+            .or_else(|| named::find(of_mysql));
+        let missing = || format!("an SQL file needs the program {of_mysql} or {of_mariadb}");
+        (program.ok_or_else(missing)?, "")
+    };
+    let program = shell_word(&program.display().to_string());
+    Ok(format!("{program} --no-defaults {options} {MYSQL_OPTIONS}"))
 }
 
 /// Runs a database client on `file`, without the shop's environment.

@@ -1,12 +1,11 @@
 //! The database, Redis and RabbitMQ of a shop, and the placeholders that name them.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 
 use futures::future::OptionFuture;
 
 use crate::harness::audit::file::launch::{Account, Launch};
 use crate::harness::audit::file::template::{self, Context, Variables, percent_encode};
-use crate::harness::audit::port::Port;
 use crate::harness::audit::secrets::Secrets;
 use crate::harness::bench::plan::Product;
 use crate::harness::lab::{Lab, LabError, Node};
@@ -29,7 +28,6 @@ pub(super) struct Server {
     pub login: Login,
     /// The start of the names of its placeholders.
     prefix: &'static str,
-    _port: Option<Port>,
 }
 
 #[derive(Clone, Default)]
@@ -90,7 +88,7 @@ impl Servers {
         if let Some(Server { node, login, .. }) =
             redis.as_ref().filter(|it| !it.login.password.is_empty())
         {
-            let command = r#"redis-cli -h $IP -p $LAB_PORT config set requirepass "$PASSWORD""#;
+            let command = r#"redis-cli -h $IP config set requirepass "$PASSWORD""#;
             node.sh_with(command, &[("PASSWORD", login.password.clone())])
                 .await?;
         }
@@ -198,7 +196,7 @@ impl Server {
         prefix: &'static str,
         login: Login,
     ) -> Result<Self, LabError> {
-        let is_taken = TcpListener::bind((lab.address()?, kind.port)).is_err();
+        let is_taken = lab.port(kind.port) != kind.port;
         if is_taken
             && launch.uses(&format!("{prefix}_host"))
             && !launch.uses(&format!("{prefix}_port"))
@@ -209,7 +207,6 @@ impl Server {
                 kind.port
             )));
         }
-        let port = is_taken.then(Port::reserve_any).transpose()?;
         let env = if kind.name == RABBITMQ.name {
             vec![
                 ("RABBITMQ_DEFAULT_VHOST", login.namespace.clone()),
@@ -219,14 +216,11 @@ impl Server {
         } else {
             Vec::new()
         };
-        let node = lab
-            .start_on_port(kind, port.as_ref().map_or(kind.port, |it| it.number), &env)
-            .await?;
+        let node = lab.start(kind, &env).await?.remove(0);
         Ok(Self {
             node,
             login,
             prefix,
-            _port: port,
         })
     }
 

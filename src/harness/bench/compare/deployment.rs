@@ -14,13 +14,13 @@ use crate::harness::bench::plan::{
 };
 use crate::harness::bench::record::Record;
 use crate::harness::bench::run_directory::{
-    Environment, FSYNC_FIELD, TLS_FIELD, describe_with, section_of,
+    BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe_with, section_of,
 };
 use crate::harness::bench::services::Limits;
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
 use crate::harness::bench::topology::{Server, Service, Topology};
 use crate::harness::bench::{spike, statements};
-use crate::harness::lab::{Lab, LabError, Node, Variable};
+use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::ServerKind;
 use crate::harness::server::redis::REDIS;
 
@@ -71,10 +71,12 @@ impl Deployment {
         } else {
             let is_sqlite = options.product == Product::Sqlite;
             let fsync_ms = probe::fsync_ms(if is_sqlite { out } else { &lab.dir })?;
-            environment.insert(
-                "machine",
-                [(FSYNC_FIELD.to_string(), format!("{fsync_ms:.2}"))].into(),
-            );
+            let machine = environment.entry("machine").or_default();
+            machine.insert(FSYNC_FIELD.to_string(), format!("{fsync_ms:.2}"));
+            if lab.is_in_memory() && !topology.servers.is_empty() {
+                let cause = lab::named_directory().map_or("default", |_| BY_TMPDIR);
+                machine.insert(IN_MEMORY_FIELD.to_string(), cause.to_string());
+            }
         }
 
         let testbed = Testbed::start(&lab, topology).await?;
@@ -248,7 +250,7 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
     Ok(topology)
 }
 
-fn required_servers(options: &CompareOptions) -> Vec<&'static ServerKind> {
+pub(super) fn required_servers(options: &CompareOptions) -> Vec<&'static ServerKind> {
     let mut kinds = Vec::from_iter(options.product.server());
     let strategies = options.plan.subjects().into_iter().flat_map(servers_of);
     let needs_redis = options.ordinary.iter().any(|design| design.needs_redis());

@@ -8,12 +8,12 @@ use super::slice;
 use crate::harness::bench::metrics::{self, SATURATION_GAIN_MIN};
 use crate::harness::bench::plan::{SATURATION_PERCENT, Trial};
 use crate::harness::bench::record::Record;
-use crate::harness::bench::stats;
+use crate::harness::bench::{open_files, stats};
 use crate::harness::lab::LabError;
 
 /// Each step has this many times the clients of the one before.
 const STEP_FACTOR: u16 = 4;
-const CLIENTS_MAX: u16 = 4096;
+const CLIENTS_MAX: usize = 4096;
 /// A step ends early once its rate has risen. One that ends the search has all its slices, so that a
 /// brief disturbance does not pass for a limit.
 const SLICES_PER_STEP: RangeInclusive<usize> = 2..=4;
@@ -32,7 +32,8 @@ pub(super) async fn run(
     let mut best = contender.rate();
     let mut clients = contender.trial.crowd.saturating_mul(STEP_FACTOR);
 
-    while clients <= CLIENTS_MAX && f64::from(clients) / best <= WAIT_MAX_S {
+    let clients_max = CLIENTS_MAX.min(open_files::requests_max());
+    while usize::from(clients) <= clients_max && f64::from(clients) / best <= WAIT_MAX_S {
         let step = Trial {
             crowd: clients,
             lasts_ms: Some(SLICE_MS),

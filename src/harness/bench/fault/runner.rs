@@ -10,7 +10,7 @@ use super::catalogue::Definition;
 use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::{Conditions, Database, Product, Variant};
+use crate::harness::bench::plan::{Conditions, Database, Product, Variant, servers_of};
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::run_directory::{begin, describe_with, planned_scenarios};
 use crate::harness::lab::{Lab, LabError};
@@ -60,6 +60,9 @@ pub(crate) async fn run_on(
     let server = database.server();
     let server = server.ok_or(LabError::other("fault scenarios need a database server"))?;
     selection.require(&[server])?;
+    for strategy in &plan.strategies {
+        selection.require(servers_of(*strategy))?;
+    }
     let plan = &FaultPlan {
         only: plan.only.clone(),
         strategies: if plan.only.is_empty() && plan.strategies.is_empty() {
@@ -70,7 +73,7 @@ pub(crate) async fn run_on(
         ..*plan
     };
     let mut cells = plan.cells();
-    if selection.skipped.contains_key(REDIS.name) {
+    if selection.has_skipped(&REDIS) {
         cells.retain(|cell| !cell.variant().is_some_and(Variant::needs_redis));
     }
 

@@ -36,6 +36,8 @@ pub(crate) struct CompareOptions {
     pub product: Product,
     /// Whether `--database` was given. It must then agree with a file of requirements.
     pub is_product_named: bool,
+    /// Whether `--strategies` was given. Their servers are then never skipped.
+    pub has_named_strategies: bool,
     /// Whether `--time-max-s` was given. The default budget yields to what a ranking and a p99 need.
     pub is_budget_named: bool,
     /// Whether `--blocks` was given. Every configuration then gets that many.
@@ -64,6 +66,7 @@ impl CompareOptions {
     pub(crate) fn new(plan: Plan) -> Self {
         Self {
             product: plan.database.into(),
+            has_named_strategies: !plan.strategies.is_empty(),
             plan,
             is_product_named: false,
             is_budget_named: true,

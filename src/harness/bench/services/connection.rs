@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::response::{Response, parse_retry_after};
+use crate::harness::bench::open_files;
 use crate::harness::bench::remote::IDLE_MAX;
 
 const HEADERS_MAX: usize = 24;
@@ -25,6 +26,7 @@ const BUFFER_BYTES: usize = 1024;
 #[derive(Debug)]
 pub(super) struct Connections {
     idle: Mutex<HashMap<SocketAddrV4, Vec<Idle>>>,
+    idle_max: usize,
     timeout: Duration,
 }
 
@@ -47,6 +49,7 @@ impl Connections {
     pub(super) fn new(timeout: Duration) -> Arc<Self> {
         Arc::new(Self {
             idle: Mutex::default(),
+            idle_max: open_files::requests_max(),
             timeout,
         })
     }
@@ -86,11 +89,7 @@ impl Connections {
         };
 
         if !head.closes {
-            let since = Instant::now();
-            self.idle()
-                .entry(service)
-                .or_default()
-                .push(Idle { stream, since });
+            self.keep(service, stream);
         }
         bytes.drain(..head.body.start);
         Ok(Response {
@@ -98,6 +97,20 @@ impl Connections {
             retry_after: head.retry_after,
             body: bytes,
         })
+    }
+
+    /// Keeps a connection for reuse. At the limit, that closes one of the service that has the most.
+    fn keep(&self, service: SocketAddrV4, stream: TcpStream) {
+        let since = Instant::now();
+        let mut idle = self.idle();
+        idle.entry(service)
+            .or_default()
+            .push(Idle { stream, since });
+        if idle.values().map(Vec::len).sum::<usize>() > self.idle_max
+            && let Some(most) = idle.values_mut().max_by_key(|it| it.len())
+        {
+            most.remove(0);
+        }
     }
 
     /// Returns the connection that was used last, skipping those that the service has closed.

@@ -85,7 +85,7 @@ impl Servers {
             let reachable = &nodes[usize::from(self.partitioned == Some(index))..];
             let mut address = lab::option(reachable);
             for node in reachable {
-                let entry = self.entry(lab, topology, node.ip, node.kind.port)?;
+                let entry = self.entry(lab, topology, node.ip, node.address().port())?;
                 reroute(&mut address, node, entry);
             }
             addresses.push(address);
@@ -130,7 +130,7 @@ impl Servers {
             for node in reachable {
                 let ip = lab.address()?;
                 proxies.push(Proxy::for_node(ip, node).await?);
-                let entry = self.entry(lab, topology, ip, node.kind.port)?;
+                let entry = self.entry(lab, topology, ip, node.address().port())?;
                 reroute(&mut address, node, entry);
             }
             env.push(address);
@@ -148,7 +148,7 @@ async fn start(lab: &Lab, server: &Server) -> Result<Started, LabError> {
         Layout::Nodes(kind) => lab.start(kind, &server.env).await?,
         Layout::RedisWithReplica => {
             let master = lab.start(&REDIS, &server.env).await?;
-            let options = format!("--replicaof {} {}", master[0].ip, REDIS.port);
+            let options = format!("--replicaof {} {}", master[0].ip, lab.port(REDIS.port));
             replica = lab.start(&REDIS, &[("OPTIONS", options)]).await?.pop();
             master
         }

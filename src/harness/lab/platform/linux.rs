@@ -1,9 +1,13 @@
 //! Process, socket and file system inspection through `/proc` and `statfs`.
 
+mod timer;
+
 use std::fs::{self, DirEntry, File};
 use std::io::{self, BufRead, BufReader};
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
+
+pub(crate) use self::timer::Timer;
 
 const TMPFS_MAGIC: i128 = 0x0102_1994;
 
@@ -97,13 +101,31 @@ fn socket_tables(pid: u32) -> impl Iterator<Item = impl Iterator<Item = Socket>>
 }
 
 fn owns_any(pid: u32, sockets: impl Iterator<Item = Socket>) -> bool {
+    let sockets: Vec<Socket> = sockets.collect();
+    if sockets.is_empty() {
+        return false;
+    }
+    // Without CAP_SYS_PTRACE, even root cannot see the descriptors of another user's process. The
+    // socket is on an address of the lab, so its user is evidence enough.
+    let directory = fs::read_link(format!("/proc/{pid}/cwd"));
+    if directory.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
+        let user = user_id(pid);
+        return sockets.iter().any(|socket| Some(socket.user_id) == user);
+    }
+
     let links: Vec<PathBuf> = sockets
+        .iter()
         .map(|socket| format!("socket:[{}]", socket.inode).into())
         .collect();
-    !links.is_empty()
-        && entries(format!("/proc/{pid}/fd"))
-            .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
-            .any(|target| links.contains(&target))
+    entries(format!("/proc/{pid}/fd"))
+        .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
+        .any(|target| links.contains(&target))
+}
+
+fn user_id(pid: u32) -> Option<u32> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let ids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
+    ids.split_whitespace().next()?.parse().ok()
 }
 
 /// Lists a directory. Errors are ignored, because a process can exit at any time.
@@ -115,18 +137,20 @@ fn entries(dir: impl AsRef<Path>) -> impl Iterator<Item = DirEntry> {
 struct Socket {
     local_address: String,
     is_listening: bool,
+    user_id: u32,
     inode: String,
 }
 
 impl Socket {
     fn parse(row: &str) -> Option<Self> {
         let columns: Vec<&str> = row.split_whitespace().collect();
-        let [_, local_address, _, state, _, _, _, _, _, inode, ..] = columns[..] else {
+        let [_, local_address, _, state, _, _, _, user_id, _, inode, ..] = columns[..] else {
             return None;
         };
         Some(Self {
             local_address: local_address.to_string(),
             is_listening: state == TCP_LISTEN,
+            user_id: user_id.parse().ok()?,
             inode: inode.to_string(),
         })
     }

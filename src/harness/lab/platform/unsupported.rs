@@ -9,7 +9,7 @@ pub(crate) fn ensure_supported() -> io::Result<()> {
     Err(io::Error::new(
         io::ErrorKind::Unsupported,
         "`flashlock lab`, `compare` and `faults` require Linux, because they use /proc and all of \
-         127.0.0.0/8; run them in a Linux container or virtual machine",
+         127.0.0.0/8; docs/install.md shows how to run them in a container",
     ))
 }
 
@@ -43,4 +43,17 @@ pub(crate) fn is_listening(_pid: u32, _address: SocketAddrV4) -> bool {
 
 pub(crate) fn is_connected_from(_pid: u32, _address: SocketAddrV4) -> bool {
     false
+}
+
+pub(crate) struct Timer;
+
+impl Timer {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self)
+    }
+
+    pub(crate) async fn sleep_until(&self, deadline: std::time::Instant) -> io::Result<()> {
+        tokio::time::sleep_until(deadline.into()).await;
+        Ok(())
+    }
 }

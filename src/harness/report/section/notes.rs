@@ -1,9 +1,14 @@
 //! The notes under the summary's table: what the run showed, and how far to trust it.
 
 use super::distinct;
+use super::setup::machine_fact;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::Server;
 use crate::harness::bench::check::{CHECKS, Verdict};
+use crate::harness::bench::run_directory::{
+    BY_TMPDIR, CONNECTIONS_FIELD, FAILED_SECTION, IN_MEMORY_FIELD, OPEN_FILES_FIELD,
+    OUTDATED_SECTION,
+};
 use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
@@ -22,10 +27,15 @@ pub(super) fn notes(run: &Run) -> Vec<Text> {
         .collect()
 }
 
-/// Names the servers that were skipped, and the evidence that an earlier release did not record.
+/// Names the servers that were skipped, the limits of the machine, and the evidence that an earlier
+/// release did not record.
 pub(super) fn omissions(run: &Run) -> impl Iterator<Item = Text> {
     let gates = unrecorded_gates(run.rows_without_faults().chain(&run.faults));
-    skipped(run).into_iter().chain(gates)
+    skipped(run)
+        .into_iter()
+        .chain(unusable(run))
+        .chain(machine_limits(run))
+        .chain(gates)
 }
 
 /// Counts the rows in which an earlier release did not record the gate, if there are any.
@@ -160,4 +170,46 @@ fn skipped(run: &Run) -> Option<Text> {
         servers = Text::list(servers),
         packages = packages
     ))
+}
+
+/// Names the installed servers that were too old, or did not start.
+fn unusable(run: &Run) -> Vec<Text> {
+    let section = |name| run.environment.get(name).into_iter().flatten();
+    let outdated: Vec<_> = section(OUTDATED_SECTION)
+        .map(|(server, version)| {
+            text!(
+                "qualified",
+                name = by_id::server(server),
+                qualifier = version.as_str()
+            )
+        })
+        .collect();
+    let outdated =
+        (!outdated.is_empty()).then(|| text!("summary-outdated", servers = Text::List(outdated)));
+    let failed = section(FAILED_SECTION).map(|(server, error)| {
+        text!(
+            "summary-failed-server",
+            server = by_id::server(server),
+            error = error.as_str()
+        )
+    });
+    outdated.into_iter().chain(failed).collect()
+}
+
+/// Names the settings of the machine that changed the results.
+pub(in crate::harness::report) fn machine_limits(run: &Run) -> Vec<Text> {
+    let in_memory = machine_fact(run, IN_MEMORY_FIELD).map(|cause| match cause {
+        BY_TMPDIR => text!("summary-tmpdir-in-memory"),
+        _ => text!("summary-no-disk"),
+    });
+    let open_files = machine_fact(run, OPEN_FILES_FIELD)
+        .zip(machine_fact(run, CONNECTIONS_FIELD))
+        .map(|(files, connections)| {
+            text!(
+                "summary-open-files",
+                files = files,
+                connections = connections
+            )
+        });
+    in_memory.into_iter().chain(open_files).collect()
 }

@@ -11,7 +11,7 @@ use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
 use crate::harness::document::{
     Cell, Chart, Conclusion, LineChart, MISSING, Plot, Section, Series, Summary, Table,
 };
-use crate::harness::run::{Condition, Outcome, Row, Run, Stall, format_number};
+use crate::harness::run::{Condition, Row, Run, Stall, format_number};
 use crate::harness::text::{Text, text};
 
 /// A longer p99 deserves a warning even if the requirements set no limit.
@@ -25,7 +25,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     let candidates = [ranking.ranked.clone(), ruled_out].concat();
 
     let mut conclusion = conclusion(run, &ranking);
-    let is_ranked = run.outcome == Outcome::Held;
+    let is_ranked = run.is_ranked();
     if is_ranked {
         conclusion.reasons.extend(fast_but_ruled_out(&ranking));
         conclusion.reasons.extend(alternatives(run, &requirements));
@@ -100,7 +100,7 @@ fn header(run: &Run, requirements: &SaleRequirements) -> Text {
 }
 
 fn conclusion(run: &Run, ranking: &Ranking) -> Conclusion {
-    let (headline, reasons) = if run.outcome != Outcome::Held {
+    let (headline, reasons) = if !run.is_ranked() {
         (
             text!("summary-no-recommendation"),
             vec![run.outcome.summary()],

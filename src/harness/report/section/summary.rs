@@ -27,6 +27,9 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
         summary.conclusions =
             Summary::new(Text::EMPTY, text!("summary-partial"), advice).conclusions;
     }
+    if run.outcome == Outcome::Unknown && run.is_ranked() && !run.results.is_empty() {
+        summary.warnings.push(text!("summary-inconclusive"));
+    }
     summary.warnings.extend(problems(run));
     summary.warnings.extend(not_started(run, dir));
     summary.warnings.extend(notes::omissions(run));
@@ -44,7 +47,7 @@ fn of_faults(run: &Run) -> Summary {
 
 fn of_comparison(run: &Run) -> Summary {
     let reasons = match run.outcome {
-        Outcome::Held => objections(run),
+        Outcome::Held | Outcome::Unknown => objections(run),
         outcome => vec![outcome.summary()],
     };
     let mut summary = Summary {
@@ -71,7 +74,7 @@ fn of_comparison(run: &Run) -> Summary {
     summary
 }
 
-/// Explains why no configuration qualifies although the run passed.
+/// Explains why no configuration qualifies although the run is ranked.
 fn objections(run: &Run) -> Vec<Text> {
     let requirements = SaleRequirements::default();
     Ranking::of(run, &requirements, Field::All, run.headline_condition())

@@ -11,7 +11,7 @@ export RABBITMQ_CONFIG_FILE=$PWD/rabbitmq.conf RABBITMQ_CONF_ENV_FILE=$PWD/none
 export RABBITMQ_ENABLED_PLUGINS_FILE=$PWD/plugins
 ENV
 . ./env
-{ cat conf; echo "listeners.tcp.1 = $IP:${LAB_PORT:-5672}"; } >rabbitmq.conf
+{ cat conf; echo "listeners.tcp.1 = $IP:$AMQP_PORT"; } >rabbitmq.conf
 epmd -address 127.0.0.1 -port $port &
 # This variable makes the script replace itself with the server.
 RUNNING_UNDER_SYSTEMD=true exec rabbitmq-server

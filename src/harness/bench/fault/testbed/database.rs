@@ -144,12 +144,12 @@ impl FaultTestbed {
         blocker.rollback().await.map_err(LabError::other)
     }
 
-    /// Runs statements on a database node with its command-line client, and returns their rows.
+    /// Runs statements on a database node, and returns their rows.
     pub(super) async fn administer(&self, node: &Node, sql: &str) -> Result<String, LabError> {
         let client = if self.is_postgres() {
             r#"psql -h $IP -U flashlock -XAtq -v ON_ERROR_STOP=1 flashlock <<<"$SQL""#
         } else {
-            r#"mariadb --no-defaults -h $IP -u root -N flashlock <<<"$SQL""#
+            "mysql> USE flashlock; $SQL"
         };
         let rows = node.sh_with(client, &[("SQL", sql.to_string())]).await?;
         Ok(rows.trim().to_string())

@@ -19,7 +19,7 @@ const REDIS_HOLDER: &str = r#"
 /// Prints the creation revision of the lock's oldest key, which identifies the holder.
 const ETCD_HOLDER: &str = r#"key=$(printf %s "flashlock:lock:$ACTIVITY/" | base64 -w0)
     end=$(printf %s "flashlock:lock:${ACTIVITY}0" | base64 -w0)
-    curl -fs http://$IP:2379/v3/kv/range \
+    curl -fs http://$IP:$GRPC_PORT/v3/kv/range \
         -d "{\"key\":\"$key\",\"range_end\":\"$end\",\"sort_target\":\"CREATE\",\"limit\":1}" |
         grep -o '"create_revision":"[0-9]*"'; true"#;
 
@@ -177,7 +177,7 @@ impl FaultTestbed {
 
     /// Describes how many minutes the victim's clock is ahead, according to its `Date` header.
     pub async fn victim_clock(&self) -> Result<String, LabError> {
-        let query = r#"date +%s -d "$(curl -si http://$IP:8080/healthz |
+        let query = r#"date +%s -d "$(curl -si http://$IP:$SERVICE_PORT/healthz |
             tr -d '\r' | sed -n 's/^date: //p')""#;
         Ok(format!(
             "{} minutes ahead",
