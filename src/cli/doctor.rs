@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 
 use crate::service::config::{Options, Servers};
-use crate::service::diagnosis::{Check, Report, Status, check_schema};
+use crate::service::diagnosis::{Check, Report, Status, UntestedDatabase, check_schema};
 
 const EXIT_CHECK_FAILED: i32 = 1;
 
@@ -51,13 +51,30 @@ impl Doctor {
             servers.all_redis.monitor.examine()
         );
         for (server, report) in &mut reports {
-            if server.starts_with("--database-url") && is_reachable(report) {
-                check_schema(&options.config.database_url, report).await;
+            if server.starts_with("--database-url") {
+                complete_database_report(&options.config.database_url, report).await;
             }
         }
         reports.extend(redis);
         Ok(reports)
     }
+}
+
+/// Adds the checks that a running service does not repeat.
+async fn complete_database_report(url: &str, report: &mut Report) {
+    if is_reachable(report) {
+        check_schema(url, report).await;
+    } else if !has_version(report)
+        && let Some(database) = UntestedDatabase::detect(url).await
+    {
+        // It appeared unreachable because it rejected the service's session settings.
+        database.add_warning(report);
+    }
+}
+
+fn has_version(report: &Report) -> bool {
+    let mut findings = report.findings.iter();
+    findings.any(|finding| finding.check == Check::Version)
 }
 
 fn is_reachable(report: &Report) -> bool {

@@ -14,6 +14,7 @@ mod redis;
 mod report;
 mod semi_sync;
 mod standby;
+mod untested;
 mod zookeeper;
 
 pub(crate) use self::database::{DatabaseProbe, check_schema};
@@ -21,4 +22,5 @@ pub(crate) use self::etcd::EtcdProbe;
 pub(crate) use self::monitor::{Monitor, PROBE_TAG};
 pub(crate) use self::redis::{RedisProbe, RedisUse, is_cluster_node};
 pub(crate) use self::report::{Check, Report, Status};
+pub(crate) use self::untested::UntestedDatabase;
 pub(crate) use self::zookeeper::ZooKeeperProbe;

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::service::app::{self, App};
 use crate::service::config::{Config, Options, Servers};
+use crate::service::diagnosis::UntestedDatabase;
 use crate::service::http::{self, Access, ConnectionLimit, Handlers, Shortcut};
 use crate::service::legacy::OrderIds;
 use crate::service::sink::SinkOptions;
@@ -59,6 +60,11 @@ pub(crate) async fn run_with(
     }
     if let Some(flaw) = options.flaw {
         tracing::warn!(%flaw, "handling purchases with a deliberate design flaw");
+    }
+
+    // The monitor warns too, but only starts after the migrations, which may fail on such a database.
+    if let Some(database) = UntestedDatabase::detect(&config.database_url).await {
+        database.log_warning();
     }
 
     let connections = ConnectionLimit::of_process();

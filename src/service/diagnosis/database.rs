@@ -13,6 +13,7 @@ use super::minimum;
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use super::semi_sync::{self, SemiSync};
+use super::untested::UntestedDatabase;
 use crate::lock::database::is_one_of;
 use crate::service::store::{Connector, Dialect, Migrator, MultiWriter};
 
@@ -98,9 +99,18 @@ impl Probe for DatabaseProbe {
         }
 
         let mut connection = self.connector.connect_once().await?;
+        // This comes first, because an untested database may reject the other queries.
+        let untested = UntestedDatabase::of_connection(&mut connection, self.dialect).await;
+        if let Some(database) = untested {
+            database.add_warning(report);
+        }
+
         let settings = durability::read_database(&mut connection, self.dialect).await?;
         report.pass(Check::Connectivity, "connected");
-        self.check_version(&settings, report);
+        // An untested database reports the version that it imitates, not its own.
+        if untested.is_none() {
+            self.check_version(&settings, report);
+        }
         if self.dialect == Dialect::Sqlite {
             check_sqlite_access(&mut connection, report).await;
         } else {

@@ -1,6 +1,6 @@
 //! `flashlock doctor` and `/readyz` name servers that are reachable but cannot do their job.
 
-use flashlock::lab::{self, Lab};
+use flashlock::lab::{self, Lab, Node};
 use flashlock::server::redis::{CLUSTER, REDIS};
 use flashlock::server::{etcd::ETCD, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER};
 use serde_json::json;
@@ -209,6 +209,60 @@ async fn a_binary_log_of_statements_is_a_failure() {
     )];
     let node = &Lab::of_process().start(&MARIADB, &options).await.unwrap()[0];
     assert_unhealthy(&format!("--database-url {}", node.url()), "binlog_format").await;
+}
+
+const TIDB_WARNING: &str = "the database is TiDB, on which flashlock's guarantees are untested";
+
+/// Starts a MariaDB that reports TiDB's version, whose number is below the minimum for MySQL.
+async fn start_as_tidb(options: &str) -> Vec<Node> {
+    let options = [("OPTIONS", format!("--version=8.0.11-TiDB-v8.5.3 {options}"))];
+    Lab::of_process().start(&MARIADB, &options).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_untested_database_is_a_warning_and_not_too_old() {
+    let nodes = start_as_tidb("").await;
+    let shop = Shop::open_on("", 1, "", &[lab::option(&nodes)]).await;
+    wait_for_warning(&shop, TIDB_WARNING).await;
+    assert!(!warnings(&shop).await.contains("upgrade"));
+
+    let options = format!("--database-url {}", nodes[0].url());
+    assert_run(&format!("doctor {options}"), 0, &[TIDB_WARNING]).await;
+    assert_run(&format!("doctor --strict {options}"), 1, &[TIDB_WARNING]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_untested_database_is_named_if_the_migration_fails() {
+    let nodes = start_as_tidb("").await;
+    sql(&nodes[0], "CREATE TABLE orders (id INT)").await;
+    assert_both_fail(&nodes[0], &[TIDB_WARNING, "`orders` already exists"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_untested_database_is_named_if_it_rejects_the_session_settings() {
+    let nodes = start_as_tidb("--maximum-lock-wait-timeout=1").await;
+    assert_both_fail(&nodes[0], &[TIDB_WARNING, "lock_wait_timeout"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_untested_database_is_named_if_its_settings_cannot_be_read() {
+    let node = start(&POSTGRES).await;
+    let imitate = "CREATE FUNCTION public.version() RETURNS text \
+        LANGUAGE sql AS $$ SELECT 'CockroachDB CCL v24.1.32' $$; \
+        CREATE VIEW public.pg_stat_replication AS SELECT 1; \
+        ALTER ROLE flashlock SET search_path = public, pg_catalog";
+    sql(&node, imitate).await;
+
+    let doctor = format!("doctor --database-url {}", node.url());
+    let texts = ["is CockroachDB", "does not exist", "Warnings: 1."];
+    assert_run(&doctor, 1, &texts).await;
+}
+
+/// Asserts that `doctor` and `serve` fail on a database, and print `texts`.
+async fn assert_both_fail(database: &Node, texts: &[&str]) {
+    let options = format!("--database-url {}", database.url());
+    assert_run(&format!("doctor {options}"), 1, texts).await;
+    assert_run(&format!("serve {options}"), 2, texts).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
