@@ -12,13 +12,15 @@ pub const RELEASE_222D87D: Fixture = Fixture { release: "222d87d" };
 pub const RELEASE_A54A5AB: Fixture = Fixture { release: "a54a5ab" };
 pub const RELEASE_850AB16: Fixture = Fixture { release: "850ab16" };
 pub const RELEASE_1BC9CDD: Fixture = Fixture { release: "1bc9cdd" };
+pub const RELEASE_2451D25: Fixture = Fixture { release: "2451d25" };
 
 /// The releases whose data and interfaces this version must support, oldest first.
-pub const RELEASES: [Fixture; 4] = [
+pub const RELEASES: [Fixture; 5] = [
     RELEASE_222D87D,
     RELEASE_A54A5AB,
     RELEASE_850AB16,
     RELEASE_1BC9CDD,
+    RELEASE_2451D25,
 ];
 
 /// The fixtures of one release, named by its commit.

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::assert_includes;
 use crate::service::fixture::{
-    Fixture, RELEASE_1BC9CDD, RELEASE_222D87D, RELEASE_850AB16, RELEASE_A54A5AB,
+    Fixture, RELEASE_1BC9CDD, RELEASE_222D87D, RELEASE_850AB16, RELEASE_2451D25, RELEASE_A54A5AB,
 };
 
 /// A working directory with copies of stored runs, because `report` writes into a run.
@@ -111,10 +111,27 @@ fn a_comparison_of_1bc9cdd_gives_the_recorded_results() {
 }
 
 #[test]
+fn a_comparison_of_2451d25_gives_the_recorded_measurements_and_verdicts() {
+    let workspace = Workspace::with(RELEASE_2451D25, &["run"]);
+    let recorded = RELEASE_2451D25.json("report.json");
+    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_recorded_violations(RELEASE_2451D25, &workspace);
+}
+
+#[test]
 fn the_histories_of_1bc9cdd_give_the_recorded_results() {
+    assert_recorded_findings(RELEASE_1BC9CDD);
+}
+
+#[test]
+fn the_histories_of_2451d25_give_the_recorded_results() {
+    assert_recorded_findings(RELEASE_2451D25);
+}
+
+fn assert_recorded_findings(release: Fixture) {
     for run in ["verify", "audit"] {
-        let report = Workspace::with(RELEASE_1BC9CDD, &[run]).report(run, 1);
-        let recorded = RELEASE_1BC9CDD.json(&format!("{run}-report.json"));
+        let report = Workspace::with(release, &[run]).report(run, 1);
+        let recorded = release.json(&format!("{run}-report.json"));
         assert_includes(&report, &recorded, run);
     }
 }
@@ -135,34 +152,45 @@ fn damage_that_splits_or_joins_lines_gives_no_check_the_history_of_another() {
 
 #[test]
 fn a_shop_file_and_a_replay_file_of_1bc9cdd_show_their_defect_only_in_the_broken_shop() {
-    let workspace = Workspace::with(RELEASE_1BC9CDD, &["audit"]);
+    let findings = replay_audit(RELEASE_1BC9CDD, "no-lock", 1);
+    assert_eq!(findings[0]["symptom"], "oversold");
+    assert_eq!(replay_audit(RELEASE_1BC9CDD, "for-update", 0), json!([]));
+}
+
+#[test]
+fn a_replay_file_of_2451d25_shows_its_defect_only_in_the_broken_consumer() {
+    let findings = replay_audit(RELEASE_2451D25, "not-idempotent", 1);
+    assert_eq!(findings[0]["remedy"], "idempotent-consumer");
+    assert_eq!(replay_audit(RELEASE_2451D25, "reliable", 0), json!([]));
+}
+
+/// Runs a release's shop file and replay file on a design of the Python shop, asserts the exit
+/// code, and returns the findings.
+fn replay_audit(release: Fixture, design: &str, code: i32) -> Value {
+    let workspace = Workspace::with(release, &["audit"]);
     let directory = workspace.0.path();
     let shop = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/shops/python");
     let installed = Command::new(shop.join("install.sh")).status();
     assert!(installed.expect("the script runs").success());
-    for name in ["install.sh", "packages", "shop.py"] {
+    for name in ["install.sh", "packages", "shop.py", "queued.py"] {
         symlink(shop.join(name), directory.join(name)).expect("the link is created");
     }
-    std::fs::copy(
-        RELEASE_1BC9CDD.path("shop.toml"),
-        directory.join("shop.toml"),
-    )
-    .expect("the file is copied");
+    std::fs::copy(release.path("shop.toml"), directory.join("shop.toml"))
+        .expect("the file is copied");
 
-    let replay = |design: &str, code| {
-        let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
-            .current_dir(directory)
-            .args(["audit", "shop.toml", "--replay", "audit/replay-1.json"])
-            .args(["--time-max-s", "900", "--out", design])
-            .env("DESIGN", design)
-            .env("PYTHONDONTWRITEBYTECODE", "1")
-            .output()
-            .expect("the binary runs");
-        assert_eq!(output.status.code(), Some(code), "{output:?}");
-        workspace.report(design, code)["findings"].take()
-    };
-    assert_eq!(replay("no-lock", 1)[0]["symptom"], "oversold");
-    assert_eq!(replay("for-update", 0), json!([]));
+    let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
+        .current_dir(directory)
+        .args(["audit", "shop.toml", "--replay", "audit/replay-1.json"])
+        .args(["--time-max-s", "900", "--out", design])
+        .env("DESIGN", design)
+        .env("QUEUE", "stream")
+        // On a busy machine, the relay would duplicate a slow publish.
+        .env("RELAY_AFTER_S", "600")
+        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .output()
+        .expect("the binary runs");
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    workspace.report(design, code)["findings"].take()
 }
 
 #[test]
@@ -222,7 +250,10 @@ fn assert_recorded_results(release: Fixture, report: &Value) {
     let advice =
         serde_json::from_str(&workspace.flashlock(&advise, 0)).expect("the advice is JSON");
     assert_includes(&advice, &release.json("advice.json"), "advice");
+    assert_recorded_violations(release, &workspace);
+}
 
+fn assert_recorded_violations(release: Fixture, workspace: &Workspace) {
     let violations = workspace.flashlock(&["check", "run"], 0);
     for journal in release.read("violations.txt").lines() {
         assert!(
@@ -244,6 +275,7 @@ fn stored_runs_keep_their_exit_codes() {
     assert_recorded_exit_codes(RELEASE_A54A5AB, &["run", "faults", "verify"]);
     assert_recorded_exit_codes(RELEASE_850AB16, &["run", "sale", "faults", "verify"]);
     assert_recorded_exit_codes(RELEASE_1BC9CDD, &["run", "verify", "audit"]);
+    assert_recorded_exit_codes(RELEASE_2451D25, &["run", "verify", "audit"]);
 }
 
 fn assert_recorded_exit_codes(release: Fixture, runs: &[&str]) {
@@ -268,6 +300,7 @@ fn stored_comparisons_are_baselines_for_limits() {
         (RELEASE_A54A5AB, RELEASE_A54A5AB),
         (RELEASE_850AB16, RELEASE_850AB16),
         (RELEASE_1BC9CDD, RELEASE_1BC9CDD),
+        (RELEASE_2451D25, RELEASE_2451D25),
     ] {
         let workspace = Workspace::with(current, &["run"]);
         let baseline = release.release;
