@@ -4,7 +4,7 @@ use std::process::Command;
 
 use super::audit;
 
-const DESIGNS: [&str; 10] = [
+const DESIGNS: [&str; 13] = [
     "update-first",
     "update-last",
     "for-update",
@@ -15,6 +15,9 @@ const DESIGNS: [&str; 10] = [
     "read-first",
     "lua-gate",
     "one-request",
+    "read-buckets",
+    "flag-buckets",
+    "lua-buckets",
 ];
 
 #[test]

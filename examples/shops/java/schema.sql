@@ -4,10 +4,10 @@
 CREATE TABLE products (
     id      BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,
     stock   INT    NOT NULL CHECK (stock >= 0), -- 0 if the stock is in `buckets` or only in Redis
-    version BIGINT NOT NULL DEFAULT 0           -- only for the `version` design
+    version BIGINT NOT NULL DEFAULT 0           -- only for the `version` deduction
 ) ENGINE = InnoDB;
 
--- Only for the `buckets` design.
+-- Only for the `buckets` deduction.
 CREATE TABLE buckets (
     product_id BIGINT NOT NULL,
     bucket     INT    NOT NULL,

@@ -4,6 +4,8 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
@@ -25,7 +27,7 @@ final class Database {
 
     private final HikariDataSource pool;
 
-    Database(String jdbcUrl, int poolSize, Design design) {
+    Database(String jdbcUrl, int poolSize, boolean allowMultiQueries) {
         HikariConfig config = new HikariConfig();
         config.setJdbcUrl(jdbcUrl);
         config.setMaximumPoolSize(poolSize);
@@ -35,7 +37,7 @@ final class Database {
         config.addDataSourceProperty("useLocalSessionState", "true");
         // Without this, a lost reply blocks a thread and its connection indefinitely.
         config.addDataSourceProperty("socketTimeout", "20000");
-        config.addDataSourceProperty("allowMultiQueries", String.valueOf(design == Design.ONE_REQUEST));
+        config.addDataSourceProperty("allowMultiQueries", String.valueOf(allowMultiQueries));
         pool = new HikariDataSource(config);
     }
 
@@ -75,22 +77,26 @@ final class Database {
             }
         }
 
-        /** Returns the query's first row. */
-        <T> Optional<T> query(RowReader<T> reader, String sql, Object... values) throws SQLException {
+        /** Returns all of the query's rows. */
+        <T> List<T> list(RowReader<T> reader, String sql, Object... values) throws SQLException {
             try (PreparedStatement statement = connection.prepareStatement(sql);
                     ResultSet rows = bind(statement, values).executeQuery()) {
-                return rows.next() ? Optional.of(reader.read(rows)) : Optional.empty();
+                List<T> read = new ArrayList<>();
+                while (rows.next()) {
+                    read.add(reader.read(rows));
+                }
+                return read;
             }
+        }
+
+        /** Returns the query's first row. */
+        <T> Optional<T> query(RowReader<T> reader, String sql, Object... values) throws SQLException {
+            return list(reader, sql, values).stream().findFirst();
         }
 
         /** Returns the first column of the query's first row. */
         Optional<Long> number(String sql, Object... values) throws SQLException {
             return query(row -> row.getLong(1), sql, values);
-        }
-
-        /** Rolls back, and keeps the connection for a new transaction. */
-        void restart() throws SQLException {
-            connection.rollback();
         }
 
         /** If this throws, the transaction may still have committed. */

@@ -1,34 +1,65 @@
-import java.util.Arrays;
+import java.util.LinkedHashMap;
 import java.util.Locale;
+import java.util.Map;
 
-/** The ways to sell a unit. Each has a method in {@link Designs}. */
-enum Design {
-    UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, REDIS_LOCK, LUA, READ_FIRST, LUA_GATE, ONE_REQUEST;
+/** A way to sell a unit: a front that refuses losers, and a deduction that books winners. */
+record Design(Front front, Deduction deduction) {
+    /** Each has a method in {@link Fronts}. */
+    enum Front { NONE, READ, FLAG, LUA }
 
+    /** Each has a method in {@link Designs}. The last two have no choice of front. */
+    enum Deduction { UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, REDIS_LOCK, LUA, ONE_REQUEST }
+
+    /** Parses DEDUCTION, FRONT-DEDUCTION, or a design's own name. */
     static Design parse(String name) {
-        for (Design design : values()) {
-            if (design.toString().equals(name)) {
-                return design;
+        Map<String, Design> designs = new LinkedHashMap<>();
+        for (Front front : Front.values()) {
+            String prefix = front == Front.NONE ? "" : nameOf(front) + "-";
+            for (Deduction deduction : Deduction.values()) {
+                if (deduction != Deduction.LUA && deduction != Deduction.ONE_REQUEST) {
+                    designs.put(prefix + nameOf(deduction), new Design(front, deduction));
+                }
             }
         }
-        throw new IllegalArgumentException("DESIGN must be one of " + Arrays.toString(values()));
+        designs.put("read-first", new Design(Front.READ, Deduction.UPDATE_LAST));
+        designs.put("lua-gate", new Design(Front.LUA, Deduction.UPDATE_LAST));
+        designs.put("lua", new Design(Front.LUA, Deduction.LUA));
+        designs.put("one-request", new Design(Front.NONE, Deduction.ONE_REQUEST));
+
+        if (!designs.containsKey(name)) {
+            throw new IllegalArgumentException("DESIGN must be one of " + designs.keySet());
+        }
+        return designs.get(name);
     }
 
     boolean needsRedis() {
-        return this == REDIS_LOCK || reservesInRedis();
+        return deduction == Deduction.REDIS_LOCK || reservesInRedis();
     }
 
     boolean reservesInRedis() {
-        return this == LUA || this == LUA_GATE;
+        return front == Front.LUA;
     }
 
-    /** Returns whether the design reports "sold out" only to a user who has no live order. */
-    boolean checksUser() {
-        return this == READ_FIRST || reservesInRedis();
+    boolean hasBuckets() {
+        return deduction == Deduction.BUCKETS;
     }
 
-    @Override
-    public String toString() {
-        return name().toLowerCase(Locale.ROOT).replace('_', '-');
+    boolean hasStockInDatabase() {
+        return deduction != Deduction.LUA;
+    }
+
+    boolean needsMultiQueries() {
+        return deduction == Deduction.ONE_REQUEST;
+    }
+
+    /** Returns the query for a product's stock in the database. It finds no row for an unknown product. */
+    String stockQuery() {
+        return hasBuckets()
+                ? "SELECT SUM(stock) AS stock FROM buckets WHERE product_id = ? GROUP BY product_id"
+                : "SELECT stock FROM products WHERE id = ?";
+    }
+
+    private static String nameOf(Enum<?> part) {
+        return part.name().toLowerCase(Locale.ROOT).replace('_', '-');
     }
 }

@@ -8,7 +8,8 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Ten ways to sell one unit. Leaving a {@code try} block without a commit rolls its transaction back.
+ * The deductions, which each book one unit. One of the {@link Fronts} decides which buyers reach them.
+ * Leaving a {@code try} block without a commit rolls its transaction back.
  * A user's second live order violates a unique key, which {@link Shop#buy} handles.
  */
 final class Designs {
@@ -20,13 +21,11 @@ final class Designs {
 
     private final Database db;
     private final RedissonClient redis;
-    private final RedisStock redisStock;
     private final AtomicLong lockOwners = new AtomicLong();
 
-    Designs(Database db, RedissonClient redis, RedisStock redisStock) {
+    Designs(Database db, RedissonClient redis) {
         this.db = db;
         this.redis = redis;
-        this.redisStock = redisStock;
     }
 
     /** The update checks and deducts atomically. Its row lock lasts through both inserts and the commit. */
@@ -44,7 +43,12 @@ final class Designs {
     /** The same statements, but the row lock lasts only for the commit. A refusal rolls back two inserts. */
     Purchase updateLast(Order order) throws SQLException {
         try (var tx = db.begin()) {
-            return insertThenDeduct(tx, order);
+            insertOrderAndEvent(tx, order);
+            if (tx.update(TAKE_UNIT, order.product()) == 0) {
+                return Purchase.SOLD_OUT;
+            }
+            tx.commit();
+            return Purchase.created(order);
         }
     }
 
@@ -132,66 +136,14 @@ final class Designs {
     }
 
     /**
-     * Deducts in Redis, and only inserts into the database. A retry gets the same reservation and order id,
-     * so it completes an interrupted purchase. The database does not check the stock: if Redis loses a
-     * deduction in a failover or a restart, this design oversells.
+     * Only inserts, because {@link Fronts#lua} has deducted in Redis. The database does not check the stock:
+     * if Redis loses a deduction in a failover or a restart, this design oversells.
      */
-    Purchase lua(Order wanted) throws SQLException {
-        Optional<Order> reserved = redisStock.reserve(wanted);
-        if (reserved.isEmpty()) {
-            return Purchase.SOLD_OUT;
-        }
-        Order order = reserved.get();
+    Purchase lua(Order order) throws SQLException {
         try (var tx = db.begin()) {
             insertOrderAndEvent(tx, order);
             tx.commit();
             return Purchase.created(order);
-        } catch (SQLException failure) {
-            LOG.warn("Settling order {} after: {}", order.id(), failure.toString());
-            return settle(order);
-        }
-    }
-
-    /**
-     * {@link #updateLast} after a read without a lock, which is all that a loser costs. The stock and the user's
-     * order come from one snapshot, so the buyer of the last unit never receives "sold out" on a retry.
-     */
-    Purchase readFirst(Order order) throws SQLException {
-        record Snapshot(long stock, String orderId) {}
-
-        try (var tx = db.begin()) {
-            Snapshot read = tx.query(row -> new Snapshot(row.getLong(1), row.getString(2)), """
-                    SELECT stock, (SELECT id FROM orders WHERE product_id = ? AND user_id = ? AND live = 1)
-                    FROM products WHERE id = ?""", order.product(), order.user(), order.product())
-                    .orElse(new Snapshot(0, null));
-            if (read.orderId() != null) {
-                return Purchase.existing(read.orderId());
-            }
-            if (read.stock() == 0) {
-                return Purchase.SOLD_OUT;
-            }
-            // MariaDB refuses to update a row that has changed since the transaction's snapshot.
-            tx.restart();
-            return insertThenDeduct(tx, order);
-        }
-    }
-
-    /**
-     * A Lua script admits one buyer per unit, and only those run {@link #updateLast}. The database still checks
-     * the stock, so this cannot oversell. If it has no unit, Redis counted one too many, and keeping the
-     * reservation corrects that.
-     */
-    Purchase luaGate(Order wanted) throws SQLException {
-        Optional<Order> reserved = redisStock.reserve(wanted);
-        if (reserved.isEmpty()) {
-            return Purchase.SOLD_OUT;
-        }
-        Order order = reserved.get();
-        try {
-            return updateLast(order);
-        } catch (SQLException failure) {
-            LOG.warn("Settling order {} after: {}", order.id(), failure.toString());
-            return settle(order);
         }
     }
 
@@ -214,15 +166,6 @@ final class Designs {
         return Math.floorMod(order.user(), BUCKETS);
     }
 
-    private static Purchase insertThenDeduct(Database.Transaction tx, Order order) throws SQLException {
-        insertOrderAndEvent(tx, order);
-        if (tx.update(TAKE_UNIT, order.product()) == 0) {
-            return Purchase.SOLD_OUT;
-        }
-        tx.commit();
-        return Purchase.created(order);
-    }
-
     private static void insertOrderAndEvent(Database.Transaction tx, Order order) throws SQLException {
         tx.update("INSERT INTO orders (id, product_id, user_id) VALUES (?, ?, ?)",
                 order.id(), order.product(), order.user());
@@ -236,23 +179,5 @@ final class Designs {
         } catch (RuntimeException failure) {
             LOG.warn("Could not release {}: {}", lock.getName(), failure.toString());
         }
-    }
-
-    /**
-     * Decides a reservation whose transaction failed. Returning the unit immediately could oversell: the commit may
-     * have succeeded or be in flight, and a double click shares the reservation. Inserting the id as cancelled
-     * waits for those transactions and excludes later ones. If that fails too, the unit stays reserved.
-     */
-    private Purchase settle(Order order) throws SQLException {
-        try (var tx = db.begin()) {
-            tx.update("INSERT INTO orders (id, product_id, user_id, state) VALUES (?, ?, ?, 'cancelled')"
-                    + " ON DUPLICATE KEY UPDATE id = id", order.id(), order.product(), order.user());
-            if (tx.number("SELECT 1 FROM orders WHERE id = ? AND live = 1", order.id()).isPresent()) {
-                return Purchase.existing(order.id());
-            }
-            tx.commit();
-        }
-        redisStock.release(order);
-        return Purchase.TRY_AGAIN;
     }
 }

@@ -67,8 +67,10 @@ public final class Server {
     }
 
     private static void start() throws IOException {
-        Design design = Design.parse(env("DESIGN", "update-last"));
-        Database db = new Database(requiredEnv("JDBC_URL"), Integer.parseInt(env("POOL_SIZE", "32")), design);
+        String name = env("DESIGN", "update-last");
+        Design design = Design.parse(name);
+        int poolSize = Integer.parseInt(env("POOL_SIZE", "32"));
+        Database db = new Database(requiredEnv("JDBC_URL"), poolSize, design.needsMultiQueries());
         RedissonClient redis = design.needsRedis() ? connectToRedis(requiredEnv("REDIS_URL")) : null;
         Server server = new Server(new Shop(design, db, redis));
 
@@ -81,7 +83,7 @@ public final class Server {
         http.createContext("/", server::handle);
         http.setExecutor(requestThreads());
         http.start();
-        LOG.info("Selling with {} on http://127.0.0.1:{}", design, http.getAddress().getPort());
+        LOG.info("Selling with {} on http://127.0.0.1:{}", name, http.getAddress().getPort());
     }
 
     /** Returns a thread pool that records when each request was queued. */

@@ -15,6 +15,8 @@ final class Shop {
     private final Design design;
     private final Database db;
     private final RedisStock redisStock;
+    private final SoldOutFlags flags;
+    private final Fronts fronts;
     private final Designs designs;
 
     /** {@code redis} is null if the design does not need it. */
@@ -22,7 +24,9 @@ final class Shop {
         this.design = design;
         this.db = db;
         redisStock = new RedisStock(redis);
-        designs = new Designs(db, redis, redisStock);
+        flags = new SoldOutFlags(db, design.stockQuery());
+        fronts = new Fronts(db, design.stockQuery(), flags, redisStock);
+        designs = new Designs(db, redis);
     }
 
     /** Sells one unit, or returns the user's live order if there is one. */
@@ -30,27 +34,21 @@ final class Shop {
         Order order = Order.create(product, user);
         Purchase purchase;
         try {
-            purchase = Database.retryConflicts(() -> sell(order));
+            purchase = switch (design.front()) {
+                case NONE -> fronts.none(order, this::deduct);
+                case READ -> fronts.read(order, this::deduct);
+                case FLAG -> fronts.flag(order, this::deduct);
+                case LUA -> fronts.lua(order, this::deduct);
+            };
         } catch (SQLIntegrityConstraintViolationException duplicate) {
             // The query below finds the other order, unless it has been cancelled since.
             purchase = Purchase.TRY_AGAIN;
         }
-
-        boolean isLoser = design.checksUser() && purchase.equals(Purchase.SOLD_OUT);
-        if (purchase.orderId() != null || isLoser) {
-            return purchase;
-        }
-
-        // A user who bought the last unit and lost the response must not receive "sold out" on a retry.
-        try (var tx = db.begin()) {
-            return tx.query(row -> Purchase.existing(row.getString(1)),
-                    "SELECT id FROM orders WHERE product_id = ? AND user_id = ? AND live = 1", product, user)
-                    .orElse(purchase);
-        }
+        return purchase.equals(Purchase.TRY_AGAIN) ? fronts.findExisting(order).orElse(purchase) : purchase;
     }
 
-    private Purchase sell(Order order) throws SQLException {
-        return switch (design) {
+    private Purchase deduct(Order order) throws SQLException {
+        return Database.retryConflicts(() -> switch (design.deduction()) {
             case UPDATE_FIRST -> designs.updateFirst(order);
             case UPDATE_LAST -> designs.updateLast(order);
             case FOR_UPDATE -> designs.forUpdate(order);
@@ -58,10 +56,8 @@ final class Shop {
             case BUCKETS -> designs.buckets(order);
             case REDIS_LOCK -> designs.redisLock(order);
             case LUA -> designs.lua(order);
-            case READ_FIRST -> designs.readFirst(order);
-            case LUA_GATE -> designs.luaGate(order);
             case ONE_REQUEST -> designs.oneRequest(order);
-        };
+        });
     }
 
     /** Cancels a pending order. Returns the order's state afterwards, or nothing if it does not exist. */
@@ -80,15 +76,20 @@ final class Shop {
             }
         });
 
-        // A repeated cancellation releases too, because the first may have failed after its commit.
-        if (design.reservesInRedis() && stored.isPresent() && stored.get().state() == State.CANCELLED) {
-            redisStock.release(stored.get().order());
+        // A repeated cancellation updates the front too, because the first may have failed after its commit.
+        if (stored.isPresent() && stored.get().state() == State.CANCELLED) {
+            Order order = stored.get().order();
+            switch (design.front()) {
+                case NONE, READ -> { }
+                case FLAG -> flags.clear(order.product());
+                case LUA -> redisStock.release(order);
+            }
         }
         return stored.map(StoredOrder::state);
     }
 
     private void restock(Database.Transaction tx, Order order) throws SQLException {
-        switch (design) {
+        switch (design.deduction()) {
             case LUA -> { } // Redis cannot roll back, so it is restocked after the commit.
             case BUCKETS -> tx.update("UPDATE buckets SET stock = stock + 1 WHERE product_id = ? AND bucket = ?",
                     order.product(), Designs.homeBucket(order));
@@ -125,10 +126,10 @@ final class Shop {
     long createProduct(int stock) throws SQLException {
         long product;
         try (var tx = db.begin()) {
-            boolean inProductRow = design != Design.BUCKETS && design != Design.LUA;
+            boolean inProductRow = design.hasStockInDatabase() && !design.hasBuckets();
             tx.update("INSERT INTO products (stock) VALUES (?)", inProductRow ? stock : 0);
             product = tx.number("SELECT LAST_INSERT_ID()").orElseThrow();
-            if (design == Design.BUCKETS) {
+            if (design.hasBuckets()) {
                 for (int bucket = 0; bucket < Designs.BUCKETS; bucket++) {
                     int units = stock / Designs.BUCKETS + (bucket < stock % Designs.BUCKETS ? 1 : 0);
                     tx.update("INSERT INTO buckets (product_id, bucket, stock) VALUES (?, ?, ?)",
@@ -157,6 +158,7 @@ final class Shop {
 
     /** Behind a gate, a unit can be sold only if both Redis and the database have it. */
     private long left(long inRedis, long inDatabase) {
-        return design == Design.LUA_GATE ? Math.min(inRedis, inDatabase) : inRedis + inDatabase;
+        boolean isGated = design.reservesInRedis() && design.hasStockInDatabase();
+        return isGated ? Math.min(inRedis, inDatabase) : inRedis + inDatabase;
     }
 }
