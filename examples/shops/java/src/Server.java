@@ -5,6 +5,7 @@ import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
 import java.sql.SQLTransientConnectionException;
+import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
 import java.util.Optional;
@@ -13,6 +14,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.redisson.Redisson;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
@@ -67,23 +69,33 @@ public final class Server {
     }
 
     private static void start() throws IOException {
-        String name = env("DESIGN", "update-last");
-        Design design = Design.parse(name);
+        String[] names = env("DESIGN", "update-last").split(",", -1);
+        String[] ports = env("PORT", "8080").split(",", -1);
+        if (ports.length != names.length) {
+            throw new IllegalArgumentException("PORT must have one port for each DESIGN");
+        }
+        List<Design> designs = Stream.of(names).map(Design::parse).toList();
+
         int poolSize = Integer.parseInt(env("POOL_SIZE", "32"));
-        Database db = new Database(requiredEnv("JDBC_URL"), poolSize, design.needsMultiQueries());
-        RedissonClient redis = design.needsRedis() ? connectToRedis(requiredEnv("REDIS_URL")) : null;
-        Server server = new Server(new Shop(design, db, redis));
+        boolean needsMultiQueries = designs.stream().anyMatch(Design::needsMultiQueries);
+        Database db = new Database(requiredEnv("JDBC_URL"), poolSize, needsMultiQueries);
+        boolean needsRedis = designs.stream().anyMatch(Design::needsRedis);
+        RedissonClient redis = needsRedis ? connectToRedis(requiredEnv("REDIS_URL")) : null;
 
         // Without this, Nagle's algorithm delays each response's body by about 40 ms.
         System.setProperty("sun.net.httpserver.nodelay", "true");
         // The default of 200 would close most keep-alive connections during a spike.
         System.setProperty("sun.net.httpserver.maxIdleConnections", "10000");
-        int port = Integer.parseInt(env("PORT", "8080"));
-        HttpServer http = HttpServer.create(new InetSocketAddress("127.0.0.1", port), BACKLOG);
-        http.createContext("/", server::handle);
-        http.setExecutor(requestThreads());
-        http.start();
-        LOG.info("Selling with {} on http://127.0.0.1:{}", name, http.getAddress().getPort());
+        Executor threads = requestThreads();
+        for (int i = 0; i < names.length; i++) {
+            Server server = new Server(new Shop(designs.get(i), db, redis));
+            InetSocketAddress address = new InetSocketAddress("127.0.0.1", Integer.parseInt(ports[i]));
+            HttpServer http = HttpServer.create(address, BACKLOG);
+            http.createContext("/", server::handle);
+            http.setExecutor(threads);
+            http.start();
+            LOG.info("Selling with {} on http://127.0.0.1:{}", names[i], http.getAddress().getPort());
+        }
     }
 
     /** Returns a thread pool that records when each request was queued. */
