@@ -2,8 +2,11 @@
 //!
 //! The shop and the service both reach MySQL over TLS, which is its default, and Redis without it.
 
+use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::Path;
 use std::process::Stdio;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +28,14 @@ const WARM_UP: Load = Load {
     requests: u64::MAX,
     duration: Duration::from_secs(8),
 };
+/// The load on each of several designs, which warm their shared JVM in turns.
+pub const WARM_UP_TURN: Load = Load {
+    connections: 16,
+    duration: Duration::from_millis(500),
+    ..WARM_UP
+};
+/// The unit of the times in `/proc/PID/stat`.
+const TICK_S: f64 = 0.01;
 
 /// The built shop, and the servers that its processes share.
 pub struct Servers {
@@ -36,13 +47,20 @@ pub struct Servers {
     lab: Lab,
 }
 
-/// A warm process of the shop with one product.
+/// One design of the shop, with a product whose stock does not run out.
 pub struct Shop<'a> {
     servers: &'a Servers,
     pub address: SocketAddr,
-    products: u64,
+    product: u64,
     loads: u64,
-    _process: Child,
+    jvm: Rc<Jvm>,
+}
+
+/// A process of the shop, which ends with the last of its designs.
+struct Jvm {
+    process: Child,
+    /// The id of the latest product of any design.
+    last_product: Cell<u64>,
 }
 
 impl Servers {
@@ -108,8 +126,15 @@ impl Servers {
         Ok(self.nodes[0][0].sh_with(client, &[("SQL", sql)]).await?)
     }
 
-    /// Starts the shop on empty servers. `alterations` is SQL that follows its schema.
+    /// Starts and warms the shop on empty servers. `alterations` is SQL that follows its schema.
     pub async fn shop(&self, design: &str, alterations: &str) -> Outcome<Shop<'_>> {
+        let mut shop = self.cold_shops(&[design], alterations).await?.remove(0);
+        shop.orders_per_s(WARM_UP, 0.0).await?;
+        Ok(shop)
+    }
+
+    /// Starts `designs` in one JVM on empty servers, so that all of them run equally compiled code.
+    pub async fn cold_shops(&self, designs: &[&str], alterations: &str) -> Outcome<Vec<Shop<'_>>> {
         let schema = std::fs::read_to_string(format!("{DIRECTORY}/schema.sql"))?;
         let sql = format!(
             "DROP DATABASE flashlock; CREATE DATABASE flashlock; USE flashlock; {schema} {alterations}"
@@ -118,11 +143,14 @@ impl Servers {
         self.nodes[1][0].sh("redis-cli -h $IP flushall").await?;
         self.distance.set_round_trip(0.0);
 
-        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
+        let addresses = free_addresses(designs.len())?;
+        let ports: Vec<_> = addresses.iter().map(|it| it.port().to_string()).collect();
         let delayed = self.delayed;
         let process = Command::new(&self.launcher)
-            .env("DESIGN", design)
-            .env("PORT", address.port().to_string())
+            .env("DESIGN", designs.join(","))
+            .env("PORT", ports.join(","))
+            // A compiler thread that exits would take its processor time with it.
+            .env("JDK_JAVA_OPTIONS", "-XX:-UseDynamicNumberOfCompilerThreads")
             .env(
                 "JDBC_URL",
                 format!("jdbc:mysql://{delayed}/flashlock?user=root&sslMode=REQUIRED"),
@@ -131,37 +159,56 @@ impl Servers {
             .stderr(Stdio::null())
             .kill_on_drop(true)
             .spawn()?;
-        let listens = async {
-            while tokio::net::TcpStream::connect(address).await.is_err() {
-                sleep(Duration::from_millis(100)).await;
-            }
-        };
-        timeout(START_MAX, listens).await?;
+        let jvm = Rc::new(Jvm {
+            process,
+            last_product: Cell::new(0),
+        });
 
-        let mut shop = Shop {
-            servers: self,
-            address,
-            products: 0,
-            loads: 0,
-            _process: process,
-        };
-        shop.create_product(10_000_000).await?;
-        shop.orders_per_s(WARM_UP, 0.0).await?;
-        Ok(shop)
+        let mut shops = Vec::new();
+        for address in addresses {
+            let listens = async {
+                while tokio::net::TcpStream::connect(address).await.is_err() {
+                    sleep(Duration::from_millis(100)).await;
+                }
+            };
+            timeout(START_MAX, listens).await?;
+
+            let mut shop = Shop {
+                servers: self,
+                address,
+                product: 0,
+                loads: 0,
+                jvm: Rc::clone(&jvm),
+            };
+            shop.product = shop.create_product(10_000_000).await?;
+            shops.push(shop);
+        }
+        Ok(shops)
     }
 }
 
 impl Shop<'_> {
     /// Returns the id of a new product.
-    pub async fn create_product(&mut self, stock: u64) -> Outcome<u64> {
+    pub async fn create_product(&self, stock: u64) -> Outcome<u64> {
         let once = Load {
             connections: 1,
             ..Load::of(1)
         };
         let create = Arc::new(move |_| load::post(&format!("/products?stock={stock}"), ""));
         once.send(self.address, create).await?.expect_only(&[201])?;
-        self.products += 1;
-        Ok(self.products)
+        let product = self.jvm.last_product.get() + 1;
+        self.jvm.last_product.set(product);
+        Ok(product)
+    }
+
+    /// Returns the processor time that the JVM has spent on JIT compilation.
+    pub fn compilation_s(&self) -> Outcome<f64> {
+        let id = self.jvm.process.id().ok_or("the shop has exited")?;
+        let mut ticks = 0.0;
+        for thread in std::fs::read_dir(format!("/proc/{id}/task"))? {
+            ticks += compiler_ticks(&thread?.path()).unwrap_or_default();
+        }
+        Ok(ticks * TICK_S)
     }
 
     /// A buyer whose retries take too long receives 503, and does not count.
@@ -169,10 +216,33 @@ impl Shop<'_> {
         self.servers.set_delay(delay_ms);
         self.loads += 1;
         let first_user = self.loads * 1_000_000;
-        let buy = Arc::new(move |n| {
-            load::post(&format!("/orders?product=1&user={}", first_user + n), "")
-        });
+        let product = self.product;
+        let buy = Arc::new(move |n: u64| purchase(product, first_user + n));
         let tally = load.send(self.address, buy).await?;
         Ok(tally.expect_only(&[201, 503])?.per_s(201))
     }
+}
+
+pub fn purchase(product: u64, user: u64) -> String {
+    load::post(&format!("/orders?product={product}&user={user}"), "")
+}
+
+fn free_addresses(count: usize) -> std::io::Result<Vec<SocketAddr>> {
+    // All stay bound until the last is chosen, so that they differ.
+    let mut listeners = Vec::new();
+    for _ in 0..count {
+        listeners.push(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?);
+    }
+    listeners.iter().map(TcpListener::local_addr).collect()
+}
+
+/// Returns the user and system time of a thread in `/proc`, if it is one of the JVM's compilers.
+fn compiler_ticks(thread: &Path) -> Option<f64> {
+    let stat = std::fs::read_to_string(thread.join("stat")).ok()?;
+    let (name, fields) = stat.rsplit_once(')')?;
+    if !name.contains("Compiler") {
+        return None;
+    }
+    let times = fields.split_whitespace().skip(11).take(2);
+    times.map(|ticks| ticks.parse::<f64>().ok()).sum()
 }

@@ -1,169 +1,260 @@
-//! Repeats the spike of a comparison on the Java reference shop, with a client of its own, and checks
-//! that both agree on whether the sale needs Redis in front.
+//! Runs two sales on the Java reference shop, with a client of its own, and ranks the designs by
+//! how long their winners and losers wait.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::bench::plan::Trial;
 use flashlock::bench::stats::quantile;
-use serde::Deserialize;
-use serde_json::Value;
+use rand::seq::SliceRandom;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::http::Pool;
-use super::java_shop::{Servers, Shop};
+use super::java_shop::{Servers, Shop, WARM_UP_TURN, purchase};
 use super::load::{self, Load};
 use super::{Outcome, Row, median};
 
-/// The time limit, the double clicks and the rule for the answer are those of `docs/comparison.md`.
+const DESIGNS: [&str; 6] = [
+    "buckets",
+    "read-first",
+    "lua-gate",
+    "read-buckets",
+    "flag-buckets",
+    "lua-buckets",
+];
+const SALES: [Sale; 2] = [
+    // The losers are the limit, so the front decides.
+    Sale {
+        stock: 100,
+        buyers_per_s: 3000,
+        quick: &["lua-gate", "flag-buckets", "lua-buckets"],
+        slow: &["buckets"],
+    },
+    // The winners are a limit too, so a design needs both a front and buckets.
+    Sale {
+        stock: 1000,
+        buyers_per_s: 2000,
+        quick: &["flag-buckets", "lua-buckets"],
+        slow: &["buckets", "read-first", "lua-gate"],
+    },
+];
+const DELAY_MS: f64 = 1.0;
+const ARRIVALS_S: u64 = 5;
+/// Buyers give up this long after the sale's start, and count as losers with this latency.
 const LIMIT: Duration = Duration::from_secs(10);
-const DOUBLE_CLICK_EVERY: usize = 20;
-const PROMPT_MS: f64 = 1000.0;
-const GAIN_MIN: f64 = 2.0;
+const DOUBLE_CLICK_EVERY: u64 = 20;
 /// The `Retry-After` of every 503 from the shop.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-const STATEMENTS_APART_MAX: f64 = 0.25;
-/// The JVM compiles the losers' path during this load.
-const WARM_UP: Load = Load {
-    connections: 16,
-    requests: u64::MAX,
-    duration: Duration::from_secs(20),
-};
+const WARM_UP: Duration = Duration::from_secs(45);
+/// A round is skipped if the sales would then take longer than this.
+const TIME_MAX: Duration = Duration::from_secs(175);
 
+#[derive(PartialEq)]
 struct Sale {
-    sell_out_s: f64,
-    loser_p99_ms: f64,
-    statements_per_buyer: f64,
+    stock: u64,
+    buyers_per_s: u64,
+    /// The designs whose buyers should wait less than those of every design in `slow`.
+    quick: &'static [&'static str],
+    slow: &'static [&'static str],
 }
 
-pub async fn check(servers: &Servers, report: &Value, rounds: usize) -> Outcome<Vec<Row>> {
-    let mut rows = Vec::new();
-    let mut with_ms = f64::INFINITY;
-    let mut without_ms = f64::INFINITY;
-    let answer = &report["redis_in_front"][0];
+/// The result of one sale.
+struct Sample {
+    winners: usize,
+    winner_p99_ms: f64,
+    loser_p99_ms: f64,
+    gave_up: u32,
+    statements_per_buyer: f64,
+    compilation_s: f64,
+    elapsed: Duration,
+}
 
-    for row in report["spike"]
-        .as_array()
-        .ok_or("the report has no spike")?
-    {
-        let trial = Trial::deserialize(&row["trial"])?;
-        let design = trial
-            .variant
-            .ok_or("not an ordinary transaction")?
-            .to_string();
-        let java = measure(servers, &design, &trial, rounds).await?;
-        let ours = |name: &str| {
-            row["figures"][name]["value"]
-                .as_f64()
-                .unwrap_or(f64::INFINITY)
-        };
-        println!(
-            "{design}: sold out in {:.2} s, Java {:.2}; losers' p99 {:.0} ms, Java {:.0}",
-            ours("time_to_sell_out_s"),
-            java.sell_out_s,
-            ours("loser_p99_ms"),
-            java.loser_p99_ms
-        );
-        let statements = ours("statements_per_buyer");
-        rows.push(Row::at_most(
-            format!(
-                "{design}: {statements:.2} statements per buyer, Java {:.2}; difference",
-                java.statements_per_buyer
-            ),
-            vec![(statements - java.statements_per_buyer).abs()],
-            STATEMENTS_APART_MAX,
-        ));
-        if row["name"] == answer["with"] {
-            with_ms = java.loser_p99_ms;
-        } else {
-            without_ms = without_ms.min(java.loser_p99_ms);
+/// The repetitions of one sale with one design.
+struct Series<'a> {
+    sale: &'a Sale,
+    design: &'a str,
+    shop: &'a Shop<'a>,
+    samples: Vec<Sample>,
+}
+
+impl Series<'_> {
+    fn median_of(&self, metric: fn(&Sample) -> f64) -> f64 {
+        median(&self.samples.iter().map(metric).collect::<Vec<_>>())
+    }
+
+    fn longer_p99_ms(&self) -> f64 {
+        self.median_of(|it| it.winner_p99_ms.max(it.loser_p99_ms))
+    }
+
+    /// A sale in which buyers gave up is not repeated, because it takes twice as long.
+    fn is_open(&self) -> bool {
+        self.samples.iter().all(|it| it.gave_up == 0)
+    }
+}
+
+pub async fn check(servers: &Servers, rounds: usize) -> Outcome<Vec<Row>> {
+    let mut shops = servers.cold_shops(&DESIGNS, "").await?;
+    warm(&mut shops).await?;
+    servers.set_delay(DELAY_MS);
+
+    let mut all = Vec::new();
+    for sale in &SALES {
+        for (design, shop) in DESIGNS.into_iter().zip(&shops) {
+            all.push(Series {
+                sale,
+                design,
+                shop,
+                samples: Vec::new(),
+            });
         }
     }
 
-    let ours = answer["need"].as_str().ok_or("the report has no answer")?;
-    let java = if without_ms <= PROMPT_MS {
-        "no"
-    } else if without_ms >= GAIN_MIN * with_ms {
-        "yes"
-    } else {
-        "no_gain"
-    };
-    rows.push(Row::at_least(
-        format!("Redis in front: {ours}, Java {java}; agreement"),
-        vec![f64::from(ours == java)],
-        1.0,
-    ));
-    Ok(rows)
-}
-
-/// Returns the medians of `rounds` sales, after one that warms the shop.
-async fn measure(servers: &Servers, design: &str, trial: &Trial, rounds: usize) -> Outcome<Sale> {
-    let mut shop = servers.shop(design, "").await?;
-    let empty = shop.create_product(0).await?;
-    let refused = WARM_UP.send(shop.address, Arc::new(move |user| purchase(empty, user)));
-    refused.await?.expect_only(&[409])?;
-
-    servers.set_delay(trial.rtt_ms);
-    sell(servers, &mut shop, trial).await?;
-    let mut sales = Vec::new();
+    let started = Instant::now();
     for _ in 0..rounds {
-        sales.push(sell(servers, &mut shop, trial).await?);
+        all.shuffle(&mut rand::rng());
+        for series in all.iter_mut().filter(|it| it.is_open()) {
+            let sample = sell(servers, series.shop, series.sale).await?;
+            series.samples.push(sample);
+        }
+
+        let open = all.iter().filter(|it| it.is_open());
+        let next_round: Duration = open.map(|it| it.samples[0].elapsed).sum();
+        if started.elapsed() + next_round > TIME_MAX {
+            break;
+        }
     }
-    let median_of =
-        |metric: fn(&Sale) -> f64| median(&sales.iter().map(metric).collect::<Vec<_>>());
-    Ok(Sale {
-        sell_out_s: median_of(|sale| sale.sell_out_s),
-        loser_p99_ms: median_of(|sale| sale.loser_p99_ms),
-        statements_per_buyer: median_of(|sale| sale.statements_per_buyer),
-    })
+
+    all.sort_by(|a, b| a.longer_p99_ms().total_cmp(&b.longer_p99_ms()));
+    Ok(SALES.iter().map(|sale| report(sale, &all)).collect())
 }
 
-async fn sell(servers: &Servers, shop: &mut Shop<'_>, trial: &Trial) -> Outcome<Sale> {
-    let (rate, lasts_ms) = trial.rate.zip(trial.lasts_ms).ok_or("not an open loop")?;
-    let buyers = (rate * lasts_ms as f64 / 1e3) as usize;
-    let product = shop.create_product(trial.stock.into()).await?;
+/// Makes the JVM compile each design's paths for winners, for the sell-out and for losers.
+async fn warm(shops: &mut [Shop<'_>]) -> Outcome<()> {
+    let sell_out = Load {
+        connections: 64,
+        ..WARM_UP_TURN
+    };
+    let warm_at = Instant::now() + WARM_UP;
+    while Instant::now() < warm_at {
+        for shop in &mut *shops {
+            shop.orders_per_s(WARM_UP_TURN, 0.0).await?;
+
+            let product = shop.create_product(16).await?;
+            let double_clicks = Arc::new(move |n: u64| purchase(product, n / 2));
+            let tally = sell_out.send(shop.address, double_clicks).await?;
+            tally.expect_only(&[200, 201, 409, 503])?;
+        }
+    }
+    Ok(())
+}
+
+/// Prints the medians of each design in `sale`, and checks the order of the designs.
+fn report(sale: &Sale, ranked: &[Series<'_>]) -> Row {
+    println!(
+        "\n{} units at {} buyers/s, quickest first",
+        sale.stock, sale.buyers_per_s
+    );
+    println!(
+        "Design        Sales  Winners  Winners' p99  Losers' p99  Gave up  SQL/buyer  JIT cores"
+    );
+
+    let mut quick_ms = 0.0_f64;
+    let mut slow_ms = f64::INFINITY;
+    for series in ranked.iter().filter(|it| it.sale == sale) {
+        println!(
+            "{:<13} {:>5} {:>8.0} {:>10.0} ms {:>9.0} ms {:>8} {:>10.2} {:>10.2}",
+            series.design,
+            series.samples.len(),
+            series.median_of(|it| it.winners as f64),
+            series.median_of(|it| it.winner_p99_ms),
+            series.median_of(|it| it.loser_p99_ms),
+            // At most one sale has any, which a median would hide.
+            series.samples.iter().map(|it| it.gave_up).sum::<u32>(),
+            series.median_of(|it| it.statements_per_buyer),
+            series.median_of(|it| it.compilation_s / it.elapsed.as_secs_f64()),
+        );
+        if sale.quick.contains(&series.design) {
+            quick_ms = quick_ms.max(series.longer_p99_ms());
+        } else if sale.slow.contains(&series.design) {
+            slow_ms = slow_ms.min(series.longer_p99_ms());
+        }
+    }
+
+    let name = format!(
+        "{} units: best p99 of {} / worst of {}",
+        sale.stock,
+        sale.slow.join(", "),
+        sale.quick.join(", ")
+    );
+    // The target is above 1, so that two designs at the time limit confirm no order.
+    Row::at_least(name, vec![slow_ms / quick_ms], 1.1)
+}
+
+async fn sell(servers: &Servers, shop: &Shop<'_>, sale: &Sale) -> Outcome<Sample> {
+    let buyers = sale.buyers_per_s * ARRIVALS_S;
+    let product = shop.create_product(sale.stock).await?;
     let pool = Arc::new(Pool::new(shop.address));
 
     let statements = servers.statements().await?;
+    let compiled_s = shop.compilation_s()?;
     let started = Instant::now();
     let mut due = started;
     let mut purchases = JoinSet::new();
+    let mut second_clicks = JoinSet::new();
     for user in 0..buyers {
         sleep_until(due).await;
-        for _ in 0..=usize::from(user.is_multiple_of(DOUBLE_CLICK_EVERY)) {
-            let buy = buy(Arc::clone(&pool), purchase(product, user as u64));
-            purchases.spawn(async move {
-                (due, timeout_at(started + LIMIT, buy).await, Instant::now())
-            });
+        let click = || {
+            timeout_at(
+                started + LIMIT,
+                buy(Arc::clone(&pool), purchase(product, user)),
+            )
+        };
+        let first_click = click();
+        purchases.spawn(async move { (first_click.await, due.elapsed()) });
+        if user.is_multiple_of(DOUBLE_CLICK_EVERY) {
+            second_clicks.spawn(click());
         }
-        due += Duration::from_secs_f64(-(1.0 - rand::random::<f64>()).ln() / rate);
+        let gap_s = -(1.0 - rand::random::<f64>()).ln() / sale.buyers_per_s as f64;
+        due += Duration::from_secs_f64(gap_s);
     }
 
-    let mut sold_at_s = Vec::new();
+    let mut winners_ms = Vec::new();
     let mut losers_ms = Vec::new();
-    for (due, status, at) in purchases.join_all().await {
+    let mut gave_up = 0;
+    for (status, waited) in purchases.join_all().await {
         match status.ok().transpose()? {
-            Some(201) => sold_at_s.push((at - started).as_secs_f64()),
-            Some(200) => {}
-            Some(409) => losers_ms.push((at - due).as_secs_f64() * 1e3),
-            None => losers_ms.push(LIMIT.as_secs_f64() * 1e3),
+            Some(200 | 201) => winners_ms.push(waited.as_secs_f64() * 1e3),
+            Some(409) => losers_ms.push(waited.as_secs_f64() * 1e3),
             Some(status) => return Err(format!("the shop responded with {status}").into()),
+            None => {
+                gave_up += 1;
+                losers_ms.push(LIMIT.as_secs_f64() * 1e3);
+            }
         }
     }
-    if sold_at_s.len() != trial.stock as usize {
-        return Err(format!("the shop sold {} of {} units", sold_at_s.len(), trial.stock).into());
-    }
-    Ok(Sale {
-        sell_out_s: sold_at_s.into_iter().fold(0.0, f64::max),
-        loser_p99_ms: quantile(losers_ms, 0.99),
-        statements_per_buyer: (servers.statements().await? - statements) / buyers as f64,
-    })
-}
+    second_clicks.shutdown().await;
+    drop(pool);
 
-fn purchase(product: u64, user: u64) -> String {
-    load::post(&format!("/orders?product={product}&user={user}"), "")
+    // Abandoned requests must not delay the next sale. This one queues behind them, for a thread
+    // and then for a connection.
+    let books = load::get(&format!("/products/{product}"));
+    Pool::new(shop.address).exchange(&books).await?;
+
+    let winners = winners_ms.len();
+    let stock = sale.stock as usize;
+    if winners > stock || (winners < stock && gave_up == 0) {
+        return Err(format!("the shop sold {winners} of {stock} units").into());
+    }
+    Ok(Sample {
+        winners,
+        winner_p99_ms: quantile(winners_ms, 0.99),
+        loser_p99_ms: quantile(losers_ms, 0.99),
+        gave_up,
+        statements_per_buyer: (servers.statements().await? - statements) / buyers as f64,
+        compilation_s: shop.compilation_s()? - compiled_s,
+        elapsed: started.elapsed(),
+    })
 }
 
 /// Repeats `request` until its status is not 503.

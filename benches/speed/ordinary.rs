@@ -3,27 +3,34 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use rand::seq::SliceRandom;
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::java_shop::Servers;
+use super::java_shop::{Servers, WARM_UP_TURN};
 use super::load::Load;
 use super::sale::CURRENT;
 use super::{Outcome, Row, java_spike, median};
 
-const DESIGNS: [&str; 9] = [
+const DESIGNS: [&str; 11] = [
     "update-first",
     "update-last",
     "for-update",
-    "version",
     "buckets",
     "redis-lock",
     "lua",
     "read-first",
     "lua-gate",
+    "read-buckets",
+    "flag-buckets",
+    "lua-buckets",
 ];
+/// `version` needs as long to serve each client once as all other designs together, so it runs
+/// only with this many rounds.
+const VERSION_ROUNDS_MIN: usize = 5;
+const WARM_UP: Duration = Duration::from_secs(40);
 /// The designs whose rate depends on their round trips alone.
 const SERIAL: [&str; 4] = ["update-first", "update-last", "for-update", "redis-lock"];
 const DELAYS_MS: [f64; 2] = [1.0, 3.0];
@@ -31,7 +38,7 @@ const DELAYS_MS: [f64; 2] = [1.0, 3.0];
 const LOAD: Load = Load {
     connections: 64,
     requests: u64::MAX,
-    duration: Duration::from_secs(2),
+    duration: Duration::from_secs(1),
 };
 const ROUND_TRIPS_APART_MAX: f64 = 1.0;
 const RATES_APART_MAX: f64 = 0.25;
@@ -43,18 +50,32 @@ const REQUIREMENTS: &str =
 /// Orders per second at each of [`DELAYS_MS`].
 type Rates = [f64; 2];
 
-pub async fn ordinary(rounds: usize) -> Outcome<Vec<Row>> {
-    let out = tempfile::tempdir()?;
-    let report = compare(&out.path().join("run"), &DESIGNS).await?;
-    let advice = advise(out.path()).await?;
+/// The slices of one design in the Java shop.
+#[derive(Clone, Default)]
+struct Slices {
+    /// The orders per second of each round, at each of [`DELAYS_MS`].
+    rates: [Vec<f64>; 2],
+    elapsed_s: f64,
+    compilation_s: f64,
+}
 
-    let servers = Servers::start().await?;
+pub async fn ordinary(rounds: usize) -> Outcome<Vec<Row>> {
+    let mut designs = DESIGNS.to_vec();
+    if rounds >= VERSION_ROUNDS_MIN {
+        designs.push("version");
+    }
+    let out = tempfile::tempdir()?;
+    let report = compare(&out.path().join("run"), &designs).await?;
     let mut ours = BTreeMap::new();
-    let mut java = BTreeMap::new();
+    for design in &designs {
+        ours.insert(*design, rates(&report, &format!("ordinary {design}"))?);
+    }
+
+    let java = measure(&designs, rounds).await?;
     let mut rows = Vec::new();
-    for design in DESIGNS {
-        let own = rates(&report, &format!("ordinary {design}"))?;
-        let theirs = measure(&servers, design, rounds).await?;
+    for design in designs {
+        let own = ours[design];
+        let theirs = java[design];
         rows.push(Row::at_most(
             format!(
                 "{design}: {own:.0?}/s and {:.1} round trips, Java {theirs:.0?} and {:.1}",
@@ -64,31 +85,55 @@ pub async fn ordinary(rounds: usize) -> Outcome<Vec<Row>> {
             vec![(round_trips(own) - round_trips(theirs)).abs()],
             ROUND_TRIPS_APART_MAX,
         ));
-        ours.insert(design, own);
-        java.insert(design, theirs);
     }
     rows.push(misranked(&ours, &java));
+    let advice = advise(out.path()).await?;
     rows.extend(check_advice(&advice, &java)?);
-    rows.extend(java_spike::check(&servers, &report, rounds).await?);
     Ok(rows)
 }
 
-/// Runs only the last part of [`ordinary`].
+/// Runs whole sales on the Java shop, without a comparison.
 pub async fn spike_only(rounds: usize) -> Outcome<Vec<Row>> {
-    let out = tempfile::tempdir()?;
-    let report = compare(out.path(), &["buckets", "read-first", "lua-gate"]).await?;
-    java_spike::check(&Servers::start().await?, &report, rounds).await
+    java_spike::check(&Servers::start().await?, rounds).await
 }
 
-async fn measure(servers: &Servers, design: &str, rounds: usize) -> Outcome<Rates> {
-    let mut shop = servers.shop(design, "").await?;
-    let mut samples = [Vec::new(), Vec::new()];
-    for _ in 0..rounds {
-        for (rates, delay_ms) in samples.iter_mut().zip(DELAYS_MS) {
-            rates.push(shop.orders_per_s(LOAD, delay_ms).await?);
+/// Returns the shop's median rates. Each round runs all designs in a new random order, so that a
+/// drift of the machine or of the JVM affects them alike.
+async fn measure<'a>(designs: &[&'a str], rounds: usize) -> Outcome<BTreeMap<&'a str, Rates>> {
+    let servers = Servers::start().await?;
+    let mut shops = servers.cold_shops(designs, "").await?;
+    let warm_at = Instant::now() + WARM_UP;
+    while Instant::now() < warm_at {
+        for shop in &mut shops {
+            shop.orders_per_s(WARM_UP_TURN, 0.0).await?;
         }
     }
-    Ok(samples.map(|rates| median(&rates)))
+
+    let mut slices = vec![Slices::default(); shops.len()];
+    let mut turns: Vec<_> = shops.iter_mut().zip(&mut slices).collect();
+    for _ in 0..rounds {
+        turns.shuffle(&mut rand::rng());
+        for (shop, own) in &mut turns {
+            let compiled_s = shop.compilation_s()?;
+            let started = Instant::now();
+            for (rates, delay_ms) in own.rates.iter_mut().zip(DELAYS_MS) {
+                rates.push(shop.orders_per_s(LOAD, delay_ms).await?);
+            }
+            own.elapsed_s += started.elapsed().as_secs_f64();
+            own.compilation_s += shop.compilation_s()? - compiled_s;
+        }
+    }
+
+    let mut medians = BTreeMap::new();
+    for (design, own) in designs.iter().zip(slices) {
+        println!(
+            "Java {design}: {:.0?}/s by delay and round, while the JIT used {:.2} cores",
+            own.rates,
+            own.compilation_s / own.elapsed_s
+        );
+        medians.insert(*design, own.rates.map(|rates| median(&rates)));
+    }
+    Ok(medians)
 }
 
 fn round_trips([near, far]: Rates) -> f64 {
@@ -99,7 +144,7 @@ fn misranked(ours: &BTreeMap<&str, Rates>, java: &BTreeMap<&str, Rates>) -> Row 
     let mut pairs = 0;
     let mut wrong = 0;
     for delay in 0..DELAYS_MS.len() {
-        for (fast, slow) in DESIGNS.iter().flat_map(|a| DESIGNS.map(|b| (*a, b))) {
+        for (fast, slow) in java.keys().flat_map(|a| java.keys().map(move |b| (*a, *b))) {
             if java[fast][delay] >= java[slow][delay] * RANKED_FACTOR {
                 pairs += 1;
                 wrong += u32::from(ours[fast][delay] <= ours[slow][delay]);
@@ -148,10 +193,11 @@ fn rates(report: &Value, name: &str) -> Outcome<Rates> {
     Ok([rate(DELAYS_MS[0])?, rate(DELAYS_MS[1])?])
 }
 
+/// A sweep gives even the slow designs five slices at each delay, and has no spike.
 async fn compare(out: &Path, designs: &[&str]) -> Outcome<Value> {
     let options = format!(
         "compare --database mysql --strategies db-conditional-update --batch-max 1 --ordinary {} \
-         --out {}",
+         --vary rtt_ms=1,3 --blocks 5 --stock 32 --out {}",
         designs.join(","),
         out.display()
     );
