@@ -5,6 +5,7 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 use super::Variable;
+use crate::harness::program;
 use crate::harness::server::USUAL_PORTS;
 
 /// These are below the ports of outgoing connections, so none is taken before a server binds it.
@@ -46,10 +47,13 @@ pub(super) struct Ports(BTreeMap<u16, Port>);
 
 impl Ports {
     /// Tests each usual port by binding it at `unused`, which sends nothing to its owner.
+    ///
+    /// A program that uses this library keeps the usual ports, because it knows a node only by
+    /// `ServerKind::port`, and would send its requests to that owner.
     pub(super) fn choose(unused: Ipv4Addr) -> io::Result<Self> {
         let mut replacements = BTreeMap::new();
         for (_, usual) in USUAL_PORTS {
-            if TcpListener::bind((unused, usual)).is_err() {
+            if program::path().is_some() && TcpListener::bind((unused, usual)).is_err() {
                 replacements.insert(usual, Port::reserve_any()?);
             }
         }
