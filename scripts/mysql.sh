@@ -18,7 +18,7 @@ if [ ! -x "$tools/bin/mysqld" ]; then
     conda=$(command -v micromamba || command -v mamba || command -v conda) ||
         fail "installing MySQL needs micromamba, mamba or conda"
     "$conda" create --yes --quiet --prefix "$tools/mysql" --override-channels -c conda-forge \
-        mysql-server=8.4
+        mysql-server=8.4 mysql-client=8.4
     ln -sf "$tools/mysql/bin/mysqld" "$tools/bin"
 fi
 "$tools/bin/mysqld" --version

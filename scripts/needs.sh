@@ -50,7 +50,10 @@ read_requirements() {
     : "${database:=$(requirement database)}"
     : "${database:=$(echo "$operated" | grep -Eo 'postgres|mariadb|mysql|sqlite' || true)}"
     if [ "$(requirement transactions)" = ordinary ]; then
-        : "${strategies:=db-conditional-update}" "${ordinary:=lua-gate}"
+        : "${strategies:=db-conditional-update}"
+        if contains "$operated" redis; then
+            : "${ordinary:=lua-gate}"
+        fi
     fi
     for lock in redis zookeeper etcd; do
         if contains "$operated" $lock; then
@@ -65,7 +68,7 @@ servers_of() {
     for name; do
         case $name in
         all) (servers_of redis zookeeper etcd) ;;
-        redis* | redlock | rslock | lua*)
+        *redis* | redlock | rslock | lua*)
             if contains "$programs" 'redis-server\|valkey-server'; then echo redis-cli; else echo redis; fi
             ;;
         postgres*) contains "$programs" postgres || echo postgres ;;
