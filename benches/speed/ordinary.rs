@@ -157,16 +157,7 @@ fn misranked(ours: &BTreeMap<&str, Rates>, java: &BTreeMap<&str, Rates>) -> Row 
 
 fn check_advice(advice: &Value, java: &BTreeMap<&str, Rates>) -> Outcome<Vec<Row>> {
     let at_3_ms = |design: &str| java[design][1];
-    let choice = advice["ranked"][0]["name"].as_str();
-    let choice = choice.and_then(|name| name.strip_prefix("ordinary "));
-    let choice = choice.ok_or("advise recommends nothing")?;
-    let safe = DESIGNS.into_iter().filter(|design| *design != "lua");
-    let mut rows = vec![Row::at_least(
-        format!("advise recommends {choice}: its rate in Java / the best safe one"),
-        vec![at_3_ms(choice) / safe.map(at_3_ms).fold(0.0, f64::max)],
-        1.0 / RANKED_FACTOR,
-    )];
-
+    let mut rows = Vec::new();
     for design in SERIAL {
         let groups = ["ranked", "ruled_out"].map(|group| advice[group].as_array());
         let mut candidates = groups.into_iter().flatten().flatten();

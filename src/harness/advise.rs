@@ -3,34 +3,33 @@
 //! | Modules | Job |
 //! |---|---|
 //! | `requirements`, `lenient`, `prompt` | Read the requirements from TOML or from the terminal |
-//! | `candidate` | Evaluates one configuration: its rate for this sale, and the objections to it |
+//! | `candidate` | Evaluates one configuration: its rates, whether it holds the sale, and the objections to it |
 //! | `ranking` | Orders the candidates, under the run's condition that matches the requirements |
-//! | `spike` | Applies the result of the run's spike to the requirements |
+//! | `map` | Applies that order to sales of many sizes |
 //! | `own_sale` | Turns requirements into the plan of `compare --requirements` |
 
 mod candidate;
 mod lenient;
+mod map;
 mod own_sale;
 mod prompt;
 mod ranking;
 mod requirements;
-mod spike;
+#[cfg(test)]
+mod tests;
 
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
-pub(crate) use self::candidate::{Basis, Candidate, Rate};
+pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Rate, flag_caveat};
+pub(crate) use self::map::{Check, Effort, MapCell, map};
 pub(crate) use self::own_sale::plan_own_sale;
-pub(crate) use self::ranking::{Field, Ranking, unmeasured};
+pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
 pub use self::requirements::{Loss, Requirements};
 pub(crate) use self::requirements::{SaleRequirements, Transactions};
-pub(crate) use self::spike::{redis_advice, redis_in_front};
 use crate::domain::strategy::Server;
 use crate::harness::run::{Outcome, Row, Run};
 use crate::harness::text::{Text, text};
-
-/// The most tied configurations that a sentence names.
-const TIED_MAX: usize = 3;
 
 /// A run's configurations, ranked for a set of requirements.
 #[derive(Debug, Serialize)]
@@ -39,7 +38,8 @@ pub struct Advice {
     pub outcome: Outcome,
     /// The requirements that the advice is for.
     pub requirements: Requirements,
-    /// The configurations that meet the requirements, best first.
+    /// The configurations that meet the requirements, best first. If none holds the sale, the first is
+    /// the closest that sells its units in time, and its reasons say what it lacks.
     pub ranked: Vec<Choice>,
     /// The configurations that fail a requirement or are not shown to be safe.
     pub ruled_out: Vec<Choice>,
@@ -70,9 +70,8 @@ enum Variation {
     ForbidBatching,
 }
 
-/// Ranks the configurations that meet `requirements` by fewest extra servers, then by significant
-/// differences in throughput. Ties go to the fewest servers in total, then to the simplest
-/// strategy.
+/// Ranks the safe configurations that hold the sale and meet the other `requirements`, by fewest
+/// extra servers and then from the simplest.
 ///
 /// Leaves [`Advice::would_change_it`] empty; [`advise_and_vary`] fills it.
 pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
@@ -95,22 +94,16 @@ pub(crate) fn advise_on_sale(run: &Run, requirements: &SaleRequirements) -> Advi
 }
 
 fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
-    let ranking = Ranking::new(run, requirements);
+    let ranking = Ranking::new(run, requirements).with_named_first();
     let choice = |row: &Row, reasons: Vec<Text>| Choice {
         name: row.name.clone(),
         reasons: reasons.iter().map(Text::to_string).collect(),
     };
-    let ranked = ranking
-        .ranked
-        .iter()
-        .enumerate()
-        .map(|(position, candidate)| {
-            let mut reasons = candidate.reasons();
-            reasons.extend(unmeasured(run, requirements, ranking.condition));
-            reasons.extend(tie(&ranking).filter(|_| position == 0));
-            reasons.extend(redis_advice(run, requirements).filter(|_| position == 0));
-            choice(candidate.row, reasons)
-        });
+    let ranked = ranking.ranked.iter().map(|candidate| {
+        let mut reasons = candidate.reasons();
+        reasons.extend(unmeasured(run, requirements, ranking.condition));
+        choice(candidate.row, reasons)
+    });
     Advice {
         outcome: run.outcome,
         requirements: requirements.basic(),
@@ -122,13 +115,6 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
             .collect(),
         would_change_it: Vec::new(),
     }
-}
-
-/// Names the configurations with which the first choice is tied, if there are any.
-pub(crate) fn tie(ranking: &Ranking) -> Option<Text> {
-    let tied = ranking.tied();
-    let rows = tied.iter().map(|other| other.row.design_label());
-    (!tied.is_empty()).then(|| text!("reason-tied", rows = Text::abbreviated(rows, TIED_MAX)))
 }
 
 /// Says what the advice takes for granted about the reader's transactions.
@@ -148,11 +134,7 @@ pub(crate) fn assumption(run: &Run, requirements: &SaleRequirements) -> Option<T
 pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text> {
     let first = |requirements: &SaleRequirements| {
         let ranking = Ranking::new(run, requirements);
-        let best = ranking
-            .ranked
-            .first()
-            .filter(|best| best.is_shown_fast_enough())?
-            .row;
+        let best = ranking.recommended()?.row;
         Some((best.name.clone(), best.label()))
     };
     let recommended = first(requirements);

@@ -11,6 +11,7 @@
 //! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
 //! | Compute metrics | [`metrics`], [`holds`], [`impact`], [`stats`] |
+//! | Predict the waits of a sale from two rates | `queueing` |
 //!
 //! Every trial has one lifecycle: start a topology, run the load, inject and confirm a fault, settle, read
 //! everything, and check. `lifecycle` owns a scenario's timeout, retries and journal. A comparison runs many
@@ -39,6 +40,7 @@ pub(crate) mod lifecycle;
 mod metric;
 pub(crate) mod open_files;
 pub(crate) mod progress;
+pub(crate) mod queueing;
 pub(crate) mod record;
 mod released;
 pub(crate) mod remote;

@@ -29,12 +29,27 @@ pub(crate) struct Summary {
     pub next: Option<Text>,
 }
 
-/// One answer of the summary, with the chart that it rests on.
+/// One answer of the summary, with the chart or the tables that it rests on.
 pub(crate) struct Conclusion {
     pub headline: Text,
     /// The reasons for the headline, and when to choose otherwise.
     pub reasons: Vec<Text>,
     pub chart: Option<Chart>,
+    pub tables: Vec<Table>,
+    /// What the reader needs to know about the tables.
+    pub notes: Vec<Text>,
+}
+
+impl Conclusion {
+    pub(crate) fn new(headline: Text, reasons: Vec<Text>) -> Self {
+        Self {
+            headline,
+            reasons,
+            chart: None,
+            tables: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
 }
 
 /// A group of sections with an entry in the navigation.
@@ -113,8 +128,7 @@ pub(crate) enum Plot {
 pub(crate) struct Bar {
     pub label: Text,
     pub value: Value,
-    /// `Good` marks the recommendation, and `Bad` a configuration that is ruled out.
-    pub status: Option<Status>,
+    pub is_unsafe: bool,
 }
 
 pub(crate) struct LineChart {
@@ -169,11 +183,7 @@ impl Summary {
     pub(crate) fn new(setup: Text, headline: Text, reasons: Vec<Text>) -> Self {
         Self {
             setup,
-            conclusions: vec![Conclusion {
-                headline,
-                reasons,
-                chart: None,
-            }],
+            conclusions: vec![Conclusion::new(headline, reasons)],
             warnings: Vec::new(),
             tables: Vec::new(),
             lines_max: Self::LINES_MAX,

@@ -10,7 +10,7 @@
 //! | `files`, `published` | Read a run directory, or restore a run from its `report.json` alone |
 //! | `row`, `metrics`, `value` | Aggregate trials into rows, whose metrics have confidence intervals |
 //! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
-//! | `spike` | Decides whether the oversubscribed sale needed Redis in front |
+//! | `spike` | Lists the oversubscribed sales, and decides `redis_in_front` |
 //! | `fault`, `timeline` | Describe the result of a fault scenario, and what each process did |
 //! | `coverage`, `outcome` | Compare the run with its plan, and give its overall result |
 
@@ -43,14 +43,14 @@ pub(crate) use self::condition::Condition;
 pub(crate) use self::design::Design;
 pub(crate) use self::fault::{Expectation, FaultVerdict};
 pub(crate) use self::files::{StoredJournal, file_error, read_json};
-pub(crate) use self::metrics::THROUGHPUT;
-pub(crate) use self::model::{Model, ROUND_TRIPS};
+pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
+pub(crate) use self::model::Model;
 pub use self::outcome::Outcome;
 pub(crate) use self::published::load_run_or_report;
 pub use self::row::Row;
 pub(crate) use self::row::{NO_OVERSELLING, Point};
 pub(crate) use self::significance::{Incomparable, Standing};
-pub(crate) use self::spike::{LOSER_P99, Need, RedisInFront};
+pub(crate) use self::spike::RedisInFront;
 pub(crate) use self::stall::Stall;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};
@@ -59,12 +59,12 @@ pub(crate) use crate::harness::bench::DURABILITY_FIELD;
 use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
 pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
+use crate::harness::bench::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
 use crate::harness::bench::plan::{Database, Product, Variant};
 use crate::harness::bench::run_directory::FAILED_SECTION;
 use crate::harness::server::{Durability, Facts};
 
-/// Above this share of the cores, work waits for a processor. The kernel and the proxies that add
-/// latency use much of the rest.
+/// Above this share of the cores, work waits for a processor. The kernel uses much of the rest.
 const BUSY_SHARE_MIN: f64 = 0.7;
 
 /// The checked and aggregated results of one `compare` or `faults` command.
@@ -181,8 +181,6 @@ impl Run {
 
     /// Returns whether `row` kept so much of the machine busy that a faster one would raise its rate.
     pub(crate) fn is_processor_bound(&self, row: &Row) -> bool {
-        let machine = self.environment.get("machine");
-        let cores = machine.and_then(|facts| facts.get("cores")?.parse::<f64>().ok());
         // The spike has no throughput, and must do its work while the buyers arrive.
         let orders_per_s = match row.trial.lasts_ms.filter(|_| row.trial.is_spike()) {
             Some(ms) => row
@@ -192,7 +190,23 @@ impl Run {
         };
         let per_order = row.figure("cpu_us").zip(orders_per_s);
         let used = per_order.map(|(cpu_us, rate)| cpu_us * rate / 1e6);
-        let used = used.unwrap_or_default() + row.figure("buyers_cores").unwrap_or_default();
+        // Earlier releases did not record the time of the delay proxy.
+        let harness = row
+            .figure(HARNESS_CORES.name)
+            .or(row.figure("buyers_cores"));
+        self.is_busy(used.unwrap_or_default() + harness.unwrap_or_default())
+    }
+
+    /// Like [`Self::is_processor_bound`], for the rate of refusals.
+    pub(crate) fn are_refusals_processor_bound(&self, row: &Row) -> bool {
+        row.figure(refusal::CORES)
+            .is_some_and(|used| self.is_busy(used))
+    }
+
+    fn is_busy(&self, used: f64) -> bool {
+        let cores = self
+            .machine_fact("cores")
+            .and_then(|cores| cores.parse::<f64>().ok());
         cores.is_some_and(|cores| used >= cores * BUSY_SHARE_MIN) && !self.is_remote()
     }
 
@@ -220,6 +234,18 @@ impl Run {
     /// Returns the highest sustainable rate of `row`'s configuration, in orders per second.
     pub fn capacity(&self, row: &Row) -> Option<Value> {
         self.stairs(row)?.capacity()
+    }
+
+    /// Returns whether the trial at a fraction of `row`'s capacity exceeded the latency that defines it.
+    pub(crate) fn is_capacity_refuted(&self, row: &Row) -> bool {
+        self.under_load(row, TYPICAL_LOAD_PERCENT)
+            .is_some_and(|load| {
+                // A short trial has too few orders for the higher percentiles.
+                let percentiles = ["booked_p50_ms", "booked_p90_ms", "booked_p99_ms"];
+                percentiles
+                    .iter()
+                    .any(|name| load.figure(name) > Some(SLO_LATENCY_MS))
+            })
     }
 
     /// Returns the fault scenarios with `row`'s strategy, variant and guard.
@@ -316,6 +342,14 @@ impl Run {
     /// Returns whether MariaDB ran because MySQL was requested and not installed.
     pub(crate) fn has_stand_in(&self) -> bool {
         self.database_fact(STAND_IN_FIELD).is_some()
+    }
+
+    /// Returns a field of the machine's section in `environment.json`.
+    pub(crate) fn machine_fact(&self, name: &str) -> Option<&str> {
+        self.environment
+            .get("machine")?
+            .get(name)
+            .map(String::as_str)
     }
 
     /// Returns a field of the database's section in `environment.json`.

@@ -13,7 +13,7 @@ import { BINARY, temporaryDirectory } from "./process.mjs";
 const SOURCE = process.env.REPORT_RUN || "tests/fixtures/222d87d/run";
 
 async function checkSummary(page) {
-  const headline = await page.locator(".headline h2").boundingBox();
+  const headline = await page.locator(".headline h2").first().boundingBox();
   assert(headline.y + headline.height < HEIGHT, "the headline is not on the first screen");
 }
 

@@ -71,7 +71,7 @@ compare default "${COMPARE_ARGS-}"
   '[.results[].strategy] | unique | length >= 14' \
   '.recommendation and .unbatched_recommendation' \
   '.recommendations | length == 2 and all(.batched and .unbatched and .lock and .ordinary)' \
-  '[.ordinary, .faults, .spike, .redis_in_front] | all(length > 0)'
+  '[.ordinary, .faults, .spike, .redis_in_front, .map] | all(length > 0)'
 
 # MySQL runs first, to show that it does not need MariaDB's client.
 on_sql=("${short_run[@]}" --strategies 'db-conditional-update,redis-set-nx' --ordinary 'update-first,version')

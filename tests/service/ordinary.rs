@@ -5,7 +5,7 @@ use flashlock::lab::{self, Lab};
 use flashlock::server::redis::REDIS;
 use serde_json::json;
 
-use super::shop::Shop;
+use super::shop::{Shop, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
@@ -29,5 +29,31 @@ async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
         redis[0].sh("redis-cli -h $IP FLUSHALL").await.unwrap();
         let second = shop.buy(0, &activity, "bob", "1", "tea").await;
         assert_eq!(second.status, after_loss, "{design}: {second:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_front_replays_a_winner_and_sells_a_returned_unit() {
+    let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
+    let servers = [lab::option(&redis)];
+    let shop = Shop::open_on("postgres", 2, "--ordinary-statements 0", &servers).await;
+
+    for design in [
+        Variant::ReadBuckets,
+        Variant::FlagBuckets,
+        Variant::LuaBuckets,
+    ] {
+        let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design as u8);
+        let activity = shop
+            .create("db-buckets", &[("tea", 1)], json!({"id": id}))
+            .await;
+        let buy = async |process, user| shop.buy(process, &activity, user, "1", "tea").await;
+        let order = buy(0, "ann").await.id();
+        assert_eq!(buy(1, "bob").await.status, 409, "{design}");
+        assert_eq!(buy(1, "ann").await.id(), order, "{design}");
+
+        assert_eq!(shop.cancel(0, &order, "ann").await.status, 200);
+        let is_resold = async || buy(1, "bob").await.status == 201;
+        eventually("the other process sells the returned unit", is_resold).await;
     }
 }

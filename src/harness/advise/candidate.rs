@@ -1,18 +1,20 @@
 //! Evaluates one configuration against the requirements.
 
+mod fit;
 mod rate;
 mod speed;
 
 use super::requirements::{Loss, SaleRequirements};
-use super::spike;
 use crate::domain::activity::Booking;
 use crate::domain::strategy::Ordering;
 use crate::harness::bench::check::Verdict;
-use crate::harness::bench::plan::{Complexity, Variant};
+use crate::harness::bench::ordinary::FLAG_LIFETIME;
+use crate::harness::bench::plan::{Complexity, Deduction, Front};
 use crate::harness::run::{Condition, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::server::Durability;
 use crate::harness::text::{Text, by_id, text};
 
+pub(crate) use self::fit::{Assessment, Fit};
 pub(crate) use self::rate::{Basis, Rate};
 
 /// The largest share of the concurrent clients that a fair configuration lets later buyers
@@ -40,11 +42,16 @@ impl<'a> Candidate<'a> {
 
     /// Returns the reasons to rule the configuration out. It qualifies if there are none.
     pub(crate) fn objections(&self) -> Vec<Text> {
+        let mut objections = self.objections_besides_speed();
+        objections.extend(self.speed_objection());
+        objections
+    }
+
+    pub(crate) fn objections_besides_speed(&self) -> Vec<Text> {
         let objections = [
             self.validity_objection(),
             self.safety_objection(),
             self.batching_objection(),
-            self.speed_objection(),
             self.durability_objection(),
             self.fairness_objection(),
             self.failover_objection(),
@@ -54,7 +61,13 @@ impl<'a> Candidate<'a> {
 
     /// Returns the evidence for the configuration, its costs and any caveats.
     pub(crate) fn reasons(&self) -> Vec<Text> {
-        let mut reasons = Vec::new();
+        let mut reasons = self.speed_reasons();
+        if self.measured().is_client_bound() {
+            reasons.push(text!("reason-client-bound"));
+        }
+        if self.run.is_processor_bound(self.measured()) {
+            reasons.push(text!("reason-processor-bound"));
+        }
 
         let survived: Vec<_> = self
             .run
@@ -68,8 +81,9 @@ impl<'a> Candidate<'a> {
         } else {
             reasons.push(text!("reason-survived", faults = Text::List(survived)));
         }
-        reasons.extend(self.speed_reasons());
-        reasons.extend(spike::losers_wait(self.run, self.row));
+        if self.row.trial.front() == Some(Front::Flag) {
+            reasons.push(flag_caveat());
+        }
         if let Some(cpu_us) = self.row.figure("cpu_us") {
             reasons.push(text!("reason-cpu", cpu = format!("{cpu_us:.0}")));
         }
@@ -101,13 +115,6 @@ impl<'a> Candidate<'a> {
     /// Returns a key that orders candidates by their extra servers, and then from the simplest.
     pub(crate) fn complexity(&self) -> (usize, Complexity) {
         (self.extra_servers().len(), self.row.trial.complexity())
-    }
-
-    /// Returns whether this is significantly faster than `other` without needing more servers.
-    ///
-    /// Among configurations that are fast enough, operating fewer servers outweighs any speed-up.
-    pub(super) fn outperforms(&self, other: &Self) -> bool {
-        self.extra_servers().len() <= other.extra_servers().len() && self.is_faster(other)
     }
 
     fn validity_objection(&self) -> Option<Text> {
@@ -188,7 +195,7 @@ impl<'a> Candidate<'a> {
         }
         // A strategy that does not queue its buyers can keep their order in a few sales by chance.
         let is_queued = self.row.kind().spec().ordering == Ordering::Fifo
-            && self.row.trial.variant != Some(Variant::RedisLock);
+            && self.row.trial.deduction() != Some(Deduction::RedisLock);
         (!is_queued).then(|| text!("objection-unfair"))
     }
 
@@ -217,6 +224,11 @@ impl<'a> Candidate<'a> {
         });
         servers
     }
+}
+
+/// States what a sold-out flag can get wrong.
+pub(crate) fn flag_caveat() -> Text {
+    text!("reason-flag", seconds = FLAG_LIFETIME.as_secs_f64())
 }
 
 fn first_violation(row: &Row) -> Option<Text> {

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::requirements::SaleRequirements;
+use super::requirements::{Loss, SaleRequirements};
 use crate::domain::activity::{DEFAULT_BATCH_MAX, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{
@@ -18,15 +18,16 @@ use crate::harness::run::{Run, file_error};
 /// Each buyer leaves several lines in a journal, which is kept in memory.
 const BUYERS_MAX: u32 = 1_000_000;
 const STOCK_MAX: f64 = 1_000_000.0;
-/// The buyers per unit if the requirements do not say.
-const DEFAULT_DEMAND: f64 = 5.0;
 /// The safe designs that could win. The others hold the same row for longer than the first does.
-const ORDINARY_CANDIDATES: [Variant; 5] = [
+const ORDINARY_CANDIDATES: [Variant; 8] = [
     Variant::UpdateFirst,
     Variant::UpdateLast,
     Variant::Buckets,
     Variant::ReadFirst,
+    Variant::ReadBuckets,
+    Variant::FlagBuckets,
     Variant::LuaGate,
+    Variant::LuaBuckets,
 ];
 
 /// Makes `options` run the sale that `file` describes.
@@ -47,13 +48,11 @@ fn configure(
     }
     let buyers = requirements
         .buyers
-        .unwrap_or((stock * DEFAULT_DEMAND) as u32);
+        .unwrap_or(requirements.demand().buyers as u32);
     if !(1..=BUYERS_MAX).contains(&buyers) {
         return Err("buyers must be from 1 to 1,000,000; the default is five per unit".to_string());
     }
-    // Without a rate, all buyers arrive within a second.
-    let rate = Some(requirements.peak_rate_per_s).filter(|rate| *rate > 0.0);
-    let rate = rate.unwrap_or(buyers.into());
+    let rate = requirements.demand().buyers_per_s;
     let arrival_s = f64::from(buyers) / rate;
     if arrival_s > SALE_LIMIT.as_secs_f64() {
         return Err(format!(
@@ -92,6 +91,9 @@ fn configure(
     }
     options.own_sale = Some(OwnSale {
         buyers,
+        target_s: requirements.target_s(),
+        allows_queue: requirements.tolerated_loss > Loss::Nothing
+            && requirements.batching != Some(false),
         requirements: json!(requirements),
         source,
     });

@@ -1,11 +1,16 @@
 //! Orders a run's configurations for a set of requirements, under the condition that matches them.
+//!
+//! The summary, `advise` and `--requirements` share this rule: among the safe configurations that hold
+//! the sale and meet the other requirements, take the fewest new servers, and then the simplest.
 
-use super::candidate::Candidate;
+use super::candidate::{Assessment, Candidate, Fit};
 use super::requirements::SaleRequirements;
-use super::spike;
 use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
-use crate::harness::run::{Condition, Row, Run};
+use crate::harness::run::{Condition, Row, Run, Standing};
 use crate::harness::text::{Text, by_id, text};
+
+/// Among configurations that miss the target, a simpler one may be slower by this factor.
+const SIMILAR_WAIT: f64 = 1.25;
 
 pub(crate) struct Ranking<'a> {
     /// The configurations that no requirement rules out, best first.
@@ -82,77 +87,101 @@ impl<'a> Ranking<'a> {
             })
             .partition(|candidate| candidate.objections().is_empty());
 
-        // Throughput says nothing about the losers, so the spike takes precedence where it applies.
-        let mut ranked = best_first(qualified);
-        if let Some(winner) = spike::winner(run, requirements) {
-            ranked.sort_by_key(|it| {
-                (
-                    !it.is_shown_fast_enough(),
-                    !it.row.has_configuration_of(winner),
-                )
-            });
-        }
         Self {
-            ranked,
+            ranked: best_first(qualified),
             ruled_out,
             condition,
         }
     }
 
-    /// Returns the first choice, if the run is ranked and shows it to be fast enough.
+    /// Returns the first choice, if the run is ranked and it holds the sale as far as the run can tell.
     pub(crate) fn recommended(&self) -> Option<Candidate<'a>> {
         let best = self.ranked.first().copied();
-        best.filter(|best| best.run.is_ranked() && best.is_shown_fast_enough())
+        best.filter(|best| best.run.is_ranked() && best.assess().fit <= Fit::Slow)
     }
 
-    /// Returns the fastest of the candidates that only their speed rules out.
+    /// Returns the candidate that comes closest to holding, of those that meet the other requirements.
     pub(crate) fn closest(&self) -> Option<Candidate<'a>> {
-        let is_only_slow = |it: &Candidate| it.objections() == Vec::from_iter(it.shortfall());
-        let slow = self.ruled_out.iter().copied().filter(is_only_slow);
-        slow.min_by(Candidate::by_speed)
+        best_first(self.eligible().collect()).first().copied()
     }
 
-    /// Returns the candidates that lost to the first only because it is simpler.
+    /// Returns the candidate that released JSON fields name, which need not hold.
+    pub(crate) fn named(&self) -> Option<Candidate<'a>> {
+        let selling = self.eligible().filter(Candidate::sells_in_time);
+        best_first(selling.collect())
+            .first()
+            .copied()
+            .filter(|best| best.run.is_ranked())
+    }
+
+    /// Makes [`Self::named`] the first of `ranked`, where programs expect it.
+    pub(crate) fn with_named_first(mut self) -> Self {
+        if let Some(named) = self.named() {
+            self.ranked.retain(|it| it.row.name != named.row.name);
+            self.ruled_out.retain(|it| it.row.name != named.row.name);
+            self.ranked.insert(0, named);
+        }
+        self
+    }
+
+    /// Returns the candidates that nothing rules out, except perhaps their speed.
+    pub(crate) fn eligible(&self) -> impl Iterator<Item = Candidate<'a>> {
+        let is_only_slow = |it: &&Candidate| it.objections_besides_speed().is_empty();
+        self.ranked
+            .iter()
+            .chain(self.ruled_out.iter().filter(is_only_slow))
+            .copied()
+    }
+
+    /// Returns the less simple candidates that are as fast as the first, and need no more servers.
     pub(crate) fn tied(&self) -> Vec<Candidate<'a>> {
         let Some((best, others)) = self.ranked.split_first() else {
             return Vec::new();
         };
+        let is_as_fast = |other: &Candidate| {
+            if best.row.trial.is_own_sale() {
+                let ratio = other.assess().distance_s / best.assess().distance_s;
+                (1.0 / SIMILAR_WAIT..=SIMILAR_WAIT).contains(&ratio)
+            } else {
+                best.run.standing(best.measured(), other.measured()) == Standing::Tied
+            }
+        };
         others
             .iter()
-            .filter(|other| best.is_tied_with(other))
             .copied()
+            .filter(|other| other.extra_servers().len() == best.extra_servers().len())
+            .filter(|other| {
+                other.complexity() > best.complexity() && other.assess().fit == best.assess().fit
+            })
+            .filter(is_as_fast)
             .collect()
     }
 }
 
-/// Orders the candidates by repeatedly taking the simplest one that no remaining one outperforms.
-///
-/// A comparison sort would not work, because "no significant difference" is not transitive.
-fn best_first(mut candidates: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
+/// Puts those that hold first, from the simplest. The slow ones follow, and then the rest, each from
+/// the closest. A comparison sort would not work for those, because "similar" is not transitive.
+pub(crate) fn best_first(mut candidates: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
     candidates.sort_by_key(Candidate::complexity);
-    // One that is shown to be fast enough beats any that is not.
-    let (shown, unproven): (Vec<_>, Vec<_>) = candidates
-        .into_iter()
-        .partition(Candidate::is_shown_fast_enough);
+    let mut remaining: Vec<_> = candidates.into_iter().map(|it| (it, it.assess())).collect();
+    let tier = |it: &Assessment| (it.fit.min(Fit::Marginal), it.ignores_losers);
 
     let mut ranked = Vec::new();
-    for group in [shown, unproven] {
-        let superiors: Vec<Vec<bool>> = group
-            .iter()
-            .map(|candidate| {
-                group
-                    .iter()
-                    .map(|other| other.outperforms(candidate))
-                    .collect()
-            })
-            .collect();
-        let mut remaining: Vec<usize> = (0..group.len()).collect();
-        while !remaining.is_empty() {
-            let is_unbeaten =
-                |index: &usize| !remaining.iter().any(|other| superiors[*index][*other]);
-            let best = remaining.iter().position(is_unbeaten).unwrap_or(0);
-            ranked.push(group[remaining.remove(best)]);
-        }
+    while let Some(best_tier) = remaining.iter().map(|(_, it)| tier(it)).min() {
+        let rivals = remaining.iter().filter(|(_, it)| tier(it) == best_tier);
+        let closest_s = rivals
+            .map(|(_, it)| it.distance_s)
+            .fold(f64::INFINITY, f64::min);
+        let best = remaining.iter().position(|(_, it)| {
+            tier(it) == best_tier
+                && match it.fit {
+                    Fit::Holds => true,
+                    Fit::Slow | Fit::Marginal | Fit::Unmeasured => {
+                        it.distance_s <= closest_s * SIMILAR_WAIT
+                    }
+                    Fit::Fails => it.distance_s <= closest_s,
+                }
+        });
+        ranked.push(remaining.remove(best.unwrap_or(0)).0);
     }
     ranked
 }
@@ -237,9 +266,6 @@ pub(crate) fn unmeasured(
                 .transactions
                 .map(|it| format!("transactions={it}").into()),
         );
-    }
-    if let Some(p99_ms) = requirements.p99_ms.filter(|_| !run.is_own_sale()) {
-        missing.push(format!("p99_ms={p99_ms}").into());
     }
     (!missing.is_empty()).then(|| text!("reason-not-measured", conditions = Text::List(missing)))
 }

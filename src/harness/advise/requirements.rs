@@ -10,9 +10,12 @@ use strum::IntoEnumIterator;
 use super::{lenient, prompt};
 use crate::domain::strategy::Server;
 use crate::harness::bench::plan::{Conditions, EXTRA_STATEMENTS_MAX, Product};
+use crate::harness::bench::queueing::{ARRIVALS_S, Demand, PROMPT_S};
 use crate::harness::run::file_error;
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
+/// The buyers per unit if the requirements do not say.
+const BUYERS_PER_UNIT: f64 = 5.0;
 
 /// The requirements of a sale. Every field is optional in TOML.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -192,6 +195,42 @@ impl SaleRequirements {
 
     pub(crate) fn is_ordinary(&self) -> bool {
         self.transactions == Some(Transactions::Ordinary)
+    }
+
+    /// Returns whether any field says how large the sale is, or how fast it must be.
+    pub(crate) fn describes_sale(&self) -> bool {
+        self.has_size() || self.p99_ms.is_some()
+    }
+
+    fn has_size(&self) -> bool {
+        self.stock > 0.0 || self.peak_rate_per_s > 0.0 || self.buyers > Some(0)
+    }
+
+    /// Returns the size of the sale, with defaults for what the requirements leave out.
+    pub(crate) fn demand(&self) -> Demand {
+        if !self.has_size() {
+            return Demand::DEFAULT;
+        }
+        let stock = Some(self.stock).filter(|units| *units > 0.0);
+        let buyers = self
+            .buyers
+            .filter(|count| *count > 0)
+            .map(f64::from)
+            .or(stock.map(|units| units * BUYERS_PER_UNIT))
+            .unwrap_or(self.peak_rate_per_s * ARRIVALS_S);
+        Demand {
+            units: stock.unwrap_or(Demand::DEFAULT.units),
+            buyers,
+            // Without a rate, all buyers arrive within a second.
+            buyers_per_s: Some(self.peak_rate_per_s)
+                .filter(|rate| *rate > 0.0)
+                .unwrap_or(buyers),
+        }
+    }
+
+    /// Returns the time within which buyers should have their answer. Only `p99_ms` makes it a limit.
+    pub(crate) fn target_s(&self) -> f64 {
+        self.p99_ms.map_or(PROMPT_S, |ms| ms / 1e3)
     }
 
     /// Returns the conditions that the requirements name.

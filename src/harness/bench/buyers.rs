@@ -15,7 +15,8 @@ use rand::{RngExt, SeedableRng};
 
 use crate::harness::bench::journal::{Answer, Change, EventKind, Phase, now};
 use crate::harness::bench::open_files;
-use crate::harness::bench::plan::{Arrivals, CONTROL, Trial};
+use crate::harness::bench::ordinary::FLAG_LIFETIME;
+use crate::harness::bench::plan::{Arrivals, CONTROL, Front, Trial};
 use crate::harness::bench::services::{Counters, SALE_MAX, Sale, Services};
 use crate::harness::lab::Node;
 
@@ -183,7 +184,12 @@ impl<'a> Buyers<'a> {
 
     /// Discards all sold-out responses, including those to purchases that are still in flight.
     fn reset_sold_out(&self) {
-        self.restocked_at.store(now(), Ordering::Relaxed);
+        // A sold-out flag may refuse returned units until it expires, so the load outlasts it.
+        let stale_ns = match self.trial.front() {
+            Some(Front::Flag) => FLAG_LIFETIME.as_nanos() as u64,
+            _ => 0,
+        };
+        self.restocked_at.store(now() + stale_ns, Ordering::Relaxed);
         self.sold_out
             .iter()
             .for_each(|sold_out| sold_out.store(false, Ordering::Relaxed));

@@ -1,10 +1,11 @@
 //! Runs a comparison.
 //!
-//! Sell-out trials check safety, slices measure throughput, and the finalists are driven to
-//! saturation. Depending on the options, whole-flow trials, latency trials, and the spike or the
+//! Sell-out trials check safety, slices measure orders and refusals per second, and the finalists are
+//! driven to saturation. Depending on the options, whole-flow trials, latency trials, and the spike or the
 //! reader's own sale follow. Faults and expiry trials come last, which is how a report knows that a
 //! run is complete. Within a stage, all strategies share the same service processes.
 
+mod boundaries;
 mod deployment;
 mod expiry;
 mod external;
@@ -14,8 +15,9 @@ mod latency;
 mod leg;
 mod pause;
 mod probe;
+mod refusals;
+mod repetition;
 mod saturation;
-mod selection;
 mod slice;
 mod stages;
 mod tables;

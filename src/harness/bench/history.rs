@@ -134,6 +134,11 @@ impl<'a> History<'a> {
             .count()
     }
 
+    /// Returns whether this is a slice that measures refusals instead of orders.
+    pub(crate) fn is_refusal_slice(&self) -> bool {
+        self.trial.is_slice() && matches!(self.phases.first(), Some((Phase::Refusing, _)))
+    }
+
     /// Returns whether a slice deducted one unit for each order that it acknowledged, and no others
     /// except for requests with an unknown outcome.
     pub(crate) fn is_slice_balanced(&self) -> bool {

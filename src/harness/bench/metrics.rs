@@ -4,6 +4,7 @@ mod checkout;
 mod cost;
 mod flow;
 pub(crate) mod own_sale;
+pub(crate) mod refusal;
 pub(crate) mod slice;
 
 use std::collections::{BTreeMap, HashSet};
@@ -33,7 +34,7 @@ pub(super) const NETWORK: &str = "network";
 pub(super) const ROUND_TRIP_COUNTER: &str = "round_trip_us";
 
 /// A rate is sustained only if the `SLO_QUANTILE` of latency is within this limit.
-const SLO_LATENCY_MS: f64 = 250.0;
+pub(crate) const SLO_LATENCY_MS: f64 = 250.0;
 const SLO_QUANTILE: f64 = 0.99;
 /// The fraction of a step's arrivals that must complete during it. Below this, the queue grows.
 const COMPLETED_MIN: f64 = 0.95;
@@ -119,6 +120,11 @@ pub(crate) const ROUND_TRIP: Metric = row("round_trip_ms", "Round trip (ms)", |h
     )
 });
 
+/// The CPU usage of the load generator and the delay proxy together.
+pub(crate) const HARNESS_CORES: Metric = row("harness_cores", "Harness cores", |history| {
+    Mean(own_cores(history, "harness_cpu_us"))
+});
+
 /// Counts of failed requests, and the CPU usage of the load generator.
 pub const ANSWERS: &[Metric] = &[
     row("busy", "Busy responses", |history| {
@@ -131,7 +137,7 @@ pub const ANSWERS: &[Metric] = &[
         Count(history.answers(Unexpected))
     }),
     row("buyers_cores", "Load generator cores", |history| {
-        Mean(generator_cores(history))
+        Mean(own_cores(history, "cpu_us"))
     }),
 ];
 
@@ -140,7 +146,8 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
     [
         SPEED,
         LATENCY,
-        &[CAPACITY, ROUND_TRIP],
+        &[CAPACITY, ROUND_TRIP, HARNESS_CORES],
+        refusal::METRICS,
         COST,
         ANSWERS,
         IMPACT,
@@ -167,12 +174,12 @@ pub(super) fn intake(history: &History) -> Option<f64> {
     accepted_per_s(history).or_else(|| throughput(history))
 }
 
-/// Returns the average number of cores that the load generator used. It can use at most one.
-fn generator_cores(history: &History) -> Option<f64> {
+/// Returns the average number of cores that one of this process's CPU counters shows.
+fn own_cores(history: &History, counter: &str) -> Option<f64> {
     if history.trial.is_slice() {
-        return slice::generator_cores(history);
+        return slice::own_cores(history, counter);
     }
-    let cores = history.work(Phase::Selling, &["buyers"], "cpu_us")?
+    let cores = history.work(Phase::Selling, &["buyers"], counter)?
         / 1e6
         / history.lasts_s(Phase::Selling)?;
     Some(cores).filter(|cores| cores.is_finite())

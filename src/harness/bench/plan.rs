@@ -30,7 +30,7 @@ use crate::harness::server::zookeeper::ZOOKEEPER;
 
 pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS};
 pub(crate) use self::options::{
-    ALPHA_FIELD, CompareOptions, DEFAULT_BUDGET_FIELD, OwnSale, PROCESSES,
+    ALPHA_FIELD, CompareOptions, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, OwnSale, PROCESSES,
 };
 pub(crate) use self::ordinary::EXTRA_STATEMENTS_MAX;
 pub(crate) use self::product::Product;
@@ -39,6 +39,7 @@ pub(crate) use self::target::{Target, TargetOptions, parse_url};
 pub use self::trial::Trial;
 pub(crate) use self::trial::{Complexity, SATURATION_PERCENT};
 pub use self::variant::Variant;
+pub(crate) use self::variant::{Deduction, Front};
 pub(crate) use self::vary::Parameter;
 pub use self::vary::Vary;
 
@@ -177,7 +178,7 @@ pub struct Plan {
     #[arg(long, value_name = "NAME=VALUE,…")]
     pub vary: Option<Vary>,
     /// Number of repetitions. Each block measures every configuration in a new random order. Without
-    /// this option, the quick profile measures five, and then only the closest rivals
+    /// this option, the quick profile measures five, and ten of the fast configurations
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000))]
     #[arg(default_value = "25", hide_default_value = true)]
     #[arg(default_value_if("profile", "standard", "75"))]

@@ -50,7 +50,7 @@ struct Attempts {
 }
 
 /// Returns the time after which the sale of `trial` is stopped.
-pub(super) fn time_limit(trial: &Trial) -> Duration {
+pub(crate) fn time_limit(trial: &Trial) -> Duration {
     if trial.is_spike() {
         SPIKE_LIMIT
     } else {

@@ -17,7 +17,7 @@ use crate::harness::bench::record::Record;
 use crate::harness::bench::remote::Remote;
 use crate::harness::bench::services::{Limits, Services};
 use crate::harness::bench::topology::{Role, Service, Topology};
-use crate::harness::bench::{final_state, ordinary};
+use crate::harness::bench::{final_state, ordinary, statements};
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::flashlock::FLASHLOCK;
@@ -43,6 +43,9 @@ impl Testbed {
     /// Starts the servers, and then the services.
     pub(crate) async fn start(lab: &Lab, topology: Topology) -> Result<Self, LabError> {
         let servers = Servers::start(lab, &topology).await?;
+        if topology.counts_statements {
+            try_join_all(servers.nodes.iter().flatten().map(statements::install)).await?;
+        }
         let testbed = Self::start_on(lab, servers, topology).await?;
         if testbed.topology.has_hold {
             hold::install(&testbed.servers.database_url()).await?;

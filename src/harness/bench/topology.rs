@@ -19,6 +19,8 @@ pub(crate) struct Topology {
     pub has_latency: bool,
     /// Whether the database applies the `hold_ms` of a trial to its stock writes.
     pub has_hold: bool,
+    /// Whether the database is prepared to count its statements.
+    pub counts_statements: bool,
     /// Whether lock events and stock writes are recorded, which slows the services down.
     pub records_writes: bool,
     /// Whether the services outlive a trial. That is for services that are in use or slow to start,

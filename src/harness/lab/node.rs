@@ -77,7 +77,7 @@ impl Node {
         }
     }
 
-    fn database_url(&self, name: &str) -> String {
+    pub(crate) fn database_url(&self, name: &str) -> String {
         self.expand(self.kind.url, &[("DATABASE", name.to_string())])
     }
 

@@ -4,17 +4,22 @@ use serde_json::{Value as Json, json};
 
 use super::Presentation;
 use super::export::{self, terminal};
-use super::section::{closest, java_reference, machine_limits, servers_cell, setup, shortlist};
-use crate::harness::advise::{
-    Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, redis_advice,
-    redis_in_front, tie, unmeasured, variations,
+use super::section::{
+    demand_label, fit_cell, java_reference, machine_limits, no_choice, servers_cell, setup,
+    shortlist,
 };
-use crate::harness::document::{Cell, Status, Summary, Table};
-use crate::harness::run::{Outcome, Run, format_number};
-use crate::harness::text::{Text, text};
+use crate::harness::advise::{
+    Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, best_first,
+    unmeasured, variations,
+};
+use crate::harness::bench::metrics::refusal;
+use crate::harness::bench::queueing::Waits;
+use crate::harness::document::{Cell, Conclusion, Summary, Table};
+use crate::harness::run::{Outcome, RedisInFront, Run};
+use crate::harness::text::{Text, by_id, text};
 
 /// The most configurations that the table lists, and the most objections below it.
-const RANKED_MAX: usize = 10;
+const RANKED_MAX: usize = 12;
 const RULED_OUT_MAX: usize = 4;
 
 /// Prints the advice on one screen, after all of its reasons if the presentation is verbose.
@@ -32,7 +37,7 @@ pub(crate) fn print(run: &Run, requirements: &SaleRequirements, presentation: &P
 /// Returns the advice, with the measurements that it rests on.
 pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
     let mut json = json!(advise_on_sale(run, requirements));
-    let ranking = Ranking::new(run, requirements);
+    let ranking = Ranking::new(run, requirements).with_named_first();
     json["requirements"] = json!(requirements);
     json["assumption"] = json!(assumption(run, requirements).map(|it| it.to_string()));
     json["redis_in_front"] =
@@ -44,6 +49,10 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
         ("ruled_out", &ranking.ruled_out),
     ] {
         for (index, candidate) in candidates.iter().enumerate() {
+            let assessment = candidate.assess();
+            json[group][index]["holds"] = json!(assessment.holds());
+            json[group][index]["assessment"] = export::json::assessment(assessment);
+            json[group][index]["refusals_per_s"] = json!(candidate.refusals_per_s());
             json[group][index]["rate"] = json!(candidate.rate().map(|rate| {
                 let basis = match rate.basis {
                     Basis::Limit => "limit",
@@ -60,20 +69,31 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
 
 fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
     let ranking = Ranking::new(run, requirements);
-    let (headline, mut reasons) = match ranking.ranked.first() {
-        Some(best) if best.is_shown_fast_enough() => (
-            text!("advice-choice", row = best.row.label()),
-            reasons(&ranking, best),
-        ),
-        Some(best) => (
-            text!("advice-unproven-choice", row = best.row.label()),
-            reasons(&ranking, best),
-        ),
-        None => (text!("own-sale-none"), Vec::from_iter(closest(&ranking))),
+    let Conclusion {
+        headline, reasons, ..
+    } = match ranking.recommended() {
+        Some(best) => {
+            let mut reasons = best.reasons();
+            reasons.extend(java_reference(best.row));
+            Conclusion::new(
+                text!("advice-choice", row = best.row.label()),
+                vec![Text::Sentences(reasons)],
+            )
+        }
+        None if run.is_ranked() => no_choice(&ranking),
+        None => Conclusion::new(text!("summary-no-recommendation"), Vec::new()),
     };
-    reasons.extend(redis_advice(run, requirements));
 
-    let mut warnings = Vec::from_iter(assumption(run, requirements));
+    let sale = demand_label(requirements.demand());
+    let mut warnings = Vec::new();
+    if !run.is_own_sale() {
+        warnings.push(if requirements.describes_sale() {
+            text!("advice-sale", sale = sale)
+        } else {
+            text!("advice-default-sale", sale = sale)
+        });
+    }
+    warnings.extend(assumption(run, requirements));
     warnings.extend(unmeasured(run, requirements, ranking.condition));
     warnings.extend(machine_limits(run));
     if run.outcome != Outcome::Held {
@@ -105,47 +125,51 @@ fn provenance(run: &Run, ranking: &Ranking) -> Text {
         setup::load(run, &conditions),
     ]
     .concat();
-    facts.extend(setup::machine_fact(run, "cpu").map(Text::from));
     facts.extend(setup::machine(run, &conditions));
     text!("advice-setup", facts = Text::List(facts))
 }
 
-fn reasons(ranking: &Ranking, best: &Candidate) -> Vec<Text> {
-    let mut reasons = best.reasons();
-    reasons.extend(tie(ranking));
-    reasons.extend(java_reference(best.run, best.row));
-    vec![Text::Sentences(reasons)]
-}
-
+/// Lists the candidates that meet every requirement, except perhaps for their speed.
 fn table(ranking: &Ranking) -> Table {
     let headings = [
         text!("advice-rate"),
+        by_id::metric(refusal::RATE),
+        text!("advice-wait"),
         text!("summary-servers"),
         text!("result"),
     ];
-    let rows = ranking.ranked.iter().take(RANKED_MAX).map(|candidate| {
-        let verdict = if candidate.is_shown_fast_enough() {
-            Cell::status(Status::Good, text!("advice-meets"))
-        } else if candidate.shortfall().is_none() && !candidate.is_latency_shown() {
-            Cell::status(Status::Unknown, text!("advice-p99-unknown"))
-        } else {
-            Cell::status(Status::Unknown, text!("advice-not-shown"))
-        };
-        let rate = candidate.rate().map(Rate::label);
-        let time = candidate
-            .row
-            .figure("time_to_sell_out_s")
-            .filter(|_| candidate.row.trial.is_own_sale());
-        let speed = rate
-            .or(time.map(|seconds| text!("own-sale-sold-out", seconds = format_number(seconds))));
-        vec![
-            Cell::Text(candidate.row.label()),
-            speed.map_or(Cell::Missing, Cell::Text),
-            servers_cell(candidate.row),
-            verdict,
-        ]
-    });
+    let rows = best_first(ranking.eligible().collect())
+        .into_iter()
+        .take(RANKED_MAX)
+        .map(|candidate| {
+            vec![
+                Cell::Text(if candidate.row.trial.is_ordinary() {
+                    candidate.row.design_label()
+                } else {
+                    candidate.row.label()
+                }),
+                candidate
+                    .rate()
+                    .map(Rate::label)
+                    .map_or(Cell::Missing, Cell::Text),
+                Cell::number(candidate.refusals_per_s()),
+                Cell::number(candidate.assess().waits.map(Waits::longest_s)),
+                servers_cell(candidate.row),
+                fit_cell(&candidate),
+            ]
+        });
     Table::new(headings, rows)
+}
+
+/// Returns the spike's comparison for the reader's kind of transaction.
+fn redis_in_front<'a>(run: &'a Run, sale: &SaleRequirements) -> Option<RedisInFront<'a>> {
+    run.redis_in_front().into_iter().find(|it| {
+        if sale.is_ordinary() {
+            it.with.trial.is_ordinary()
+        } else {
+            it.with.is_batched() && sale.batching != Some(false)
+        }
+    })
 }
 
 /// Says why the simplest few of the configurations that are ruled out fail.
@@ -154,12 +178,14 @@ fn objections(run: &Run, ranking: &Ranking) -> Vec<Text> {
         it.row.trial.is_ordinary() || shortlist(run).any(|row| row.name == it.row.name)
     };
     let mut ruled_out: Vec<_> = ranking.ruled_out.iter().filter(is_shortlisted).collect();
+    // The table shows those that are only too slow.
+    ruled_out.retain(|it| !it.objections_besides_speed().is_empty());
     ruled_out.sort_by_key(|candidate| candidate.complexity());
 
     // Configurations that fail for the same reason share a line.
     let mut groups: Vec<(Vec<Text>, Vec<Text>)> = Vec::new();
     for candidate in ruled_out {
-        let objections = candidate.objections();
+        let objections = candidate.objections_besides_speed();
         match groups.iter_mut().find(|(known, _)| *known == objections) {
             Some((_, rows)) => rows.push(candidate.row.label()),
             None => groups.push((objections, vec![candidate.row.label()])),

@@ -1,16 +1,17 @@
 //! Selects and orders the sections of a report.
 
-mod conclusions;
 mod decision;
 mod designs;
 pub(super) mod faults;
 mod latency;
+mod map;
 mod method;
 mod notes;
 mod ordinary;
 mod overview;
 mod own_sale;
 mod performance;
+mod rates;
 mod safety;
 pub(super) mod setup;
 mod spike;
@@ -22,8 +23,9 @@ use std::path::Path;
 pub(super) use self::decision::{servers_cell, shortlist};
 pub(super) use self::notes::{machine_limits, unrecorded_gates};
 pub(super) use self::ordinary::java_reference;
-pub(super) use self::own_sale::closest;
+pub(super) use self::own_sale::{demand_label, fit_cell, no_choice};
 pub(super) use self::safety::finding_cell;
+use crate::harness::advise::{self, Field, MapCell};
 pub(super) use crate::harness::document::shell_word;
 use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::Run;
@@ -33,6 +35,7 @@ use crate::harness::text::{Text, text};
 /// which appears in the commands that the report suggests.
 pub(super) fn document(run: &Run, dir: &Path) -> Document {
     let dir = shell_word(&dir.display().to_string());
+    let map = advise::map(run);
     let mut safety = faults::sections(run);
     safety.extend(safety::violations(run, &dir));
 
@@ -54,7 +57,7 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
         chapter(
             "performance",
             text!("chapter-performance"),
-            performance_sections(run),
+            performance_sections(run, &map),
         ),
         chapter("designs", text!("chapter-designs"), designs::sections(run)),
         chapter(
@@ -68,7 +71,7 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
 
     Document {
         title: text!("report-title"),
-        summary: summary::summary(run, &dir),
+        summary: summary::summary(run, &map, &dir),
         chapters,
     }
 }
@@ -81,13 +84,17 @@ fn chapter(anchor: &'static str, title: Text, sections: Vec<Section>) -> Chapter
     }
 }
 
-fn performance_sections(run: &Run) -> Vec<Section> {
+fn performance_sections(run: &Run, map: &[MapCell]) -> Vec<Section> {
     if run.is_own_sale() {
         return own_sale::details(run).into_iter().collect();
     }
     let sections = [
-        spike::section(run),
+        overview::chart(run, Field::Unbatched),
+        overview::chart(run, Field::Batched),
         ordinary::section(run),
+        performance::database_cost(run),
+        spike::checks(map),
+        spike::section(run),
         sweep::section(run),
         latency::saturation(run),
         latency::latency(run),

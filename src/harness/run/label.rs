@@ -2,6 +2,7 @@
 
 use super::fault::Expectation;
 use super::row::Row;
+use super::value::format_number;
 use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX, Guard};
 use crate::harness::text::{Text, by_id, text};
 
@@ -16,6 +17,13 @@ impl Row {
         }
         if trial.is_saturation_step() {
             label = Text::list([label, text!("setup-clients", count = trial.crowd)]);
+        } else if trial.is_map_check() {
+            let rate = format_number(trial.rate.unwrap_or_default());
+            label = Text::list([
+                label,
+                text!("setup-stock", count = format_number(trial.stock.into())),
+                text!("setup-rate", rate = rate),
+            ]);
         } else if trial.is_spike() {
             label = text!("row-spike", row = label);
         } else if let Some(percent) = trial.load_percent {

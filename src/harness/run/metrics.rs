@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::value::Value;
 use crate::harness::bench::history::History;
-use crate::harness::bench::metrics::{self, Metric, Part, slice};
+use crate::harness::bench::metrics::{self, Metric, Part, refusal, slice};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::stats;
 
@@ -29,7 +29,7 @@ impl Metrics {
         for metric in metrics::all().filter(|metric| is_meaningful(metric, trials[0].trial)) {
             let mut sources: Vec<_> = slices
                 .iter()
-                .filter(|history| history.is_whole() && slice::measures(history, metric))
+                .filter(|history| history.is_whole() && measures(history, metric))
                 .collect();
             if sources.is_empty() {
                 sources.extend(trials);
@@ -50,6 +50,14 @@ impl Metrics {
         if let Some(value) = Value::aggregate(parts.into_iter()) {
             self.values.insert(metric.name, value);
         }
+    }
+}
+
+fn measures(slice: &History, metric: &Metric) -> bool {
+    if slice.is_refusal_slice() {
+        refusal::measures(slice, metric)
+    } else {
+        slice::measures(slice, metric)
     }
 }
 

@@ -8,10 +8,11 @@ use std::collections::HashMap;
 use super::{Condition, Row, Run, Value};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::metrics::ROUND_TRIP;
-use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Parameter};
+use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, INTERLEAVED_FIELD, Parameter};
+use crate::harness::bench::stats::{self, SLOPE_SAMPLES_MIN};
 
 /// The name of the metric for the slope of the line.
-pub(crate) const ROUND_TRIPS: &str = "round_trips_per_order";
+const ROUND_TRIPS: &str = "round_trips_per_order";
 
 /// The line is tested up to this delay. Beyond it, connection pools start to limit the rate.
 const ESTIMATED_RTT_MAX_MS: f64 = 5.0;
@@ -25,6 +26,8 @@ pub(crate) struct Model {
     pub round_trips: f64,
     /// Whether the line is known to hold beyond the delays that it was fitted to.
     pub gives_estimates: bool,
+    /// Whether the slope comes from enough blocks that each measured both delays.
+    is_interleaved: bool,
     /// The shorter added delay, and the time per order there.
     delay_ms: f64,
     order_ms: f64,
@@ -35,6 +38,11 @@ pub(crate) struct Model {
 }
 
 impl Model {
+    /// Returns the slope, if it was measured well enough to be printed as a number of round trips.
+    pub(crate) fn reliable_round_trips(self) -> Option<f64> {
+        (self.is_interleaved && self.gives_estimates).then_some(self.round_trips)
+    }
+
     /// Returns the orders per second with `rtt_ms` added to each round trip.
     pub(crate) fn rate_at(self, rtt_ms: f64) -> f64 {
         if rtt_ms < self.delay_ms {
@@ -80,9 +88,17 @@ impl Run {
             .at(row, Condition::BASE)
             .filter(|row| !row.is_batched())?;
         let near = at(delay_ms)?;
+        // A sweep has all its delays in each block. Loopback has services and blocks of its own.
+        let shares_blocks = self.plan["vary"].is_object() || self.plan[INTERLEAVED_FIELD] == true;
+        let pairs = far_ms
+            .and_then(at)
+            .filter(|_| shares_blocks)
+            .map(|far| paired_growth_ms(near, far));
+        let pairs = pairs.filter(|pairs| pairs.len() >= SLOPE_SAMPLES_MIN);
+        let is_interleaved = pairs.is_some();
         let round_trips = match far_ms {
-            Some(far_ms) => slope(near, at(far_ms)?, far_ms - delay_ms)?,
-            None => slope(base, near, delay_ms)?,
+            Some(far_ms) => slope(near, at(far_ms)?, far_ms - delay_ms, pairs)?,
+            None => slope(base, near, delay_ms, None)?,
         };
         round_trips.is_finite().then_some(Model {
             round_trips: round_trips.max(0.0),
@@ -90,6 +106,7 @@ impl Run {
             // random backoff of rslock matters less as they grow.
             gives_estimates: base.is_serial()
                 && !matches!(base.kind(), StrategyKind::RedisWatch | StrategyKind::Rslock),
+            is_interleaved,
             delay_ms,
             order_ms: order_ms(near)?,
             far_ms,
@@ -114,13 +131,26 @@ impl Run {
 }
 
 /// Returns the time per order that each millisecond adds, between two delays that are `added_ms` apart.
-fn slope(near: &Row, far: &Row, added_ms: f64) -> Option<f64> {
+/// It uses the median of `pairs` if there are any, which one disturbed slice does not move.
+fn slope(near: &Row, far: &Row, added_ms: f64, pairs: Option<Vec<f64>>) -> Option<f64> {
     // The proxy may add somewhat more than it is asked to. Earlier releases did not measure that.
     let measured = far
         .figure(ROUND_TRIP.name)
         .zip(near.figure(ROUND_TRIP.name));
     let added_ms = measured.map_or(added_ms, |(far, near)| (far - near).max(added_ms));
-    Some((order_ms(far)? - order_ms(near)?) / added_ms)
+    let growth_ms = match pairs {
+        Some(pairs) => stats::quantile(pairs, 0.5),
+        None => order_ms(far)? - order_ms(near)?,
+    };
+    Some(growth_ms / added_ms)
+}
+
+/// Returns how much longer an order took in `far`, for each block that has both rows.
+fn paired_growth_ms(near: &Row, far: &Row) -> Vec<f64> {
+    let blocks = far.rates().into_iter().flatten();
+    blocks
+        .filter_map(|(block, rate)| Some(1e3 / rate - 1e3 / near.rates()?.get(block)?))
+        .collect()
 }
 
 fn order_ms(row: &Row) -> Option<f64> {

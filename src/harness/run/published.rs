@@ -25,6 +25,8 @@ struct Report {
     ordinary: Vec<StoredRow>,
     #[serde(default)]
     spike: Vec<StoredRow>,
+    #[serde(default)]
+    map_checks: Vec<StoredRow>,
 }
 
 #[derive(Deserialize)]
@@ -59,6 +61,7 @@ fn load_report(path: &Path) -> io::Result<Run> {
         report.loads,
         report.ordinary,
         report.spike,
+        report.map_checks,
         report.curves,
         report.faults,
     ];

@@ -180,11 +180,21 @@ impl Row {
 
     /// Builds a row from at least one journal.
     fn new(name: String, mut journals: Vec<StoredJournal>) -> Self {
-        journals.sort_by_key(|journal| journal.trial.is_slice());
+        journals.sort_by_cached_key(|journal| {
+            (
+                journal.trial.is_slice(),
+                journal.history().is_refusal_slice(),
+            )
+        });
         let all: Vec<_> = journals.iter().map(StoredJournal::history).collect();
         let (trials, slices) =
             all.split_at(all.partition_point(|history| !history.trial.is_slice()));
-        let histories = if trials.is_empty() { slices } else { trials };
+        let order_slices = slices.partition_point(|history| !history.is_refusal_slice());
+        let histories = if trials.is_empty() {
+            &slices[..order_slices.max(1)]
+        } else {
+            trials
+        };
         // The journals of a fault scenario are attempts, of which the last one stands for the row.
         let (retried, histories) = match histories[0].cell() {
             Some(_) => histories.split_at(histories.len() - 1),
@@ -225,7 +235,7 @@ impl Row {
             void: histories.len() - valid().count(),
             retries: retried.len(),
             product: first.trial.database.into(),
-            slices: slices.len(),
+            slices: order_slices,
             is_disturbed: all.iter().any(History::is_void),
             confirmation: Confirmation::of(first),
             fault_note: first.fault().map(String::from),
@@ -251,6 +261,12 @@ impl Row {
     /// Returns the orders per second under closed-loop load.
     pub(crate) fn throughput(&self) -> Option<Value> {
         self.metric(THROUGHPUT)
+    }
+
+    /// Returns the sold-out responses per second, from slices or else from the sell-out trials.
+    pub(crate) fn refusals(&self) -> Option<Value> {
+        self.metric(metrics::refusal::RATE)
+            .or(self.metric("answers_per_s_after"))
     }
 
     /// Returns the rate at which buyers get a unit: acceptances with async booking, or else orders.

@@ -1,12 +1,8 @@
 //! Tells a rate that is a configuration's limit from one that more clients could raise.
 
-use super::metrics::{ACCEPTANCE, THROUGHPUT};
 use super::{Row, Run, Value};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::metrics::SATURATION_GAIN_MIN;
-
-/// A saturation rate rests on a few slices, so only this large a lead counts.
-const LEAD_MIN: f64 = 1.25;
 
 /// With fewer clients, a row or lock can stand idle while they make their other round trips.
 const SLICE_CLIENTS_MIN: u16 = 16;
@@ -20,23 +16,6 @@ pub(crate) struct Saturation<'a> {
     pub rate: Value,
     /// Whether the rate was still rising, or the load generator limited it.
     pub is_lower_bound: bool,
-}
-
-impl Saturation<'_> {
-    /// Returns whether every slice of this rate exceeds every slice of `other` by a clear margin.
-    pub(crate) fn clearly_exceeds(self, other: Self) -> bool {
-        let slices = |saturation: Self| {
-            let is_async = saturation.row.metric(ACCEPTANCE).is_some();
-            saturation
-                .row
-                .samples(if is_async { ACCEPTANCE } else { THROUGHPUT })
-        };
-        let slowest = slices(self).into_iter().reduce(f64::min);
-        let fastest = slices(other).into_iter().reduce(f64::max);
-        slowest
-            .zip(fastest)
-            .is_some_and(|(slowest, fastest)| slowest >= fastest * LEAD_MIN)
-    }
 }
 
 impl Run {

@@ -90,14 +90,6 @@ impl Run {
             .map_or(Standing::Undecided, Standing::of)
     }
 
-    pub(crate) fn is_faster(&self, row: &Row, other: &Row) -> bool {
-        // Most pairs fail this first test, which is far cheaper than the second.
-        let looks_faster = row
-            .throughput_ratio(other)
-            .is_none_or(|ratio| ratio.value >= stats::SPEED_UP_MIN);
-        looks_faster && self.standing(row, other) == Standing::Faster
-    }
-
     /// Returns the configuration that ran twice under `condition`, and its repeat.
     pub(crate) fn a_a_run(&self, condition: Condition) -> Option<(&Row, &Row)> {
         let repeat = self.rows_at(condition).find(|row| row.trial.is_twin)?;

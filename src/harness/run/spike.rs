@@ -1,11 +1,10 @@
-//! Decides from the spike whether a sale needs Redis in front of its database.
+//! The spikes of a run, and the released field `redis_in_front` of the JSON formats.
 
 use serde::Serialize;
 
-use super::{Row, Run, format_number};
-use crate::harness::text::{Text, text};
+use super::{Row, Run};
 
-pub(crate) const LOSER_P99: &str = "loser_p99_ms";
+const LOSER_P99: &str = "loser_p99_ms";
 /// A database that answers 99% of the losers within this time needs nothing in front of it.
 const PROMPT_MS: f64 = 1000.0;
 /// Each sale runs once, so only this large a factor justifies another server.
@@ -37,10 +36,18 @@ impl Run {
         let mut rows: Vec<_> = self
             .loads
             .iter()
-            .filter(|row| row.trial.is_spike())
+            .filter(|row| row.trial.is_spike() && !row.trial.is_map_check())
             .collect();
         rows.sort_by_key(|row| (row.is_batched(), row.trial.complexity()));
         rows
+    }
+
+    /// Returns the further sales that check the map.
+    pub(crate) fn map_checks(&self) -> Vec<&Row> {
+        self.loads
+            .iter()
+            .filter(|row| row.trial.is_map_check())
+            .collect()
     }
 
     /// Returns a comparison for each kind of transaction in the spike, if the run is ranked.
@@ -78,47 +85,6 @@ impl<'a> RedisInFront<'a> {
         } else {
             Need::NoGain
         }
-    }
-
-    /// Answers in one sentence for all `comparisons`, which share their load.
-    pub(crate) fn answer(run: &Run, comparisons: &[Self]) -> Option<Text> {
-        let trial = &comparisons.first()?.with.trial;
-        Some(text!(
-            "spike-answer",
-            units = format_number(trial.stock.into()),
-            rate = format_number(trial.rate?),
-            answers = Text::Clauses(comparisons.iter().map(|it| it.clause(run)).collect())
-        ))
-    }
-
-    fn clause(self, run: &Run) -> Text {
-        let kind = if self.with.is_batched() {
-            text!("spike-batched")
-        } else {
-            text!("spike-ordinary")
-        };
-        let seconds = PROMPT_MS / 1e3;
-        let clause = match self.need() {
-            Need::No => text!(
-                "spike-no",
-                kind = kind,
-                row = self.without.design_label(),
-                seconds = seconds
-            ),
-            Need::Yes => text!(
-                "spike-yes",
-                kind = kind,
-                row = self.with.design_label(),
-                without = format_number(loser_p99_ms(self.without)),
-                with = format_number(loser_p99_ms(self.with))
-            ),
-            Need::NoGain => text!("spike-no-gain", kind = kind),
-            Need::Unknown => text!("spike-unknown", kind = kind),
-        };
-        if self.need() == Need::Yes && run.is_processor_bound(self.without) {
-            return text!("spike-processor-bound", answer = clause);
-        }
-        clause
     }
 }
 

@@ -204,7 +204,7 @@ fn a_slow_candidate_is_stopped_and_reports_what_it_sold() {
     );
     assert!(figure(sale, "retried_share") > 0.0 && sale["time_to_sell_out_s"].is_null());
     assert!(
-        output.contains("No candidate meets") && output.contains("in 45 s"),
+        output.contains("No design holds") && output.contains("in 45 s"),
         "{output}"
     );
 }

@@ -345,7 +345,7 @@ fn a_scenario_that_could_not_start_names_its_cause_and_is_repeated_alone() {
         .join(" ");
     assert_eq!(failed.code, Some(3), "{output}");
     assert!(
-        output.contains("The cause: startup failed on etcd: it exited."),
+        output.contains("The cause: startup failed on etcd: it exited with status 1."),
         "{output}"
     );
     assert!(

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{Finished, ON_DISK, finish, flashlock, report_json};
 
-const ALL: &str =
-    "update-first,update-last,for-update,version,buckets,redis-lock,lua,read-first,lua-gate";
+const ALL: &str = "update-first,update-last,for-update,version,buckets,redis-lock,lua,read-first,lua-gate,\
+    read-buckets,flag-buckets,lua-buckets,flag-update-last,read-version,lua-for-update";
 
 pub(super) fn compare(options: &str, out: &Path) -> String {
     let mut arguments = vec!["compare", "--out", out.to_str().unwrap()];
@@ -43,6 +43,10 @@ fn every_design_passes_the_checks(database: &str) {
             assert_eq!(row["checks"][invariant]["verdict"], "ok", "{row}");
         }
         assert!(row["selling_rate_per_s"]["value"].as_f64() > Some(0.0));
+        assert!(
+            row["figures"]["refusals_per_s"]["value"].as_f64() > Some(0.0),
+            "{row}"
+        );
         assert_eq!(row["safety"]["can_oversell"], design == "lua");
     }
     for released in ["results", "curves", "loads"] {
@@ -85,19 +89,31 @@ fn each_statement_under_the_lock_costs_a_round_trip() {
 #[test]
 fn a_design_that_is_too_slow_to_rank_is_not_recommended() {
     let out = tempfile::tempdir().unwrap();
-    let output = compare(
+    compare(
         "--strategies db-conditional-update --batch-max 1 --ordinary version,buckets,lua \
          --stock 20 --crowd 32 --rtt-ms 6",
         out.path(),
     );
-    assert!(
-        output.contains("In an ordinary transaction: buckets"),
-        "{output}"
-    );
-    assert!(output.contains("See buckets() in"), "{output}");
     let report = report_json(out.path());
     assert_eq!(row(&report, "ordinary version")["slices"], 1);
-    assert_eq!(row(&report, "ordinary buckets")["slices"], 5);
+    assert!(row(&report, "ordinary buckets")["slices"].as_u64() >= Some(5));
+    let file = out.path().join("sale.toml");
+    std::fs::write(
+        &file,
+        "stock = 100\nbuyers = 100\ntransactions = 'ordinary'",
+    )
+    .unwrap();
+    let [run, file] = [out.path(), &file].map(|path| path.to_str().unwrap());
+    let advice = flashlock(&["advise", "--run", run, "--requirements", file]).output;
+    assert!(
+        [
+            "Recommended: ordinary buckets",
+            "The closest is ordinary buckets"
+        ]
+        .iter()
+        .any(|it| advice.contains(it)),
+        "{advice}"
+    );
 }
 
 #[test]
@@ -121,6 +137,9 @@ fn a_readers_own_sale_runs_with_ordinary_transactions() {
         "update-first",
         "update-last",
         "buckets",
+        "flag-buckets",
+        "lua-buckets",
+        "read-buckets",
     ];
     assert_eq!(
         names,

@@ -85,7 +85,7 @@ fn a_safe_row_is_ok_and_has_no_failure_text() {
 fn the_java_method_for_a_fenced_lock_is_said_to_have_no_token() {
     let output = Recorded::new().command(&["advise", "--run"]).output;
     let advice = output.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(advice.contains("See redisLock() in"), "{output}");
+    assert!(advice.contains("See Designs.redisLock() in"), "{output}");
     assert!(advice.contains("instead of a fencing token"), "{output}");
 }
 
@@ -167,7 +167,7 @@ fn only_verbose_output_has_the_full_tables() {
     let summary = run.command(&["report"]).output;
     let verbose = run.command(&["report", "--verbose"]).output;
 
-    let setup = "PostgreSQL 15, 2 service processes, 4 clients, 2 shared cores";
+    let setup = "PostgreSQL 15, 2 service processes, 4 clients, AMD EPYC, 2 shared cores";
     assert!(summary.contains(setup), "{summary}");
     assert!(summary.contains("safe, stalls 10 s"), "{summary}");
     assert!(!summary.contains("Results by invariant"));
@@ -274,9 +274,13 @@ fn advice_says_when_the_requirements_exceed_what_was_measured() {
             .replace("\n ", "")
     };
 
-    assert!(!advice("peak_rate_per_s = 10").contains("extrapolation"));
-    assert!(advice("peak_rate_per_s = 1000000").contains("extrapolation"));
-    assert!(advice("peak_rate_per_s = 5000").contains("Booking is a bottleneck"));
+    assert!(advice("peak_rate_per_s = 10").contains("✓ holds"));
+    let flooded = advice("peak_rate_per_s = 1000000");
+    assert!(
+        flooded.contains("The losers are the limit") && !flooded.contains('✓'),
+        "{flooded}"
+    );
+    assert!(advice("stock = 100000").contains("The winners are the limit"));
     assert!(advice("stock = 100000").contains("--batch-max"));
 }
 
@@ -379,7 +383,11 @@ fn the_results_of_one_sale_are_no_evidence_for_another() {
         .output
     };
 
-    assert!(advice(include_str!("../../../examples/sale.toml")).contains("Recommended:"));
+    let same = advice(include_str!("../../../examples/sale.toml"));
+    assert!(
+        same.contains("No design holds") && same.contains("The closest is db-buckets"),
+        "{same}"
+    );
     let other = advice("stock = 1000000");
     assert!(
         other.contains("did not measure stock=1000000") && !other.contains("Recommended:"),

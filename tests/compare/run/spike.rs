@@ -10,10 +10,10 @@ fn check_spike(database: &str, tls: &str) {
     let out = tempfile::tempdir().unwrap();
     let options = format!(
         "--database {database} --strategies db-conditional-update,redis-lua --booking sync \
-         --batch-max 64 --ordinary buckets,read-first,lua-gate --blocks 5 --stock 20 --rtt-ms 0"
+         --batch-max 64 --ordinary buckets,read-first,lua-gate,flag-buckets --blocks 5 --stock 20 --rtt-ms 0"
     );
     let output = compare(&options, out.path());
-    assert!(output.contains("For 20 units and 200 buyers/s"), "{output}");
+    assert!(output.contains("What should I build?"), "{output}");
 
     let report = report_json(out.path());
     let schema = serde_json::from_str(include_str!("../../../docs/report.schema.json")).unwrap();
@@ -33,6 +33,20 @@ fn check_spike(database: &str, tls: &str) {
         ("redis-lua, batch 64, spike", 0.01..1.6),
     ];
     let figure = |row: &Value, name: &str| row["figures"][name]["value"].as_f64().expect(name);
+    for (design, per_loser) in [
+        ("read-first", 2.0..2.5),
+        ("buckets", 5.0..6.0),
+        ("lua-gate", 0.0..0.2),
+        ("flag-buckets", 0.001..0.2),
+    ] {
+        let mut rows = report["ordinary"].as_array().unwrap().iter();
+        let row = rows.find(|row| row["trial"]["variant"] == design).unwrap();
+        assert!(
+            per_loser.contains(&figure(row, "statements_per_loser")),
+            "{row}"
+        );
+        assert!(figure(row, "statements_per_winner") >= 4.0, "{row}");
+    }
     for (index, (name, expected)) in statements.into_iter().enumerate() {
         let row = &report["spike"][index];
         assert_eq!(row["name"], name);

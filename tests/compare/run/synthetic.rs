@@ -317,8 +317,8 @@ fn only_violations_are_highlighted_in_either_language() {
     let dir = run_of(&[Sale::sold_out("db-version"), Sale::oversold("no-lock")]);
     for lang in [Language::En, Language::Zh] {
         let html = Report::new(dir.path(), lang).html;
-        // The control violates S1 and S2.
-        assert_eq!(html.matches(r#"class="bad""#).count(), 2, "{html}");
+        // The control has its row in the summary, and violates S1 and S2.
+        assert_eq!(html.matches(r#"class="bad""#).count(), 3, "{html}");
     }
 }
 
@@ -380,7 +380,7 @@ fn advice_follows_the_requirements() {
     assert_eq!(advice("")["ranked"][0]["name"], "db-conditional-update");
     assert_eq!(
         advice(r#"servers = ["Redis"]"#)["ranked"][0]["name"],
-        "redis-lua"
+        "db-conditional-update"
     );
     // Selling 1,200 units takes 6 s at 200 orders/s, which is too long, and 3 s at 400 orders/s.
     let many = advice("stock = 1200\npeak_rate_per_s = 100000");
@@ -402,7 +402,7 @@ fn advice_follows_the_requirements() {
         let name = file.file_name().into_string().unwrap();
         std::fs::rename(file.path(), dir.path().join(format!("far-{name}"))).unwrap();
     }
-    let few = "stock = 150\npeak_rate_per_s = 100000\n";
+    let few = "stock = 120\npeak_rate_per_s = 100000\n";
     assert_eq!(advice(few)["ranked"][0]["name"], "db-conditional-update");
     assert_eq!(
         advice(&format!("{few}zones = 2"))["ranked"][0]["name"],
@@ -475,18 +475,16 @@ fn untested_and_known_unsafe_locks_are_never_recommended() {
 }
 
 #[test]
-fn only_a_significant_difference_beats_the_simplest_strategy() {
-    for seed in 1..=5 {
-        for (ms_per_order, expected) in [(4.95, "db-conditional-update"), (4.0, "db-advisory")] {
-            let dir = ten_blocks(5.0, seed);
-            Sale::sold_out("db-advisory")
-                .with_ms_per_order(ms_per_order)
-                .write_ten_blocks(dir.path());
-            assert_eq!(
-                Report::new(dir.path(), Language::En).json["recommendation"],
-                expected
-            );
-        }
+fn a_faster_strategy_is_chosen_only_if_the_simplest_does_not_hold() {
+    for (ms_per_order, expected) in [(5.0, "db-conditional-update"), (20.0, "db-advisory")] {
+        let dir = ten_blocks(ms_per_order, 1);
+        Sale::sold_out("db-advisory")
+            .with_ms_per_order(2.0)
+            .write_ten_blocks(dir.path());
+        assert_eq!(
+            Report::new(dir.path(), Language::En).json["recommendation"],
+            expected
+        );
     }
 }
 
@@ -508,12 +506,17 @@ fn a_missing_point_of_a_sweep_leaves_its_cell_empty() {
 #[test]
 fn the_summary_says_when_to_choose_a_faster_strategy() {
     let markdown = report_with(&[]).markdown;
-    assert!(markdown.contains("as few requests as possible: db-conditional-update"));
+    for row in [
+        "|100|db-conditional-update|",
+        "|300|redis-lua|",
+        "|3,000|none|",
+    ] {
+        assert!(markdown.replace(' ', "").contains(row), "{row}: {markdown}");
+    }
     assert!(
-        markdown.contains("redis-lua is 2.0× as fast, but needs Redis"),
-        "{markdown}"
+        markdown.contains("It also needs Redis") && markdown.contains("could not judge the losers")
     );
-    assert!(!markdown.contains("Batched"));
+    assert!(!markdown.contains("Batched,"));
 }
 
 #[test]
@@ -523,10 +526,10 @@ fn encryption_is_unknown_unless_the_run_recorded_it() {
 }
 
 #[test]
-fn the_summary_of_a_large_run_fits_one_screen() {
+fn the_summary_has_a_row_for_every_strategy() {
     let dir = ten_blocks(0.5, 1);
     for strategy in StrategyKind::iter().filter(|kind| *kind != StrategyKind::NoLock) {
-        for guard in ["none", "lease", "fence"] {
+        for guard in ["none", "fence"] {
             let sale = Sale::sold_out(strategy.into()).with_guard(guard);
             sale.write(dir.path());
             sale.with_fault("holder_pause").write(dir.path());
@@ -541,11 +544,14 @@ fn the_summary_of_a_large_run_fits_one_screen() {
     for (lang, batched) in [("en", " Batched"), ("zh", "批量")] {
         let output = flashlock(&["report", dir.path().to_str().unwrap(), "--lang", lang]).output;
         let width = output.lines().map(textwrap::core::display_width).max();
-        assert!(
-            output.lines().count() <= 45 && width <= Some(100),
-            "{output}"
-        );
+        assert!(width <= Some(100), "{output}");
         assert!(output.contains(batched), "{output}");
+        for strategy in StrategyKind::iter() {
+            assert!(
+                output.contains(&format!("\n{strategy} ")),
+                "{strategy}: {output}"
+            );
+        }
     }
 }
 

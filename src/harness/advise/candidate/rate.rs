@@ -1,12 +1,15 @@
-//! Derives the rate of a configuration for the reader's sale from the rates that a run measured.
+//! Derives the rates of a configuration for the reader's sale from the rates that a run measured.
 
 use super::Candidate;
-use crate::harness::bench::plan::Variant;
+use crate::harness::bench::ordinary::CONNECTIONS_MAX;
+use crate::harness::bench::plan::{Deduction, Front};
 use crate::harness::run::{Row, format_number};
 use crate::harness::text::{Text, text};
 
 /// The round trips for which `update-first` holds a row, with no extra statement.
 const BUCKET_ROUND_TRIPS: f64 = 3.0;
+/// The round trips in which `update-last` refuses a loser, with no extra statement.
+const LOSER_ROUND_TRIPS: f64 = 6.0;
 /// The time of a simple statement on loopback.
 const STATEMENT_MS: f64 = 0.1;
 
@@ -52,6 +55,46 @@ impl Candidate<'_> {
         Some(rate)
     }
 
+    /// Returns the refusals per second that can be counted on, if the run measured them under its condition.
+    pub(crate) fn refusals_per_s(&self) -> Option<f64> {
+        let trial = &self.row.trial;
+        let mut per_s = self.measured().refusals()?.value;
+        let measured_ms = self.run.added_rtt_ms(self.condition);
+        // At worst, a refusal consists of round trips alone. A flag makes none.
+        if self.rtt_ms() > measured_ms && trial.front() != Some(Front::Flag) {
+            per_s *= (measured_ms + STATEMENT_MS) / (self.rtt_ms() + STATEMENT_MS);
+        }
+        if trial.front() == Some(Front::None) && trial.deduction() == Some(Deduction::UpdateLast) {
+            per_s /= 1.0 + self.unmeasured_statements() / LOSER_ROUND_TRIPS;
+        }
+        Some(per_s)
+    }
+
+    /// Returns a rate of refusals that more clients would not exceed. There is one if each loser needs
+    /// a connection to the database. The load of a slice does not exhaust other designs.
+    pub(super) fn refusal_limit_per_s(&self) -> Option<f64> {
+        let needs_connection = matches!(self.row.trial.front()?, Front::None | Front::Read);
+        // Earlier releases measured refusals only on loopback, and a delay can only lower them.
+        let rows = [self.measured(), self.row].into_iter();
+        rows.filter(|row| needs_connection && fills_pools(row) && row.trial.rtt_ms <= self.rtt_ms())
+            .find_map(Row::refusals)
+            .map(|rate| rate.value)
+    }
+
+    /// Returns the delay of the reader's sale.
+    pub(super) fn rtt_ms(&self) -> f64 {
+        let wanted_ms = self.requirements.rtt_ms.filter(|_| !self.run.is_remote());
+        wanted_ms.unwrap_or_else(|| self.run.added_rtt_ms(self.condition))
+    }
+
+    /// Counts the statements that the reader's transaction has beyond those of the run.
+    pub(super) fn unmeasured_statements(&self) -> f64 {
+        self.requirements
+            .extra_statements
+            .saturating_sub(self.run.extra_statements())
+            .into()
+    }
+
     /// Returns the rate at another delay than that of the candidate's condition.
     fn rate_at(&self, rtt_ms: f64, measured_ms: f64) -> Option<Rate> {
         let model = self.run.model(self.row);
@@ -76,14 +119,14 @@ impl Candidate<'_> {
     /// Adds the statements that the reader's transaction has beyond those of the run.
     fn with_extra_statements(&self, rate: Rate, rtt_ms: f64) -> Rate {
         let measured = self.run.extra_statements();
-        let extra = f64::from(self.requirements.extra_statements.saturating_sub(measured));
+        let extra = self.unmeasured_statements();
         let order_ms = 1e3 / rate.per_s;
-        let order_ms = match self.row.trial.variant {
+        let order_ms = match self.row.trial.deduction() {
             _ if extra == 0.0 || !self.row.trial.is_ordinary() => return rate,
             // The statements run before the row is locked.
-            Some(Variant::UpdateLast | Variant::ReadFirst | Variant::LuaGate) => return rate,
+            Some(Deduction::UpdateLast) => return rate,
             // Orders run concurrently, and each occupies its row and its connection for longer.
-            Some(Variant::Buckets | Variant::Lua) => {
+            Some(Deduction::Buckets | Deduction::InsertOnly) => {
                 order_ms * (1.0 + extra / (BUCKET_ROUND_TRIPS + f64::from(measured)))
             }
             _ => order_ms + extra * (rtt_ms + STATEMENT_MS),
@@ -105,11 +148,15 @@ impl Candidate<'_> {
         if let Some(capacity) = self
             .run
             .capacity(measured)
+            .filter(|_| !self.run.is_capacity_refuted(measured))
             .filter(|_| measured.slices == 0 && measured.trial.rate.is_none())
         {
             return rate(capacity.value, Basis::Limit);
         }
-        rate(measured.throughput()?.value, basis(measured.is_serial()))
+        rate(
+            measured.throughput()?.value,
+            basis(measured.is_serial() || fills_pools(measured)),
+        )
     }
 }
 
@@ -126,6 +173,13 @@ impl Rate {
             }
         }
     }
+}
+
+/// Returns whether an ordinary transaction had a client for each of its connections.
+fn fills_pools(row: &Row) -> bool {
+    row.trial.is_ordinary()
+        && usize::from(row.trial.crowd) >= row.processes * CONNECTIONS_MAX
+        && !row.is_client_bound()
 }
 
 fn basis(is_limit: bool) -> Basis {

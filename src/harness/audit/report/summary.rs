@@ -68,15 +68,10 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
 }
 
 fn conclusions(audit: &Audit) -> Vec<Conclusion> {
-    let conclusion = |headline, reasons| Conclusion {
-        headline,
-        reasons,
-        chart: None,
-    };
     let mut conclusions = match audit.outcome {
         Outcome::Violated => Vec::new(),
-        Outcome::Held => vec![conclusion(passing_headline(audit), Vec::new())],
-        _ => vec![conclusion(text!("audit-inconclusive"), Vec::new())],
+        Outcome::Held => vec![Conclusion::new(passing_headline(audit), Vec::new())],
+        _ => vec![Conclusion::new(text!("audit-inconclusive"), Vec::new())],
     };
     for (index, finding) in audit.findings.iter().enumerate().take(HEADLINES_MAX) {
         let reasons = match index {
@@ -92,10 +87,10 @@ fn conclusions(audit: &Audit) -> Vec<Conclusion> {
             }
             _ => Vec::new(),
         };
-        conclusions.push(conclusion(label::headline(finding), reasons));
+        conclusions.push(Conclusion::new(label::headline(finding), reasons));
     }
     if let Some(count @ 1..) = audit.findings.len().checked_sub(HEADLINES_MAX) {
-        conclusions.push(conclusion(
+        conclusions.push(Conclusion::new(
             text!("audit-more-findings", count = count),
             Vec::new(),
         ));

@@ -9,6 +9,7 @@ use super::external;
 use super::probe::{self, Link};
 use super::tables::Tables;
 use crate::harness::bench::buyers::Buyers;
+use crate::harness::bench::journal::{Journal, now};
 use crate::harness::bench::plan::{
     CompareOptions, Database, Parameter, Plan, Product, Servers, Trial, kinds_of, servers_of,
 };
@@ -16,7 +17,8 @@ use crate::harness::bench::record::Record;
 use crate::harness::bench::run_directory::{
     BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe_with, section_of,
 };
-use crate::harness::bench::services::Limits;
+use crate::harness::bench::services::{Limits, Purchase, Sale, Services};
+use crate::harness::bench::statements::Counting;
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
 use crate::harness::bench::topology::{Server, Service, Topology};
 use crate::harness::bench::{spike, statements};
@@ -135,16 +137,10 @@ impl Deployment {
         self.testbed.services.revive().await
     }
 
-    /// Stops the services, and makes the database count its statements from now on.
-    pub(super) async fn count_statements(&mut self) -> Result<(), LabError> {
-        let Some(local) = &mut self.local else {
-            return Ok(());
-        };
-        self.testbed.finish(&[]).await?;
+    pub(super) async fn count_statements(&self, counting: Counting) -> Result<(), LabError> {
         for server in self.testbed.servers.nodes.iter().flatten() {
-            statements::enable(server).await?;
+            statements::set_counting(server, counting).await?;
         }
-        local.link = link(&self.testbed)?;
         Ok(())
     }
 
@@ -168,6 +164,10 @@ impl Deployment {
 
         let nodes = self.nodes_of(&record.trial);
         if record.trial.has_fixed_buyers() {
+            // An ordinary shop has no such settings, so its first buyers must not wait for them.
+            if record.trial.is_ordinary() {
+                load_activity(&services, record.activity).await;
+            }
             spike::run(&services, &record, &nodes).await;
         } else {
             Buyers::new(&services, &record.sale(), &record.trial)
@@ -206,6 +206,23 @@ impl Deployment {
     }
 }
 
+/// Makes each process cache the settings of `activity`, by a purchase of a SKU that it does not have.
+pub(super) async fn load_activity(services: &Services, activity: Uuid) {
+    let unrecorded = Sale {
+        activity,
+        journal: &Journal::default(),
+    };
+    let purchase = Purchase {
+        user: "nobody",
+        key: 0,
+        due: now(),
+        sku: usize::MAX,
+    };
+    for process in 0..services.endpoints() {
+        services.attempt(&unrecorded, process, &purchase).await;
+    }
+}
+
 /// Writes the journals of `records` to `out`, as the block `name`.
 pub(super) fn write_block(records: &[Record], out: &Path, name: &str) -> io::Result<()> {
     for (index, record) in records.iter().enumerate() {
@@ -232,6 +249,7 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
     let mut topology = Topology {
         services: vec![Service::default(); options.processes()],
         has_latency: options.conditions.rtt_ms > Some(0.0),
+        counts_statements: true,
         has_hold: options.sets(Parameter::HoldMs),
         ordinary_statements: (!options.ordinary.is_empty()).then_some(options.extra_statements),
         ..Topology::default()

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::boundaries::Boundaries;
 use super::finalists::Standings;
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
@@ -22,6 +23,7 @@ pub(super) struct Leg {
     pub started: Instant,
     pub budget: Duration,
     pub standings: Standings,
+    pub boundaries: Boundaries,
 }
 
 impl Leg {

@@ -25,7 +25,6 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     let services = deployment.testbed.services.for_trial(&trial);
     let mut nodes = deployment.nodes_of(&trial);
     nodes.extend(services.processes().iter().map(AsRef::as_ref));
-    let duration = Duration::from_millis(trial.lasts_ms.unwrap_or_default());
     let record = deployment.open(trial).await?;
     let journal = &record.journal;
 
@@ -38,25 +37,41 @@ pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record,
     sample_cpu(&record, &nodes);
     count_own_cpu(journal);
     journal.add("buyers", EventKind::Phase(Phase::Selling));
-    let started = Instant::now();
-    // Every client buys at least once, however long it takes to start them all.
-    let first_wave = warm_up + usize::from(record.trial.crowd);
-    let buyers =
-        (warm_up..).take_while(|buyer| *buyer < first_wave || started.elapsed() < duration);
-    sold += buy(&services, &record, buyers).await;
+    sold += buy_for(&services, &record, warm_up).await;
     count_own_cpu(journal);
 
-    let stock = drain(deployment, &record, sold).await?;
+    finish(deployment, &record, sold, &nodes).await?;
+    services.close(record.activity).await;
+    Ok(record)
+}
+
+/// Lets the buyers from number `first` on buy for the slice's duration, and returns their orders.
+pub(super) async fn buy_for(services: &Services, record: &Record, first: usize) -> usize {
+    let duration = Duration::from_millis(record.trial.lasts_ms.unwrap_or_default());
+    let started = Instant::now();
+    // Every client buys at least once, however long it takes to start them all.
+    let first_wave = first + usize::from(record.trial.crowd);
+    let buyers = (first..).take_while(|buyer| *buyer < first_wave || started.elapsed() < duration);
+    buy(services, record, buyers).await
+}
+
+/// Records the final stock and the state of `nodes`, and restarts any service that has died.
+pub(super) async fn finish(
+    deployment: &Deployment,
+    record: &Record,
+    sold: usize,
+    nodes: &[&Node],
+) -> Result<(), LabError> {
+    let services = &deployment.testbed.services;
+    let journal = &record.journal;
+    let stock = drain(deployment, record, sold).await?;
     journal.add(services.remote().map_or("database", |_| REST), stock);
-    sample_cpu(&record, &nodes);
+    sample_cpu(record, nodes);
     for node in nodes.iter().filter(|node| node.process.ended().is_some()) {
         journal.add(node.kind.name, EventKind::Died);
     }
     journal.add("buyers", EventKind::Phase(Phase::Over));
-
-    services.revive().await?;
-    services.close(record.activity).await;
-    Ok(record)
+    services.revive().await
 }
 
 /// Opens the connections that the configuration of `trial` needs, with a slice that is discarded.
@@ -72,7 +87,11 @@ pub(super) async fn warm_up(deployment: &Deployment, trial: &Trial) -> Result<()
 }
 
 /// Lets the numbered `buyers` buy one unit each, and returns how many were given an order.
-async fn buy(services: &Services, record: &Record, buyers: impl Iterator<Item = usize>) -> usize {
+pub(super) async fn buy(
+    services: &Services,
+    record: &Record,
+    buyers: impl Iterator<Item = usize>,
+) -> usize {
     stream::iter(buyers)
         .map(|buyer| buy_one(services, record, buyer))
         .buffer_unordered(record.trial.crowd.into())
@@ -93,7 +112,7 @@ async fn buy_one(services: &Services, record: &Record, buyer: usize) -> Option<S
 
 /// Waits until the database has deducted `sold` units, and returns its stock. Otherwise the backlog
 /// of async booking would slow the next slice. Gives up after [`SALE_MAX`].
-async fn drain(
+pub(super) async fn drain(
     deployment: &Deployment,
     record: &Record,
     sold: usize,
@@ -110,7 +129,7 @@ async fn drain(
     }
 }
 
-fn sample_cpu(record: &Record, nodes: &[&Node]) {
+pub(super) fn sample_cpu(record: &Record, nodes: &[&Node]) {
     if record.trial.block.is_multiple_of(CPU_EVERY) {
         for node in nodes {
             let counters = BTreeMap::from([("cpu_us".into(), node.process.cpu_us())]);

@@ -9,25 +9,32 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::boundaries::Boundaries;
 use super::deployment::{Deployment, write_block};
 use super::finalists::Standings;
 use super::leg::{Leg, unless_interrupted};
+use super::repetition::{self, Served};
 use super::throughput::Throughput;
-use super::{flow, latency, saturation, slice};
+use super::{flow, latency, refusals, saturation, slice};
+use crate::harness::bench::metrics::own_sale;
 use crate::harness::bench::plan::{CompareOptions, Parameter, Profile, Trial};
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::Limits;
+use crate::harness::bench::statements::Counting;
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 use crate::harness::lab::LabError;
 use crate::harness::text::{Text, text};
 
-/// The share of a leg for sell-out trials and slices, if only saturation follows.
-const THROUGHPUT_SHARE: f64 = 0.85;
+/// The share of a leg for sell-out trials and slices, if only refusals and saturation follow.
+const THROUGHPUT_SHARE: f64 = 0.8;
 /// The same share if latency is measured too.
 const THROUGHPUT_SHARE_WITH_LATENCY: f64 = 0.5;
 /// The part of that share after which sell-out trials give way to slices.
 const SELL_OUT_SHARE: f64 = 0.33;
+const REFUSAL_BLOCKS: u16 = 3;
+/// The most runs of a reader's own sale with one candidate.
+const OWN_SALE_BLOCKS: u16 = 3;
 
 /// A comparison in progress. Each stage starts the services if they have stopped.
 pub(super) struct Comparison<'a> {
@@ -52,24 +59,25 @@ impl Comparison<'_> {
         let budget = Duration::from_secs(self.options.plan.time_max_s)
             .saturating_sub(self.options.spike_time());
         let started = Instant::now();
+        let mut spikes = self.options.spikes();
         for (index, &has_latency) in legs.iter().enumerate() {
             self.deployment.reroute(has_latency).await?;
             let mut leg = Leg {
                 has_latency,
                 is_brief: !has_latency
                     && self.options.adds_cross_zone_rows()
-                    && self.options.selection_alpha().is_some(),
+                    && self.options.is_selective(),
                 suffix: if index == 0 { "" } else { "-delayed" },
                 started: Instant::now(),
                 budget: budget.saturating_sub(started.elapsed()) / (legs.len() - index) as u32,
                 standings: Standings::default(),
+                boundaries: Boundaries::default(),
             };
             self.run_leg(&mut leg).await?;
+            spikes.extend(leg.boundaries.sales(self.options));
         }
-        self.run_sales(self.options.own_sales(), text!("progress-own-sale"))
-            .await?;
-        self.run_sales(self.options.spikes(), text!("progress-spike"))
-            .await?;
+        self.run_own_sale(started + budget).await?;
+        self.run_sales(spikes, text!("progress-spike")).await?;
         self.deployment.reroute(legs.first() == Some(&true)).await
     }
 
@@ -88,6 +96,7 @@ impl Comparison<'_> {
                 deployment: &self.deployment,
             };
             self.unless_interrupted(throughput.run(leg, share)).await?;
+            self.unless_interrupted(self.run_refusals(leg)).await?;
             if !leg.is_brief {
                 self.run_saturation(leg).await?;
             }
@@ -144,6 +153,33 @@ impl Comparison<'_> {
         }
         progress.finish();
         Ok(())
+    }
+
+    async fn run_refusals(&self, leg: &mut Leg) -> Result<(), LabError> {
+        if leg.select(self.options.refusal_slices(0)).is_empty() {
+            return Ok(());
+        }
+        let plan = &self.options.plan;
+        let blocks = plan.blocks.min(REFUSAL_BLOCKS);
+        let progress = leg.progress(text!("progress-refusals"), blocks.into());
+        self.deployment.count_statements(Counting::On).await?;
+
+        for block in 0..blocks {
+            let mut records = Vec::new();
+            for slice in self.options.refusal_slices(block) {
+                records.push(refusals::run(&self.deployment, slice, plan.stock).await?);
+            }
+            records
+                .iter()
+                .for_each(|record| leg.boundaries.note(record));
+            write_block(&records, self.out, &format!("refusal-{block:03}"))?;
+            progress.advance();
+            if self.options.is_budget_named && leg.time_left(1.0).is_zero() {
+                break;
+            }
+        }
+        progress.finish();
+        self.deployment.count_statements(Counting::Off).await
     }
 
     /// A run with too few blocks for a ranking has no finalists.
@@ -225,14 +261,40 @@ impl Comparison<'_> {
         Ok(())
     }
 
+    /// Runs each candidate once, and then repeats an undecided pair until `deadline`.
+    async fn run_own_sale(&mut self, deadline: Instant) -> Result<(), LabError> {
+        let Some(sale) = &self.options.own_sale else {
+            return Ok(());
+        };
+        let results = self
+            .run_sales(self.options.own_sales(), text!("progress-own-sale"))
+            .await?;
+        let mut pair = repetition::undecided(results, sale);
+        for block in (1..OWN_SALE_BLOCKS).take_while(|_| Instant::now() < deadline) {
+            pair.reverse();
+            for trial in &mut pair {
+                trial.block = block;
+                trial.seed = trial.seed.wrapping_add(1);
+            }
+            self.run_sales(pair.clone(), text!("progress-repeating"))
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Runs sales with a fixed number of buyers, each on empty tables and warm services, and with the
     /// limits that it would have in production. They have the latency of the last leg.
-    async fn run_sales(&mut self, trials: Vec<Trial>, stage: Text) -> Result<(), LabError> {
+    async fn run_sales(
+        &mut self,
+        trials: Vec<Trial>,
+        stage: Text,
+    ) -> Result<Vec<Served>, LabError> {
+        let mut results = Vec::new();
         if trials.is_empty() {
-            return Ok(());
+            return Ok(results);
         }
         let progress = Progress::start(stage, trials.len());
-        self.deployment.count_statements().await?;
+        self.deployment.count_statements(Counting::On).await?;
         self.deployment.set_limits(Limits::On);
 
         for (index, trial) in trials.into_iter().enumerate() {
@@ -241,13 +303,23 @@ impl Comparison<'_> {
                 slice::warm_up(&self.deployment, &trial).await?;
                 self.deployment.sell(trial).await
             });
-            self.end_block(&[selling.await?], &format!("sale-{index:03}"))
-                .await?;
+            let record = selling.await?;
+            if let Some(p99_s) = record.measure(own_sale::served_p99_s) {
+                results.push(Served {
+                    trial: record.trial.clone(),
+                    p99_s,
+                });
+            }
+            let name = match record.trial.block {
+                0 => format!("sale-{index:03}"),
+                block => format!("sale-repeat-{block}-{index}"),
+            };
+            self.end_block(&[record], &name).await?;
             progress.advance();
         }
         self.deployment.set_limits(Limits::Off);
         progress.finish();
-        Ok(())
+        Ok(results)
     }
 
     /// Reads the final state of `records`, and writes their journals.

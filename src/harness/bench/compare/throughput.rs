@@ -9,23 +9,22 @@ use tokio::time::Instant;
 use super::deployment::{Deployment, journal_file};
 use super::finalists::Standings;
 use super::leg::Leg;
-use super::selection::Selection;
 use super::slice;
-use crate::harness::bench::metrics;
-use crate::harness::bench::plan::{CompareOptions, Profile, Trial, Variant};
+use crate::harness::bench::plan::{CompareOptions, Deduction, Profile, Trial};
 use crate::harness::bench::record::Record;
-use crate::harness::bench::stats::{LOOKS, RANKED_BLOCKS_MIN};
+use crate::harness::bench::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
 use crate::harness::lab::LabError;
 use crate::harness::text::text;
 
 /// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
 /// larger database.
 const BLOCKS_PER_RESET: u16 = 25;
-/// A slice lasts until each client has bought once. One that takes this long is bound by round trips,
-/// and so precise that a quick run fits it without a second. Nor does it repeat the ordinary version
-/// column, whose retries put it far behind.
+/// A slice lasts until each client has bought once. If the first takes this long, a quick run leaves
+/// the configuration's slope to other profiles. Nor does it repeat the ordinary version column then,
+/// whose retries put it far behind.
 const LONG_SLICE: Duration = Duration::from_millis(600);
-const FITTING_BLOCKS: u16 = 3;
+/// Shorter slices are noisy and cheap, so a quick run gives them more than the minimum of blocks.
+const SHORT_SLICE: Duration = Duration::from_millis(250);
 
 pub(super) struct Throughput<'a> {
     pub options: &'a CompareOptions,
@@ -34,7 +33,7 @@ pub(super) struct Throughput<'a> {
 }
 
 impl Throughput<'_> {
-    /// Runs blocks until `share` of the leg's time is spent, or until every contest is decided.
+    /// Runs blocks until `share` of the leg's time is spent.
     pub(super) async fn run(&self, leg: &mut Leg, share: f64) -> Result<(), LabError> {
         let options = self.options;
         let blocks = if leg.is_brief {
@@ -42,57 +41,22 @@ impl Throughput<'_> {
         } else {
             options.slice_blocks()
         };
-        let mut selection = options.selection_alpha().map(Selection::new);
         let blocks_min = if options.is_budget_named {
             1
-        } else if selection.is_some() {
-            // The blocks of the finalists are short, and they decide the recommendations. So a slow
-            // machine, on which the first blocks use up the budget, still runs them.
-            blocks.min(LOOKS[LOOKS.len() - 1])
         } else {
             RANKED_BLOCKS_MIN as u16
         };
-        let mut outclassed = Vec::new();
         leg.standings = Standings::default();
-        let mut warm_ups = leg.select(options.warm_up_slices());
-        self.reset(&warm_ups).await?;
+        let warm_ups = leg.select(options.warm_up_slices());
 
-        self.run_fitting_slices(leg, share).await?;
+        let mut first_slices = HashMap::new();
         let progress = leg.progress(text!("progress-throughput"), blocks.into());
         for block in 0..blocks {
-            let is_open = |trial: &Trial| {
-                selection.as_ref().is_none_or(|it| it.is_open(trial))
-                    && !outclassed.contains(&trial.name())
-            };
-            let mut slices = leg.select(options.slices(block));
-            slices.retain(is_open);
-            if slices.is_empty() {
-                progress.abandon(&text!("progress-decided"));
-                return Ok(());
-            }
-            if block > 0 && block.is_multiple_of(BLOCKS_PER_RESET) {
-                warm_ups.retain(is_open);
+            if block.is_multiple_of(BLOCKS_PER_RESET) {
                 self.reset(&warm_ups).await?;
             }
-
             let started = Instant::now();
-            let name = format!("slice-{block:03}{}", leg.suffix);
-            for (index, trial) in slices.into_iter().enumerate() {
-                let (record, took) = self.measure(trial, &name, index).await?;
-                let trial = &record.trial;
-                if !options.plan.repeats_async(trial.booking, trial.batch_max) {
-                    leg.standings.note(&record);
-                }
-                let Some(selection) = &mut selection else {
-                    continue;
-                };
-                if block == 0 && trial.variant == Some(Variant::Version) && took > LONG_SLICE {
-                    outclassed.push(trial.name());
-                } else if let Some(rate) = record.measure(metrics::intake) {
-                    selection.note(trial, rate);
-                }
-            }
-            selection.iter_mut().for_each(|it| it.look(block + 1));
+            self.run_block(leg, block, &mut first_slices).await?;
 
             let unavoidable = blocks_min.saturating_sub(block + 1);
             progress.advance_within(leg.time_left(share), unavoidable.into());
@@ -104,33 +68,54 @@ impl Throughput<'_> {
         Ok(())
     }
 
-    /// Only a time budget that was named can skip these.
-    async fn run_fitting_slices(&self, leg: &Leg, share: f64) -> Result<(), LabError> {
-        let slices = |block| leg.select(self.options.fitting_slices(block));
-        if slices(0).is_empty() {
-            return Ok(());
-        }
-        let count = usize::from(FITTING_BLOCKS) * slices(0).len();
-        let progress = leg.progress(text!("progress-round-trips"), count);
-        let mut spent: HashMap<String, Duration> = HashMap::new();
-        let is_quick = self.options.plan.profile == Profile::Quick;
+    /// `first_slices` has the time that the first slice of each row took.
+    async fn run_block(
+        &self,
+        leg: &mut Leg,
+        block: u16,
+        first_slices: &mut HashMap<String, Duration>,
+    ) -> Result<(), LabError> {
+        let options = self.options;
+        let fitting = leg.select(options.fitting_slices(block));
+        for (index, trial) in leg.select(options.slices(block)).into_iter().enumerate() {
+            let first = first_slices.get(&trial.name()).copied().unwrap_or_default();
+            if self.has_enough(&trial, first) {
+                continue;
+            }
+            let name = format!("slice-{block:03}{}", leg.suffix);
+            let (record, took) = self.measure(trial, &name, index).await?;
+            let trial = &record.trial;
+            first_slices.entry(trial.name()).or_insert(took);
+            leg.boundaries.note(&record);
+            if !options.plan.repeats_async(trial.booking, trial.batch_max) {
+                leg.standings.note(&record);
+            }
 
-        for block in 0..FITTING_BLOCKS {
-            let name = format!("fit-{block:03}");
-            for (index, trial) in slices(block).into_iter().enumerate() {
-                if self.options.is_budget_named && leg.time_left(share / 2.0).is_zero() {
-                    progress.finish();
-                    return Ok(());
-                }
-                let spent = spent.entry(trial.name()).or_default();
-                if !is_quick || *spent < LONG_SLICE {
-                    *spent += self.measure(trial, &name, index).await?.1;
-                }
-                progress.advance();
+            // The longer delay follows immediately, so that both meet the machine in the same state.
+            let delayed = fitting.iter().find(|it| it.way() == trial.way());
+            if let Some(delayed) = delayed.filter(|_| self.fits_slope(trial, first)) {
+                self.measure(delayed.clone(), &format!("fit-{block:03}"), index)
+                    .await?;
             }
         }
-        progress.finish();
         Ok(())
+    }
+
+    fn has_enough(&self, trial: &Trial, first_slice: Duration) -> bool {
+        let is_far_behind =
+            trial.deduction() == Some(Deduction::Version) && first_slice > LONG_SLICE;
+        let is_precise = usize::from(trial.block) >= RANKED_BLOCKS_MIN && first_slice > SHORT_SLICE;
+        self.options.is_selective() && (is_far_behind || is_precise)
+    }
+
+    fn fits_slope(&self, trial: &Trial, first_slice: Duration) -> bool {
+        let blocks = match self.options.plan.profile {
+            Profile::Quick if first_slice > LONG_SLICE => 1,
+            Profile::Quick => SLOPE_SAMPLES_MIN,
+            // Some configurations run only in every second block.
+            Profile::Standard | Profile::Thorough => 2 * SLOPE_SAMPLES_MIN - 1,
+        };
+        !trial.is_twin && usize::from(trial.block) < blocks
     }
 
     /// Runs a slice and writes its journal. Returns its record, and the time that it took.

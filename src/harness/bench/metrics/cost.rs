@@ -12,7 +12,7 @@ use crate::harness::bench::plan::Database;
 use crate::harness::server::mysql::MYSQL;
 use crate::harness::server::{flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES};
 
-const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name, MYSQL.name];
+pub(super) const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name, MYSQL.name];
 
 /// Resource consumption per order or per rejected request.
 pub const COST: &[Metric] = &[
@@ -63,7 +63,7 @@ fn lock_servers() -> Vec<&'static str> {
 }
 
 /// Returns the names of all measured processes except the load generator.
-fn all_processes() -> Vec<&'static str> {
+pub(super) fn all_processes() -> Vec<&'static str> {
     [&[FLASHLOCK.name], DATABASES, &lock_servers()].concat()
 }
 

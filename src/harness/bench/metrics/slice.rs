@@ -9,7 +9,8 @@ use crate::harness::server::flashlock::FLASHLOCK;
 /// Returns whether the slice `history` measures `metric`. Sell-out trials measure the others.
 pub(crate) fn measures(history: &History, metric: &Metric) -> bool {
     match metric.name {
-        "selling_rate_per_s" | "accepted_per_s" | "buyers_cores" | "round_trip_ms" => true,
+        "selling_rate_per_s" | "accepted_per_s" | "buyers_cores" | "harness_cores"
+        | "round_trip_ms" => true,
         "cpu_us" | "service_cpu_us" | "database_cpu_us" | "lock_server_cpu_us" => history
             .work(Phase::Selling, &[FLASHLOCK.name], "cpu_us")
             .is_some(),
@@ -43,8 +44,8 @@ pub(super) fn throughput(history: &History) -> Option<f64> {
     Some(orders(history)? / history.seconds_until(end?)?)
 }
 
-/// Returns the cores that the load generator used until the last response.
-pub(super) fn generator_cores(history: &History) -> Option<f64> {
+/// Returns the cores that a CPU counter of this process shows until the last response.
+pub(super) fn own_cores(history: &History, counter: &str) -> Option<f64> {
     let end = history.calls_in(Phase::Selling).map(|(at, _)| at).max()?;
-    Some(history.work(Phase::Selling, &["buyers"], "cpu_us")? / 1e6 / history.seconds_until(end)?)
+    Some(history.work(Phase::Selling, &["buyers"], counter)? / 1e6 / history.seconds_until(end)?)
 }

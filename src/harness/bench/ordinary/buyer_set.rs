@@ -1,4 +1,4 @@
-//! The stock of `lua` and `lua-gate`: a set in Redis of the users who hold a unit of a SKU.
+//! The stock of the Lua front: a set in Redis of the users who hold a unit of a SKU.
 //!
 //! A user's second purchase finds them in the set, and takes no second unit.
 

@@ -2,6 +2,7 @@
 //!
 //! The pool of sqlx would add a round trip whenever a connection returns, which HikariCP does not.
 
+use std::collections::HashMap;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,10 +17,10 @@ use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderState};
 use crate::harness::bench::final_state::driver_url;
-use crate::service::store::{Dialect, EventRow, Statement};
+use crate::service::store::{Dialect, EventRow, Statement, text};
 
 /// Two processes together have the 32 connections of the Java shop.
-const CONNECTIONS_MAX: usize = 16;
+pub(crate) const CONNECTIONS_MAX: usize = 16;
 /// The Java shop's limit on the wait for a thread, and on that for a connection.
 const QUEUE_WAIT: Duration = Duration::from_secs(5);
 /// The Java shop's `socketTimeout`.
@@ -30,10 +31,13 @@ const INSERT_ORDER: &str = "INSERT INTO orders \
     VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
 const INSERT_EVENT: &str =
     "INSERT INTO outbox (id, order_id, payload, next_at) VALUES (?, ?, ?, ?)";
-const FIND_ORDER: &str = "SELECT id FROM orders WHERE activity_id = ? AND live_key = ?";
-const READ_STOCK_AND_ORDERS: &str = "SELECT available, \
-    (SELECT COUNT(*) FROM orders WHERE activity_id = ? AND live_key = ?) \
-    FROM activity_sku WHERE activity_id = ? AND sku = ?";
+/// The range and the order make PostgreSQL use the unique key. On the empty tables of a comparison, it
+/// would plan an equality with another index, and then scan all orders of the activity for each buyer.
+const FIND_ORDER: &str = "SELECT id FROM orders WHERE activity_id = ? AND live_key BETWEEN ? AND ? \
+    ORDER BY live_key LIMIT 1";
+
+/// The ids of the live orders, by user.
+pub(super) type Winners = HashMap<String, String>;
 
 /// The result of a purchase in the database.
 pub(super) enum Outcome {
@@ -164,17 +168,46 @@ impl Transaction<'_> {
     /// Returns the reason to refuse the purchase, if one read without a lock shows any.
     pub(super) async fn check_stock_and_user(&mut self) -> Result<Option<Outcome>, Refusal> {
         let query = self
-            .of_user(READ_STOCK_AND_ORDERS)
+            .of_user(&format!(
+                "SELECT COALESCE(({FIND_ORDER}), '') AS order_id, ({})",
+                self.stock_query()
+            ))
             .bind(self.activity.id.to_string())
             .bind(self.order.lines[0].sku.to_string());
         let rows = in_time(query.fetch_all(&mut self.connection)).await?;
         let row = rows.first().ok_or(Refusal::Internal)?;
-        let available: i64 = row.try_get(0)?;
-        let live_orders: i64 = row.try_get(1)?;
-        if live_orders > 0 {
+        let available: i64 = row.try_get(1)?;
+        if !text(row, "order_id")?.is_empty() {
             return Ok(Some(Outcome::Duplicate));
         }
         Ok((available == 0).then_some(Outcome::SoldOut))
+    }
+
+    /// Reads the stock and the winners in one statement, so that no winner is missing.
+    pub(super) async fn winners_if_sold_out(&mut self) -> Result<Option<Winners>, Refusal> {
+        let sql = format!(
+            "SELECT units, COALESCE(live_key, '') AS winner, COALESCE(id, '') AS order_id \
+             FROM ({}) stock LEFT JOIN orders ON units = 0 AND activity_id = ? AND live_key IS NOT NULL",
+            self.stock_query()
+        );
+        let query = self.of_sku(&sql).bind(self.activity.id.to_string());
+        let rows = in_time(query.fetch_all(&mut self.connection)).await?;
+        let units: i64 = rows.first().ok_or(Refusal::Internal)?.try_get("units")?;
+
+        let mut winners = Winners::new();
+        for row in &rows {
+            winners.insert(text(row, "winner")?, text(row, "order_id")?);
+        }
+        Ok((units == 0).then_some(winners))
+    }
+
+    /// Returns a query whose column `units` is zero if the SKU is sold out.
+    fn stock_query(&self) -> &'static str {
+        if self.activity.buckets.is_some() {
+            "SELECT MAX(available) AS units FROM stock_bucket WHERE activity_id = ? AND sku = ?"
+        } else {
+            "SELECT available AS units FROM activity_sku WHERE activity_id = ? AND sku = ?"
+        }
     }
 
     pub(super) async fn insert_order_and_event(&mut self) -> Result<Outcome, Refusal> {
@@ -223,22 +256,25 @@ impl Transaction<'_> {
         if matches!(outcome, Outcome::Created(_)) {
             let committed = self.send(self.pool.autocommit_off().commit).await;
             committed.map_err(|_failure| Refusal::OutcomeUnknown)?;
+            self.pool.idle().push(self.connection);
         } else {
             self.roll_back().await?;
         }
-        self.pool.idle().push(self.connection);
         Ok(outcome)
     }
 
-    /// Rolls back, and keeps the connection for a new transaction.
-    pub(super) async fn roll_back(&mut self) -> Result<(), Refusal> {
-        self.send(self.pool.autocommit_off().rollback).await
+    /// Rolls back, and returns the connection to the pool.
+    pub(super) async fn roll_back(mut self) -> Result<(), Refusal> {
+        self.send(self.pool.autocommit_off().rollback).await?;
+        self.pool.idle().push(self.connection);
+        Ok(())
     }
 
     fn of_user(&self, sql: &str) -> Statement {
         let statement = self.pool.dialect.sql(sql);
         statement
             .bind(self.activity.id.to_string())
+            .bind(self.order.user.to_string())
             .bind(self.order.user.to_string())
     }
 

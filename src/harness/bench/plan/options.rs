@@ -14,16 +14,18 @@ use super::{
 };
 use crate::domain::activity::Guard;
 use crate::domain::strategy::Server;
-use crate::harness::bench::stats::{RANKED_BLOCKS_MIN, sequential_alpha};
+use crate::harness::bench::stats::{RANKED_BLOCKS_MIN, bonferroni};
 
 /// The id of [`Plan::database`] among the arguments.
 const DATABASE_ARGUMENT: &str = "database";
 /// The field of `plan.json` that is true if `--time-max-s` was not given.
 pub(crate) const DEFAULT_BUDGET_FIELD: &str = "has_default_budget";
-/// The field of `plan.json` with the error rate of each test, if the run selected its slices.
+/// The field of `plan.json` with the error rate of each test, if the run chose its number of blocks.
 pub(crate) const ALPHA_FIELD: &str = "significance_level";
-/// The most blocks of a run that selects its slices. The time budget usually ends it sooner.
-const SELECTED_BLOCKS_MAX: u16 = 60;
+/// The field of `plan.json` that is true if the delays which a run adds by default shared their blocks.
+pub(crate) const INTERLEAVED_FIELD: &str = "interleaves_delays";
+/// The most blocks of a quick run, which only its fast configurations get.
+const SELECTED_BLOCKS_MAX: u16 = 10;
 /// The default number of service processes.
 pub(crate) const PROCESSES: usize = 2;
 /// The stock of the control that accompanies a reader's own sale.
@@ -56,6 +58,10 @@ pub(crate) struct CompareOptions {
 #[derive(Debug, Clone)]
 pub(crate) struct OwnSale {
     pub buyers: u32,
+    /// The time within which the buyers should have their answer.
+    pub target_s: f64,
+    /// Whether the requirements tolerate the losses of async booking.
+    pub allows_queue: bool,
     /// The requirements that the report judges the candidates by.
     pub requirements: Json,
     /// The text of the file, which the run keeps so that it can be repeated.
@@ -130,17 +136,16 @@ impl CompareOptions {
             .retain(|design| can_run && (has_redis || !design.needs_redis()));
     }
 
-    /// Returns the error rate of each test, if slices go only where a decision is open.
-    pub(crate) fn selection_alpha(&self) -> Option<f64> {
-        let is_selective = self.is_selective();
-        is_selective.then(|| {
-            let trials = self.plan.trials(1).into_iter();
-            let candidates = trials.filter(|it| it.varied.is_none() && !it.is_twin);
-            sequential_alpha(candidates.filter(|it| it.strategy != CONTROL).count())
-        })
+    /// Returns the error rate of each test that compares one configuration with all others.
+    fn alpha(&self) -> f64 {
+        let trials = self.plan.trials(1).into_iter();
+        let candidates =
+            trials.filter(|it| it.varied.is_none() && !it.is_twin && it.strategy != CONTROL);
+        bonferroni(candidates.count().saturating_sub(1))
     }
 
-    fn is_selective(&self) -> bool {
+    /// Returns whether slow configurations get fewer slices than fast ones.
+    pub(crate) fn is_selective(&self) -> bool {
         !self.is_blocks_named && self.plan.profile == Profile::Quick && self.plan.has_slices()
     }
 
@@ -176,8 +181,11 @@ impl CompareOptions {
         if !self.is_budget_named {
             json[DEFAULT_BUDGET_FIELD] = true.into();
         }
-        if let Some(alpha) = self.selection_alpha() {
-            json[ALPHA_FIELD] = alpha.into();
+        if !self.fitting_slices(0).is_empty() {
+            json[INTERLEAVED_FIELD] = true.into();
+        }
+        if self.is_selective() {
+            json[ALPHA_FIELD] = self.alpha().into();
             json["blocks"] = self.slice_blocks().into();
         }
         if !self.ordinary.is_empty() {
@@ -246,6 +254,23 @@ impl CompareOptions {
         let mut slices = self.plan.slices(self.trials(0), block);
         slices.retain(|trial| !trial.is_twin && (!trial.is_batched() || trial.server().is_none()));
         self.delayed(&slices, FITTED_RTT_MS)
+    }
+
+    /// Returns the slices whose configurations also get a slice of refusals: those of the summary's
+    /// condition. A sweep and a target take that rate from their sell-out trials.
+    pub(crate) fn refusal_slices(&self, block: u16) -> Vec<Trial> {
+        if self.plan.vary.is_some() || self.target.is_some() {
+            return Vec::new();
+        }
+        let mut slices = self.slices(0);
+        slices.retain(|trial| {
+            let is_main = trial.variant.is_none() || trial.is_ordinary();
+            is_main
+                && !trial.is_twin
+                && !self.plan.is_secondary(trial)
+                && trial.varied.is_some() == self.adds_cross_zone_rows()
+        });
+        self.plan.slices(slices, block)
     }
 
     /// Repeats the main `slices` at `rtt_ms`, if the run adds delays of its own.
@@ -334,7 +359,7 @@ impl FromArgMatches for CompareOptions {
         let named = names.find_map(|name| Product::from_str(name.to_str()?, false).ok());
         let ordinary = OrdinaryOptions::from_arg_matches(matches)?;
         let is_whole = defaults.plan.strategies.is_empty() && defaults.plan.rate.is_none();
-        let all = || Variant::ordinary().filter(|_| is_whole).collect();
+        let all = || Variant::default_ordinary().filter(|_| is_whole).collect();
         let mut options = Self {
             product: named.unwrap_or(defaults.product),
             is_product_named: is_named(DATABASE_ARGUMENT),
@@ -422,12 +447,12 @@ mod tests {
     fn ordinary_transactions_run_unless_the_options_narrow_the_run() {
         let names: Vec<_> = Variant::ordinary().map(|it| it.to_string()).collect();
         for (arguments, count) in [
-            ("", 9),
-            ("--database mysql --vary skus=1,4", 9),
+            ("", 12),
+            ("--database mysql --vary skus=1,4", 12),
             ("--strategies etcd", 0),
             (
                 &format!("--strategies etcd --ordinary {}", names.join(",")),
-                9,
+                25,
             ),
             ("--ordinary none", 0),
             ("--rate 100", 0),

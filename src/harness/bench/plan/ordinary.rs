@@ -11,8 +11,8 @@ pub(crate) const EXTRA_STATEMENTS_MAX: u8 = 50;
 
 #[derive(clap::Args)]
 pub(super) struct OrdinaryOptions {
-    /// Designs to measure as ordinary transactions, which send one statement per round trip (default:
-    /// all, unless --strategies or --rate is given)
+    /// Designs to measure as ordinary transactions, which send one statement per round trip. A
+    /// deduction can follow a front, as in flag-buckets (default: twelve designs, unless --strategies or --rate is given)
     #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = names())]
     pub ordinary: Vec<String>,
     /// Number of statements that an ordinary transaction runs in addition, just before its inserts
@@ -22,18 +22,8 @@ pub(super) struct OrdinaryOptions {
 }
 
 fn names() -> PossibleValuesParser {
-    PossibleValuesParser::new([
-        "update-first",
-        "update-last",
-        "for-update",
-        "version",
-        "buckets",
-        "redis-lock",
-        "lua",
-        "read-first",
-        "lua-gate",
-        NONE,
-    ])
+    let designs = Variant::ordinary().map(|design| design.to_string());
+    PossibleValuesParser::new(designs.chain([NONE.to_string()]))
 }
 
 impl OrdinaryOptions {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::trial::SPIKE_PERCENT;
+use super::trial::{MAP_CHECK_PERCENT, SPIKE_PERCENT};
 use super::{Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Parameter, Trial, Variant};
 use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::queueing::{ARRIVALS_S, Demand};
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 
 /// The winners fit into the request threads of an ordinary shop, so they block no loser there.
@@ -13,7 +14,7 @@ const STOCK_MAX: u32 = 100;
 /// Buyers arrive faster than an ordinary transaction books one row at 1 ms. At twice this rate, two
 /// shared cores saturate, and the answer would describe the machine instead of the designs.
 const BUYERS_PER_UNIT: u32 = 50;
-const ARRIVALS: Duration = Duration::from_secs(5);
+const MAP_CHECKS_MAX: usize = 4;
 /// The usual time of one sale, including the restart of the services and their warm-up.
 const TIME_PER_SALE: Duration = Duration::from_secs(8);
 
@@ -48,15 +49,38 @@ impl CompareOptions {
             .filter(has_rival)
             .map(|trial| self.spike(trial))
             .collect();
-        if 2 * time_for(&sales).as_secs() > plan.time_max_s {
+        if 2 * time_for(sales.len()).as_secs() > plan.time_max_s {
             return Vec::new();
         }
         sales
     }
 
-    /// Returns the part of the time budget that is reserved for the spike.
+    /// Returns the part of the time budget that is reserved for the spike and the checks of the map.
     pub(crate) fn spike_time(&self) -> Duration {
-        time_for(&self.spikes())
+        time_for(self.spikes().len() + self.map_checks_max())
+    }
+
+    /// Returns how many sales may check the map. A run with a smaller spike, or with too little time,
+    /// has none.
+    pub(crate) fn map_checks_max(&self) -> usize {
+        let spikes = self.spikes().len();
+        let has_time = 2 * time_for(spikes + MAP_CHECKS_MAX).as_secs() <= self.plan.time_max_s;
+        if spikes > 0 && has_time && self.plan.stock >= STOCK_MAX {
+            MAP_CHECKS_MAX
+        } else {
+            0
+        }
+    }
+
+    /// Returns the sale that checks `design` in the map's cell for `demand`.
+    pub(crate) fn map_check(&self, design: &Trial, demand: Demand) -> Trial {
+        Trial {
+            block: 0,
+            stock: demand.units as u32,
+            rate: Some(demand.buyers_per_s),
+            load_percent: Some(MAP_CHECK_PERCENT),
+            ..self.spike(design)
+        }
     }
 
     fn spike(&self, finalist: &Trial) -> Trial {
@@ -64,9 +88,9 @@ impl CompareOptions {
         let mut trial = Trial {
             stock,
             skus: finalist.skus.min(stock as u16),
-            rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS.as_secs_f64()),
+            rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS_S),
             arrivals: Arrivals::Poisson,
-            lasts_ms: Some(ARRIVALS.as_millis() as u64),
+            lasts_ms: Some((ARRIVALS_S * 1e3) as u64),
             load_percent: Some(SPIKE_PERCENT),
             ..finalist.clone()
         };
@@ -90,6 +114,6 @@ fn is_finalist(trial: &Trial) -> bool {
     }
 }
 
-fn time_for(sales: &[Trial]) -> Duration {
-    TIME_PER_SALE * sales.len() as u32
+fn time_for(sales: usize) -> Duration {
+    TIME_PER_SALE * sales as u32
 }

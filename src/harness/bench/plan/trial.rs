@@ -4,14 +4,17 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Arrivals, Database, Variant, guard_name};
+use super::{Arrivals, Database, Deduction, Front, Variant, guard_name};
 use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::{Server, StrategyKind};
+use crate::harness::bench::queueing::Demand;
 
 /// The value of [`Trial::load_percent`] that marks a slice as a step towards saturation.
 pub(crate) const SATURATION_PERCENT: u8 = 100;
 /// The value of [`Trial::load_percent`] that marks the spike, whose load is far beyond capacity.
 pub(super) const SPIKE_PERCENT: u8 = u8::MAX;
+/// The value of [`Trial::load_percent`] that marks a further spike, which checks a cell of the map.
+pub(super) const MAP_CHECK_PERCENT: u8 = SPIKE_PERCENT - 1;
 
 /// The parameters of one sale. They form the first line of its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -119,6 +122,11 @@ impl Trial {
         let load = match self.load_percent {
             Some(_) if self.is_slice() => format!(", {} clients", self.crowd),
             Some(SPIKE_PERCENT) => ", spike".to_string(),
+            Some(MAP_CHECK_PERCENT) => format!(
+                ", {} units at {}/s",
+                self.stock,
+                self.rate.unwrap_or_default()
+            ),
             Some(percent) => format!(", {percent} %"),
             None if self.is_whole_flow => ", whole flow".to_string(),
             None if self.is_own_sale() => String::new(),
@@ -163,9 +171,13 @@ impl Trial {
             && self.fault.is_none()
     }
 
-    /// Returns whether this is the *spike*: the oversubscribed sale of a default comparison.
+    /// Returns whether this is a *spike*: an oversubscribed sale of a default comparison.
     pub(crate) fn is_spike(&self) -> bool {
-        self.load_percent == Some(SPIKE_PERCENT)
+        self.load_percent == Some(SPIKE_PERCENT) || self.is_map_check()
+    }
+
+    pub(crate) fn is_map_check(&self) -> bool {
+        self.load_percent == Some(MAP_CHECK_PERCENT)
     }
 
     /// Returns whether a fixed number of buyers compete for a limited stock in an open loop.
@@ -176,6 +188,15 @@ impl Trial {
     /// Returns the number of buyers that a timed open loop schedules.
     pub(crate) fn buyers(&self) -> Option<usize> {
         Some((self.rate? * self.lasts_ms? as f64 / 1e3).round() as usize)
+    }
+
+    /// Returns the size of a sale with a fixed number of buyers.
+    pub(crate) fn demand(&self) -> Option<Demand> {
+        Some(Demand {
+            units: self.stock.into(),
+            buyers: self.buyers()? as f64,
+            buyers_per_s: self.rate?,
+        })
     }
 
     /// Returns whether orders share transactions. The queue batches whatever `batch_max` is.
@@ -200,6 +221,16 @@ impl Trial {
     /// Returns whether an ordinary transaction sells in place of the strategy.
     pub(crate) fn is_ordinary(&self) -> bool {
         self.variant.is_some_and(Variant::is_ordinary)
+    }
+
+    /// Returns the front of an ordinary transaction.
+    pub(crate) fn front(&self) -> Option<Front> {
+        self.variant?.parts().map(|(front, _)| front)
+    }
+
+    /// Returns the deduction of an ordinary transaction.
+    pub(crate) fn deduction(&self) -> Option<Deduction> {
+        self.variant?.parts().map(|(_, deduction)| deduction)
     }
 
     /// Returns whether Redis is the only stock check.
@@ -239,7 +270,7 @@ impl Trial {
     }
 
     /// Returns a key that orders trials from the weakest guard to the strongest.
-    pub(super) fn guard_strength(&self) -> Option<usize> {
+    pub(crate) fn guard_strength(&self) -> Option<usize> {
         [Guard::None, Guard::Lease, Guard::Fence]
             .into_iter()
             .position(|guard| self.has_guard(guard))

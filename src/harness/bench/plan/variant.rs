@@ -55,6 +55,60 @@ pub enum Variant {
     ReadFirst,
     /// A Lua script admits one buyer per unit, and only those run [`Self::UpdateLast`].
     LuaGate,
+    /// [`Self::UpdateFirst`] behind a read of the stock.
+    ReadUpdateFirst,
+    /// [`Self::ForUpdate`] behind a read of the stock.
+    ReadForUpdate,
+    /// [`Self::Version`] behind a read of the stock.
+    ReadVersion,
+    /// [`Self::Buckets`] behind a read of the stock.
+    ReadBuckets,
+    /// [`Self::RedisLock`] behind a read of the stock.
+    ReadRedisLock,
+    /// [`Self::UpdateFirst`] behind a sold-out flag in each process.
+    FlagUpdateFirst,
+    /// [`Self::UpdateLast`] behind a sold-out flag in each process.
+    FlagUpdateLast,
+    /// [`Self::ForUpdate`] behind a sold-out flag in each process.
+    FlagForUpdate,
+    /// [`Self::Version`] behind a sold-out flag in each process.
+    FlagVersion,
+    /// [`Self::Buckets`] behind a sold-out flag in each process.
+    FlagBuckets,
+    /// [`Self::RedisLock`] behind a sold-out flag in each process.
+    FlagRedisLock,
+    /// [`Self::UpdateFirst`] behind a Lua script.
+    LuaUpdateFirst,
+    /// [`Self::ForUpdate`] behind a Lua script.
+    LuaForUpdate,
+    /// [`Self::Version`] behind a Lua script.
+    LuaVersion,
+    /// [`Self::Buckets`] behind a Lua script.
+    LuaBuckets,
+    /// [`Self::RedisLock`] behind a Lua script.
+    LuaRedisLock,
+}
+
+/// The part of an ordinary transaction that turns losers away.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Front {
+    None,
+    Read,
+    Flag,
+    Lua,
+}
+
+/// The part of an ordinary transaction that books winners.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Deduction {
+    UpdateFirst,
+    UpdateLast,
+    ForUpdate,
+    Version,
+    Buckets,
+    RedisLock,
+    /// The front has deducted the unit in Redis, so the database only inserts the order.
+    InsertOnly,
 }
 
 impl Variant {
@@ -62,21 +116,50 @@ impl Variant {
     ///
     /// Under an ordinary transaction, it only lays out the stock, and handles cancellations.
     pub(crate) fn strategy(self) -> StrategyKind {
-        match self {
-            Self::ActivityLock | Self::SkuLocks => StrategyKind::RedisSetNx,
-            Self::Gate | Self::Version => StrategyKind::DbVersion,
-            Self::ForUpdate => StrategyKind::DbForUpdate,
-            Self::Buckets => StrategyKind::DbBuckets,
-            Self::SharedLimits
-            | Self::DeductOnOrder
-            | Self::DeductOnPayment
-            | Self::UpdateFirst
-            | Self::UpdateLast
-            | Self::RedisLock
-            | Self::Lua
-            | Self::ReadFirst
-            | Self::LuaGate => StrategyKind::DbConditionalUpdate,
+        match (self, self.parts().map(|(_, deduction)| deduction)) {
+            (Self::ActivityLock | Self::SkuLocks, _) => StrategyKind::RedisSetNx,
+            (Self::Gate, _) | (_, Some(Deduction::Version)) => StrategyKind::DbVersion,
+            (_, Some(Deduction::ForUpdate)) => StrategyKind::DbForUpdate,
+            (_, Some(Deduction::Buckets)) => StrategyKind::DbBuckets,
+            _ => StrategyKind::DbConditionalUpdate,
         }
+    }
+
+    /// Returns the two parts of an ordinary transaction.
+    pub(crate) fn parts(self) -> Option<(Front, Deduction)> {
+        Some(match self {
+            Self::ActivityLock
+            | Self::SkuLocks
+            | Self::Gate
+            | Self::SharedLimits
+            | Self::DeductOnOrder
+            | Self::DeductOnPayment => return None,
+            Self::UpdateFirst => (Front::None, Deduction::UpdateFirst),
+            Self::UpdateLast => (Front::None, Deduction::UpdateLast),
+            Self::ForUpdate => (Front::None, Deduction::ForUpdate),
+            Self::Version => (Front::None, Deduction::Version),
+            Self::Buckets => (Front::None, Deduction::Buckets),
+            Self::RedisLock => (Front::None, Deduction::RedisLock),
+            Self::ReadUpdateFirst => (Front::Read, Deduction::UpdateFirst),
+            Self::ReadFirst => (Front::Read, Deduction::UpdateLast),
+            Self::ReadForUpdate => (Front::Read, Deduction::ForUpdate),
+            Self::ReadVersion => (Front::Read, Deduction::Version),
+            Self::ReadBuckets => (Front::Read, Deduction::Buckets),
+            Self::ReadRedisLock => (Front::Read, Deduction::RedisLock),
+            Self::FlagUpdateFirst => (Front::Flag, Deduction::UpdateFirst),
+            Self::FlagUpdateLast => (Front::Flag, Deduction::UpdateLast),
+            Self::FlagForUpdate => (Front::Flag, Deduction::ForUpdate),
+            Self::FlagVersion => (Front::Flag, Deduction::Version),
+            Self::FlagBuckets => (Front::Flag, Deduction::Buckets),
+            Self::FlagRedisLock => (Front::Flag, Deduction::RedisLock),
+            Self::LuaUpdateFirst => (Front::Lua, Deduction::UpdateFirst),
+            Self::LuaGate => (Front::Lua, Deduction::UpdateLast),
+            Self::LuaForUpdate => (Front::Lua, Deduction::ForUpdate),
+            Self::LuaVersion => (Front::Lua, Deduction::Version),
+            Self::LuaBuckets => (Front::Lua, Deduction::Buckets),
+            Self::LuaRedisLock => (Front::Lua, Deduction::RedisLock),
+            Self::Lua => (Front::Lua, Deduction::InsertOnly),
+        })
     }
 
     pub(crate) fn is_ordinary(self) -> bool {
@@ -88,11 +171,21 @@ impl Variant {
         Self::iter().filter(|variant| variant.is_ordinary())
     }
 
+    /// Returns the ordinary transactions of a default run: each deduction alone, `update-last` behind
+    /// a read and behind Lua, and buckets behind each front.
+    pub(crate) fn default_ordinary() -> impl Iterator<Item = Self> {
+        let pairs = [Self::ReadBuckets, Self::FlagBuckets, Self::LuaBuckets];
+        Self::ordinary()
+            .filter(|design| *design <= Self::LuaGate)
+            .chain(pairs)
+    }
+
     pub(crate) fn needs_redis(self) -> bool {
-        matches!(
-            self,
-            Self::Gate | Self::SharedLimits | Self::RedisLock | Self::Lua | Self::LuaGate
-        )
+        matches!(self, Self::Gate | Self::SharedLimits)
+            || matches!(
+                self.parts(),
+                Some((Front::Lua, _) | (_, Deduction::RedisLock))
+            )
     }
 
     pub(crate) fn has_several_skus(self) -> bool {

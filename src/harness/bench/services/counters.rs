@@ -83,13 +83,16 @@ impl Services {
     }
 }
 
-/// Records the CPU time of the load generator, which runs on the calling thread. Other threads of
-/// this process are the proxies that add latency.
+/// Records the CPU time of the load generator, which runs on the calling thread, and that of this whole
+/// process, which includes the proxy that adds latency.
 pub(crate) fn count_own_cpu(journal: &Journal) {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    let cpu_us = time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1000;
-    journal.add(
-        "buyers",
-        EventKind::Work(BTreeMap::from([("cpu_us".into(), cpu_us)])),
-    );
+    let read_us = |clock| {
+        let time = clock_gettime(clock);
+        time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1000
+    };
+    let counters = [
+        ("cpu_us".into(), read_us(ClockId::ThreadCPUTime)),
+        ("harness_cpu_us".into(), read_us(ClockId::ProcessCPUTime)),
+    ];
+    journal.add("buyers", EventKind::Work(counters.into()));
 }

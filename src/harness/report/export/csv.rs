@@ -51,7 +51,9 @@ pub(in crate::harness::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
         for row in rows {
             for (metric, value) in &row.figures {
                 writer.serialize(Record {
-                    group: if row.trial.is_spike() {
+                    group: if row.trial.is_map_check() {
+                        "map_checks"
+                    } else if row.trial.is_spike() {
                         "spike"
                     } else if group == "loads" && row.trial.is_ordinary() {
                         "ordinary"

@@ -60,6 +60,8 @@ impl Page {
         context! {
             headline => self.text(&conclusion.headline),
             reasons => self.texts(&conclusion.reasons),
+            tables => conclusion.tables.iter().map(|it| self.table(it)).collect::<Value>(),
+            notes => self.texts(&conclusion.notes),
             chart => conclusion.chart.as_ref().map(|chart| self.chart(chart)),
         }
     }

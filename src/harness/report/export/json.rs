@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::harness::advise::{Field, Ranking, SaleRequirements};
+use crate::harness::advise::{Assessment, Effort, Field, MapCell, Ranking, SaleRequirements, map};
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, RedisInFront, Row, Run};
 
@@ -24,10 +24,8 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         .partition(|row| row.trial.is_ordinary());
     let ordinary: Json = ordinary.iter().map(|row| result(run, row)).collect();
     let requirements = SaleRequirements::of(run);
-    let recommended = |field| {
-        let best = Ranking::of(run, &requirements, field, run.asked_condition()).recommended()?;
-        Some(&best.row.name)
-    };
+    let [overall, unbatched] = [Field::of(&requirements), Field::Unbatched]
+        .map(|field| Ranking::of(run, &requirements, field, run.asked_condition()).named());
     let recommendations: Json = run
         .conditions()
         .into_iter()
@@ -37,8 +35,10 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
     json!({
         "schema": SCHEMA_VERSION,
         "outcome": run.outcome,
-        "recommendation": recommended(Field::of(&requirements)),
-        "unbatched_recommendation": recommended(Field::Unbatched),
+        "recommendation": overall.map(|it| &it.row.name),
+        "recommendation_holds": overall.and_then(|it| it.assess().holds()),
+        "unbatched_recommendation": unbatched.map(|it| &it.row.name),
+        "unbatched_recommendation_holds": unbatched.and_then(|it| it.assess().holds()),
         "recommendations": recommendations,
         "validity": validity(run),
         "plan": run.plan,
@@ -46,6 +46,8 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         "results": results,
         "ordinary": ordinary,
         "spike": run.spikes(),
+        "map": map(run).iter().map(map_cell).collect::<Json>(),
+        "map_checks": run.map_checks(),
         "redis_in_front": run.redis_in_front().into_iter().map(redis_in_front).collect::<Json>(),
         "loads": loads,
         "curves": curves,
@@ -67,11 +69,37 @@ pub(in crate::harness::report) fn redis_in_front(comparison: RedisInFront) -> Js
     })
 }
 
+pub(in crate::harness::report) fn assessment(assessment: Assessment) -> Json {
+    let Assessment {
+        fit, waits, sale, ..
+    } = assessment;
+    json!({
+        "fit": fit,
+        "winners_wait_s": waits.map(|it| it.winners_s),
+        "losers_wait_s": waits.filter(|_| !assessment.ignores_losers).map(|it| it.losers_s),
+        "measured_in": sale.map(|sale| &sale.name),
+    })
+}
+
+fn map_cell(cell: &MapCell) -> Json {
+    let contradictions = cell.checks.iter().filter(|check| check.contradicts());
+    json!({
+        "units": cell.demand.units,
+        "buyers_per_s": cell.demand.buyers_per_s,
+        "name": cell.design.name,
+        "needs": Effort::of(cell.design),
+        "holds": cell.assessment.holds(),
+        "assessment": assessment(cell.assessment),
+        "contradicted_by": contradictions.map(|check| &check.sale.name).collect::<Vec<_>>(),
+    })
+}
+
 fn recommendations(run: &Run, requirements: &SaleRequirements, condition: Condition) -> Json {
     let choice = |field| {
-        let ranking = Ranking::of(run, requirements, field, condition);
+        let ranking = Ranking::of(run, requirements, field, condition).with_named_first();
+        let best = ranking.named()?;
         let tied: Vec<_> = ranking.tied().iter().map(|other| &other.row.name).collect();
-        Some(json!({"name": ranking.recommended()?.row.name, "tied_with": tied}))
+        Some(json!({"name": best.row.name, "holds": best.assess().holds(), "tied_with": tied}))
     };
     json!({
         "varied": condition.0.map(|(parameter, value)| (parameter.to_string(), value)),
@@ -97,6 +125,7 @@ fn model(run: &Run, row: &Row) -> Option<Json> {
     Some(json!({
         "fixed_ms": 1e3 / model.rate_at(0.0),
         "round_trips_per_order": model.round_trips,
+        "is_slope_reliable": model.reliable_round_trips().is_some(),
         "gives_estimates": model.gives_estimates,
         "errors": errors,
     }))
@@ -156,6 +185,7 @@ fn result(run: &Run, row: &Row) -> Json {
         "time_to_sell_out_s": row.figure("time_to_sell_out_s"),
         "answers_per_s_after": row.figure("answers_per_s_after"),
         "capacity_per_s": run.capacity(row).map(|capacity| capacity.value),
+        "is_capacity_refuted": run.is_capacity_refuted(row),
         "is_processor_bound": run.is_processor_bound(row),
         "saturation": saturation,
         "model": model(run, row),

@@ -25,6 +25,12 @@ pub(in crate::harness::report) fn render(document: &Document, language: Language
             markdown.text("", reason);
         }
         markdown.chart(conclusion.chart.as_ref());
+        for table in &conclusion.tables {
+            markdown.table(table);
+        }
+        for note in &conclusion.notes {
+            markdown.text("- ", note);
+        }
     }
     for warning in &summary.warnings {
         markdown.text("", warning);

@@ -36,6 +36,24 @@ fn summary_with_rows(summary: &Summary, shown: &[usize], language: Language) -> 
         for reason in &conclusion.reasons {
             output += &paragraph(reason, "  ", language);
         }
+        for Table { headings, rows } in conclusion.tables.iter().filter(|it| !it.rows.is_empty()) {
+            let columns: Vec<usize> = (1..headings.len()).collect();
+            let width = if columns.len() > COLUMNS_MAX {
+                FULL_TABLE_WIDTH
+            } else {
+                WIDTH
+            };
+            output += &table_part(headings, rows, &columns, width, language);
+        }
+        if !conclusion.tables.is_empty() {
+            output.push('\n');
+        }
+        for note in &conclusion.notes {
+            output += &paragraph(note, "", language);
+        }
+        if !conclusion.notes.is_empty() {
+            output.push('\n');
+        }
     }
     for warning in &summary.warnings {
         output += &paragraph(warning, "", language);
@@ -54,9 +72,7 @@ fn summary_with_rows(summary: &Summary, shown: &[usize], language: Language) -> 
         output += &paragraph(&text!("summary-omitted", count = omitted), "", language);
     }
 
-    // A footnote follows its table directly.
-    let first_note = summary.notes.first().map(|note| note.render(language));
-    if first_note.is_some_and(|note| !note.starts_with('*')) {
+    if !summary.notes.is_empty() {
         output.push('\n');
     }
     for note in &summary.notes {
@@ -66,7 +82,7 @@ fn summary_with_rows(summary: &Summary, shown: &[usize], language: Language) -> 
         // A command is not wrapped, so that it can be copied.
         output += &format!("\n{}\n", next.render(language));
     }
-    output
+    output.replace("\n\n\n", "\n\n")
 }
 
 /// Renders every section except those that are only a chart.

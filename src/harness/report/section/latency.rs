@@ -78,7 +78,12 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
             .into_iter()
             .chain(run.under_load(row, TYPICAL_LOAD_PERCENT))
         {
-            let mut cells = vec![Cell::Text(row.label()), Cell::value(run.capacity(row))];
+            let capacity = if run.is_capacity_refuted(row) {
+                Cell::Text(text!("capacity-refuted"))
+            } else {
+                Cell::value(run.capacity(row))
+            };
+            let mut cells = vec![Cell::Text(row.label()), capacity];
             cells.extend(LATENCY_METRICS.map(|name| Cell::value(load.metric(name))));
             let delay = load
                 .figure("late_p99_ms")

@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 use super::{notes, shell_word};
 use crate::domain::activity::Guard;
 use crate::harness::advise::SaleRequirements;
-use crate::harness::bench::plan::{ALPHA_FIELD, DEFAULT_BUDGET_FIELD};
+use crate::harness::bench::plan::{ALPHA_FIELD, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD};
 use crate::harness::bench::run_directory::{REQUIREMENTS_FILE, RUNNING_FIELD};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
@@ -93,7 +93,7 @@ pub(super) fn limitations(run: &Run) -> Section {
     let mut sentences = vec![machine];
     sentences.extend(notes::flattery(run));
     sentences.extend(notes::lower_bounds(run));
-    sentences.push(text!("limitations-note"));
+    sentences.extend([text!("limitations-intervals"), text!("limitations-note")]);
     Section::new(
         text!("limitations-title"),
         Text::Sentences(sentences),
@@ -176,7 +176,14 @@ fn is_option(run: &Run, name: &str, value: &Json) -> bool {
     if !run.is_own_sale() {
         let is_default = (name == "time_max_s" && run.plan[DEFAULT_BUDGET_FIELD] == true)
             || (name == "blocks" && is_selective(run));
-        return !is_default && ![RUNNING_FIELD, DEFAULT_BUDGET_FIELD, ALPHA_FIELD].contains(&name);
+        return !is_default
+            && ![
+                RUNNING_FIELD,
+                DEFAULT_BUDGET_FIELD,
+                ALPHA_FIELD,
+                INTERLEAVED_FIELD,
+            ]
+            .contains(&name);
     }
     let is_in_file = !run.plan["requirements"][name].is_null();
     match name {

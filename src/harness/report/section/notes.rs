@@ -1,7 +1,6 @@
 //! The notes under the summary's table: what the run showed, and how far to trust it.
 
 use super::distinct;
-use super::setup::machine_fact;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::Server;
 use crate::harness::bench::check::{CHECKS, Verdict};
@@ -12,13 +11,9 @@ use crate::harness::bench::run_directory::{
 use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
-/// Returns at most three notes. The section on the method has the rest.
+/// Says how far to trust the run. The section on the method has the rest.
 pub(super) fn notes(run: &Run) -> Vec<Text> {
-    let notes = [
-        vec![processor_bound(run)],
-        vec![fencing(run), not_run(run)],
-        vec![precision(run), weak_control(run)],
-    ];
+    let notes = [vec![not_run(run)], vec![precision(run), weak_control(run)]];
     notes
         .into_iter()
         .map(|sentences| sentences.into_iter().flatten().collect::<Vec<_>>())
@@ -115,17 +110,6 @@ fn precision(run: &Run) -> Option<Text> {
     (!is_testable).then(|| text!("summary-no-precision"))
 }
 
-/// Explains the stars in the summary's tables.
-fn processor_bound(run: &Run) -> Option<Text> {
-    let conditions = run.summary_conditions();
-    let mut rows = conditions
-        .iter()
-        .flat_map(|it| run.rows_at(*it))
-        .chain(run.spikes());
-    rows.any(|row| row.is_candidate() && run.is_processor_bound(row))
-        .then(|| text!("summary-processor-bound"))
-}
-
 pub(super) fn lower_bounds(run: &Run) -> Option<Text> {
     let has_any = run
         .choices()
@@ -198,12 +182,13 @@ fn unusable(run: &Run) -> Vec<Text> {
 
 /// Names the settings of the machine that changed the results.
 pub(in crate::harness::report) fn machine_limits(run: &Run) -> Vec<Text> {
-    let in_memory = machine_fact(run, IN_MEMORY_FIELD).map(|cause| match cause {
+    let in_memory = run.machine_fact(IN_MEMORY_FIELD).map(|cause| match cause {
         BY_TMPDIR => text!("summary-tmpdir-in-memory"),
         _ => text!("summary-no-disk"),
     });
-    let open_files = machine_fact(run, OPEN_FILES_FIELD)
-        .zip(machine_fact(run, CONNECTIONS_FIELD))
+    let open_files = run
+        .machine_fact(OPEN_FILES_FIELD)
+        .zip(run.machine_fact(CONNECTIONS_FIELD))
         .map(|(files, connections)| {
             text!(
                 "summary-open-files",

@@ -1,72 +1,42 @@
-//! What a run says about ordinary transactions: their table, their chart, and the cheapest fixes.
+//! What a run says about ordinary transactions, and where their code is.
 
 use super::decision::rate_cell;
-use super::overview::{marked_rate_cell, rate, round_trips_cell};
+use super::rates::{bars, chart_title, metric_cell, rate, refusals_cell, round_trips_cell, titled};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::Verdict;
-use crate::harness::bench::plan::{Trial, Variant};
-use crate::harness::document::{Bar, Cell, Chart, Plot, Section, Status, Table};
-use crate::harness::run::{Condition, ROUND_TRIPS, Row, Run};
-use crate::harness::text::{Text, text};
+use crate::harness::bench::metrics::refusal;
+use crate::harness::bench::ordinary::FLAG_LIFETIME;
+use crate::harness::bench::plan::{Deduction, Front, Trial};
+use crate::harness::document::{Cell, Chart, Section, Status, Table};
+use crate::harness::run::{Row, Run, THROUGHPUT};
+use crate::harness::text::{Text, by_id, text};
 
-const JAVA_FILE: &str = "examples/shops/java/src/Designs.java";
+const JAVA_DIRECTORY: &str = "examples/shops/java/src";
 
 /// Lists the designs under the summary's condition, fastest first.
 pub(super) fn table(run: &Run) -> Table {
     let headings = [
         text!("decision-throughput"),
-        text!("round-trips-heading"),
-        text!("ordinary-caveat"),
+        by_id::metric(refusal::RATE),
+        text!("ordinary-safety"),
     ];
-    // These two book as `update-last` does, so only the spike's table tells them apart.
-    let has_spike = run.spikes().iter().any(|row| row.trial.is_ordinary());
-    let mut designs = fastest_first(run);
-    designs.retain(|(row, _)| {
-        !has_spike
-            || !matches!(
-                row.trial.variant,
-                Some(Variant::ReadFirst | Variant::LuaGate)
-            )
-    });
-
-    let rows = designs.into_iter().map(|(row, measured)| {
+    let rows = fastest_first(run).into_iter().map(|(row, measured)| {
         vec![
             Cell::Text(row.design_label()),
-            marked_rate_cell(run, Some(measured)),
-            round_trips_cell(row),
-            caveat(run, row),
+            metric_cell(run, Some(measured), THROUGHPUT),
+            refusals_cell(run, Some(measured)),
+            safety(run, row),
         ]
     });
     let mut table = Table::new(headings, rows);
-    table.headings[0] = text!("ordinary-heading");
+    table.headings[0] = titled(run, text!("ordinary-heading"));
     table
-}
-
-pub(super) fn chart(run: &Run, recommended: &Row) -> Option<Chart> {
-    let bar = |(row, measured): (&Row, &Row)| {
-        let is_recommended = row.name == recommended.name;
-        Some(Bar {
-            label: row.design_label(),
-            value: measured.throughput()?,
-            status: (is_recommended.then_some(Status::Good))
-                .or(row.can_oversell().then_some(Status::Bad)),
-        })
-    };
-    let bars: Vec<_> = fastest_first(run).into_iter().filter_map(bar).collect();
-
-    let condition = run.headline_condition();
-    let mut subject = vec![text!("ordinary-heading")];
-    subject.extend((condition != Condition::BASE).then(|| condition.label()));
-    (!bars.is_empty()).then(|| Chart {
-        id: "ordinary".to_string(),
-        title: text!("summary-chart", subject = Text::List(subject)),
-        plot: Plot::Bars(bars),
-    })
 }
 
 /// Tabulates the designs under every condition that measured them.
 pub(super) fn section(run: &Run) -> Option<Section> {
+    run.ordinary().next()?;
     let conditions = run.measured_conditions();
     let mut headings: Vec<_> = conditions.iter().map(|it| it.label()).collect();
     headings.extend([text!("round-trips-heading"), text!("ordinary-method")]);
@@ -74,77 +44,78 @@ pub(super) fn section(run: &Run) -> Option<Section> {
     let rows = run.ordinary().map(|row| {
         let mut cells = vec![Cell::Text(row.design_label())];
         cells.extend(conditions.iter().map(|it| rate_cell(run.at(row, *it))));
-        cells.push(round_trips_cell(row));
-        cells.push(Cell::list(Vec::from_iter(java_method(&row.trial))));
+        cells.push(round_trips_cell(run, row));
+        cells.push(Cell::list(Vec::from_iter(java_methods(&row.trial))));
         cells
     });
-    let table = Table::new(headings, rows);
-    let note = text!("ordinary-note", file = JAVA_FILE);
-    (!table.rows.is_empty()).then(|| Section::new(text!("ordinary-title"), note, table))
-}
-
-/// Says what the simplest design would gain by updating last, or by sending one request.
-pub(super) fn cheapest_fixes(run: &Run) -> Option<Text> {
-    let at_headline = |row| run.at(row, run.headline_condition());
-    let design = |variant| run.ordinary().find(|it| it.trial.variant == Some(variant));
-    let first = at_headline(design(Variant::UpdateFirst)?)?;
-    let gain = |row| {
-        Some(format!(
-            "{:.1}",
-            at_headline(row)?.throughput_ratio(first)?.value
-        ))
-    };
-
-    let last = gain(design(Variant::UpdateLast)?)?;
-    let mut choices = run.choices();
-    let one_request = choices.find(|row| java_method(&row.trial) == Some(ONE_REQUEST));
-    // The service runs no extra statements, so it would not be the same transaction.
-    let one_request = one_request.filter(|_| run.extra_statements() == 0);
-    Some(match one_request.and_then(gain) {
-        Some(request) => text!("ordinary-fixes", last = last, request = request),
-        None => text!("ordinary-fix", last = last),
+    let note = Text::Sentences(vec![
+        text!("ordinary-note", file = JAVA_DIRECTORY),
+        text!("slope-note"),
+    ]);
+    let measured = fastest_first(run).into_iter().map(|(_, measured)| measured);
+    Some(Section {
+        chart: bars(run, measured, Row::design_label).map(|plot| Chart {
+            id: "ordinary".to_string(),
+            title: chart_title(run, text!("ordinary-heading")),
+            plot,
+        }),
+        ..Section::new(text!("ordinary-title"), note, Table::new(headings, rows))
     })
 }
 
-/// Names the method of the Java reference shop that has the design of `row`, if there is one.
-///
-/// The shop's lock takes more round trips than the service's, so it is named with its own count.
-pub(in crate::harness::report) fn java_reference(run: &Run, row: &Row) -> Option<Text> {
-    let method = java_method(&row.trial)?;
-    if !row.trial.has_guard(Guard::Fence) {
-        return Some(text!("ordinary-java", method = method, file = JAVA_FILE));
-    }
-    let design = run
-        .ordinary()
-        .find(|it| java_method(&it.trial) == Some(method));
-    Some(match design.and_then(|it| it.figure(ROUND_TRIPS)) {
-        Some(count) => text!(
-            "ordinary-java-lock",
+/// Says where the Java reference shop has the design of `row`, if it does.
+pub(in crate::harness::report) fn java_reference(row: &Row) -> Option<Text> {
+    let method = java_methods(&row.trial)?;
+    Some(if row.trial.has_guard(Guard::Fence) {
+        text!(
+            "ordinary-java-unfenced",
             method = method,
-            file = JAVA_FILE,
-            count = format!("{count:.1}")
-        ),
-        None => text!("ordinary-java-unfenced", method = method, file = JAVA_FILE),
+            file = JAVA_DIRECTORY
+        )
+    } else {
+        text!("ordinary-java", method = method, file = JAVA_DIRECTORY)
     })
 }
 
-const ONE_REQUEST: &str = "oneRequest";
+fn java_methods(trial: &Trial) -> Option<String> {
+    let deduction = match (trial.deduction(), trial.kind()) {
+        _ if trial.is_batched() => return None,
+        (Some(Deduction::UpdateFirst), _) => "updateFirst",
+        (Some(Deduction::UpdateLast), _) => "updateLast",
+        (Some(Deduction::InsertOnly), _) => "lua",
+        (Some(Deduction::RedisLock), _) | (_, StrategyKind::RedisSetNx) => "redisLock",
+        (_, StrategyKind::DbForUpdate) => "forUpdate",
+        (_, StrategyKind::DbVersion) => "version",
+        (_, StrategyKind::DbBuckets) => "buckets",
+        (_, StrategyKind::DbConditionalUpdate) => "oneRequest",
+        _ => return None,
+    };
+    let front = match trial.front() {
+        Some(Front::Read) => "Fronts.read() + ",
+        Some(Front::Flag) => "Fronts.flag() + ",
+        Some(Front::Lua) => "Fronts.lua() + ",
+        Some(Front::None) | None => "",
+    };
+    Some(format!("{front}Designs.{deduction}()"))
+}
 
-fn java_method(trial: &Trial) -> Option<&'static str> {
-    match (trial.variant, trial.kind()) {
-        _ if trial.is_batched() => None,
-        (Some(Variant::UpdateFirst), _) => Some("updateFirst"),
-        (Some(Variant::UpdateLast), _) => Some("updateLast"),
-        (Some(Variant::ForUpdate), _) | (None, StrategyKind::DbForUpdate) => Some("forUpdate"),
-        (Some(Variant::Version), _) | (None, StrategyKind::DbVersion) => Some("version"),
-        (Some(Variant::Buckets), _) | (None, StrategyKind::DbBuckets) => Some("buckets"),
-        (Some(Variant::RedisLock), _) | (None, StrategyKind::RedisSetNx) => Some("redisLock"),
-        (Some(Variant::Lua), _) => Some("lua"),
-        (Some(Variant::ReadFirst), _) => Some("readFirst"),
-        (Some(Variant::LuaGate), _) => Some("luaGate"),
-        (None, StrategyKind::DbConditionalUpdate) => Some(ONE_REQUEST),
-        _ => None,
-    }
+/// Says what an ordinary transaction does, in one sentence.
+pub(super) fn description(trial: &Trial) -> Option<Text> {
+    let deduction = match trial.deduction()? {
+        Deduction::UpdateFirst => text!("deduction-update-first"),
+        Deduction::UpdateLast => text!("deduction-update-last"),
+        Deduction::ForUpdate => text!("deduction-for-update"),
+        Deduction::Version => text!("deduction-version"),
+        Deduction::Buckets => text!("deduction-buckets"),
+        Deduction::RedisLock => text!("deduction-redis-lock"),
+        Deduction::InsertOnly => return None,
+    };
+    Some(match trial.front()? {
+        Front::None => text!("front-none", deduction = deduction),
+        Front::Read => text!("front-read", deduction = deduction),
+        Front::Flag => text!("front-flag", deduction = deduction),
+        Front::Lua => text!("front-lua", deduction = deduction),
+    })
 }
 
 /// Returns each design with its measurement under the summary's condition.
@@ -157,11 +128,15 @@ fn fastest_first(run: &Run) -> Vec<(&Row, &Row)> {
     rows
 }
 
-fn caveat(run: &Run, row: &Row) -> Cell {
+fn safety(run: &Run, row: &Row) -> Cell {
     match run.verdict(row) {
         Verdict::Violated => Cell::status(Status::Bad, text!("verdict-violated")),
         Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
         _ if row.trial.trusts_redis() => Cell::status(Status::Bad, text!("ordinary-trusts-redis")),
-        _ => Cell::text(Text::EMPTY),
+        _ if row.trial.front() == Some(Front::Flag) => Cell::status(
+            Status::Good,
+            text!("ordinary-flag", seconds = FLAG_LIFETIME.as_secs_f64()),
+        ),
+        _ => Cell::status(Status::Good, text!("verdict-safe")),
     }
 }

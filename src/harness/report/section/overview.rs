@@ -1,166 +1,192 @@
-//! The table and the bar charts of the summary.
+//! The summary's first question, "How do the strategies compare?", and the charts of their throughput.
 
-use super::decision::{safety_problem, shortlist, stall_label};
-use super::distinct;
-use crate::domain::activity::Booking;
+use std::cmp::Reverse;
+
+use super::decision::{safety_problem, stall_label};
+use super::rates::{bars, chart_title, metric_cell, rate, refusals_cell, titled};
+use super::{distinct, notes, ordinary};
+use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
-use crate::harness::document::{Bar, Cell, Chart, Plot, Status, Table};
-use crate::harness::run::{Condition, ROUND_TRIPS, Row, Run, THROUGHPUT};
-use crate::harness::text::{Text, text};
+use crate::harness::bench::metrics::refusal;
+use crate::harness::document::{Cell, Conclusion, Section, Status, Table};
+use crate::harness::run::{Condition, Row, Run, THROUGHPUT};
+use crate::harness::text::{Text, by_id, text};
 
-/// The results of one strategy, guard and booking mode, at its smallest and largest batch size.
+const GUARDS: [Guard; 3] = [Guard::None, Guard::Lease, Guard::Fence];
+const FIELDS: [Field; 2] = [Field::Unbatched, Field::Batched];
+
+/// The results of one strategy and booking mode, with every guard and batch size.
 struct Entry<'a> {
-    smallest: &'a Row,
-    largest: &'a Row,
+    run: &'a Run,
+    /// There is at least one. The strongest guard comes first, and then the largest batch.
+    rows: Vec<&'a Row>,
 }
 
-impl<'a> Entry<'a> {
-    /// Returns the unbatched or the batched measurement under `condition`.
-    fn row(&self, run: &'a Run, field: Field, condition: Condition) -> Option<&'a Row> {
-        let row = if field == Field::Batched {
-            self.largest
-        } else {
-            self.smallest
-        };
-        run.at(row, condition).filter(|_| field.contains(run, row))
+pub(super) fn conclusion(run: &Run) -> Conclusion {
+    let entries = entries(run);
+    let tables = vec![
+        table(run, &entries),
+        sweep_table(run, &entries),
+        ordinary::table(run),
+    ];
+    let mut cells = tables.iter().flat_map(|table| &table.rows).flatten();
+    let has_star = cells.any(|cell| matches!(cell, Cell::Starred(_)));
+
+    let mut notes = Vec::from_iter(has_star.then(|| text!("summary-processor-bound")));
+    notes.push(text!("summary-columns"));
+    notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
+    Conclusion {
+        tables,
+        notes,
+        ..Conclusion::new(
+            text!("summary-compare"),
+            Vec::from_iter(notes::fencing(run)),
+        )
     }
 }
 
-/// Lists the shortlisted configurations under the first and last of the summary's conditions. Columns
-/// that the run did not measure are omitted.
-pub(super) fn table(run: &Run) -> Table {
-    let mut conditions = run.summary_conditions();
-    conditions.drain(1..conditions.len().max(2) - 1);
-    let is_open_loop = run.choices().any(|row| row.trial.rate.is_some());
+/// Lists every strategy under the summary's condition. Columns that the run did not measure are omitted.
+fn table(run: &Run, entries: &[Entry]) -> Table {
+    let condition = run.headline_condition();
+    let is_open_loop = run.plan["rate"].is_number();
+    let (metric, unit) = if is_open_loop {
+        ("booked_p50_ms", text!("summary-p50"))
+    } else {
+        (THROUGHPUT, text!("decision-throughput"))
+    };
+    let mut headings = FIELDS
+        .map(|field| Text::list([field_label(field), unit.clone()]))
+        .to_vec();
+    headings.push(by_id::metric(refusal::RATE));
+    let guards = [
+        text!("summary-unfenced"),
+        text!("summary-lease"),
+        text!("summary-fenced"),
+    ];
+    headings.extend(guards.map(|guard| Text::list([text!("summary-pause"), guard])));
 
-    let mut columns = Vec::new();
-    let mut headings = Vec::new();
-    for field in [Field::Unbatched, Field::Batched] {
-        for &condition in &conditions {
-            let mut parts = vec![field_label(field)];
-            parts.extend(run.plan["vary"].is_object().then(|| condition.label()));
-            headings.push(Text::List(parts));
-            columns.push((field, condition));
-        }
-    }
-    headings.extend([text!("round-trips-heading"), text!("summary-pause")]);
-
-    // Async booking is for bursts, and gives way to the ordinary transactions on the one screen.
-    let has_ordinary = run.ordinary().next().is_some();
-    let mut entries = entries(run);
-    entries.retain(|entry| !has_ordinary || entry.smallest.trial.booking == Booking::Sync);
-
-    let rows = entries.into_iter().map(|entry| {
-        let mut cells = vec![Cell::Text(label(entry.smallest))];
-        for &(field, condition) in &columns {
-            let row = entry.row(run, field, condition);
-            cells.push(if is_open_loop {
-                Cell::number(row.and_then(|row| row.figure("booked_p50_ms")))
-            } else {
-                marked_rate_cell(run, row)
-            });
-        }
-        cells.push(round_trips_cell(entry.smallest));
-        cells.push(pause_cell(run, &entry));
+    let rows = entries.iter().map(|entry| {
+        let measured = FIELDS.map(|field| entry.row(field, condition));
+        let mut cells = vec![Cell::Text(label(entry.rows[0]))];
+        cells.extend(measured.map(|row| metric_cell(run, row, metric)));
+        cells.push(refusals_cell(
+            run,
+            measured[0].or(measured[1]).filter(|_| !is_open_loop),
+        ));
+        cells.extend(GUARDS.map(|guard| entry.pause_cell(guard)));
         cells
     });
     let mut table = Table::new(headings, rows);
-    table.headings[0] = if is_open_loop {
-        text!("summary-p50")
-    } else if has_ordinary {
-        text!("summary-strategies")
-    } else {
-        text!("decision-throughput")
-    };
+    table.headings[0] = titled(run, text!("summary-strategies"));
     table
 }
 
-pub(super) fn marked_rate_cell(run: &Run, row: Option<&Row>) -> Cell {
-    marked_cell(run, row, THROUGHPUT)
-}
-
-/// Shows a metric, with a star if the machine's processor limits it.
-pub(super) fn marked_cell(run: &Run, row: Option<&Row>, metric: &str) -> Cell {
-    match Cell::number(row.and_then(|row| row.figure(metric))) {
-        Cell::Number(value) if row.is_some_and(|it| run.is_processor_bound(it)) => {
-            Cell::Starred(value)
-        }
-        cell => cell,
-    }
-}
-
-pub(super) fn round_trips_cell(row: &Row) -> Cell {
-    let count = row.figure(ROUND_TRIPS);
-    count.map_or(Cell::Missing, |count| Cell::text(format!("{count:.1}")))
-}
-
-/// Charts the measurements that the `recommended` row of `field` was chosen from, fastest first.
-pub(super) fn chart(run: &Run, field: Field, recommended: &Row) -> Option<Chart> {
-    let condition = run.headline_condition();
-    let mut bars: Vec<_> = entries(run)
-        .iter()
-        .filter_map(|entry| bar(run, entry.row(run, field, condition)?, recommended))
-        .collect();
-    bars.sort_by(|a, b| b.value.value.total_cmp(&a.value.value));
-
-    let mut subject = vec![field_label(field)];
-    subject.extend((condition != Condition::BASE).then(|| condition.label()));
-    (!bars.is_empty()).then(|| Chart {
-        id: if field == Field::Batched {
-            "batched"
-        } else {
-            "throughput"
-        }
-        .to_string(),
-        title: text!("summary-chart", subject = Text::List(subject)),
-        plot: Plot::Bars(bars),
-    })
-}
-
-fn bar(run: &Run, row: &Row, recommended: &Row) -> Option<Bar> {
-    let status = match safety_problem(run, row) {
-        _ if label(row) == label(recommended) => Some(Status::Good),
-        Some(Cell::Status {
-            status: Status::Bad,
-            ..
-        }) => Some(Status::Bad),
-        _ => None,
+/// Shows the throughput at both ends of a sweep.
+fn sweep_table(run: &Run, entries: &[Entry]) -> Table {
+    let [first, .., last] = run.summary_conditions()[..] else {
+        return Table::default();
     };
-    Some(Bar {
-        label: label(row),
-        value: row.throughput()?,
-        status,
-    })
+    let columns = FIELDS.map(|field| [(field, first), (field, last)]).concat();
+    let headings = columns
+        .iter()
+        .map(|(field, condition)| Text::list([field_label(*field), condition.label()]));
+    let rows = entries
+        .iter()
+        .filter(|entry| !entry.rows[0].is_control())
+        .map(|entry| {
+            let mut cells = vec![Cell::Text(label(entry.rows[0]))];
+            cells.extend(columns.iter().map(|(field, condition)| {
+                metric_cell(run, entry.row(*field, *condition), THROUGHPUT)
+            }));
+            cells
+        });
+    let mut table = Table::new(headings, rows);
+    table.headings[0] = text!("decision-throughput");
+    table
 }
 
-/// Groups the shortlist, fastest first unless the run is partial.
-fn entries(run: &Run) -> Vec<Entry<'_>> {
-    let mut entries: Vec<_> = distinct(shortlist(run).map(label))
+/// Charts the unbatched or the batched strategies.
+pub(super) fn chart(run: &Run, field: Field) -> Option<Section> {
+    let entries = entries(run);
+    let rows = entries
         .iter()
-        .filter_map(|name| {
-            let rows = || shortlist(run).filter(|row| label(row) == *name);
-            Some(Entry {
-                smallest: rows().min_by_key(|row| row.trial.batch_max)?,
-                largest: rows().max_by_key(|row| row.trial.batch_max)?,
-            })
-        })
-        .collect();
+        .filter_map(|entry| entry.row(field, run.headline_condition()));
+    let bars = bars(run, rows, |row| row.with_booking(row.strategy_label()))?;
+    let id = if field == Field::Batched {
+        "batched"
+    } else {
+        "throughput"
+    };
+    Some(
+        Section::new(
+            chart_title(run, field_label(field)),
+            Text::EMPTY,
+            Table::default(),
+        )
+        .with_chart(id, bars),
+    )
+}
+
+/// Groups the results, fastest first unless the run is partial. The control comes last.
+fn entries(run: &Run) -> Vec<Entry<'_>> {
+    let is_shown =
+        |row: &&Row| row.is_candidate() || (row.is_control() && row.has_guard(Guard::None));
+    let mut rows: Vec<_> = run.results.iter().filter(is_shown).collect();
+    let names = distinct(rows.iter().copied().map(label));
+    rows.sort_by_key(|row| Reverse((row.trial.guard_strength(), row.trial.batch_max)));
+    let entry = |name: Text| Entry {
+        run,
+        rows: rows
+            .iter()
+            .copied()
+            .filter(|row| label(row) == name)
+            .collect(),
+    };
+    let mut entries: Vec<_> = names.into_iter().map(entry).collect();
 
     if !run.is_partial() {
         let condition = run.headline_condition();
-        let speed = |entry: &Entry| run.at(entry.smallest, condition).map_or(0.0, rate);
-        entries.sort_by(|a, b| speed(b).total_cmp(&speed(a)));
-        entries.sort_by_key(|entry| entry.smallest.is_batched());
+        for field in [Field::Batched, Field::Unbatched] {
+            let speed = |entry: &Entry| entry.row(field, condition).map_or(0.0, rate);
+            entries.sort_by(|a, b| speed(b).total_cmp(&speed(a)));
+        }
     }
+    entries.sort_by_key(|entry| entry.rows[0].is_control());
     entries
 }
 
-fn pause_cell(run: &Run, entry: &Entry) -> Cell {
-    let worse = std::cmp::max_by_key(entry.smallest, entry.largest, |row| run.verdict(row));
-    safety_problem(run, worse).unwrap_or_else(|| {
-        let stall = stall_label(worse.stall_before_write());
-        Cell::status(Status::Good, Text::list([text!("verdict-safe"), stall]))
-    })
+impl<'a> Entry<'a> {
+    /// Returns the unbatched or the batched measurement under `condition`. The control has none,
+    /// because most of its orders are invalid.
+    fn row(&self, field: Field, condition: Condition) -> Option<&'a Row> {
+        let row = self
+            .rows
+            .iter()
+            .find(|row| row.is_candidate() && field.contains(self.run, row))?;
+        self.run.at(row, condition)
+    }
+
+    /// Shows what a paused process does to the sale under `guard`.
+    fn pause_cell(&self, guard: Guard) -> Cell {
+        let run = self.run;
+        let guarded = self.rows.iter().filter(|row| row.has_guard(guard));
+        let Some(row) = guarded.max_by_key(|row| run.verdict(row)) else {
+            return Cell::Missing;
+        };
+        if row.is_control() && row.oversold_units() > 0 {
+            return Cell::status(Status::Bad, text!("verdict-control"));
+        }
+        if run
+            .confirmed_faults(row)
+            .any(|fault| fault.oversold_units() > 0)
+        {
+            return Cell::status(Status::Bad, text!("verdict-did-oversell"));
+        }
+        safety_problem(run, row).unwrap_or_else(|| {
+            let stall = stall_label(row.stall_before_write());
+            Cell::status(Status::Good, Text::list([text!("verdict-safe"), stall]))
+        })
+    }
 }
 
 fn field_label(field: Field) -> Text {
@@ -172,10 +198,5 @@ fn field_label(field: Field) -> Text {
 }
 
 fn label(row: &Row) -> Text {
-    row.with_booking(row.strategy_label())
-}
-
-/// Returns the orders per second, or zero if they were not measured.
-pub(super) fn rate(row: &Row) -> f64 {
-    row.throughput().map_or(0.0, |rate| rate.value)
+    row.with_booking(row.trial.qualified_strategy().into())
 }

@@ -1,28 +1,31 @@
 //! The report on a reader's own sale (`compare --requirements`).
 
 use super::decision::{servers_cell, stall_label};
-use super::ordinary::java_reference;
+use super::ordinary::{description, java_reference};
 use super::performance::metrics_table;
 use super::{method, notes, setup};
 use crate::domain::activity::Booking;
-use crate::harness::advise::{Candidate, Ranking, SaleRequirements, assumption, tie, variations};
+use crate::harness::advise::{
+    Candidate, Fit, Ranking, SaleRequirements, assumption, best_first, flag_caveat, variations,
+};
 use crate::harness::bench::metrics::{LATENCY, OWN_SALE};
+use crate::harness::bench::plan::Front;
+use crate::harness::bench::queueing::Demand;
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
 use crate::harness::document::{
-    Cell, Chart, Conclusion, LineChart, MISSING, Plot, Section, Series, Summary, Table,
+    Cell, Chart, Conclusion, LineChart, MISSING, Plot, Section, Series, Status, Summary, Table,
 };
 use crate::harness::run::{Condition, Row, Run, Stall, format_number};
 use crate::harness::text::{Text, text};
 
-/// A longer p99 deserves a warning even if the requirements set no limit.
-const SLOW_P99_MS: f64 = 5000.0;
-
 pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     let requirements = SaleRequirements::of(run);
     let ranking = Ranking::new(run, &requirements);
-    let mut ruled_out = ranking.ruled_out.clone();
-    ruled_out.sort_by(Candidate::by_speed);
-    let candidates = [ranking.ranked.clone(), ruled_out].concat();
+    let candidates = [
+        ranking.ranked.clone(),
+        best_first(ranking.ruled_out.clone()),
+    ]
+    .concat();
 
     let mut conclusion = conclusion(run, &ranking);
     let is_ranked = run.is_ranked();
@@ -37,7 +40,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     notes.extend(assumption(run, &requirements));
     notes.push(provenance(run));
     Summary {
-        lines_max: Summary::LINES_MAX,
+        lines_max: usize::MAX,
         setup: header(run, &requirements),
         conclusions: vec![conclusion],
         warnings: overload(&ranking).into_iter().collect(),
@@ -69,16 +72,41 @@ pub(super) fn sale_table(rows: &[&Row]) -> Table {
 }
 
 pub(super) fn load_label(row: &Row) -> Option<Text> {
-    Some(text!(
+    row.trial.demand().map(demand_label)
+}
+
+pub(in crate::harness::report) fn demand_label(demand: Demand) -> Text {
+    text!(
         "own-sale-load",
-        units = format_number(row.trial.stock.into()),
-        buyers = format_number(row.trial.buyers()? as f64),
-        seconds = format_number(row.trial.lasts_ms? as f64 / 1e3)
-    ))
+        units = format_number(demand.units),
+        buyers = format_number(demand.buyers),
+        seconds = format_number(demand.buyers / demand.buyers_per_s)
+    )
+}
+
+/// Only a design that is shown to answer winners and losers in time gets a tick.
+pub(in crate::harness::report) fn fit_cell(candidate: &Candidate) -> Cell {
+    let assessment = candidate.assess();
+    match assessment.fit {
+        Fit::Fails => Cell::status(Status::Bad, text!("fit-fails")),
+        _ if !candidate.objections().is_empty() => {
+            Cell::status(Status::Bad, text!("fit-ruled-out"))
+        }
+        Fit::Holds if assessment.ignores_losers => {
+            Cell::status(Status::Unknown, text!("fit-losers-unknown"))
+        }
+        Fit::Holds => Cell::status(Status::Good, text!("fit-holds")),
+        Fit::Slow if assessment.sale.is_some() => {
+            Cell::status(Status::Unknown, text!("fit-was-slow"))
+        }
+        Fit::Slow => Cell::status(Status::Unknown, text!("fit-slow")),
+        Fit::Marginal => Cell::status(Status::Unknown, text!("map-marginal")),
+        Fit::Unmeasured => Cell::status(Status::Unknown, text!("fit-unmeasured")),
+    }
 }
 
 /// Shows the time to sell out, or else the units that were sold.
-pub(super) fn sell_out_cell(row: &Row) -> Cell {
+fn sell_out_cell(row: &Row) -> Cell {
     let units = row
         .figure("units_sold")
         .map_or(MISSING.to_string(), format_number);
@@ -100,56 +128,50 @@ fn header(run: &Run, requirements: &SaleRequirements) -> Text {
 }
 
 fn conclusion(run: &Run, ranking: &Ranking) -> Conclusion {
-    let (headline, reasons) = if !run.is_ranked() {
-        (
+    let mut conclusion = if !run.is_ranked() {
+        Conclusion::new(
             text!("summary-no-recommendation"),
             vec![run.outcome.summary()],
         )
     } else if let Some(best) = ranking.recommended() {
-        let headline = text!("own-sale-choice", row = best.row.short_label());
-        (headline, vec![Text::Sentences(achievements(ranking, best))])
-    } else if !ranking.ranked.is_empty() {
-        (text!("own-sale-overloaded"), Vec::new())
+        let mut sentences = Vec::from_iter(description(&best.row.trial));
+        sentences.extend(best.speed_reasons());
+        sentences.extend((best.row.trial.front() == Some(Front::Flag)).then(flag_caveat));
+        sentences.extend(java_reference(best.row));
+        Conclusion::new(
+            text!("own-sale-choice", row = best.row.short_label()),
+            vec![Text::Sentences(sentences)],
+        )
+    } else if ranking.ranked.is_empty() {
+        no_choice(ranking)
     } else {
-        (text!("own-sale-none"), Vec::from_iter(closest(ranking)))
-    };
-    Conclusion {
-        headline,
-        reasons,
-        chart: chart(run),
-    }
-}
-
-/// Names the fastest of the candidates that are too slow, and by how much it is.
-pub(in crate::harness::report) fn closest(ranking: &Ranking) -> Option<Text> {
-    let closest = ranking.closest()?;
-    Some(text!(
-        "own-sale-closest",
-        row = closest.row.short_label(),
-        objections = Text::Sentences(closest.objections())
-    ))
-}
-
-/// States how the recommended candidate did, including what no requirement ruled out.
-fn achievements(ranking: &Ranking, best: Candidate) -> Vec<Text> {
-    let mut sentences = best.speed_reasons();
-    let p99_ms = best.row.worst_p99_ms().unwrap_or_default();
-    match best.requirements.p99_ms {
-        Some(limit) => sentences.push(text!("own-sale-met-p99", limit = format_number(limit))),
-        None if p99_ms > SLOW_P99_MS => {
-            let seconds = format_number(p99_ms / 1e3);
-            sentences.push(text!("own-sale-slow", seconds = seconds));
-
-            let undecided = best.row.figure("undecided_buyers").unwrap_or_default();
-            if undecided > 0.0 {
-                sentences.push(text!("own-sale-gave-up", count = format_number(undecided)));
-            }
+        Conclusion {
+            headline: text!("own-sale-overloaded"),
+            ..no_choice(ranking)
         }
-        None => {}
-    }
-    sentences.extend(tie(ranking));
-    sentences.extend(java_reference(best.run, best.row));
-    sentences
+    };
+    conclusion.chart = chart(run);
+    conclusion
+}
+
+/// Says that nothing can be recommended, which candidate comes closest, and what limits it.
+pub(in crate::harness::report) fn no_choice(ranking: &Ranking) -> Conclusion {
+    let Some(closest) = ranking.closest() else {
+        return Conclusion::new(text!("own-sale-none"), Vec::new());
+    };
+    let headline = if ranking.ranked.is_empty() {
+        text!("own-sale-none-holds")
+    } else {
+        text!("advice-none-shown")
+    };
+    let reason = text!(
+        "own-sale-closest",
+        row = closest.row.label(),
+        objections = Text::Sentences(closest.speed_reasons())
+    );
+    let mut sentences = vec![reason];
+    sentences.extend(java_reference(closest.row));
+    Conclusion::new(headline, vec![Text::Sentences(sentences)])
 }
 
 /// Explains each candidate that looks good in the table, but fails another requirement.
@@ -157,7 +179,7 @@ fn fast_but_ruled_out(ranking: &Ranking) -> Vec<Text> {
     let fast = ranking
         .ruled_out
         .iter()
-        .filter(|it| it.is_shown_fast_enough());
+        .filter(|it| it.assess().fit <= Fit::Slow);
     fast.map(|it| {
         text!(
             "own-sale-fast-but",
@@ -183,7 +205,7 @@ fn overload(ranking: &Ranking) -> Option<Text> {
     let unjudged: Vec<_> = ranking
         .ranked
         .iter()
-        .filter(|it| !it.is_shown_fast_enough())
+        .filter(|it| it.assess().fit == Fit::Unmeasured)
         .collect();
     let delay_ms = unjudged
         .iter()
@@ -204,18 +226,21 @@ fn table(candidates: &[Candidate]) -> Table {
         Text::list([text!("own-sale-losers"), text!("own-sale-percentiles")]),
         "503s".into(),
         text!("summary-servers"),
+        text!("result"),
     ];
-    let rows = candidates.iter().map(|Candidate { row, .. }| {
+    let rows = candidates.iter().map(|candidate| {
+        let row = candidate.row;
         let number = |name| row.figure(name).map_or(MISSING.to_string(), format_number);
         let latencies = |p50, p99| Cell::text(format!("{} / {}", number(p50), number(p99)));
         let retried = row.figure("retried_share").unwrap_or_default();
         vec![
-            Cell::Text(row.short_label()),
+            Cell::Text(row.design_label()),
             sell_out_cell(row),
             latencies("winner_p50_ms", "winner_p99_ms"),
             latencies("loser_p50_ms", "loser_p99_ms"),
             Cell::text(format!("{:.0}%", retried * 100.0)),
             servers_cell(row),
+            fit_cell(candidate),
         ]
     });
     Table::new(headings, rows)
@@ -275,10 +300,17 @@ fn risks(run: &Run, row: &Row) -> Text {
 }
 
 fn provenance(run: &Run) -> Text {
-    let mut facts = Vec::from_iter(setup::machine_fact(run, "cpu").map(Text::from));
-    facts.extend(setup::machine(run, &[Condition::BASE]));
+    let mut facts = setup::machine(run, &[Condition::BASE]);
     facts.extend(setup::unknown_encryption(run));
     let mut sentences = vec![text!("own-sale-measured", facts = Text::List(facts))];
+    let repeated: Vec<_> = run.choices().filter(|row| row.trials > 1).collect();
+    if let Some(first) = repeated.first() {
+        sentences.push(text!(
+            "own-sale-repeated",
+            rows = Text::list(repeated.iter().map(|row| row.short_label())),
+            count = first.trials
+        ));
+    }
     sentences.extend(notes::flattery(run));
     Text::Sentences(sentences)
 }

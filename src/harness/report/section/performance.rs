@@ -1,6 +1,6 @@
 //! The detailed tables of throughput and cost.
 
-use crate::harness::bench::metrics::{ANSWERS, COST, FLOW, Metric, SPEED};
+use crate::harness::bench::metrics::{ANSWERS, COST, FLOW, Metric, SPEED, refusal};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Condition, Incomparable, Row, Run, Standing};
 use crate::harness::text::{Text, by_id, text};
@@ -52,6 +52,42 @@ pub(super) fn cost(run: &Run) -> Option<Section> {
     note.retain(|sentence| *sentence != Text::EMPTY);
     (!rows.is_empty())
         .then(|| Section::new(text!("cost-title"), Text::Sentences(note), table).collapsed())
+}
+
+/// Reports both rates under the summary's condition, and what each buyer costs the database.
+pub(super) fn database_cost(run: &Run) -> Option<Section> {
+    let costs = [
+        "statements_per_winner",
+        "statements_per_loser",
+        "database_cpu_us",
+        "loser_database_cpu_us",
+    ];
+    let mut headings = vec![text!("decision-throughput"), by_id::metric(refusal::RATE)];
+    headings.extend(costs.map(|name| match name {
+        "database_cpu_us" => text!("buyers-winner-cpu"),
+        _ => by_id::metric(name),
+    }));
+
+    let designs = run.ordinary().chain(run.choices());
+    let measured = designs.filter_map(|row| run.at(row, run.headline_condition()));
+    let rows: Vec<_> = measured
+        .filter_map(|row| {
+            let mut cells = vec![
+                Cell::Text(row.configuration_label()),
+                Cell::Rate(row.throughput()?),
+                Cell::Rate(row.metric(refusal::RATE)?),
+            ];
+            cells.extend(costs.map(|name| Cell::number(row.figure(name))));
+            Some(cells)
+        })
+        .collect();
+    (!rows.is_empty()).then(|| {
+        Section::new(
+            text!("buyers-title"),
+            text!("buyers-note"),
+            Table::new(headings, rows),
+        )
+    })
 }
 
 /// Says that a table is not about the condition of the summary, if it is not.

@@ -74,13 +74,24 @@ pub(in crate::harness::report) fn load(run: &Run, conditions: &[Condition]) -> V
     facts
 }
 
-/// States the cores, the time of an fsync, and the round trip and encryption of the database's link.
+/// States the processor, the time of an fsync, and the round trip and encryption of the database's link.
 pub(in crate::harness::report) fn machine(run: &Run, conditions: &[Condition]) -> Vec<Text> {
     let mut facts = Vec::new();
     if !run.is_remote() {
-        facts.extend(machine_fact(run, "cores").map(|count| text!("setup-cores", count = count)));
+        facts.extend(
+            run.machine_fact("cpu")
+                .filter(|it| !it.is_empty())
+                .map(Text::from),
+        );
+        facts.extend(
+            run.machine_fact("cores")
+                .map(|count| text!("setup-cores", count = count)),
+        );
     }
-    facts.extend(machine_fact(run, FSYNC_FIELD).map(|ms| text!("setup-fsync", ms = ms)));
+    facts.extend(
+        run.machine_fact(FSYNC_FIELD)
+            .map(|ms| text!("setup-fsync", ms = ms)),
+    );
 
     let shown = if run.varied_parameter() == Some(Parameter::RttMs) {
         conditions
@@ -107,13 +118,6 @@ pub(in crate::harness::report) fn machine(run: &Run, conditions: &[Condition]) -
 pub(super) fn unknown_encryption(run: &Run) -> Option<Text> {
     let has_link = run.results.first()?.product != Product::Sqlite && !run.is_remote();
     (has_link && run.database_fact(TLS_FIELD).is_none()).then(|| text!("setup-tls-unknown"))
-}
-
-pub(in crate::harness::report) fn machine_fact<'a>(run: &'a Run, name: &str) -> Option<&'a str> {
-    run.environment
-        .get("machine")?
-        .get(name)
-        .map(String::as_str)
 }
 
 /// Returns the median of the rows' measured round trips.

@@ -1,42 +1,48 @@
-//! What a run says about the spike: the summary's answer and table, and every metric.
+//! The sections on the real sales of a comparison: the spike, and the checks of the map.
 
-use super::overview::marked_cell;
-use super::own_sale::{load_label, sale_table, sell_out_cell};
+use super::map::wait;
+use super::own_sale::{demand_label, load_label, sale_table};
+use crate::harness::advise::MapCell;
+use crate::harness::bench::queueing::Waits;
 use crate::harness::bench::spike::SPIKE_LIMIT;
-use crate::harness::document::{Cell, Conclusion, Section, Table};
-use crate::harness::run::{LOSER_P99, RedisInFront, Run, format_number};
-use crate::harness::text::{by_id, text};
+use crate::harness::document::{Cell, Section, Status, Table};
+use crate::harness::run::Run;
+use crate::harness::text::text;
 
-const STATEMENTS: &str = "statements_per_buyer";
-
-pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
-    Some(Conclusion {
-        headline: text!("spike-question"),
-        reasons: vec![RedisInFront::answer(run, &run.redis_in_front())?],
-        chart: None,
-    })
-}
-
-pub(super) fn table(run: &Run) -> Table {
-    let spikes = run.spikes();
-    let headings = [
-        text!("own-sale-time"),
-        by_id::metric(LOSER_P99),
-        by_id::metric(STATEMENTS),
-    ];
-    let rows = spikes.iter().map(|row| {
-        vec![
-            Cell::Text(row.configuration_label()),
-            sell_out_cell(row),
-            marked_cell(run, Some(row), LOSER_P99),
-            Cell::number(row.figure(STATEMENTS)),
-        ]
-    });
-    let mut table = Table::new(headings, rows);
-    if let Some(buyers) = spikes.first().and_then(|row| row.trial.buyers()) {
-        table.headings[0] = text!("spike-heading", buyers = format_number(buyers as f64));
+/// Compares each real sale with the model's prediction.
+pub(super) fn checks(map: &[MapCell]) -> Option<Section> {
+    let mut rows = Vec::new();
+    for cell in map {
+        for check in &cell.checks {
+            let result = match (check.contradicts(), check.has_held) {
+                (false, _) => Cell::status(Status::Good, text!("checks-confirmed")),
+                (true, true) => Cell::status(Status::Unknown, text!("checks-better")),
+                (true, false) => Cell::status(Status::Bad, text!("checks-worse")),
+            };
+            rows.push(vec![
+                Cell::Text(check.sale.configuration_label()),
+                Cell::Text(demand_label(cell.demand)),
+                Cell::number(check.predicted.waits.map(Waits::longest_s)),
+                Cell::number(Some(check.predicted.distance_s)),
+                Cell::Text(wait(check.sale)),
+                result,
+            ]);
+        }
     }
-    table
+    let headings = [
+        text!("checks-sale"),
+        text!("checks-predicted"),
+        text!("checks-cautious"),
+        text!("checks-measured"),
+        text!("result"),
+    ];
+    (!rows.is_empty()).then(|| {
+        Section::new(
+            text!("checks-title"),
+            text!("checks-note"),
+            Table::new(headings, rows),
+        )
+    })
 }
 
 pub(super) fn section(run: &Run) -> Option<Section> {

@@ -1,31 +1,30 @@
 //! The first screen of a report on a comparison or a fault run.
 
 use super::decision::shortlist;
-use super::{conclusions, faults, notes, ordinary, overview, own_sale, setup, spike};
-use crate::harness::advise::{Field, Ranking, SaleRequirements};
+use super::{faults, map, notes, overview, own_sale, setup};
+use crate::harness::advise::{Field, MapCell, Ranking, SaleRequirements};
 use crate::harness::bench::check::Verdict;
-use crate::harness::document::Summary;
+use crate::harness::document::{Conclusion, Summary};
 use crate::harness::run::{Expectation, Outcome, Row, Run};
 use crate::harness::text::{Text, text};
 
 /// The most names or objections that the summary lists at once.
 const LISTED_MAX: usize = 3;
-/// With the path of the report, a comparison prints at most 45 lines.
-const COMPARISON_LINES_MAX: usize = 44;
 
 /// `dir` is the run's directory, quoted for a shell.
-pub(super) fn summary(run: &Run, dir: &str) -> Summary {
+pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
     let mut summary = if run.results.is_empty() && !run.faults.is_empty() {
         of_faults(run)
     } else if run.is_own_sale() {
         own_sale::summary(run, dir)
     } else {
-        of_comparison(run)
+        of_comparison(run, cells)
     };
     if run.is_partial() {
-        let advice = vec![text!("summary-partial-advice")];
-        summary.conclusions =
-            Summary::new(Text::EMPTY, text!("summary-partial"), advice).conclusions;
+        summary.conclusions[0] = Conclusion::new(
+            text!("summary-partial"),
+            vec![text!("summary-partial-advice")],
+        );
     }
     if run.outcome == Outcome::Unknown && run.is_ranked() && !run.results.is_empty() {
         summary.warnings.push(text!("summary-inconclusive"));
@@ -45,39 +44,42 @@ fn of_faults(run: &Run) -> Summary {
     }
 }
 
-fn of_comparison(run: &Run) -> Summary {
-    let reasons = match run.outcome {
-        Outcome::Held | Outcome::Unknown => objections(run),
-        outcome => vec![outcome.summary()],
+/// Answers how the strategies compare, and what to build. A run that cannot answer the second
+/// question says so first.
+fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
+    let comparison = overview::conclusion(run);
+    let conclusions = if cells.is_empty() {
+        let reasons = if run.is_ranked() {
+            objections(run)
+        } else {
+            vec![run.outcome.summary()]
+        };
+        vec![
+            Conclusion::new(text!("summary-no-recommendation"), reasons),
+            comparison,
+        ]
+    } else {
+        vec![comparison, map::conclusion(run, cells)]
     };
-    let mut summary = Summary {
+    Summary {
+        setup: setup::header(run),
+        conclusions,
         warnings: notes::client_bound(run).into_iter().collect(),
-        tables: vec![
-            spike::table(run),
-            ordinary::table(run),
-            overview::table(run),
-        ],
-        lines_max: COMPARISON_LINES_MAX,
+        tables: Vec::new(),
+        lines_max: usize::MAX,
         notes: notes::notes(run),
         next: Some(text!("summary-own-sale")),
-        ..Summary::new(
-            setup::header(run),
-            text!("summary-no-recommendation"),
-            reasons,
-        )
-    };
-    let conclusions = conclusions::all(run);
-    if !conclusions.is_empty() {
-        summary.conclusions = conclusions;
     }
-    summary.conclusions.extend(spike::conclusion(run));
-    summary
 }
 
-/// Explains why no configuration qualifies although the run is ranked.
+/// Explains why there is no map although the run is ranked.
 fn objections(run: &Run) -> Vec<Text> {
     let requirements = SaleRequirements::default();
-    Ranking::of(run, &requirements, Field::All, run.headline_condition())
+    let ranking = Ranking::of(run, &requirements, Field::All, run.headline_condition());
+    if let Some(simplest) = ranking.ranked.first() {
+        return vec![text!("summary-no-rates", row = simplest.row.label())];
+    }
+    ranking
         .ruled_out
         .into_iter()
         .filter(|candidate| shortlist(run).any(|row| row.name == candidate.row.name))

@@ -2,7 +2,7 @@
 
 use super::decision::rate_cell;
 use super::distinct;
-use super::overview::round_trips_cell;
+use super::rates::round_trips_cell;
 use crate::harness::bench::plan::{FITTED_RTT_MS, Parameter};
 use crate::harness::document::{Cell, LineChart, Plot, Section, Series, Table};
 use crate::harness::run::{Condition, Model, Point, Row, Run};
@@ -38,7 +38,10 @@ pub(super) fn section(run: &Run) -> Option<Section> {
     }
 
     let (title, note) = if is_network {
-        (text!("network-title"), text!("network-note"))
+        (
+            text!("network-title"),
+            Text::Sentences(vec![text!("network-note"), text!("slope-note")]),
+        )
     } else {
         (
             text!("sweep-title"),
@@ -81,7 +84,7 @@ fn table(run: &Run, configurations: &[&Row], conditions: &[Condition]) -> Table 
         let model = run.model(row);
         let mut cells = vec![Cell::Text(row.configuration_label())];
         cells.extend(measured().map(rate_cell));
-        cells.push(round_trips_cell(row));
+        cells.push(round_trips_cell(run, row));
         cells.extend(measured().map(|point| error_cell(model, point)));
         cells
     });

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::slices::{sliced_run, speed_of};
-use super::{Finished, Language, Report, Sale, advise, flashlock, replace, run_of};
+use super::{Finished, Language, Report, Sale, Trial, advise, flashlock, replace, run_of};
 
 const SIMPLEST: &str = "db-conditional-update";
 /// A synthetic slice lasts for three responses, of which two are orders.
@@ -88,15 +88,15 @@ fn report(dir: &TempDir) -> Report {
 
 #[test]
 fn a_sweep_recommends_from_the_values_that_were_asked_for() {
-    let dir = sweep("hold_ms", &[5.0], buckets_gain);
+    let dir = sweep("hold_ms", &[10.0], buckets_gain);
     let Report { json, markdown, .. } = report(&dir);
     assert_eq!(json["recommendation"], "db-buckets");
     assert!(
-        markdown.contains("as few requests as possible: db-buckets"),
+        markdown.replace(' ', "").contains("|100|db-buckets|"),
         "{markdown}"
     );
     assert!(
-        markdown.contains("Unbatched, hold_ms=5: orders/s"),
+        markdown.contains("Unbatched, hold_ms=10: orders/s"),
         "{markdown}"
     );
     assert!(!markdown.contains("sweep.svg"), "one value draws no line");
@@ -106,13 +106,11 @@ fn a_sweep_recommends_from_the_values_that_were_asked_for() {
         SIMPLEST
     );
 
-    let dir = sweep("hold_ms", &[0.0, 5.0], buckets_gain);
+    let dir = sweep("hold_ms", &[0.0, 10.0], buckets_gain);
     let Report { json, markdown, .. } = report(&dir);
     let winners = [0, 1].map(|index| &json["recommendations"][index]["unbatched"]["name"]);
     assert_eq!(winners, [SIMPLEST, "db-buckets"]);
-    assert!(
-        markdown.contains("at hold_ms=0: db-conditional-update") && markdown.contains("sweep.svg")
-    );
+    assert!(markdown.contains("Unbatched, hold_ms=0") && markdown.contains("sweep.svg"));
     assert_eq!(
         advise(dir.path(), "hold_ms = 0")["ranked"][0]["name"],
         SIMPLEST
@@ -122,7 +120,7 @@ fn a_sweep_recommends_from_the_values_that_were_asked_for() {
 #[test]
 fn a_default_run_leads_with_the_delay_and_keeps_its_loopback_fields() {
     let dir = sweep("rtt_ms", &[1.0], |strategy, ms| {
-        buckets_gain(strategy, 3.0 * ms)
+        buckets_gain(strategy, 10.0 * ms)
     });
     write_plan(dir.path(), &json!({}));
     let Report { json, markdown, .. } = report(&dir);
@@ -131,7 +129,7 @@ fn a_default_run_leads_with_the_delay_and_keeps_its_loopback_fields() {
         [SIMPLEST; 2]
     );
     assert!(
-        markdown.contains("as few requests as possible: db-buckets"),
+        markdown.replace(' ', "").contains("|100|db-buckets|"),
         "{markdown}"
     );
     let (summary, details) = markdown.split_once("## Performance").unwrap();
@@ -188,10 +186,21 @@ fn a_default_run_fits_its_round_trips_between_1_and_3_ms() {
     assert!((count.unwrap() - 3.0).abs() < 0.01, "{count:?}");
     assert_eq!(json["recommendations"].as_array().unwrap().len(), 2);
     assert!(!json["curves"].to_string().contains("rtt_ms 3"));
+
+    // The slope is printed only if the same blocks measured both delays.
+    for is_interleaved in [false, true] {
+        write_plan(dir.path(), &json!({"interleaves_delays": is_interleaved}));
+        let Report { json, markdown, .. } = report(&dir);
+        assert_eq!(
+            json["results"][1]["model"]["is_slope_reliable"],
+            is_interleaved
+        );
+        assert_eq!(markdown.contains("| 3.0 "), is_interleaved, "{markdown}");
+    }
 }
 
 #[test]
-fn a_p99_is_unknown_unless_the_queue_alone_exceeds_it() {
+fn a_p99_within_the_margin_of_the_model_gets_no_tick() {
     let dir = sweep("rtt_ms", &[1.0], buckets_gain);
     let file = dir.path().join("sale.toml");
     let screen = |requirements: &str| {
@@ -201,9 +210,9 @@ fn a_p99_is_unknown_unless_the_queue_alone_exceeds_it() {
         output.split_whitespace().collect::<Vec<_>>().join(" ")
     };
 
-    let unknown = screen("p99_ms = 1");
+    let unknown = screen("p99_ms = 1\npeak_rate_per_s = 10");
     assert!(
-        unknown.contains("? p99 unknown") && !unknown.contains('✓'),
+        unknown.contains("? borderline") && !unknown.contains('✓'),
         "{unknown}"
     );
     assert!(unknown.contains("This assumes transactions like flashlock's"));
@@ -222,28 +231,20 @@ fn a_p99_is_unknown_unless_the_queue_alone_exceeds_it() {
 }
 
 #[test]
-fn a_tie_always_goes_to_the_simpler_strategy() {
-    let choices: Vec<_> = (1..=10)
-        .map(|seed| report(&sliced_run(seed, speed_of("db-advisory", 1.1))).json)
-        .map(|json| json["recommendations"][0]["unbatched"].clone())
-        .collect();
-    for (winner, rival) in [(SIMPLEST, "db-advisory"), ("db-advisory", SIMPLEST)] {
-        let won: Vec<_> = choices.iter().filter(|it| it["name"] == winner).collect();
-        assert!(!won.is_empty(), "{choices:?}");
-        for choice in won {
-            let is_tied = choice["tied_with"]
+fn only_a_rival_of_the_same_speed_is_tied_with_the_simplest() {
+    for (speed, is_tied) in [(1.0, true), (2.0, false)] {
+        let json = report(&sliced_run(1, speed_of("db-advisory", speed))).json;
+        let choice = &json["recommendations"][0]["unbatched"];
+        assert_eq!(choice["name"], SIMPLEST);
+        assert_eq!(
+            choice["tied_with"]
                 .as_array()
                 .unwrap()
-                .contains(&json!(rival));
-            assert_eq!(is_tied, winner == SIMPLEST, "{choice}");
-        }
+                .contains(&json!("db-advisory")),
+            is_tied,
+            "{choice}"
+        );
     }
-
-    let clear = report(&sliced_run(1, speed_of("db-advisory", 2.0))).json;
-    assert_eq!(
-        clear["recommendations"][0]["unbatched"]["tied_with"],
-        json!([])
-    );
 }
 
 /// Creates a run whose batched strategy books 1,000 orders/s, and then the rates of `steps` as its
@@ -289,12 +290,7 @@ fn only_a_saturated_rate_is_a_threshold() {
         let dir = saturation(steps);
         let markdown = report(&dir).markdown;
         assert_eq!(
-            markdown.contains("It saturates at 2,100"),
-            is_saturated,
-            "{markdown}"
-        );
-        assert_eq!(
-            markdown.contains("use redis-lua with async"),
+            markdown.contains("| 2,100 (1,024 clients)"),
             is_saturated,
             "{markdown}"
         );
@@ -303,9 +299,45 @@ fn only_a_saturated_rate_is_a_threshold() {
         let is_ranked = advice["ranked"][0]["name"] == "db-conditional-update, batch 64";
         assert_eq!(is_ranked, !is_saturated, "{advice}");
     }
+}
 
-    let markdown = report(&saturation(&[7000.0, 7100.0])).markdown;
-    assert!(!markdown.contains("use redis-lua with async"), "{markdown}");
+#[test]
+fn the_map_asks_for_a_queue_only_where_batching_does_not_hold() {
+    for (steps, needs) in [([1000.0, 1000.0], "queue"), ([7000.0, 7100.0], "batching")] {
+        let dir = saturation(&steps);
+        let environment = json!({"redis": {"an answer survives": "second"}});
+        std::fs::write(dir.path().join("environment.json"), environment.to_string()).unwrap();
+        let json = report(&dir).json;
+        let mut cells = json["map"].as_array().unwrap().iter();
+        let cell = cells
+            .find(|it| it["units"] == 1000.0 && it["buyers_per_s"] == 10_000.0)
+            .unwrap();
+        assert_eq!(cell["needs"], needs, "{cell}");
+    }
+}
+
+#[test]
+fn a_capacity_that_its_own_trial_refutes_is_marked() {
+    for (ms_per_order, is_refuted) in [(0.1, false), (10.0, true)] {
+        let dir = run_of(&[Sale::sold_out(SIMPLEST), Sale::oversold("no-lock")]);
+        let trial = Trial {
+            strategy: SIMPLEST.into(),
+            guard: "none".into(),
+            rate: Some(100.0),
+            lasts_ms: Some(5000),
+            load_percent: Some(70),
+            ..Trial::default()
+        };
+        Sale {
+            orders: 300,
+            ms_per_order,
+            ..Sale::sold_out(SIMPLEST)
+        }
+        .write_as(&trial, dir.path());
+        let Report { json, markdown, .. } = report(&dir);
+        assert_eq!(json["results"][0]["is_capacity_refuted"], is_refuted);
+        assert_eq!(markdown.contains("refuted by this trial"), is_refuted);
+    }
 }
 
 #[test]
@@ -376,14 +408,21 @@ fn a_slow_sale_mentions_buyers_who_gave_up_only_if_there_are_any() {
         replace(dir.path(), SIMPLEST, &[(r#""rate":null"#, &rate)]);
         let requirements = json!({"stock": 2, "buyers": buyers});
         write_plan(dir.path(), &json!({ "requirements": requirements }));
-        report(&dir).markdown
+        report(&dir)
     };
 
     // Three buyers receive a response, the last after six seconds.
-    let served = page(3);
+    let served = page(3).markdown;
     assert!(served.contains("But its p99 was 6"), "{served}");
     assert!(!served.contains("of the buyers gave up"), "{served}");
-    let abandoned = page(5);
+    let Report {
+        json,
+        markdown: abandoned,
+        ..
+    } = page(5);
+    assert!(abandoned.contains("## No design holds"), "{abandoned}");
+    assert_eq!(json["recommendation"], SIMPLEST);
+    assert_eq!(json["recommendation_holds"], false);
     assert!(abandoned.contains("2 of the buyers gave up"), "{abandoned}");
 }
 

@@ -69,11 +69,11 @@ fn changes(run: &TempDir, baseline: &TempDir) -> Vec<String> {
 }
 
 #[test]
-fn noise_does_not_choose_the_recommendation_but_speed_does() {
+fn noise_is_not_called_faster_but_speed_is() {
     for seed in 1..=5 {
-        for (speed, expected) in [(1.0, "db-conditional-update"), (1.3, "db-advisory")] {
-            let run = sliced_run(seed, speed_of("db-advisory", speed));
-            assert_eq!(report(&run).json["recommendation"], expected, "seed {seed}");
+        for (speed, count) in [(1.0, 0), (1.3, 1)] {
+            let markdown = report(&sliced_run(seed, speed_of("db-advisory", speed))).markdown;
+            assert_eq!(markdown.matches("| faster ").count(), count, "seed {seed}");
         }
     }
 }
@@ -89,7 +89,7 @@ fn no_difference_counts_if_the_a_a_check_fails() {
     });
     let Report { json, markdown, .. } = report(&run);
     assert_eq!(json["validity"]["passes_a_a_check"], false);
-    assert_eq!(json["recommendation"], "db-conditional-update");
+    assert!(!markdown.contains("| faster "));
     assert!(markdown.contains("identical configurations differed"));
 }
 

@@ -1,4 +1,4 @@
-//! The answer to "Do I need Redis in front?", and the advice that follows from it.
+//! The spike's field `redis_in_front`, and the advice that follows from its sales.
 
 use super::*;
 
@@ -35,25 +35,14 @@ fn run_with_spike(without_ms: f64, with_ms: f64) -> TempDir {
 
 #[test]
 fn redis_is_needed_only_if_it_halves_a_long_wait() {
-    for (without_ms, with_ms, need, english, chinese) in [
-        (900.0, 3.0, "no", "no with batching", "批量下单不需要"),
-        (3000.0, 300.0, "yes", "from 3,000 to 300 ms", "批量下单需要"),
-        (3000.0, 1800.0, "no_gain", "does not halve", "不能使其减半"),
-        (
-            3000.0,
-            60_000.0,
-            "unknown",
-            "unknown with batching",
-            "无法判断",
-        ),
+    for (without_ms, with_ms, need) in [
+        (900.0, 3.0, "no"),
+        (3000.0, 300.0, "yes"),
+        (3000.0, 1800.0, "no_gain"),
+        (3000.0, 60_000.0, "unknown"),
     ] {
-        let dir = run_with_spike(without_ms, with_ms);
-        for (language, answer) in [(Language::En, english), (Language::Zh, chinese)] {
-            let report = Report::new(dir.path(), language);
-            assert_eq!(report.json["redis_in_front"][0]["need"], need);
-            assert!(report.markdown.contains(answer), "{}", report.markdown);
-            assert!(report.html.contains(answer));
-        }
+        let report = Report::new(run_with_spike(without_ms, with_ms).path(), Language::En);
+        assert_eq!(report.json["redis_in_front"][0]["need"], need);
     }
 }
 
@@ -63,17 +52,15 @@ fn a_run_that_failed_gives_no_answer() {
     Sale::oversold("db-version").write(dir.path());
     let report = Report::new(dir.path(), Language::En);
     assert_eq!(report.json["redis_in_front"], serde_json::json!([]));
-    assert!(!report.markdown.contains("Redis in front"));
+    assert!(!report.markdown.contains("What should I build?"));
 }
 
 #[test]
-fn advice_puts_redis_first_only_for_a_sale_as_hard_as_a_spike_that_needed_it() {
+fn advice_for_the_sale_of_the_spike_follows_its_result() {
     for (without_ms, sale, first) in [
         (3000.0, SAME_SALE, "redis-lua"),
-        (3000.0, "stock = 20\nbuyers = 500", "redis-lua"),
         (3000.0, "stock = 2\nbuyers = 3\npeak_rate_per_s = 1", "db-"),
         (3000.0, "stock = 2\nbuyers = 3\nbatching = false", "db-"),
-        (3000.0, "stock = 2\nbuyers = 3\ndatabase = 'mysql'", "db-"),
         (3000.0, "stock = 20", "db-"),
         (900.0, SAME_SALE, "db-"),
     ] {

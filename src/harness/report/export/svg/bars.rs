@@ -1,7 +1,7 @@
 //! A horizontal bar chart with confidence intervals.
 
 use super::{Canvas, ticks};
-use crate::harness::document::{Bar, Status};
+use crate::harness::document::Bar;
 use crate::harness::run::format_number;
 use crate::harness::text::{Language, Text, text};
 
@@ -14,6 +14,8 @@ const ROW_HEIGHT: f64 = 24.0;
 const BAR_HALF_HEIGHT: f64 = 8.0;
 /// An interval is cut off at this multiple of the longest bar, so that the bars stay legible.
 const AXIS_FACTOR_MAX: f64 = 1.6;
+/// The highlighting of a bar does not rely on colour alone.
+const UNSAFE_MARK: &str = "✗";
 
 pub(super) fn draw(title: &Text, bars: &[Bar], language: Language) -> Canvas {
     let bottom = PLOT_TOP + ROW_HEIGHT * bars.len() as f64;
@@ -27,17 +29,11 @@ pub(super) fn draw(title: &Text, bars: &[Bar], language: Language) -> Canvas {
         canvas.text("middle muted", x(tick), bottom + 10.0, &tick.into());
     }
 
-    let mut legend = Vec::new();
     for (index, bar) in bars.iter().enumerate() {
         let y = PLOT_TOP + ROW_HEIGHT * (index as f64 + 0.5);
-        let mut class = "bar";
-        if let Some(mark) = Mark::of(bar) {
-            class = mark.class;
-            canvas.text(class, 2.0, y, &mark.symbol.into());
-            let entry = text!("labelled", label = mark.symbol, content = mark.meaning);
-            if !legend.contains(&entry) {
-                legend.push(entry);
-            }
+        let class = if bar.is_unsafe { "unsafe" } else { "bar" };
+        if bar.is_unsafe {
+            canvas.text(class, 2.0, y, &UNSAFE_MARK.into());
         }
 
         canvas.text("", 18.0, y, &bar.label);
@@ -60,33 +56,15 @@ pub(super) fn draw(title: &Text, bars: &[Bar], language: Language) -> Canvas {
             }
         }
     }
-    canvas.text("muted", 2.0, bottom + 30.0, &Text::Clauses(legend));
-    canvas
-}
-
-/// The highlighting of a bar, which does not rely on colour alone.
-struct Mark {
-    class: &'static str,
-    symbol: &'static str,
-    meaning: Text,
-}
-
-impl Mark {
-    fn of(bar: &Bar) -> Option<Self> {
-        match bar.status? {
-            Status::Good => Some(Self {
-                class: "safe",
-                symbol: "★",
-                meaning: text!("chart-recommended"),
-            }),
-            Status::Bad => Some(Self {
-                class: "unsafe",
-                symbol: "✗",
-                meaning: text!("chart-unsafe"),
-            }),
-            Status::Unknown => None,
-        }
+    if bars.iter().any(|bar| bar.is_unsafe) {
+        let legend = text!(
+            "labelled",
+            label = UNSAFE_MARK,
+            content = text!("chart-unsafe")
+        );
+        canvas.text("muted", 2.0, bottom + 30.0, &legend);
     }
+    canvas
 }
 
 fn axis_max(bars: &[Bar]) -> f64 {

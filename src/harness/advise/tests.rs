@@ -1,0 +1,195 @@
+//! The ranking and the map, on stored rates from PostgreSQL at 1 ms.
+
+use serde_json::{Value as Json, json};
+
+use super::*;
+use crate::harness::bench::check::CHECKS;
+use crate::harness::bench::plan::{Product, Variant};
+use crate::harness::run::load_run_or_report;
+
+/// Each design with its orders and refusals per second.
+const RATES: [(Variant, f64, f64); 5] = [
+    (Variant::Buckets, 1189.0, 1458.0),
+    (Variant::ReadFirst, 424.0, 3086.0),
+    (Variant::LuaGate, 443.0, 10_698.0),
+    (Variant::RedisLock, 111.0, 190.0),
+    (Variant::Lua, 1766.0, 10_698.0),
+];
+
+/// Returns a row of `report.json` that has passed its checks.
+fn row(design: Variant, figures: &[(&str, f64)]) -> Json {
+    let passed = json!({"verdict": "ok", "count": 0, "lines": []});
+    json!({
+        "name": design,
+        "trial": {"strategy": design.strategy(), "variant": design, "guard": "none", "crowd": 64},
+        "figures": figures.iter().map(|(name, value)| (*name, json!({"value": value}))).collect::<Json>(),
+        "checks": CHECKS.iter().map(|check| (check.id, passed.clone())).collect::<Json>(),
+        "trials": 1, "oversold_in": 0, "sold_out_in": 1, "void": 0,
+    })
+}
+
+/// Returns a real sale of 100 units, with 5 s of arrivals.
+fn sale(design: Variant, rate: f64, losers_s: f64) -> Json {
+    let figures = [
+        ("time_to_sell_out_s", 0.3),
+        ("winner_p99_ms", 200.0),
+        ("loser_p99_ms", losers_s * 1e3),
+    ];
+    let mut sale = row(design, &figures);
+    sale["trial"]["stock"] = 100.into();
+    sale["trial"]["rate"] = rate.into();
+    sale["trial"]["lasts_ms"] = 5000.into();
+    sale
+}
+
+fn run_of(rows: &[Json]) -> Run {
+    let mut control = row(Variant::Lua, &[]);
+    control["trial"] = json!({"strategy": "no-lock", "guard": "none"});
+    control["oversold_in"] = 1.into();
+    let report = json!({
+        "plan": {}, "environment": {}, "validity": {},
+        "results": [control], "loads": rows, "curves": [], "faults": [],
+    });
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, report.to_string()).unwrap();
+    load_run_or_report(file.path()).unwrap()
+}
+
+fn rates() -> Vec<Json> {
+    RATES
+        .map(|(design, orders, refusals)| {
+            row(
+                design,
+                &[("selling_rate_per_s", orders), ("refusals_per_s", refusals)],
+            )
+        })
+        .to_vec()
+}
+
+fn requirements(stock: f64, rate: f64) -> SaleRequirements {
+    SaleRequirements {
+        stock,
+        buyers: Some(5 * rate as u32),
+        peak_rate_per_s: rate,
+        transactions: Some(Transactions::Ordinary),
+        servers: vec!["redis".into()],
+        ..SaleRequirements::default()
+    }
+}
+
+fn choice(run: &Run, requirements: &SaleRequirements) -> Option<String> {
+    Some(
+        Ranking::new(run, requirements)
+            .recommended()?
+            .row
+            .name
+            .clone(),
+    )
+}
+
+#[test]
+fn the_simplest_design_that_holds_with_the_margin_is_chosen() {
+    let run = run_of(&rates());
+    for (stock, rate, expected) in [
+        (100.0, 1000.0, "read-first"),
+        (100.0, 3000.0, "lua-gate"),
+        (100.0, 6000.0, "lua-gate"),
+        (1500.0, 1000.0, "buckets"),
+    ] {
+        assert_eq!(
+            choice(&run, &requirements(stock, rate)).unwrap(),
+            expected,
+            "{stock} at {rate}"
+        );
+    }
+}
+
+#[test]
+fn real_sales_are_ranked_by_their_losers_too() {
+    for (rate, losers_s, expected) in [
+        (1000.0, [0.09, 0.20, 0.004], "read-first"),
+        (3000.0, [5.8, 0.35, 0.006], "read-first"),
+        (6000.0, [19.0, 5.0, 0.09], "lua-gate"),
+    ] {
+        let sales: Vec<_> = std::iter::zip(RATES, losers_s)
+            .map(|((design, ..), wait)| sale(design, rate, wait))
+            .collect();
+        assert_eq!(
+            choice(&run_of(&sales), &requirements(100.0, rate)).unwrap(),
+            expected,
+            "{rate}"
+        );
+    }
+}
+
+#[test]
+fn if_none_holds_the_closest_is_named_with_its_limit() {
+    let run = run_of(&rates());
+    for (stock, rate, name, limit) in [
+        (100.0, 50_000.0, "lua-gate", "The losers are the limit"),
+        (15_000.0, 3000.0, "buckets", "The winners are the limit"),
+    ] {
+        let requirements = requirements(stock, rate);
+        let ranking = Ranking::new(&run, &requirements);
+        assert!(
+            ranking
+                .eligible()
+                .all(|it| it.assess().holds() != Some(true))
+        );
+        let closest = ranking.closest().unwrap();
+        assert_eq!(closest.row.name, name);
+        assert!(
+            Text::Sentences(closest.speed_reasons())
+                .to_string()
+                .contains(limit)
+        );
+    }
+}
+
+#[test]
+fn a_harder_transaction_than_the_measured_one_does_not_hold() {
+    let run = run_of(&rates());
+    let easy = || requirements(100.0, 1000.0);
+    for harder in [
+        SaleRequirements {
+            database: Some(Product::Mysql),
+            ..easy()
+        },
+        SaleRequirements {
+            hold_ms: Some(50.0),
+            ..easy()
+        },
+        SaleRequirements {
+            rtt_ms: Some(20.0),
+            ..easy()
+        },
+    ] {
+        assert_eq!(choice(&run, &harder), None);
+    }
+}
+
+#[test]
+fn a_real_sale_overrides_its_cell_and_casts_doubt_on_larger_ones() {
+    let cells = |losers_s| {
+        let mut check = sale(Variant::LuaGate, 1000.0, losers_s);
+        check["trial"]["load_percent"] = 254.into();
+        let run = run_of(&[rates(), vec![check]].concat());
+        let map = map(&run);
+        (map[0].checks[0].contradicts(), map[1].assessment.fit)
+    };
+    assert_eq!(cells(0.1), (false, Fit::Holds));
+    assert_eq!(cells(3.0), (true, Fit::Marginal));
+}
+
+#[test]
+fn a_run_without_refusals_says_that_it_could_not_judge_the_losers() {
+    let run = run_of(&[row(Variant::Buckets, &[("selling_rate_per_s", 1189.0)])]);
+    let requirements = requirements(100.0, 50_000.0);
+    let best = Ranking::new(&run, &requirements).recommended().unwrap();
+    assert_eq!(best.assess().holds(), None);
+    assert!(
+        Text::Sentences(best.reasons())
+            .to_string()
+            .contains("could not judge the losers")
+    );
+}

@@ -1,0 +1,152 @@
+//! The summary's second question, "What should I build?".
+
+use super::distinct;
+use super::ordinary::{description, java_reference};
+use super::rates::titled;
+use crate::domain::strategy::StrategyKind;
+use crate::harness::advise::{Check, Effort, Fit, MapCell, flag_caveat};
+use crate::harness::bench::plan::Front;
+use crate::harness::bench::queueing::{
+    ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE,
+};
+use crate::harness::document::{Cell, Conclusion, Table};
+use crate::harness::run::{Row, Run, format_number};
+use crate::harness::text::{Text, by_id, text};
+
+pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
+    let mut reasons = vec![text!("map-rule", arrivals = ARRIVALS_S, limit = PROMPT_S)];
+    if cells.iter().any(|cell| cell.assessment.ignores_losers) {
+        reasons.push(text!("map-losers-unknown"));
+    }
+
+    let mut holding: Vec<_> = cells
+        .iter()
+        .filter(|cell| cell.assessment.fit == Fit::Holds)
+        .map(|cell| cell.design)
+        .collect();
+    holding.sort_by_key(|row| (Effort::of(row), row.trial.complexity()));
+    let mut notes = distinct(holding.iter().map(|row| explain_design(run, row)));
+    notes.extend(
+        distinct(cells.iter().filter_map(|cell| gap(cell.assessment.fit)))
+            .into_iter()
+            .map(|(label, content)| text!("labelled", label = label, content = content)),
+    );
+    notes.push(method(cells));
+
+    Conclusion {
+        tables: vec![table(run, cells)],
+        notes,
+        ..Conclusion::new(text!("map-question"), reasons)
+    }
+}
+
+fn table(run: &Run, cells: &[MapCell]) -> Table {
+    let headings = MAP_RATES.map(|rate| text!("setup-rate", rate = format_number(rate)));
+    let rows = cells.chunks(MAP_RATES.len()).map(|row| {
+        let units = Cell::text(format_number(row[0].demand.units));
+        std::iter::once(units).chain(row.iter().map(cell)).collect()
+    });
+    let mut table = Table::new(headings, rows);
+    table.headings[0] = titled(run, text!("map-units"));
+    table
+}
+
+/// Names the design, with its measured p99, and with that of any design which has failed the model.
+fn cell(cell: &MapCell) -> Cell {
+    let answer = match (gap(cell.assessment.fit), cell.assessment.sale) {
+        (Some((label, _)), _) => label,
+        (None, Some(sale)) => text!(
+            "qualified",
+            name = name(cell.design),
+            qualifier = wait(sale)
+        ),
+        (None, None) => name(cell.design),
+    };
+    let refuted = cell
+        .checks
+        .iter()
+        .filter(|check| check.contradicts() && !check.has_held);
+    let refuted = refuted.map(|Check { sale, .. }| {
+        text!("map-refuted", row = sale.design_label(), wait = wait(sale))
+    });
+    Cell::Text(Text::Clauses(
+        std::iter::once(answer).chain(refuted).collect(),
+    ))
+}
+
+/// Shows the p99 of a sale, unless buyers gave up.
+pub(super) fn wait(sale: &Row) -> Text {
+    if sale.figure("undecided_buyers") > Some(0.0) {
+        return text!("map-gave-up");
+    }
+    format!(
+        "{} s",
+        format_number(sale.worst_p99_ms().unwrap_or_default() / 1e3)
+    )
+    .into()
+}
+
+/// The simplest batched strategy is only called "batching", which keeps the table narrow.
+fn name(design: &Row) -> Text {
+    match Effort::of(design) {
+        Effort::Transaction => design.design_label(),
+        Effort::Batching if design.kind() == StrategyKind::DbConditionalUpdate => {
+            text!("map-batching")
+        }
+        Effort::Batching => Text::list([text!("map-batching"), design.strategy_label()]),
+        Effort::Queue => Text::list([text!("map-queue"), design.strategy_label()]),
+    }
+}
+
+/// Returns the label of a cell in which no design is shown to hold, and its meaning.
+fn gap(fit: Fit) -> Option<(Text, Text)> {
+    match fit {
+        Fit::Holds => None,
+        Fit::Slow | Fit::Marginal => Some((text!("map-marginal"), text!("map-marginal-note"))),
+        Fit::Unmeasured => Some((text!("map-beyond"), text!("map-beyond-note"))),
+        Fit::Fails => Some((text!("advice-nothing"), text!("map-none-note"))),
+    }
+}
+
+/// Says what a design does, what to beware of, and where its code is.
+fn explain_design(run: &Run, row: &Row) -> Text {
+    let mut sentences = vec![match Effort::of(row) {
+        Effort::Transaction => description(&row.trial).unwrap_or(text!("map-unbatched-note")),
+        Effort::Batching => text!("map-batching-note", row = row.strategy_label()),
+        Effort::Queue => text!("map-queue-note"),
+    }];
+    sentences.extend((row.trial.front() == Some(Front::Flag)).then(flag_caveat));
+    if !row.trial.is_ordinary() {
+        let server = row.servers().pop().map(by_id::server);
+        sentences.extend(server.map(|server| text!("reason-extra-servers", servers = server)));
+        if run.confirmed_faults(row).next().is_none() && !run.is_remote() {
+            sentences.push(text!("reason-no-fault"));
+        }
+    }
+    if run.purchase_durability(row).is_none() {
+        sentences.push(text!("reason-unknown-durability"));
+    }
+    sentences.extend(java_reference(row));
+    text!(
+        "labelled",
+        label = name(row),
+        content = Text::Sentences(sentences)
+    )
+}
+
+fn method(cells: &[MapCell]) -> Text {
+    let mut sentences = vec![text!(
+        "map-margin",
+        percent = (USABLE_SHARE * 100.0).round(),
+        seconds = SERVICE_TIME_S
+    )];
+    let checks = || cells.iter().flat_map(|cell| &cell.checks);
+    if checks().next().is_some() {
+        sentences.push(text!(
+            "map-checked",
+            count = checks().filter(|it| !it.contradicts()).count(),
+            total = checks().count()
+        ));
+    }
+    Text::Sentences(sentences)
+}
