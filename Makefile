@@ -205,7 +205,7 @@ test-installer:
 	bash tests/installer.sh
 
 lint-shell:
-	shellcheck --external-sources scripts/*.sh tests/*.sh tests/dist/*.sh
+	shellcheck --external-sources benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh
 
 test-units:
 	$(TESTS) --lib
