@@ -105,7 +105,8 @@ impl Pool {
     fn autocommit_off(&self) -> Boundaries {
         match self.dialect {
             Dialect::Postgres => Boundaries {
-                start: "BEGIN",
+                // A plan from when the tables were nearly empty would scan the stock of every trial.
+                start: "BEGIN; SET enable_seqscan = off; COMMIT AND CHAIN",
                 commit: "COMMIT AND CHAIN",
                 rollback: "ROLLBACK AND CHAIN",
             },
