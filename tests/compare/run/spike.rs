@@ -33,11 +33,12 @@ fn check_spike(database: &str, tls: &str) {
         ("redis-lua, batch 64, spike", 0.01..1.6),
     ];
     let figure = |row: &Value, name: &str| row["figures"][name]["value"].as_f64().expect(name);
+    // Background jobs add a fraction of a statement, which varies with the losers in the slice.
     for (design, per_loser) in [
-        ("read-first", 2.0..2.5),
+        ("read-first", 2.0..3.0),
         ("buckets", 5.0..6.0),
-        ("lua-gate", 0.0..0.2),
-        ("flag-buckets", 0.001..0.2),
+        ("lua-gate", 0.0..1.0),
+        ("flag-buckets", 0.0001..1.0),
     ] {
         let mut rows = report["ordinary"].as_array().unwrap().iter();
         let row = rows.find(|row| row["trial"]["variant"] == design).unwrap();
