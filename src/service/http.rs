@@ -31,6 +31,7 @@ use utoipa_axum::routes;
 
 pub use self::access::Access;
 pub(crate) use self::extract::{Body, Path};
+pub(crate) use self::metrics::record_metrics;
 pub use self::serve::{ConnectionLimit, serve};
 pub(crate) use self::serve::{Handlers, serve_with};
 pub(crate) use self::shortcut::Shortcut;

@@ -67,6 +67,9 @@ pub(crate) async fn run_with(
         database.log_warning();
     }
 
+    // The monitors and the jobs start before the router, and retention next reports in an hour.
+    http::record_metrics();
+
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;
     let servers = Servers::with_instruments(&options, instruments).await?;

@@ -150,9 +150,14 @@ fn set_initial_values() {
     let _registered = histogram!("flashlock_gate_drift_units");
 }
 
-/// Installs the recorder on the first call, and spawns a task that aggregates its samples.
-pub(super) fn start() {
+/// Installs the recorder on the first call. Whatever is recorded before that is lost.
+pub(crate) fn record_metrics() {
     LazyLock::force(&EXPORTER);
+}
+
+/// Installs the recorder, and spawns a task that aggregates its samples.
+pub(super) fn start() {
+    record_metrics();
     tokio::spawn(async {
         loop {
             tokio::time::sleep(UPKEEP_INTERVAL).await;
