@@ -57,7 +57,7 @@ impl FencedRows<'_> {
     }
 
     fn select(self, dialect: Dialect) -> Statement {
-        self.bind(dialect.sql(&select_where(self.condition())))
+        self.bind(dialect.sql(&format!("{} WHERE {}", select_stock(), self.condition())))
     }
 
     /// Returns [`Self::condition`] for a [`Script`].
@@ -70,10 +70,10 @@ impl FencedRows<'_> {
     }
 }
 
-fn select_where(condition: &str) -> String {
+fn select_stock() -> String {
     format!(
         "{READ_STOCK} SELECT {COLUMNS}, available, version FROM activity_sku \
-         JOIN activity ON id = activity_id WHERE {condition}"
+         JOIN activity ON id = activity_id"
     )
 }
 
@@ -129,7 +129,8 @@ impl Store {
              WHERE {condition} AND {}",
             is_newest(&token, &nonce.to_string())
         ));
-        script.push(self.dialect.render(&select_where(&condition)));
+        let select = self.dialect.render(&select_stock());
+        script.push(format_args!("{select} WHERE {condition}"));
         script.push_commit();
 
         let asked_at = Instant::now();
