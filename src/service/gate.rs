@@ -14,7 +14,7 @@
 //! | `SoldOut` | The database is checked for an existing order before the refusal is sent |
 //! | `Full` | Units are left, but 4,000 reservations are waiting, the queue is full, or `redis-watch` has lost 20 races, so the response is 503 |
 //! | `Unknown` | Redis has no count. It is loaded, and the call is repeated. If the activity does not sell, the database decides |
-//! | An error, or no reply within 100 ms (1 s with async booking) | The gate is bypassed for a second. Redis may still have made the reservation |
+//! | An error, or no reply within 400 ms (1 s with async booking) | The gate is bypassed for a second, or until a late reply arrives. Redis may still have made the reservation |
 //! | `NOSCRIPT` | Redis has restarted or failed over. It is reconciled, and the call is repeated |
 
 mod connection;

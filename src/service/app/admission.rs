@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use redis::Cmd;
 
 use super::backlog::Backlog;
 use super::batch::Batcher;
@@ -17,8 +19,10 @@ use crate::service::store::Store;
 
 const BATCH_SIZE: usize = 512;
 const WORKERS: usize = 2;
-/// How long one command may go without a reply.
-const GATE_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long one command may go without a reply. This outlasts the pause of Redis for a snapshot.
+const GATE_TIMEOUT: Duration = Duration::from_millis(400);
+/// The same after a failure, so that a lasting outage delays few purchases.
+const RETRY_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long the gate is bypassed after an error or a timeout.
 const BYPASS_TIME: Duration = Duration::from_secs(1);
 /// A shard's script stays unloaded if two reconciliations race, so one may not be enough.
@@ -36,6 +40,7 @@ pub(super) struct GateClient {
 
 #[derive(Debug)]
 struct Breaker {
+    gate: Gate,
     backlog: Option<Arc<Backlog>>,
     bypass: Deadline,
     has_failed: AtomicBool,
@@ -57,6 +62,7 @@ impl GateClient {
         store: Store,
     ) -> Self {
         let breaker = Arc::new(Breaker {
+            gate: gate.clone(),
             backlog: backlog.clone(),
             bypass: Deadline::expired(),
             has_failed: AtomicBool::new(false),
@@ -137,23 +143,43 @@ impl Breaker {
     }
 
     /// Runs `request` unless the breaker is open, and opens it if the request fails.
-    async fn call<T>(&self, request: impl Future<Output = Result<T, Refusal>>) -> Option<T> {
+    async fn call<T>(
+        self: &Arc<Self>,
+        request: impl Future<Output = Result<T, Refusal>>,
+    ) -> Option<T> {
         if self.is_open() {
             return None;
         }
+        let has_failed = self.has_failed.load(Ordering::Relaxed);
         let patience = match &self.backlog {
             // A backlog rules out the bypass, so giving up early would only turn buyers away.
-            Some(backlog) if backlog.was_seen() || !self.has_failed.load(Ordering::Relaxed) => {
-                REDIS_TIMEOUT
-            }
+            Some(backlog) if backlog.was_seen() || !has_failed => REDIS_TIMEOUT,
+            _ if has_failed => RETRY_TIMEOUT,
             _ => GATE_TIMEOUT,
         };
+        let started = Instant::now();
         let response = gate::with_patience(patience, request).await.ok();
         self.has_failed.store(response.is_none(), Ordering::Relaxed);
         if response.is_none() {
             self.bypass.set(BYPASS_TIME);
+            if started.elapsed() >= patience {
+                tokio::spawn(Arc::clone(self).close_at_next_reply());
+            }
         }
         response
+    }
+
+    /// Ends the bypass as soon as a Redis that was only late has caught up.
+    async fn close_at_next_reply(self: Arc<Self>) {
+        if self
+            .gate
+            .query::<()>(&Cmd::exists(&self.gate.left))
+            .await
+            .is_ok()
+        {
+            self.has_failed.store(false, Ordering::Relaxed);
+            self.bypass.set(Duration::ZERO);
+        }
     }
 }
 

@@ -19,6 +19,9 @@ use crate::lock::CallError;
 use crate::lock::connection::{Connection, Session};
 use crate::lock::redis::{Master, is_stale};
 
+/// Even a process that stays behind its work gives up after this multiple of the timeout.
+const OVERTIME_FACTOR: u32 = 3;
+
 /// A Redis client that replaces its connection after a disconnect, a timeout or a failover. Clones
 /// share the connection.
 #[derive(Clone)]
@@ -46,7 +49,8 @@ enum Transport {
 }
 
 impl Redis {
-    /// Connects on first use. `timeout` bounds connecting and each response.
+    /// Connects on first use. `timeout` bounds connecting and each response. While this process is
+    /// behind its work, a response may take three times as long.
     pub fn new(server: Server, timeout: Duration) -> Self {
         let server = Arc::new(server);
         let target = Arc::clone(&server);
@@ -94,6 +98,16 @@ impl Redis {
         }
     }
 
+    /// Applies the client's timeout. That closes the connection which purchases share, so a delay in
+    /// this process must not cause it.
+    async fn within_timeout<T>(&self, reply: RedisFuture<'_, T>) -> RedisResult<T> {
+        tokio::select! {
+            biased;
+            reply = reply => reply,
+            () = patience::elapse(self.timeout) => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
+        }
+    }
+
     /// Replaces the connection if it stays silent for the full timeout. Closing it immediately
     /// would let a later command overtake the unanswered one.
     fn probe(&self) {
@@ -117,9 +131,10 @@ impl Redis {
 }
 
 async fn connect(server: Arc<Server>, limit: Duration) -> Result<Transport, CallError> {
+    let response_max = limit.saturating_mul(OVERTIME_FACTOR);
     match &*server {
         Server::One(master) => {
-            let config = AsyncConnectionConfig::new().set_response_timeout(Some(limit));
+            let config = AsyncConnectionConfig::new().set_response_timeout(Some(response_max));
             let connected = timeout(limit, master.connect(&config))
                 .await
                 .map_err(CallError::unavailable)?;
@@ -130,7 +145,7 @@ async fn connect(server: Arc<Server>, limit: Duration) -> Result<Transport, Call
         Server::Cluster(client) => {
             let config = ClusterConfig::new()
                 .set_connection_timeout(limit)
-                .set_response_timeout(limit);
+                .set_response_timeout(response_max);
             Ok(Transport::Cluster(
                 client.get_pending_async_connection_with_config(config),
             ))
@@ -144,8 +159,10 @@ impl ConnectionLike for Redis {
         Box::pin(client.await_reply(async move {
             let session = client.session().await?;
             let reply = match Transport::clone(&session) {
-                Transport::One(mut one) => one.req_packed_command(cmd).await,
-                Transport::Cluster(mut cluster) => cluster.req_packed_command(cmd).await,
+                Transport::One(mut one) => client.within_timeout(one.req_packed_command(cmd)).await,
+                Transport::Cluster(mut cluster) => {
+                    client.within_timeout(cluster.req_packed_command(cmd)).await
+                }
             };
             client.close_if_stale(&session, reply.as_ref().map(std::slice::from_ref));
             reply
@@ -162,9 +179,15 @@ impl ConnectionLike for Redis {
         Box::pin(client.await_reply(async move {
             let session = client.session().await?;
             let replies = match Transport::clone(&session) {
-                Transport::One(mut one) => one.req_packed_commands(pipeline, offset, count).await,
+                Transport::One(mut one) => {
+                    client
+                        .within_timeout(one.req_packed_commands(pipeline, offset, count))
+                        .await
+                }
                 Transport::Cluster(mut cluster) => {
-                    cluster.req_packed_commands(pipeline, offset, count).await
+                    client
+                        .within_timeout(cluster.req_packed_commands(pipeline, offset, count))
+                        .await
                 }
             };
             client.close_if_stale(&session, replies.as_deref());

@@ -25,9 +25,15 @@ pub(crate) async fn with_patience<F: Future>(patience: Duration, work: F) -> F::
 
 /// Completes when the current task's patience has run out, or never if it has set none.
 pub(super) async fn exhausted() {
-    let Ok(step) = PATIENCE.try_with(|patience| *patience / STEPS) else {
-        return pending().await;
-    };
+    match PATIENCE.try_get() {
+        Ok(patience) => elapse(patience).await,
+        Err(_unset) => pending().await,
+    }
+}
+
+/// Completes when this process has kept up with its work for `time`.
+pub(super) async fn elapse(time: Duration) {
+    let step = (time / STEPS).max(Duration::from_millis(1));
     let mut clock = interval_at(Instant::now() + step, step);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
