@@ -2,11 +2,12 @@
 
 use std::io;
 
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 
 use crate::harness::bench::plan::{Parameter, Plan};
 use crate::harness::bench::run_directory::{CONNECTIONS_FIELD, OPEN_FILES_FIELD};
 use crate::harness::server::Facts;
+use crate::service::http::ConnectionLimit;
 
 /// No sale has more concurrent requests, whatever the limit.
 const CONNECTIONS_MAX: usize = 8000;
@@ -15,11 +16,9 @@ const OTHER_FILES: usize = 512;
 /// The control needs concurrent clients to oversell.
 const CONNECTIONS_MIN: usize = 16;
 
-/// Raises the soft limit to the hard limit. The servers and services inherit it.
+/// Raises the soft limit to the hard limit, as the service does. The servers and services inherit it.
 pub(crate) fn raise_limit() {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    let _stays_as_it_was = setrlimit(Resource::Nofile, limit);
+    ConnectionLimit::of_process();
 }
 
 pub(crate) fn limit() -> usize {

@@ -30,6 +30,7 @@ impl ConnectionLimit {
             .and_then(|files| usize::try_from(files).ok())
             .unwrap_or(usize::MAX);
         let max = (files / 4 * 3).clamp(1, CONNECTIONS_MAX);
+        grow_file_table(max);
         Self {
             permits: Arc::new(Semaphore::new(max)),
             max,
@@ -56,4 +57,10 @@ impl ConnectionLimit {
     fn reserve(&self) -> usize {
         self.max / 8
     }
+}
+
+/// Linux doubles a process's table of open files on demand, and with several threads each doubling
+/// blocks for 10 ms or more. A spike would meet them all while its connections are opened.
+fn grow_file_table(files: usize) {
+    let _closed_again = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), files as i32);
 }
