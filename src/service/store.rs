@@ -63,6 +63,7 @@ use dialect::{Repeatable, Template, to_json};
 pub(crate) use error::may_be_limit;
 pub(crate) use event::{EVENT_TYPES, EventRow};
 pub(crate) use fence::{FencedRows, StockRead};
+pub(crate) use gate::GateSource;
 pub use gate::GateView;
 pub(crate) use isolation::Workload;
 pub(crate) use ledger::{LedgerEntry, LedgerPosition};

@@ -489,7 +489,7 @@ async fn a_script_does_all_or_nothing() {
     run("SET half:buyers x").await;
     for (script, call) in [
         ("admit", "9 new ann x 1 tea 1"),
-        ("restock", "1 tea 5 '' 9 old ann 1 tea 1"),
+        ("restock", "1 tea 5 '' 9 0 old ann 1 tea 1"),
     ] {
         let file = format!("{}/lua/{script}.lua", env!("CARGO_MANIFEST_DIR"));
         let answer = run(&format!(
@@ -529,7 +529,7 @@ async fn a_gate_is_lowered_while_it_sells() {
         run("HSET sells:left tea 7 tea# 3").await;
         let keys = "sells:left sells:holds sells:buyers";
         run(&format!(
-            "--eval {file} {keys} , 1 tea 9 {changes} {wanted}"
+            "--eval {file} {keys} , 1 tea 9 {changes} {wanted} 0"
         ))
         .await;
         assert_eq!(

@@ -23,6 +23,17 @@ pub(super) fn version(sku: &Sku) -> String {
     format!("{}{VERSION}", count(sku))
 }
 
+/// Returns the field of the added units that a count includes. Like a version, it ends with `#`, so
+/// that earlier releases ignore it.
+pub(super) fn added(sku: &Sku) -> String {
+    format!("{}{ESCAPE}added{VERSION}", count(sku))
+}
+
+/// Returns the field of the version for which [`added`] holds.
+pub(super) fn added_at(sku: &Sku) -> String {
+    format!("{}{ESCAPE}added-at{VERSION}", count(sku))
+}
+
 /// Returns the SKU whose count is in `field`, or `None` if the field is not a count.
 pub(crate) fn sku(field: &str) -> Option<Sku> {
     if field.ends_with(VERSION) {

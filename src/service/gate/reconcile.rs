@@ -1,6 +1,9 @@
 //! Corrects Redis from the database, by one rule: a SKU's count is the database's available stock
 //! minus the reservations that the database does not know yet.
 //!
+//! That rule cannot raise a count while purchases change it. Units that an operator adds are therefore
+//! credited separately, from their running total, as `lua/restock.lua` describes.
+//!
 //! A queue is not scanned. Its waiting entries cannot be in the database, so their running total is
 //! subtracted, and only its pending entries are looked up. Entries that are delivered between the
 //! read of Redis and that of the database may be subtracted twice, so a count is left alone if it
@@ -31,7 +34,7 @@ use super::{Gate, Queue, Totals, is_out_of_memory, key};
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
-use crate::service::store::{GateView, READER_VERSION, Store};
+use crate::service::store::{GateSource, GateView, READER_VERSION, Store};
 
 /// An older reservation is abandoned: its process has died, or never received the reply from Redis.
 const ORPHAN_AGE_MS: i64 = 3000;
@@ -165,7 +168,7 @@ async fn reconcile_all(
         .flat_map(Reading::purchases)
         .collect();
     let activities: Vec<Uuid> = gates.iter().map(|gate| gate.activity).collect();
-    let views = &store.gate_views(&activities, &reserved).await?;
+    let views = &store.gate_sources(&activities, &reserved).await?;
 
     let results = gates
         .iter()
@@ -207,7 +210,10 @@ impl Gate {
     pub(crate) async fn reconcile(
         &self,
         reading: &Reading,
-        database: &GateView,
+        GateSource {
+            view: database,
+            added,
+        }: &GateSource,
     ) -> Result<Reconciled, Refusal> {
         let redis = &reading.snapshot;
         let counts = self.expected_counts(reading, database).await?;
@@ -227,9 +233,9 @@ impl Gate {
             .map(Order::to_release)
             .collect();
 
-        let counts_match = counts
-            .iter()
-            .all(|(sku, units)| redis.count(sku) == Some(*units));
+        let counts_match = counts.iter().all(|(sku, units)| {
+            redis.count(sku) == Some(*units) && redis.added(sku) == Some(added[sku])
+        });
         if counts_match || !database.sells {
             ended.retain(|order| redis.holds.iter().any(|hold| hold.order.id == order.id));
             self.release_without_units(ended).await;
@@ -251,6 +257,7 @@ impl Gate {
                 expected_count: redis.count(&sku),
                 expected_version: redis.version(&sku),
                 new_count: reading.correction(&sku, units),
+                added: added[&sku],
                 sku,
             })
             .collect();

@@ -20,6 +20,8 @@ pub(super) struct CountUpdate {
     pub expected_count: Option<i64>,
     pub expected_version: Option<i64>,
     pub new_count: NewCount,
+    /// All units that operators had added when the database was read.
+    pub added: i64,
 }
 
 #[derive(Clone, Copy)]
@@ -42,7 +44,7 @@ pub(super) enum UpdateResult {
     Applied {
         previous: Option<i64>,
     },
-    /// The count has changed since it was read.
+    /// The count has changed since it was read, or has only received added units.
     Skipped,
 }
 
@@ -74,7 +76,8 @@ impl Gate {
                 .arg(match update.new_count {
                     NewCount::Exactly(count) => count,
                     NewCount::LowerBy(excess) => -excess,
-                });
+                })
+                .arg(update.added);
         }
         for order in ended {
             call.arg(order.id.purchase.to_string())

@@ -25,7 +25,8 @@ pub struct Hold {
 /// The contents of a gate when it was read.
 #[derive(Debug, Default)]
 pub struct Snapshot {
-    /// The unreserved units under `SKU`, and the version of that count under `SKU#`.
+    /// The unreserved units under `SKU`, and the version of that count under `SKU#`. Other names
+    /// that end with `#` are internal.
     pub left: HashMap<String, i64>,
     pub holds: Vec<Hold>,
 }
@@ -46,6 +47,15 @@ impl Snapshot {
 
     pub(super) fn count(&self, sku: &Sku) -> Option<i64> {
         self.left.get(&*field::count(sku)).copied()
+    }
+
+    /// Returns the added units that the count is known to include.
+    pub(super) fn added(&self, sku: &Sku) -> Option<i64> {
+        let is_current = self.left.get(&field::added_at(sku)).copied() == self.version(sku);
+        self.left
+            .get(&field::added(sku))
+            .copied()
+            .filter(|_| is_current)
     }
 
     pub(super) fn version(&self, sku: &Sku) -> Option<i64> {

@@ -38,6 +38,14 @@ pub struct GateView {
     pub orders: Vec<Order>,
 }
 
+/// What a gate is reconciled from. The released [`GateView`] cannot gain a field.
+#[derive(Debug)]
+pub(crate) struct GateSource {
+    pub view: GateView,
+    /// The units that operators have ever added to each SKU of the view.
+    pub added: BTreeMap<Sku, i64>,
+}
+
 impl Store {
     /// Returns a view of each activity. `holds` are the purchase ids that are reserved in Redis.
     pub async fn gate_views(
@@ -45,13 +53,28 @@ impl Store {
         activities: &[Uuid],
         holds: &[Uuid],
     ) -> Result<BTreeMap<Uuid, GateView>, Refusal> {
+        let sources = self.gate_sources(activities, holds).await?;
+        Ok(sources
+            .into_iter()
+            .map(|(id, source)| (id, source.view))
+            .collect())
+    }
+
+    /// Does the same as [`Self::gate_views`], and also sums the added units.
+    pub(crate) async fn gate_sources(
+        &self,
+        activities: &[Uuid],
+        holds: &[Uuid],
+    ) -> Result<BTreeMap<Uuid, GateSource>, Refusal> {
         let ids = self.dialect.json_table("item text");
         let select = self.dialect.sql(&format!(
-            "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, NULL AS id, \
-             NULL AS user_id, NULL AS state, NULL AS reason, NULL AS cart FROM activity_sku WHERE activity_id IN \
-             (SELECT item FROM {ids}) UNION ALL SELECT activity_id, 0, NULL, 0, 0, id, user_id, \
+            "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, \
+             (SELECT CAST(COALESCE(SUM(became - was), 0) AS {{bigint}}) FROM correction c \
+             WHERE c.activity_id = s.activity_id AND c.sku = s.sku AND kind = 'added') AS added, NULL AS id, \
+             NULL AS user_id, NULL AS state, NULL AS reason, NULL AS cart FROM activity_sku s WHERE activity_id IN \
+             (SELECT item FROM {ids}) UNION ALL SELECT activity_id, 0, NULL, 0, 0, 0, id, user_id, \
              state, reason, cart FROM orders WHERE id IN (SELECT item FROM {ids}) UNION ALL SELECT \
-             activity_id, 0, NULL, 0, 0, id, user_id, state, reason, cart FROM (SELECT activity_id, id, \
+             activity_id, 0, NULL, 0, 0, 0, id, user_id, state, reason, cart FROM (SELECT activity_id, id, \
              user_id, state, reason, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) AND \
              closed_at > (SELECT {{now}}) - {RECENT_MS} ORDER BY closed_at DESC LIMIT \
              {RECENT_MAX}) AS recent"
@@ -68,36 +91,38 @@ impl Store {
         let (stock, orders): (Vec<_>, Vec<_>) =
             rows.into_iter().partition(|row| text(row, "sku").is_ok());
 
-        let mut views = BTreeMap::new();
+        let mut sources = BTreeMap::new();
         for StockRow {
             activity,
             now,
             sells,
             sku,
             available,
+            added,
         } in self.decode_readable(&STOCK, &stock)
         {
-            let empty = GateView {
+            let view = GateView {
                 now,
                 sells,
                 available: BTreeMap::new(),
                 orders: Vec::new(),
             };
-            views
-                .entry(activity)
-                .or_insert(empty)
-                .available
-                .insert(sku, available);
+            let source = sources.entry(activity).or_insert(GateSource {
+                view,
+                added: BTreeMap::new(),
+            });
+            source.added.insert(sku.clone(), added);
+            source.view.available.insert(sku, available);
         }
         for order in self.decode_readable(&ORDER, &orders) {
-            if let Some(view) = views.get_mut(&order.id.activity) {
+            if let Some(GateSource { view, .. }) = sources.get_mut(&order.id.activity) {
                 view.orders.push(Order {
                     created_at: view.now,
                     ..order
                 });
             }
         }
-        Ok(views)
+        Ok(sources)
     }
 }
 
@@ -107,6 +132,7 @@ struct StockRow {
     sells: bool,
     sku: Sku,
     available: i64,
+    added: i64,
 }
 
 fn decode_stock(row: &AnyRow) -> Result<StockRow, sqlx::Error> {
@@ -117,6 +143,7 @@ fn decode_stock(row: &AnyRow) -> Result<StockRow, sqlx::Error> {
         sells: row.try_get::<i64, _>("sells_until")? > now.as_millisecond(),
         sku: parse(row, "sku")?,
         available: row.try_get("available")?,
+        added: row.try_get("added")?,
     })
 }
 

@@ -14,7 +14,7 @@ use crate::domain::activity::{Activity, Sku};
 use crate::domain::order::{Line, OrderId, OrderState};
 use crate::lock::redis::Master;
 use crate::service::gate::{self, Admission, Queue, Reading, Redis, Server};
-use crate::service::store::{GateView, Store};
+use crate::service::store::{GateSource, Store};
 use crate::service::strategy::Servers;
 
 const STOCK: i64 = 40;
@@ -33,7 +33,7 @@ enum ReconcilerState {
     #[default]
     Idle,
     ReadRedis(Reading),
-    ReadDatabase(Reading, GateView),
+    ReadDatabase(Reading, GateSource),
 }
 
 struct Simulation {
@@ -194,7 +194,7 @@ impl Simulation {
                 let views = self
                     .sale
                     .store
-                    .gate_views(&[gate.activity], &purchases)
+                    .gate_sources(&[gate.activity], &purchases)
                     .await;
                 ReconcilerState::ReadDatabase(reading, views.unwrap().pop_first().unwrap().1)
             }
