@@ -91,6 +91,8 @@ pub struct Store {
     /// SQLite allows one writer. Writers queue here, because SQLite's own busy handler is unfair.
     writer: Arc<Semaphore>,
     long_scans: Arc<Semaphore>,
+    reports: Arc<Semaphore>,
+    is_for_reports: bool,
     bulkhead: Arc<Bulkhead<Workload>>,
     workload: Option<Workload>,
     /// Whether this handle books orders after `closes_at`.
@@ -138,7 +140,9 @@ impl Store {
             dialect,
             pool,
             writer: Arc::new(Semaphore::new(1)),
-            long_scans: Arc::new(Semaphore::new(books::LONG_SCANS_MAX)),
+            long_scans: Arc::new(books::long_scan_permits(connections_max)),
+            reports: Arc::new(isolation::report_permits(connections_max)),
+            is_for_reports: false,
             bulkhead: Arc::new(isolation::bulkhead(connections_max)),
             workload: None,
             ignores_closing_time: false,
@@ -185,6 +189,7 @@ impl Store {
     /// Runs a read, or a write that is safe to repeat.
     async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
         let read = Repeatable::new(statement)?;
+        let _permit = self.read_permit().await?;
         let first = self
             .pool
             .get_after(|connection| connection.rows(read.statement()).boxed());

@@ -33,6 +33,7 @@ pub(crate) struct ActivitySnapshot {
 #[derive(Debug)]
 pub(crate) struct Reads {
     store: Store,
+    settings: PerActivity<(), Result<Arc<Activity>, Refusal>>,
     activities: PerActivity<(), Result<Arc<ActivitySnapshot>, Refusal>>,
     orders: PerActivity<OrderId, Result<Option<Order>, Refusal>>,
 }
@@ -41,6 +42,7 @@ impl Reads {
     pub(super) fn new(store: Store) -> Self {
         Self {
             store,
+            settings: PerActivity::default(),
             activities: PerActivity::default(),
             orders: PerActivity::default(),
         }
@@ -60,6 +62,26 @@ impl Reads {
             .unwrap_or(Err(Refusal::Busy))?
     }
 
+    /// Returns the activity's settings, which all the first buyers of a spike need.
+    pub(super) async fn settings(&self, id: Uuid) -> Result<Arc<Activity>, Refusal> {
+        let batcher = self.settings.get_or_start(id, || {
+            let store = self.store.clone();
+            Batcher::new("settings", BATCH_SIZE, 1, move |requests| {
+                let store = store.clone();
+                async move {
+                    let settings = store
+                        .activity(id)
+                        .await
+                        .map(|(settings, _)| Arc::new(settings));
+                    Ok(vec![settings; requests.len()])
+                }
+            })
+        });
+        timeout(READ_TIMEOUT, batcher.submit(()))
+            .await
+            .unwrap_or(Err(Refusal::Busy))?
+    }
+
     /// Returns the activity, or `NotFound`.
     pub(crate) async fn activity(&self, id: Uuid) -> Result<Arc<ActivitySnapshot>, Refusal> {
         let batcher = self.activities.get_or_start(id, || {
@@ -74,15 +96,15 @@ impl Reads {
             .unwrap_or(Err(Refusal::Busy))?
     }
 
-    /// Lists activities in descending order of id. Lists are not coalesced.
+    /// Lists activities in descending order of id. Lists are not coalesced, so they count as reports.
     pub(crate) async fn activities(
         &self,
         phase: Option<Phase>,
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<ActivitySnapshot>, Refusal> {
-        let activities = self.store.activities_in(phase, after, limit).await?;
-        with_stock(&self.store, activities).await
+        let store = self.store.for_reports();
+        with_stock(&store, store.activities_in(phase, after, limit).await?).await
     }
 }
 

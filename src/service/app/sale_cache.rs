@@ -37,7 +37,11 @@ impl App {
     }
 
     async fn load_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
-        let (activity, _) = self.store.activity(id).await?;
+        let activity = self.reads.settings(id).await?;
+        if let Some(sale) = self.cached_sale(id) {
+            return Ok(sale);
+        }
+        let activity = Arc::unwrap_or_clone(activity);
         let sale = OpenSale::new(activity, &self.store, &self.servers, self.queue_options)?;
         if sale.backlog().is_some() {
             self.store.require_queue_readers(id).await?;

@@ -65,6 +65,16 @@ pub(crate) async fn check_schema(url: &str, report: &mut Report) {
                 );
             }
         }
+        let dialect = migrator.dialect;
+        if let Some(select) = dialect.live_key_index().filter(|_| pending == 0)
+            && migrator.rows(dialect.sql(&select)).await?.is_empty()
+        {
+            report.fail(
+                Check::Schema,
+                "orders has no visible unique key on (activity_id, live_key), which keeps a user from buying twice",
+                "restore that key, under any name",
+            );
+        }
         migrator.close().await.map(|()| pending)
     };
     match pending.await {

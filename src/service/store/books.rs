@@ -5,11 +5,12 @@ use std::time::Duration;
 use serde::Serialize;
 use sqlx::Row;
 use sqlx::any::AnyRow;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::bucket::AVAILABLE;
-use super::{Decoder, Dialect, Statement, Store, Workload, json, parse};
+use super::{Decoder, Dialect, Statement, Store, json, parse, text};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::Line;
@@ -20,7 +21,7 @@ const SHORT_SCAN_MAX: i64 = 10_000;
 /// order ids are random and a large table exceeds the buffer pool.
 const ROWS_PER_LOOKUP: i64 = 30;
 /// The number of longer scans that a process runs concurrently.
-pub(super) const LONG_SCANS_MAX: usize = 2;
+const LONG_SCANS_MAX: usize = 2;
 /// This limits both the wait for a long scan and its statement. The server gives up a second earlier.
 const LONG_SCAN_TIMEOUT: Duration = Duration::from_secs(301);
 
@@ -48,11 +49,25 @@ enum Access {
     Table,
 }
 
+/// The live orders of one activity, and how they are read.
+struct Scan<'a> {
+    store: &'a Store,
+    activity: Uuid,
+    access: Access,
+    /// The name of their index on MariaDB and MySQL, which an online schema change may alter.
+    index: Option<String>,
+}
+
+/// Lets long scans occupy an eighth of the pool.
+pub(super) fn long_scan_permits(pool_size: u32) -> Semaphore {
+    Semaphore::new((pool_size as usize / 8).clamp(1, LONG_SCANS_MAX))
+}
+
 impl Store {
     /// Returns each SKU's balance. It is a single statement, so stock and orders are consistent.
     pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
-        let access = self.access(activity).await?;
-        let lines = self.live_lines(access);
+        let scan = Scan::plan(self, activity).await?;
+        let lines = scan.live_lines();
         let select = self.dialect.sql(&format!(
             "SELECT s.sku, total, {AVAILABLE} AS available, \
              COALESCE(units, 0) AS held, COALESCE(live_orders, 0) AS live_orders, \
@@ -63,87 +78,101 @@ impl Store {
              ON held.sku = s.sku WHERE s.activity_id = ? ORDER BY s.sku",
         ));
         let select = select.bind(activity.to_string()).bind(activity.to_string());
-        let rows = self.scan(activity, access, select).await?;
+        let rows = scan.rows(select).await?;
         rows.iter().map(decode_book).collect()
     }
 
     /// Counts the live orders. This reads only an index, and so costs far less than [`Self::books`].
     pub(crate) async fn count_live_orders(&self, activity: Uuid) -> Result<i64, Refusal> {
-        let access = self.access(activity).await?;
-        let select = self.select_live("COUNT(*)", activity, Access::Index, "");
-        let rows = self.scan(activity, access, select).await?;
+        let scan = Scan::plan(self, activity).await?;
+        let select = scan.select("COUNT(*)", Access::Index, "");
+        let rows = scan.rows(select).await?;
         Ok(rows.first().ok_or(Refusal::Internal)?.try_get(0)?)
     }
 
     /// Fails, and reports the row, if a live order of the activity has an unreadable cart.
     pub(crate) async fn check_live_carts(&self, activity: Uuid) -> Result<(), Refusal> {
-        let access = self.access(activity).await?;
+        let scan = Scan::plan(self, activity).await?;
         let columns = "MIN(id) AS id, activity_id, cart";
-        let select = self.select_live(columns, activity, access, "GROUP BY activity_id, cart");
+        let select = scan.select(columns, scan.access, "GROUP BY activity_id, cart");
         let cart = Decoder {
             table: "orders",
             decode: |row| json::<Vec<Line>>(row, "cart"),
         };
-        for row in self.scan(activity, access, select).await? {
+        for row in scan.rows(select).await? {
             self.decode(&cart, &row)?;
         }
         Ok(())
     }
+}
 
-    async fn access(&self, activity: Uuid) -> Result<Access, Refusal> {
-        if !self
-            .exceeds(activity, SHORT_SCAN_MAX, Access::Short)
-            .await?
-        {
-            return Ok(Access::Short);
+impl<'a> Scan<'a> {
+    async fn plan(store: &'a Store, activity: Uuid) -> Result<Self, Refusal> {
+        let dialect = store.dialect;
+        let mut scan = Self {
+            store,
+            activity,
+            access: Access::Short,
+            index: None,
+        };
+        if let Some(select) = dialect.live_key_index() {
+            let rows = scan.rows(dialect.sql(&select)).await?;
+            // A name that would need escaping gets no hint.
+            let is_plain = |name: &String| {
+                name.chars()
+                    .all(|c| c.is_alphanumeric() || "_-$ ".contains(c))
+            };
+            scan.index = rows
+                .iter()
+                .filter_map(|row| text(row, "name").ok())
+                .find(is_plain);
         }
-        if !self.dialect.is_mysql_family() {
-            return Ok(Access::Index);
+        if !scan.exceeds(SHORT_SCAN_MAX).await? {
+            return Ok(scan);
         }
 
-        let estimate = "SELECT CAST(COALESCE(MAX(table_rows), 0) AS SIGNED) FROM information_schema.tables \
-            WHERE table_schema = DATABASE() AND table_name = 'orders'";
-        let rows = self.rows(self.dialect.sql(estimate)).await?;
-        let table_rows: i64 = rows.first().ok_or(Refusal::Internal)?.try_get(0)?;
-        if self
-            .exceeds(activity, table_rows / ROWS_PER_LOOKUP, Access::Index)
-            .await?
-        {
-            return Ok(Access::Table);
+        scan.access = Access::Index;
+        if dialect.is_mysql_family() {
+            let estimate = "SELECT CAST(COALESCE(MAX(table_rows), 0) AS SIGNED) FROM information_schema.tables \
+                WHERE table_schema = DATABASE() AND table_name = 'orders'";
+            let rows = store.for_reports().rows(dialect.sql(estimate)).await?;
+            let table_rows: i64 = rows.first().ok_or(Refusal::Internal)?.try_get(0)?;
+            if scan.exceeds(table_rows / ROWS_PER_LOOKUP).await? {
+                scan.access = Access::Table;
+            }
         }
-        Ok(Access::Index)
+        Ok(scan)
     }
 
     /// Returns whether the activity has more than `orders` live orders, without counting further.
-    async fn exceeds(&self, activity: Uuid, orders: i64, access: Access) -> Result<bool, Refusal> {
-        let select = self.select_live("1", activity, access, "LIMIT 1 OFFSET ?");
-        Ok(!self
-            .scan(activity, access, select.bind(orders))
-            .await?
-            .is_empty())
+    async fn exceeds(&self, orders: i64) -> Result<bool, Refusal> {
+        let select = self.select("1", Access::Index, "LIMIT 1 OFFSET ?");
+        Ok(!self.rows(select.bind(orders)).await?.is_empty())
     }
 
-    fn select_live(&self, columns: &str, activity: Uuid, access: Access, rest: &str) -> Statement {
+    fn select(&self, columns: &str, access: Access, rest: &str) -> Statement {
         let hint = self.index_hint(access);
         let select = format!(
             "SELECT {columns} FROM orders {hint} WHERE activity_id = ? AND live_key IS NOT NULL {rest}"
         );
-        self.dialect.sql(&select).bind(activity.to_string())
+        self.store
+            .dialect
+            .sql(&select)
+            .bind(self.activity.to_string())
     }
 
     /// By itself, MySQL looks up every order of the activity, even to count the live ones.
-    fn index_hint(&self, access: Access) -> &'static str {
-        match access {
-            _ if !self.dialect.is_mysql_family() => "",
-            // The unique key on `(activity_id, live_key)` is named after its first column.
-            Access::Short | Access::Index => "FORCE INDEX (activity_id)",
-            Access::Table => "USE INDEX ()",
+    fn index_hint(&self, access: Access) -> String {
+        match (access, &self.index) {
+            (Access::Table, _) => "USE INDEX ()".to_string(),
+            (Access::Short | Access::Index, Some(name)) => format!("FORCE INDEX (`{name}`)"),
+            (Access::Short | Access::Index, None) => String::new(),
         }
     }
 
     /// Returns the view `live_line`, or its definition with an index hint, which a view cannot take.
-    fn live_lines(&self, access: Access) -> String {
-        match self.index_hint(access) {
+    fn live_lines(&self) -> String {
+        match self.index_hint(self.access).as_str() {
             "" => "live_line".to_string(),
             hint => format!(
                 "(SELECT o.activity_id, CONVERT(line.sku USING utf8mb4) COLLATE utf8mb4_bin AS sku, \
@@ -156,26 +185,18 @@ impl Store {
         }
     }
 
-    /// Runs `select` with the timeout that suits `access`.
-    async fn scan(
-        &self,
-        activity: Uuid,
-        access: Access,
-        select: Statement,
-    ) -> Result<Vec<AnyRow>, Refusal> {
-        let _permit = self
-            .isolated(Workload::Audit(activity))
-            .workload_permit()
-            .await?;
-        if access == Access::Short {
-            return self.rows(select).await;
+    /// Runs `select` with the timeout that suits the number of orders.
+    async fn rows(&self, select: Statement) -> Result<Vec<AnyRow>, Refusal> {
+        let store = self.store;
+        if self.access == Access::Short {
+            return store.for_reports().rows(select).await;
         }
 
-        let turn = timeout(LONG_SCAN_TIMEOUT, self.long_scans.acquire()).await;
+        let turn = timeout(LONG_SCAN_TIMEOUT, store.long_scans.acquire()).await;
         let _turn = turn.map_err(|_elapsed| Refusal::Busy)?;
-        let connection = self.pool.get().await?;
+        let connection = store.pool.get().await?;
         connection
-            .long_read(long_scan_settings(self.dialect), select, LONG_SCAN_TIMEOUT)
+            .long_read(long_scan_settings(store.dialect), select, LONG_SCAN_TIMEOUT)
             .await
     }
 }

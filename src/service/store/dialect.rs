@@ -110,7 +110,8 @@ impl Dialect {
         statement(AssertSqlSafe(self.render(sql)))
     }
 
-    /// Translates the notation of [`Self::sql`] into this dialect.
+    /// Translates the notation of [`Self::sql`] into this dialect. Users' text can look like that
+    /// notation, so a literal must be added only afterwards.
     pub(super) fn render(self, sql: &str) -> String {
         let (now, bigint) = match self {
             Self::Sqlite => ("CAST(unixepoch('subsec') * 1000 AS INTEGER)", "BIGINT"),
@@ -194,6 +195,22 @@ impl Dialect {
                  AND state LIKE 'Waiting for semi-sync ACK%' AND time >= 3 LIMIT 1"
             }
         }
+    }
+
+    /// Returns a query for the `name` of the unique key on `(activity_id, live_key)` of `orders`, if
+    /// this dialect has index hints.
+    pub(crate) fn live_key_index(self) -> Option<String> {
+        let is_usable = match self {
+            Self::Sqlite | Self::Postgres => return None,
+            Self::Mariadb => "ignored = 'NO'",
+            Self::Mysql => "is_visible = 'YES'",
+        };
+        Some(format!(
+            "SELECT index_name AS name FROM information_schema.statistics \
+             WHERE table_schema = DATABASE() AND table_name = 'orders' AND non_unique = 0 \
+             AND {is_usable} GROUP BY index_name \
+             HAVING GROUP_CONCAT(column_name ORDER BY seq_in_index) = 'activity_id,live_key'"
+        ))
     }
 
     /// Returns the SQL that a migration runs after [`Self::session`]. Statements may run long, but

@@ -1,11 +1,12 @@
-//! Limits the connections that one activity's blocking or slow work can occupy.
+//! Limits the connections that one activity's writes, or reports, can occupy.
 
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::Store;
 use super::connector::CONNECTION_WAIT;
+use super::pool::STATEMENT_MAX;
 use crate::domain::error::Refusal;
 use crate::service::bulkhead::Bulkhead;
 
@@ -16,8 +17,6 @@ pub(crate) enum Workload {
     /// Writes to the activity or its stock.
     Stock(Uuid),
     Payment(Uuid),
-    /// Scans of all the activity's orders.
-    Audit(Uuid),
 }
 
 /// Lets any one workload occupy half of the pool, and each further workload one more connection.
@@ -25,7 +24,30 @@ pub(super) fn bulkhead(pool_size: u32) -> Bulkhead<Workload> {
     Bulkhead::new((pool_size as usize / 2).saturating_sub(1), 1)
 }
 
+/// Lets the reads of operators and of the stock check occupy a quarter of the pool, and none of the
+/// places in the [`bulkhead`].
+pub(super) fn report_permits(pool_size: u32) -> Semaphore {
+    Semaphore::new((pool_size as usize / 4).max(1))
+}
+
 impl Store {
+    /// Returns a handle whose reads wait for one of the [`report_permits`].
+    pub(crate) fn for_reports(&self) -> Self {
+        Self {
+            is_for_reports: true,
+            ..self.clone()
+        }
+    }
+
+    /// Waits until this handle may take another connection for a read.
+    pub(super) async fn read_permit(&self) -> Result<Option<SemaphorePermit<'_>>, Refusal> {
+        if !self.is_for_reports {
+            return Ok(None);
+        }
+        let permit = timeout(STATEMENT_MAX, self.reports.acquire()).await;
+        Ok(permit.map_err(|_elapsed| Refusal::Busy)?.ok())
+    }
+
     /// Returns a handle whose writes count against `workload`. Plain reads are exempt, because they
     /// wait for no locks.
     pub(crate) fn isolated(&self, workload: Workload) -> Self {

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::fixture::*;
 use crate::service::link::Link;
+use crate::service::operations::reconcile;
 use crate::service::shop::{DATABASES, Shop, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -379,4 +380,25 @@ async fn an_event_stream_must_fit_into_memory_and_keeps_its_limit() {
         (10..50).contains(&length.trim().parse::<u32>().unwrap()),
         "{length}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_unique_key_of_orders_may_have_any_name_but_must_exist() {
+    let shop = &Shop::open("mariadb", 1, "--without-jobs").await;
+    let options = &format!("--database-url {}", shop.database_url());
+    let activity = &shop.create("db-version", &[("tea", 5)], json!({})).await;
+    shop.buy(0, activity, "ann", "1", "tea").await;
+
+    for (old, new) in [("activity_id", "_activity_id"), ("_activity_id", "{now}")] {
+        shop.execute(&format!(
+            "ALTER TABLE orders RENAME INDEX `{old}` TO `{new}`"
+        ))
+        .await;
+        shop.execute("UPDATE activity_sku SET available = 0").await;
+        assert_eq!(reconcile(shop, activity).await["stock"][0]["available"], 4);
+        assert_run(&format!("doctor {options}"), 0, &[]).await;
+    }
+
+    shop.execute("ALTER TABLE orders DROP INDEX `{now}`").await;
+    assert_unhealthy(options, "(activity_id, live_key)").await;
 }
