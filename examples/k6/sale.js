@@ -25,6 +25,8 @@ const VUS = setting("VUS", 200);
 
 /** A request is retried for this long. */
 const PATIENCE_MS = 30_000;
+// The service responds to a purchase within 10 s. For a shorter timeout, lower its --queue-wait-ms.
+const TIMEOUT = "12s";
 const POLL_INTERVAL_S = 0.2;
 
 export const options = {
@@ -88,7 +90,7 @@ function send({ name, path, body, key, token }) {
   for (;;) {
     const url = TARGETS[Math.floor(Math.random() * TARGETS.length)] + path;
     const payload = body ? JSON.stringify(body) : null;
-    const response = http.request(body ? "POST" : "GET", url, payload, { headers, tags: { name } });
+    const response = http.request(body ? "POST" : "GET", url, payload, { headers, tags: { name }, timeout: TIMEOUT });
 
     const { status } = response;
     const isUndecided = status === 0 || status === 408 || status === 429 || status >= 500;

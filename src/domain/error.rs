@@ -100,7 +100,10 @@ pub enum Refusal {
     #[strum(props(status = 422))]
     IdempotencyKeyReused,
     /// Insufficient stock
-    #[error("not enough stock of {sku} ({left} left); nothing was sold")]
+    #[error(
+        "not enough stock of {sku} ({left} left); this request bought nothing, but a duplicate \
+         that is still in flight may succeed"
+    )]
     #[strum(props(status = 409))]
     SoldOut { sku: Sku, left: i64 },
     /// Already purchased

@@ -13,15 +13,18 @@ mod events;
 mod jobs;
 mod limit;
 mod open_sale;
+mod overload;
 mod payments;
 mod precheck;
 mod purchase;
+mod queue_options;
 mod queues;
 mod rate_limit;
 mod reads;
 mod reconcile;
 mod refund;
 mod sale_cache;
+mod shared_read;
 mod stalls;
 mod substitute;
 mod traffic;
@@ -43,11 +46,11 @@ pub use crate::service::sink::Receiver;
 use crate::service::sink::SinkOptions;
 use crate::service::store::{Payment, PaymentOutcome, Store};
 use crate::service::strategy::{Servers, check_control};
-pub(crate) use backlog::QueueOptions;
 pub use booking::Outcome;
 pub(crate) use change::ChangeRequest;
 pub use jobs::start as start_jobs;
 use open_sale::OpenSale;
+pub(crate) use queue_options::QueueOptions;
 pub(crate) use reads::ActivitySnapshot;
 pub use reconcile::Reconciliation;
 pub(crate) use traffic::Traffic;
@@ -126,7 +129,7 @@ impl App {
         .with_relay(&SinkOptions::default())
     }
 
-    /// Configures async booking. Without jobs, other processes have to consume the queues.
+    /// Configures the queues. Without jobs, other processes have to book accepted orders.
     pub(crate) fn with_queues(mut self, options: QueueOptions, without_jobs: bool) -> Self {
         self.queue_options = options;
         self.consumer_name.take_if(|_| without_jobs);

@@ -18,6 +18,7 @@ mod order;
 mod overview;
 mod page;
 mod payment;
+mod peer;
 mod problem;
 mod serve;
 mod shortcut;

@@ -27,7 +27,9 @@ import (
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	client := must(api.NewClientWithResponses(os.Args[1], api.WithRequestEditorFn(authorize)))
+	// The service responds to a purchase within 10 s. For a shorter timeout, lower its --queue-wait-ms.
+	transport := api.WithHTTPClient(&http.Client{Timeout: 12 * time.Second})
+	client := must(api.NewClientWithResponses(os.Args[1], transport, api.WithRequestEditorFn(authorize)))
 	events := receiveEvents(must(url.Parse(os.Args[2])).Host)
 
 	order := buy(ctx, client, create(ctx, client, "db-conditional-update", "sync"), "ann")

@@ -6,6 +6,7 @@ import java.net.InetSocketAddress;
 import java.net.URI;
 import java.net.http.HttpHeaders;
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
@@ -31,6 +32,8 @@ public final class Sale {
     public static void main(String[] args) throws Exception {
         String token = System.getenv("FLASHLOCK_OPERATOR_TOKEN");
         CLIENT.updateBaseUri(args[0]);
+        // The service responds to a purchase within 10 s. For a shorter timeout, lower its --queue-wait-ms.
+        CLIENT.setReadTimeout(Duration.ofSeconds(12));
         CLIENT.setRequestInterceptor(request -> request.header("Authorization", "Bearer " + token));
         BlockingQueue<OrderEvent> events = new LinkedBlockingQueue<>();
         HttpServer receiver = receiveEvents(URI.create(args[1]), events);

@@ -7,36 +7,13 @@ use redis::RedisResult;
 
 use super::batch::Batcher;
 use super::lock;
+use super::queue_options::QueueOptions;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
 use crate::service::gate::Queue;
 use crate::service::store::Store;
 
 const BATCH_SIZE: usize = 4096;
-
-/// The options of async booking.
-#[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct QueueOptions {
-    /// The most accepted orders per activity that may wait to be booked. Further buyers receive
-    /// 503.
-    #[arg(help_heading = "Async booking", long, env = "FLASHLOCK_BACKLOG_MAX")]
-    #[arg(value_name = "N", default_value_t = Self::default().backlog_max)]
-    #[arg(value_parser = clap::value_parser!(i64).range(1..=100_000_000))]
-    pub backlog_max: i64,
-    /// How many Redis replicas must have an order before its buyer receives 202.
-    #[arg(help_heading = "Async booking", long, env = "FLASHLOCK_QUEUE_REPLICAS")]
-    #[arg(value_name = "N", default_value_t = Self::default().queue_replicas)]
-    pub queue_replicas: u8,
-}
-
-impl Default for QueueOptions {
-    fn default() -> Self {
-        Self {
-            backlog_max: 1_000_000,
-            queue_replicas: 0,
-        }
-    }
-}
 
 /// The queue, and what was last known about its length.
 #[derive(Debug)]

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use self::state::{Place, State, WINDOW};
+pub(super) use self::state::Outlook;
+use self::state::{Place, State};
 use super::batch::Batcher;
 use super::lock;
 use crate::domain::error::Refusal;
@@ -29,7 +30,14 @@ pub(super) struct BookingQueue {
 #[derive(Debug)]
 pub(super) enum Ticket {
     Ready(Slot),
-    Waiting(Arc<BookingQueue>, oneshot::Receiver<Slot>),
+    Waiting(Waiter, oneshot::Receiver<Slot>),
+}
+
+/// Identifies a purchase that had to wait for its slot.
+#[derive(Debug, Clone)]
+pub(super) struct Waiter {
+    queue: Arc<BookingQueue>,
+    number: u64,
 }
 
 /// The permission to reserve and book. Dropping it admits the next purchase.
@@ -38,10 +46,14 @@ pub(super) struct Slot(Arc<BookingQueue>);
 
 impl BookingQueue {
     /// `slots_min` purchases must be enough to keep `batcher` busy.
-    pub fn new(batcher: Batcher<Arc<NewOrder>, Option<Order>>, slots_min: usize) -> Self {
+    pub fn new(
+        batcher: Batcher<Arc<NewOrder>, Option<Order>>,
+        slots_min: usize,
+        wait_max: Duration,
+    ) -> Self {
         Self {
             batcher,
-            state: Mutex::new(State::new(slots_min)),
+            state: Mutex::new(State::new(slots_min, wait_max)),
         }
     }
 
@@ -51,7 +63,13 @@ impl BookingQueue {
         let place = lock(&self.state).join(grant, Instant::now());
         match place {
             Place::Slot => Ok(Ticket::Ready(Slot(self))),
-            Place::Waiting => Ok(Ticket::Waiting(self, slot)),
+            Place::Waiting(number) => Ok(Ticket::Waiting(
+                Waiter {
+                    queue: self,
+                    number,
+                },
+                slot,
+            )),
             Place::Refused => Err(Refusal::Busy),
         }
     }
@@ -65,10 +83,10 @@ impl BookingQueue {
         Ok(booked)
     }
 
-    /// Schedules the retry of a refused purchase, and returns the seconds until then. `sells_out_in`
-    /// estimates how long the stock lasts, given this queue's bookings per second.
-    pub fn schedule_retry(&self, sells_out_in: impl FnOnce(f64) -> Duration) -> u64 {
-        let delay = lock(&self.state).schedule_retry(Instant::now(), sells_out_in);
+    /// Schedules the retry of a refused purchase, and returns the seconds until then. `outlook`
+    /// receives this queue's bookings per second.
+    pub fn schedule_retry(&self, outlook: impl FnOnce(f64) -> Outlook) -> u64 {
+        let delay = lock(&self.state).schedule_retry(Instant::now(), outlook, rand::random());
         (delay.as_secs_f64().ceil() as u64).max(1)
     }
 
@@ -87,15 +105,34 @@ impl BookingQueue {
     }
 }
 
+impl Waiter {
+    pub fn is_waiting(&self) -> bool {
+        lock(&self.queue.state).is_waiting(self.number)
+    }
+
+    /// Makes the purchase fail with `Busy`, unless it has received its slot.
+    pub fn leave(&self) {
+        lock(&self.queue.state).leave(self.number);
+    }
+}
+
 impl Ticket {
+    pub fn waiter(&self) -> Option<Waiter> {
+        match self {
+            Self::Ready(_) => None,
+            Self::Waiting(waiter, _) => Some(waiter.clone()),
+        }
+    }
+
     /// Waits for a slot. Returns `Busy` if the queue turns out to move too slowly.
     pub async fn slot(self) -> Result<Slot, Refusal> {
         let (queue, mut grant) = match self {
             Self::Ready(slot) => return Ok(slot),
-            Self::Waiting(queue, grant) => (queue, grant),
+            Self::Waiting(waiter, grant) => (waiter.queue, grant),
         };
+        let wait_max = lock(&queue.state).wait_max();
         loop {
-            match timeout(WINDOW, &mut grant).await {
+            match timeout(wait_max, &mut grant).await {
                 Ok(slot) => return slot.map_err(|_refused| Refusal::Busy),
                 // Nothing else applies the deadlines while bookings are stalled.
                 Err(_elapsed) => queue.grant_free_slots(),

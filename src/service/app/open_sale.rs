@@ -1,22 +1,25 @@
 //! The state that one process keeps for an activity: its settings, its strategy and its queues.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::admission::GateClient;
-use super::backlog::{Backlog, QueueOptions};
+use super::backlog::Backlog;
 use super::batch::{Batcher, Batchers};
 use super::booking_queue::BookingQueue;
 use super::limit::Limits;
 use super::payments::Deductions;
 use super::precheck::{LastRead, Precheck};
+use super::queue_options::QueueOptions;
 use super::rate_limit::RateLimiter;
+use super::shared_read::SharedRead;
 use crate::domain::activity::{Activity, Booking, Deduct, LockScope, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{
     Change, NewOrder, Order, OrderId, OrderState, Payment, SOLD_OUT_REASON,
 };
 use crate::service::gate::{Gate, Queue};
-use crate::service::store::{Store, Workload};
+use crate::service::store::{Book, Store, Workload};
 use crate::service::strategy::{Applied, Servers, Strategy};
 
 /// With batching, one transaction inserts its orders while the other commits.
@@ -43,6 +46,9 @@ pub(super) struct OpenSale {
     bookings: BookingQueues,
     /// Held while this process books reservations that other processes have abandoned.
     pub orphan_recovery: tokio::sync::Mutex<()>,
+    /// The sums of the orders that operators request, to read them and to correct the stock.
+    pub books: SharedRead<Vec<Book>>,
+    pub checked_books: SharedRead<Vec<Book>>,
     writer: Arc<StockWriter>,
 }
 
@@ -53,6 +59,7 @@ struct StockWriter {
     store: Store,
     strategy: Arc<dyn Strategy>,
     last_read: Arc<LastRead>,
+    queue_wait: Duration,
     gate_client: Option<Arc<GateClient>>,
 }
 
@@ -79,6 +86,7 @@ impl OpenSale {
             store: store.clone(),
             strategy: activity.strategy.open(servers)?,
             last_read: Arc::clone(precheck.last_read()),
+            queue_wait: Duration::from_millis(options.queue_wait_ms),
             gate_client: gate_client.clone(),
         });
         let bookings = match activity.lock_scope() {
@@ -100,6 +108,8 @@ impl OpenSale {
             deductions,
             bookings,
             orphan_recovery: tokio::sync::Mutex::default(),
+            books: SharedRead::default(),
+            checked_books: SharedRead::default(),
             writer,
         })
     }
@@ -113,14 +123,6 @@ impl OpenSale {
                 queues.get_or_start(skus, || Arc::clone(&self.writer).start_booking())
             }
         }
-    }
-
-    /// Schedules the retry of a purchase that was refused for overload, and returns the seconds
-    /// until then.
-    pub fn schedule_retry(&self, order: &NewOrder) -> u64 {
-        let last_read = self.precheck.last_read();
-        self.bookings(order)
-            .schedule_retry(|rate_per_s| last_read.sells_out_in(order, rate_per_s))
     }
 
     /// Returns the stock reservations in Redis, if the strategy uses them.
@@ -187,13 +189,14 @@ impl StockWriter {
     fn start_booking(self: Arc<Self>) -> BookingQueue {
         // Each worker has one batch in progress and one ready.
         let slots_min = 2 * UNBATCHED_WORKERS.max(self.workers() * self.batch_size());
+        let wait_max = self.queue_wait;
         let batcher = Batcher::new(
             "booking",
             self.batch_size(),
             self.workers(),
             move |orders| Arc::clone(&self).book_batch(orders),
         );
-        BookingQueue::new(batcher, slots_min)
+        BookingQueue::new(batcher, slots_min, wait_max)
     }
 
     fn start_deducting(self: Arc<Self>) -> Deductions {

@@ -5,6 +5,7 @@
 
 mod buyer_index;
 mod last_read;
+mod replays;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,6 +26,7 @@ use crate::domain::order::{NewOrder, Order};
 use crate::service::store::{Stock, Store};
 use buyer_index::BuyerIndex;
 pub(super) use last_read::LastRead;
+use replays::Replays;
 
 const BATCH_SIZE: usize = 512;
 /// Purchases skip the pre-check for this long after one has found the activity open and in stock.
@@ -36,6 +38,7 @@ pub(super) type Verdict = Result<Option<Order>, Refusal>;
 
 #[derive(Debug)]
 pub(super) struct Precheck {
+    pub replays: Replays,
     reads: Batcher<Arc<NewOrder>, Finding>,
     skip: Deadline,
     backlog: Option<Arc<Backlog>>,
@@ -89,6 +92,11 @@ impl Precheck {
             Arc::clone(&shared).read(orders)
         });
         Self {
+            replays: Replays::new(
+                activity.id,
+                reader.store.clone(),
+                Arc::clone(&reader.last_read),
+            ),
             reads,
             skip,
             backlog,

@@ -7,24 +7,26 @@
 //! | Validate the cart, and apply the user's rate limit | `app/purchase.rs` | 400, 429 |
 //! | Pre-check with one database read that concurrent requests share. It is skipped for a second after finding stock | `app/precheck.rs` | 200 for a replay, 409, 410, 422, 503 if paused |
 //! | Apply the SKUs' rate limits and the activity's concurrency limit | `app/rate_limit.rs`, `app/limit.rs` | 429 |
-//! | Wait for a slot, unless the sale is overloaded | `app/booking_queue.rs` | 503 |
+//! | Wait for a slot, unless the sale is overloaded or the caller has gone | `app/booking_queue.rs`, `app/overload.rs` | 503, or 200 for a replay |
 //! | Reserve units in Redis, if the activity has a gate | `app/admission.rs` | 202 with `booking: async` |
 //! | Join the next batch of up to `batch_max` purchases | `app/batch.rs` | 503 after 5 s without a batch |
 //! | *Book* the batch: read, check, write orders and stock, commit | `strategy/` | 201 |
 //! | If the order was left out, pre-check and retry. Then settle the reservation | `app/booking.rs` | As for the pre-check |
 
 use std::fmt::Debug;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::task::JoinHandle;
+use futures::FutureExt;
 use tokio::time::timeout;
 
 use super::App;
 use super::booking::{Outcome, Reservation};
 use super::booking_queue::Ticket;
 use super::open_sale::OpenSale;
+use super::overload::Disconnect;
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
@@ -43,6 +45,7 @@ pub(super) trait Handler: Debug + Send + Sync {
         app: &App,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
+        disconnect: Disconnect,
     ) -> Result<Outcome, Refusal>;
 }
 
@@ -57,6 +60,7 @@ impl Handler for Checkout {
         app: &App,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
+        disconnect: Disconnect,
     ) -> Result<Outcome, Refusal> {
         if sale.activity.is_control() {
             check_control(&app.servers)?;
@@ -74,11 +78,16 @@ impl Handler for Checkout {
         }
         sale.rate_limiter.check_skus(&order.lines).await?;
 
-        let result = app.spawn_purchase(Arc::clone(&sale), order)?.await;
-        if let Ok(Ok(Outcome::Accepted(_))) = result {
-            app.wake_consumer(&sale);
-        }
-        result.unwrap_or(Err(Refusal::OutcomeUnknown))
+        // Boxing this keeps the future of a loser small.
+        Box::pin(async {
+            match app.queue_purchase(&sale, &order, disconnect).await {
+                Err(refusal @ (Refusal::Busy | Refusal::Limited { .. })) => {
+                    sale.shed(&order, refusal).await
+                }
+                result => result,
+            }
+        })
+        .await
     }
 }
 
@@ -87,20 +96,26 @@ impl App {
     ///
     /// Cancelling the future does not cancel a purchase that has passed its pre-check.
     pub async fn purchase(&self, order: NewOrder) -> Result<Outcome, Refusal> {
-        self.purchase_shared(Arc::new(order)).await
+        self.purchase_shared(Arc::new(order), || pending().boxed())
+            .await
     }
 
-    /// Does the same as [`Self::purchase`], for a caller that keeps the order.
-    pub(crate) async fn purchase_shared(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+    /// Does the same as [`Self::purchase`], for a caller that keeps the order. After `disconnect`, a
+    /// purchase that still waits for its slot fails with `Busy`.
+    pub(crate) async fn purchase_shared(
+        &self,
+        order: Arc<NewOrder>,
+        disconnect: Disconnect,
+    ) -> Result<Outcome, Refusal> {
         let mut sale = self.sale(order.id.activity).await?;
-        let mut result = self.buy_in_time(&sale, &order).await;
+        let mut result = self.buy_in_time(&sale, &order, disconnect).await;
         if matches!(result, Err(Refusal::Busy)) && sale.precheck.is_outdated() {
             // A concurrent purchase may have loaded it again already.
             if self.sale(order.id.activity).await?.precheck.is_outdated() {
                 self.evict_sale(order.id.activity);
             }
             sale = self.sale(order.id.activity).await?;
-            result = Box::pin(self.buy_in_time(&sale, &order)).await;
+            result = Box::pin(self.buy_in_time(&sale, &order, disconnect)).await;
         }
 
         let outcome = match &result {
@@ -117,40 +132,50 @@ impl App {
         result
     }
 
-    /// Schedules the retry of a purchase that has received `Busy`, and returns the seconds until
-    /// then. The released variant cannot carry them.
-    pub(crate) fn schedule_retry(&self, order: &NewOrder) -> Option<u64> {
-        Some(self.cached_sale(order.id.activity)?.schedule_retry(order))
-    }
-
     async fn buy_in_time(
         &self,
         sale: &Arc<OpenSale>,
         order: &Arc<NewOrder>,
+        disconnect: Disconnect,
     ) -> Result<Outcome, Refusal> {
-        let purchase = self.handler.buy(self, Arc::clone(sale), Arc::clone(order));
+        let purchase = self
+            .handler
+            .buy(self, Arc::clone(sale), Arc::clone(order), disconnect);
         timeout(RESPONSE_TIMEOUT, purchase)
             .await
             .unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 
-    /// Queues a purchase, unless the sale is overloaded. Units may be reserved from here on, so it
-    /// must finish even if the buyer disconnects.
-    fn spawn_purchase(
+    /// Queues a purchase, unless the sale is overloaded. It runs in a task of its own, because once it
+    /// has a slot, it may reserve units and must finish.
+    async fn queue_purchase(
         &self,
-        sale: Arc<OpenSale>,
-        order: Arc<NewOrder>,
-    ) -> Result<JoinHandle<Result<Outcome, Refusal>>, Refusal> {
-        let enter = || sale.limits.enter(|| sale.schedule_retry(&order));
+        sale: &Arc<OpenSale>,
+        order: &Arc<NewOrder>,
+        disconnect: Disconnect,
+    ) -> Result<Outcome, Refusal> {
+        let enter = || sale.limits.enter(|| sale.schedule_retry(order));
         let in_flight = sale.activity.limits.then(enter).transpose()?;
         // With async booking, the purchase waits in Redis instead.
-        let join = || sale.bookings(&order).join();
+        let join = || sale.bookings(order).join();
         let ticket = (!sale.is_async()).then(join).transpose()?;
+        let waiter = ticket.as_ref().and_then(Ticket::waiter);
 
-        Ok(self.tasks.spawn(in_current_request(async move {
-            let _in_flight = in_flight;
-            sale.buy(order, ticket).await
-        })))
+        let purchase = Arc::clone(sale).buy(Arc::clone(order), ticket);
+        let mut task = self
+            .tasks
+            .spawn(in_current_request(purchase.inspect(|_| drop(in_flight))));
+        let result = match waiter {
+            None => task.await,
+            Some(waiter) => tokio::select! {
+                result = &mut task => result,
+                () = sale.watch(waiter, order, disconnect) => task.await,
+            },
+        };
+        if let Ok(Ok(Outcome::Accepted(_))) = result {
+            self.wake_consumer(sale);
+        }
+        result.unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 }
 
@@ -175,7 +200,11 @@ pub(super) fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Re
 }
 
 impl OpenSale {
-    async fn buy(&self, order: Arc<NewOrder>, ticket: Option<Ticket>) -> Result<Outcome, Refusal> {
+    async fn buy(
+        self: Arc<Self>,
+        order: Arc<NewOrder>,
+        ticket: Option<Ticket>,
+    ) -> Result<Outcome, Refusal> {
         let mut slot = None;
         if let Some(ticket) = ticket {
             slot = Some(ticket.slot().await?);

@@ -43,10 +43,11 @@ pub struct Reconciliation {
 impl App {
     /// Reports an activity's stock counts without changing them.
     pub async fn reconciliation(&self, id: Uuid) -> Result<Reconciliation, Refusal> {
+        let sale = self.sale(id).await?;
         let mut counts = None;
         let mut holds = Some(Vec::new());
         let mut gate_error = None;
-        if let Some(gate) = self.sale(id).await?.gate() {
+        if let Some(gate) = sale.gate() {
             match gate.picture().await {
                 Ok(snapshot) => {
                     counts = Some(snapshot.counts());
@@ -60,20 +61,24 @@ impl App {
         }
 
         Ok(Reconciliation {
-            stock: self.store.books(id).await?,
+            stock: sale.books.get(self.store.books(id)).await?,
             gate: counts,
             holds,
             gate_error,
-            corrections: self.store.corrections(id).await?,
+            corrections: self.store.for_reports().corrections(id).await?,
         })
     }
 
     /// Corrects an activity's stock counts now. Unlike the jobs, this also corrects a control such
     /// as `no-lock`.
     pub async fn reconcile(&self, id: Uuid) -> Result<Reconciliation, Refusal> {
-        let books = stock::checked_books(&self.store, id).await?;
+        let sale = self.sale(id).await?;
+        let books = sale
+            .checked_books
+            .get(stock::checked_books(&self.store, id))
+            .await?;
         self.correct_stock(id, books).await?;
-        if let Some(gate) = self.sale(id).await?.gate() {
+        if let Some(gate) = sale.gate() {
             let reconciled = gate::reconcile_one(&self.store, gate).await?;
             self.record_drift(id, &reconciled).await?;
         }

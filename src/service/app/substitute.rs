@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use super::App;
 use super::booking::Outcome;
 use super::open_sale::OpenSale;
+use super::overload::Disconnect;
 use super::purchase::{Checkout, Handler, check_cart};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
@@ -14,15 +15,16 @@ use crate::service::strategy::Substitute;
 
 #[async_trait]
 impl Handler for Arc<dyn Substitute> {
-    /// Like any purchase, this continues if its client disconnects.
+    /// A substitute's purchase continues if its client disconnects.
     async fn buy(
         &self,
         app: &App,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
+        disconnect: Disconnect,
     ) -> Result<Outcome, Refusal> {
         if !self.replaces(sale.activity.id) {
-            return Checkout.buy(app, sale, order).await;
+            return Checkout.buy(app, sale, order, disconnect).await;
         }
         check_cart(&sale.activity, &order)?;
 

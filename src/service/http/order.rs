@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
 use super::page::{Page, PageQuery};
+use super::peer;
 use crate::domain::activity::UserId;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
@@ -98,11 +99,17 @@ pub(super) async fn buy(app: &App, order: NewOrder) -> Result<Response, Refusal>
     let id = order.id;
     let location = || [(header::LOCATION, format!("/v1/orders/{id}"))];
     let order = Arc::new(order);
-    let outcome = app.purchase_shared(Arc::clone(&order)).await;
-    if let Err(Refusal::Busy) = outcome
-        && let Some(wait_s) = app.schedule_retry(&order)
+    let mut outcome = app
+        .purchase_shared(Arc::clone(&order), peer::disconnect)
+        .await;
+    if let Err(refusal) = &mut outcome
+        && let Some(retry_s) = app.retry_after_s(&order, refusal)
     {
-        return Ok(([(header::RETRY_AFTER, wait_s)], Refusal::Busy).into_response());
+        // The other released variants cannot carry the time.
+        if let Refusal::Limited { wait_s, .. } = refusal {
+            *wait_s = retry_s;
+        }
+        return Ok(([(header::RETRY_AFTER, retry_s)], refusal.clone()).into_response());
     }
 
     let response = match outcome? {
@@ -198,6 +205,7 @@ pub(super) async fn list_by_activity(
 ) -> Result<Json<Page<Order>>, Refusal> {
     let orders = app
         .store
+        .for_reports()
         .orders(
             OrdersOf::Activity(activity),
             query.position(parse_sort_key)?,
@@ -277,7 +285,11 @@ pub(super) async fn search(
         ));
     }
     let prefix = short_id.to_lowercase();
-    let mut orders = app.store.orders_by_prefix(&prefix, MATCHES_MAX).await?;
+    let mut orders = app
+        .store
+        .for_reports()
+        .orders_by_prefix(&prefix, MATCHES_MAX)
+        .await?;
     let room = MATCHES_MAX as usize - orders.len();
     let mut stuck = app.stuck_orders(&prefix, room).await?;
     stuck.retain(|order| orders.iter().all(|stored| stored.id != order.id));

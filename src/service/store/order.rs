@@ -102,6 +102,13 @@ impl Store {
         Ok(orders.map(Option::transpose).collect())
     }
 
+    /// Returns the readable orders among `ids`, which must not be empty, without the tombstones.
+    pub(crate) async fn booked_orders(&self, ids: &[OrderId]) -> Result<Vec<Order>, Refusal> {
+        let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
+        let rows = self.rows_by_id("orders", &purchases).await?;
+        Ok(Vec::from_iter(self.decode_readable(&ORDER, &rows)))
+    }
+
     /// Reads rows of one of the [`TABLES`]. `purchases` must not be empty.
     pub(super) async fn rows_by_id(
         &self,

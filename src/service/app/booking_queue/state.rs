@@ -1,20 +1,24 @@
 //! The rules of a booking queue, as functions of the current time.
 
-use std::collections::VecDeque;
+#[cfg(test)]
+mod simulation;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use crate::service::app::batch::{QUEUE_MAX, WAIT_MAX};
 
-/// The rate is the number of bookings within this time.
-pub(super) const WINDOW: Duration = Duration::from_secs(1);
-/// The work that may wait for a slot, in windows. The margin to [`WAIT_MAX`] lets the rate fall
+/// The rate is the number of bookings within this time. A window without any is a stall, which says
+/// nothing about the rate at which the sale will resume.
+const WINDOW: Duration = Duration::from_secs(1);
+/// The share of the longest wait that the waiting work may fill. The margin lets the rate fall
 /// without failing the purchases that have already waited.
-const WAITING_WINDOWS: usize = 4;
+const WAITING_SHARE: f64 = 0.8;
 /// A spike books slowly for this long, while its connections are opened. Refusals at that rate would
 /// take the processor from a sale that is about to keep up, and their retries would keep it slow.
 const WARM_UP: Duration = Duration::from_secs(3);
-/// The waiting work, in windows, that proves an overload even during the warm-up.
-const HOPELESS_WINDOWS: usize = 30;
 /// Refused buyers are asked back at this multiple of the rate, because some never return.
 const OVERBOOKING: f64 = 2.0;
 const RETRY_MAX: Duration = Duration::from_secs(30);
@@ -28,49 +32,58 @@ const JITTER_MAX: Duration = Duration::from_secs(5);
 pub(super) struct State<W> {
     slots_min: usize,
     slots_taken: usize,
-    /// The waiters and their arrival times.
-    waiting: VecDeque<(W, Instant)>,
+    wait_max: Duration,
+    /// The waiters and their arrival times, numbered in order of arrival.
+    waiting: BTreeMap<u64, (W, Instant)>,
+    last_number: u64,
     /// The times of the bookings in the last window.
     bookings: VecDeque<Instant>,
-    /// The highest rate since the slots ran out. A stall does not show how fast the sale will resume.
-    peak_rate: usize,
-    /// How many waiters can have their turn in time. It grows with the rate, but shrinks only when
-    /// a waiter times out: refusals lower the rate, and must not cause further refusals.
-    capacity: usize,
-    load: Load,
+    /// `None` while a slot is free, so that the rate shows the demand and not the capacity.
+    saturation: Option<Saturation>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Place {
     Slot,
-    Waiting,
+    /// The waiter has this number.
+    Waiting(u64),
     Refused,
 }
 
+/// A period in which every slot is taken.
 #[derive(Debug)]
-enum Load {
-    /// A slot is free, so the rate shows the demand and not the capacity.
-    Light,
-    /// Every slot is taken, but all waiters may still have their turn in time.
-    Queuing { since: Instant },
-    /// The queue has overflowed, and is kept within its capacity until it drains.
-    Shedding {
-        since: Instant,
-        last_retry_at: Instant,
-    },
+struct Saturation {
+    since: Instant,
+    /// The time of the first booking in this period, or after its latest stall.
+    booking_since: Option<Instant>,
+    peak_rate: usize,
+    /// How many waiters can have their turn in time. It grows with the rate, but shrinks only when
+    /// a waiter times out: refusals lower the rate, and must not cause further refusals.
+    capacity: usize,
+    last_retry_at: Instant,
+}
+
+/// What ends the sale for a refused buyer.
+pub(in crate::service::app) struct Outlook {
+    pub sells_out_in: Duration,
+    pub closes_in: Duration,
 }
 
 impl<W> State<W> {
-    pub fn new(slots_min: usize) -> Self {
+    pub fn new(slots_min: usize, wait_max: Duration) -> Self {
         Self {
             slots_min,
             slots_taken: 0,
-            waiting: VecDeque::new(),
+            wait_max,
+            waiting: BTreeMap::new(),
+            last_number: 0,
             bookings: VecDeque::new(),
-            peak_rate: 0,
-            capacity: 0,
-            load: Load::Light,
+            saturation: None,
         }
+    }
+
+    pub fn wait_max(&self) -> Duration {
+        self.wait_max
     }
 
     /// Places a new purchase. The waiter is kept only if it has to wait.
@@ -81,16 +94,28 @@ impl<W> State<W> {
             return Place::Slot;
         }
 
-        if let Load::Light = self.load {
-            self.load = Load::Queuing { since: now };
-            self.peak_rate = 0;
-            self.capacity = 0;
-        }
-        if self.waiting.len() >= self.waiting_max() {
+        self.saturation.get_or_insert(Saturation {
+            since: now,
+            booking_since: None,
+            peak_rate: 0,
+            capacity: 0,
+            last_retry_at: now,
+        });
+        if self.waiting.len() >= self.waiting_max(now) {
             return Place::Refused;
         }
-        self.waiting.push_back((waiter, now));
-        Place::Waiting
+        self.last_number += 1;
+        self.waiting.insert(self.last_number, (waiter, now));
+        Place::Waiting(self.last_number)
+    }
+
+    pub fn is_waiting(&self, number: u64) -> bool {
+        self.waiting.contains_key(&number)
+    }
+
+    /// Refuses a waiter, unless it has had its turn.
+    pub fn leave(&mut self, number: u64) {
+        self.waiting.remove(&number);
     }
 
     /// Takes a free slot for the oldest waiter.
@@ -99,8 +124,8 @@ impl<W> State<W> {
         if !self.has_free_slot() {
             return None;
         }
-        let Some((waiter, _)) = self.waiting.pop_front() else {
-            self.load = Load::Light;
+        let Some((_, (waiter, _))) = self.waiting.pop_first() else {
+            self.saturation = None;
             return None;
         };
         self.slots_taken += 1;
@@ -114,52 +139,63 @@ impl<W> State<W> {
     pub fn record_booking(&mut self, now: Instant) {
         self.advance_to(now);
         self.bookings.push_back(now);
+        if let Some(saturation) = &mut self.saturation {
+            saturation.booking_since.get_or_insert(now);
+        }
     }
 
     /// Returns how long a refused buyer should stay away: until the buyers who were refused earlier
     /// have had their turn, or until the sell-out gives everyone a final response.
+    ///
+    /// `outlook` receives this queue's bookings per second. `jitter` is a random number from 0 to 1.
     pub fn schedule_retry(
         &mut self,
         now: Instant,
-        sells_out_in: impl FnOnce(f64) -> Duration,
+        outlook: impl FnOnce(f64) -> Outlook,
+        jitter: f64,
     ) -> Duration {
         self.advance_to(now);
-        // Another limit may have refused the buyer before this queue overflowed.
-        self.start_shedding(now);
-        let Load::Shedding {
-            since,
-            last_retry_at,
-        } = &mut self.load
-        else {
+        let Some(saturation) = &mut self.saturation else {
             return Duration::ZERO;
         };
-        let rate_per_s = self.peak_rate.max(1) as f64 / WINDOW.as_secs_f64();
-        let age = now - *since;
+        let rate_per_s = saturation.peak_rate.max(1) as f64 / WINDOW.as_secs_f64();
+        let age = now - saturation.since;
 
-        let limit = if self.bookings.is_empty() {
+        let limit = match saturation.observed_for(now) {
             // A stall can end at any moment.
-            age.min(WAIT_MAX)
-        } else {
-            (age * EXTRAPOLATION_MAX).min(RETRY_MAX)
+            observed if observed < WINDOW => age.min(WAIT_MAX),
+            observed => (observed * EXTRAPOLATION_MAX).min(RETRY_MAX),
         };
         let spacing = Duration::from_secs_f64(1.0 / (OVERBOOKING * rate_per_s));
-        let turn = (*last_retry_at - now + spacing).min(limit);
-        *last_retry_at = now + turn;
+        let turn = (saturation.last_retry_at - now + spacing).min(limit);
+        saturation.last_retry_at = now + turn;
 
-        let jitter = age.min(JITTER_MAX).mul_f64(rand::random());
-        turn.min(sells_out_in(rate_per_s).saturating_add(jitter))
+        let Outlook {
+            sells_out_in,
+            closes_in,
+        } = outlook(rate_per_s);
+        let delay = turn.min(sells_out_in.saturating_add(age.min(JITTER_MAX).mul_f64(jitter)));
+        // The database may recover, and then needs its buyers back with time left to book them.
+        let latest = closes_in / 2;
+        if delay > latest {
+            latest.mul_f64(jitter)
+        } else {
+            delay
+        }
     }
 
     fn has_free_slot(&self) -> bool {
         self.slots_taken < self.bookings.len().clamp(self.slots_min, QUEUE_MAX / 2)
     }
 
-    fn waiting_max(&self) -> usize {
+    /// Until the rate is known, only the queue's size and the longest wait refuse anybody.
+    fn waiting_max(&self, now: Instant) -> usize {
         let room = QUEUE_MAX - self.slots_taken;
-        match self.load {
-            Load::Light | Load::Queuing { .. } => room,
-            Load::Shedding { .. } if self.bookings.is_empty() => 0,
-            Load::Shedding { .. } => room.min(self.capacity),
+        match &self.saturation {
+            Some(saturation) if saturation.observed_for(now) >= WARM_UP => {
+                room.min(saturation.capacity)
+            }
+            Some(_) | None => room,
         }
     }
 
@@ -169,201 +205,34 @@ impl<W> State<W> {
             .pop_front_if(|at| now - *at > WINDOW)
             .is_some()
         {}
-        while self
-            .waiting
-            .pop_front_if(|(_, at)| now - *at >= WAIT_MAX)
-            .is_some()
+        let Some(saturation) = &mut self.saturation else {
+            return;
+        };
+
+        while let Some(oldest) = self.waiting.first_entry()
+            && now - oldest.get().1 >= self.wait_max
         {
-            self.capacity = self.capacity.saturating_sub(1);
+            oldest.remove();
+            saturation.capacity = saturation.capacity.saturating_sub(1);
         }
 
         let rate = self.bookings.len();
-        self.peak_rate = self.peak_rate.max(rate);
-        self.capacity = self.capacity.max(WAITING_WINDOWS * rate);
-
-        if let Load::Queuing { since } = self.load {
-            let is_hopeless = self.waiting.len() >= HOPELESS_WINDOWS * rate;
-            let is_full = now - since >= WARM_UP && self.waiting.len() >= self.capacity;
-            if is_hopeless || is_full {
-                self.start_shedding(now);
-            }
+        if rate == 0 {
+            saturation.booking_since = None;
         }
-    }
+        let fitting = rate as f64 * WAITING_SHARE * self.wait_max.div_duration_f64(WINDOW);
+        saturation.peak_rate = saturation.peak_rate.max(rate);
+        saturation.capacity = saturation.capacity.max(fitting.ceil() as usize);
 
-    /// Refuses the latest arrivals, unless the rate is still unknown.
-    fn start_shedding(&mut self, now: Instant) {
-        if let Load::Queuing { since } = self.load
-            && now - since >= WINDOW
-        {
-            self.load = Load::Shedding {
-                since,
-                last_retry_at: now,
-            };
-            self.waiting.truncate(self.capacity);
+        while self.waiting.len() > self.waiting_max(now) {
+            self.waiting.pop_last();
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NEVER: fn(f64) -> Duration = |_| Duration::MAX;
-
-    /// A queue with 10 slots whose waiters are numbered in order of arrival.
-    struct Simulation {
-        state: State<u32>,
-        now: Instant,
-        arrivals: u32,
-        admitted: Vec<u32>,
-    }
-
-    impl Simulation {
-        fn after_a_burst(buyers: u32) -> Self {
-            let mut simulation = Self {
-                state: State::new(10),
-                now: Instant::now(),
-                arrivals: 0,
-                admitted: Vec::new(),
-            };
-            for _ in 0..buyers {
-                simulation.arrive();
-            }
-            simulation
-        }
-
-        fn arrive(&mut self) -> Place {
-            self.arrivals += 1;
-            let place = self.state.join(self.arrivals, self.now);
-            if place == Place::Slot {
-                self.admitted.push(self.arrivals);
-            }
-            place
-        }
-
-        /// Books up to `orders`, at 100 per second.
-        fn book(&mut self, orders: u32) {
-            for _ in 0..orders {
-                self.now += Duration::from_micros(10_001);
-                if self.state.slots_taken > 0 {
-                    self.state.record_booking(self.now);
-                    self.state.release();
-                }
-                while let Some(waiter) = self.state.next_in_line(self.now) {
-                    self.admitted.push(waiter);
-                }
-            }
-        }
-
-        fn retries(&mut self, buyers: u32, sells_out_in: fn(f64) -> Duration) -> Vec<Duration> {
-            (0..buyers)
-                .map(|_| self.state.schedule_retry(self.now, sells_out_in))
-                .collect()
-        }
-    }
-
-    #[test]
-    fn a_burst_that_fits_is_served_whole_and_in_order() {
-        let mut sale = Simulation::after_a_burst(450);
-        sale.book(450);
-        assert_eq!(sale.admitted, Vec::from_iter(1..=450));
-    }
-
-    #[test]
-    fn a_slow_start_refuses_nobody() {
-        let mut sale = Simulation::after_a_burst(400);
-        for _ in 0..30 {
-            sale.now += Duration::from_millis(40);
-            sale.book(1);
-        }
-        sale.book(370);
-        assert_eq!(sale.admitted, Vec::from_iter(1..=400));
-    }
-
-    #[test]
-    fn a_moderate_overload_is_shed_after_the_warm_up() {
-        let mut sale = Simulation::after_a_burst(1000);
-        sale.book(299);
-        assert_eq!(sale.state.waiting.len(), 601);
-        sale.book(1);
-        assert_eq!(sale.state.waiting.len(), 399);
-    }
-
-    #[test]
-    fn the_tail_of_a_larger_burst_is_refused_as_soon_as_the_rate_is_known() {
-        let mut sale = Simulation::after_a_burst(5000);
-        sale.book(100);
-        assert_eq!(
-            (sale.state.slots_taken, sale.state.waiting.len()),
-            (100, 394)
-        );
-        sale.book(1000);
-        assert_eq!(sale.admitted, Vec::from_iter(1..=594));
-    }
-
-    #[test]
-    fn a_saturated_queue_admits_one_purchase_for_each_booking() {
-        let mut sale = Simulation::after_a_burst(5000);
-        sale.book(100);
-        while sale.arrive() == Place::Waiting {}
-        for _ in 0..1000 {
-            sale.book(1);
-            assert_eq!(
-                [sale.arrive(), sale.arrive()],
-                [Place::Waiting, Place::Refused]
-            );
-        }
-    }
-
-    #[test]
-    fn the_queue_shrinks_with_a_lasting_slowdown_but_not_with_a_dip() {
-        let mut sale = Simulation::after_a_burst(5000);
-        sale.book(100);
-        for (orders, waiting) in [(100, 400), (1000, 200)] {
-            for _ in 0..orders {
-                sale.now += Duration::from_millis(10);
-                sale.book(1);
-                while sale.arrive() == Place::Waiting {}
-            }
-            assert_eq!(sale.state.waiting.len(), waiting);
-        }
-    }
-
-    #[test]
-    fn waiters_outlast_a_short_stall_but_not_their_deadline() {
-        let mut sale = Simulation::after_a_burst(400);
-        sale.book(100);
-        for (stall_s, waiting) in [(2, 200), (2, 0)] {
-            sale.now += Duration::from_secs(stall_s);
-            assert_eq!(sale.arrive(), Place::Refused);
-            assert_eq!(sale.state.waiting.len(), waiting);
-        }
-    }
-
-    #[test]
-    fn a_queue_that_has_drained_measures_its_rate_again() {
-        let mut sale = Simulation::after_a_burst(5000);
-        sale.book(1000);
-        assert!((0..QUEUE_MAX).all(|_| sale.arrive() != Place::Refused));
-        assert_eq!(sale.arrive(), Place::Refused);
-        assert_eq!(sale.retries(1, NEVER), [Duration::ZERO]);
-    }
-
-    #[test]
-    fn a_retry_waits_for_the_earlier_ones_or_for_the_sell_out() {
-        let mut sale = Simulation::after_a_burst(5000);
-        sale.book(200);
-        let retries = sale.retries(5000, NEVER);
-        assert_eq!(
-            [0, 200, 1000, 4999].map(|buyer| retries[buyer].as_secs()),
-            [0, 1, 5, 8]
-        );
-
-        let retries = sale.retries(100, |_| Duration::from_secs(3));
-        assert!(
-            retries
-                .iter()
-                .all(|delay| (3..=5).contains(&delay.as_secs()))
-        );
+impl Saturation {
+    fn observed_for(&self, now: Instant) -> Duration {
+        self.booking_since
+            .map_or(Duration::ZERO, |since| now - since)
     }
 }

@@ -4,6 +4,8 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
+use jiff::SignedDuration;
+
 use super::unavailable_sku;
 use crate::domain::order::{Line, NewOrder};
 use crate::service::app::lock;
@@ -29,6 +31,9 @@ impl LastRead {
             latest: stock.clone(),
             samples: [stock.clone(), stock.clone()],
         });
+        if stock.asked_at < reads.latest.asked_at {
+            return;
+        }
         reads.latest = stock.clone();
         if stock.asked_at - reads.samples[1].asked_at >= SAMPLE_INTERVAL {
             reads.samples[0] = std::mem::replace(&mut reads.samples[1], stock.clone());
@@ -40,6 +45,17 @@ impl LastRead {
         lock(&self.0)
             .as_ref()
             .is_some_and(|reads| unavailable_sku(purchase, &reads.latest).is_some())
+    }
+
+    /// Returns the time until the activity closes, by the database's clock.
+    pub fn closes_in(&self) -> Option<SignedDuration> {
+        let reads = lock(&self.0);
+        let stock = &reads.as_ref()?.latest;
+        Some(
+            stock
+                .closes_at
+                .duration_since(stock.now + stock.asked_at.elapsed()),
+        )
     }
 
     /// Estimates when the first of the purchase's SKUs sells out. All processes together are taken

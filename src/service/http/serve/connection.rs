@@ -15,6 +15,7 @@ use super::limit::ConnectionLimit;
 use super::progress::{Phase, Progress};
 use super::request::{self, Handlers, READ_TIMEOUT};
 use super::socket::Socket;
+use crate::service::http::peer::Peer;
 
 /// The size of hyper's buffer. It exceeds the limits in [`request`], whose errors are more precise
 /// than hyper's.
@@ -35,14 +36,15 @@ pub(super) async fn serve(
 ) {
     let _best_effort = stream.set_nodelay(true);
     let progress = Progress::default();
-    let socket = TokioIo::new(Socket::new(stream, progress.clone()));
+    let peer = Peer::new(stream);
+    let socket = TokioIo::new(Socket::new(peer.clone(), progress.clone()));
     let service = service_fn(|request| request::handle(request, &handlers, &progress));
 
     let mut http = http1::Builder::new();
     // hyper's timeout for headers would also apply between requests.
     http.header_read_timeout(None)
         .max_buf_size(BUFFER_BYTES_MAX);
-    // Without this, hyper makes an extra read for each pending request to detect a disconnect.
+    // Without this, hyper would cancel the request of a client that closes its side.
     http.half_close(true);
     let mut connection = pin!(http.serve_connection(socket, service));
 
@@ -52,7 +54,7 @@ pub(super) async fn serve(
     let mut is_stopping = false;
     loop {
         tokio::select! {
-            _closed = connection.as_mut() => return,
+            _closed = peer.clone().scope(connection.as_mut()) => return,
             () = stop.cancelled(), if !is_stopping => {
                 is_stopping = true;
                 connection.as_mut().graceful_shutdown();

@@ -7,19 +7,19 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{self, AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 
 use super::progress::{Phase, Progress};
 use crate::domain::error::{PROBLEM_JSON, Refusal};
+use crate::service::http::peer::Peer;
 
 pub(super) struct Socket {
-    stream: TcpStream,
+    peer: Peer,
     progress: Progress,
 }
 
 impl Socket {
-    pub(super) fn new(stream: TcpStream, progress: Progress) -> Self {
-        Self { stream, progress }
+    pub(super) fn new(peer: Peer, progress: Progress) -> Self {
+        Self { peer, progress }
     }
 }
 
@@ -44,11 +44,12 @@ fn add_problem_body(response: &[u8]) -> Option<String> {
 
 impl AsyncWrite for Socket {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let stream = Pin::new(&mut self.stream);
+        let mut stream = self.peer.stream();
+        let stream = Pin::new(&mut *stream);
         let written = match add_problem_body(bytes) {
             // A partial write is not resumed: the response is short and the connection closes next.
             Some(response) => stream
@@ -64,22 +65,22 @@ impl AsyncWrite for Socket {
         written
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.peer.stream()).poll_flush(cx)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.peer.stream()).poll_shutdown(cx)
     }
 }
 
 impl AsyncRead for Socket {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let read = Pin::new(&mut self.stream).poll_read(cx, buf);
+        let read = Pin::new(&mut *self.peer.stream()).poll_read(cx, buf);
         if read.is_ready() {
             self.progress.bytes_read();
         }
