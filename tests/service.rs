@@ -1,7 +1,9 @@
 //! The service on real servers, in several processes. Each claim stands once, and is tried with every strategy on every
 //! database where that matters.
 
+mod added_stock;
 pub mod api;
+mod arbitrary_ids;
 mod atomicity;
 mod batching;
 mod books;
@@ -30,6 +32,7 @@ mod overload;
 mod overview;
 mod proxy;
 mod queue;
+mod reports;
 mod reservation;
 mod retention;
 mod sale;

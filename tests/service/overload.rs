@@ -1,5 +1,7 @@
 //! An overloaded sale refuses early, keeps its gate, and answers its losers without the lock.
 
+mod callers;
+
 use futures::future::join_all;
 use serde_json::json;
 
@@ -9,8 +11,8 @@ use super::shop::{Answer, Shop, strategies};
 const SLOTS: usize = 32;
 
 /// Makes each order hold its stock row for 20 ms, so that buyers queue on any machine.
-async fn slow_shop() -> Shop {
-    let shop = Shop::open("postgres", 1, "").await;
+async fn slow_shop(options: &str) -> Shop {
+    let shop = Shop::open("postgres", 1, options).await;
     shop.execute(
         "CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS \
          'BEGIN PERFORM pg_sleep(0.02); RETURN NULL; END'",
@@ -38,7 +40,7 @@ fn count(responses: &[Answer], brief: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queued_losers_do_not_enter_the_critical_section() {
-    let shop = &slow_shop().await;
+    let shop = &slow_shop("").await;
     let batches = async || {
         let series = "flashlock_batch_orders_count{queue=\"booking\"}";
         shop.metric(0, series).await.max(0.0) as usize
@@ -167,7 +169,7 @@ mod alone {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn the_retry_time_grows_with_the_backlog() {
-        let shop = &slow_shop().await;
+        let shop = &slow_shop("").await;
         let terms = json!({"batch_max": 1, "limits": true});
         let activity = &shop
             .create("db-for-update", &[("tea", 10_000)], terms)
@@ -187,7 +189,7 @@ mod alone {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_process_that_falls_behind_does_not_bypass_a_prompt_redis() {
+    async fn neither_a_process_that_falls_behind_nor_a_brief_pause_of_redis_causes_a_bypass() {
         let lab = Lab::of_process();
         let redis = lab
             .start(&REDIS, &[("OPTIONS", "--appendonly no".into())])
@@ -211,11 +213,20 @@ mod alone {
                 }
             }));
             let pauses = async {
-                for _ in 0..5 {
+                // The longest pause exceeds the timeout of the connection.
+                let service = &shop.services[0].process;
+                for (process, ms) in [
+                    (service, 200),
+                    (service, 500),
+                    (service, 1200),
+                    (&redis[0].process, 200),
+                ]
+                .repeat(2)
+                {
                     sleep(Duration::from_millis(200)).await;
-                    shop.services[0].process.pause().await;
-                    sleep(Duration::from_millis(200)).await;
-                    shop.services[0].process.resume();
+                    process.pause().await;
+                    sleep(Duration::from_millis(ms)).await;
+                    process.resume();
                 }
             };
             tokio::select! { _ = buyers => unreachable!(), () = pauses => {} }

@@ -1,6 +1,8 @@
 //! Sells with every strategy while processes are killed, paused and partitioned, then checks the
 //! invariants.
 
+mod replenished;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -93,9 +95,9 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
     let sales = &join_all(sales.map(async |(strategy, mut terms)| {
         terms["opens_at"] = json!("2999-01-01T00:00:00Z");
         let activity = shop
-            .create(strategy, &[("C#", STOCK), ("绿茶", STOCK + 1)], terms)
+            .create(strategy, &[("C#", STOCK), ("绿茶", STOCK + 1), (replenished::SKU, 1)], terms)
             .await;
-        let open = json!({"opens_at": jiff::Timestamp::now(), "remove": [units("绿茶", 1)]});
+        let open = json!({"opens_at": jiff::Timestamp::now(), "remove": [units("绿茶", 1), units(replenished::SKU, 1)]});
         assert_eq!(patch(shop, &activity, "open", &open).await.status, 200);
         (strategy, activity)
     }))
@@ -139,7 +141,9 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
         }
         confirmed
     }));
+    let replenished = &replenished::Buyers::new(shop, sales);
     let faults = async {
+        replenished.begin_faults().await;
         let (mut random, begun) = (StdRng::seed_from_u64(seed), Instant::now());
         while begun.elapsed() < length {
             let pause = Duration::from_millis(random.random_range(100..4000));
@@ -178,7 +182,7 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
             sleep(Duration::from_secs(1)).await;
         }
     };
-    let (confirmed, (), ()) = futures::join!(buyers, faults, watch);
+    let (confirmed, (), (), ()) = futures::join!(buyers, faults, watch, replenished.run(is_over));
 
     let confirmed: BTreeMap<_, _> = confirmed.into_iter().flatten().collect();
     println!(
@@ -208,7 +212,7 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
         let rest = format!("C#={} 绿茶={}", left[0], left[1])
             .replace("C#=0 ", "")
             .replace(" 绿茶=0", "");
-        if left.iter().sum::<i64>() > 0 {
+        if left[0] + left[1] > 0 {
             let last = shop.buy(0, activity, "last", "1", &rest).await;
             assert!(last.status < 300, "{strategy}: {last:?}");
         }
