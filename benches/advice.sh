@@ -13,18 +13,18 @@ out=$4
 
 # The database, the transactions, the units, the buyers per second for 5 s, and the limit in milliseconds.
 SALES=(
-  'postgres ordinary 50 500 500'
-  'postgres ordinary 200 6000 1000'
-  'postgres ordinary 800 2000 1000'
-  'postgres ordinary 5000 1000 2000'
-  'postgres flashlock 2000 4000 1000'
-  'postgres flashlock 500 10000 1000'
+  'postgres ordinary 50 2500 1000'
+  'postgres ordinary 150 5000 2000'
+  'postgres ordinary 600 1500 2000'
+  'postgres ordinary 3000 700 1000'
+  'postgres flashlock 5000 2500 1000'
+  'postgres flashlock 200 10000 2000'
+  'mysql ordinary 400 500 1000'
   'mysql ordinary 100 3000 1000'
+  'mysql ordinary 60 8000 1000'
   'mysql ordinary 1000 2000 2000'
-  'mysql ordinary 50 10000 1000'
-  'mysql ordinary 2000 500 1000'
-  'mysql flashlock 5000 3000 2000'
-  'mysql flashlock 300 1500 500'
+  'mysql flashlock 4000 2000 1000'
+  'mysql flashlock 700 5000 1500'
 )
 
 # Prints the value of --ordinary for the advice in the file $1.

@@ -9,6 +9,9 @@ pub(crate) const PROMPT_S: f64 = 1.0;
 /// The margin counts on this share of each measured rate, and adds a service time.
 pub(crate) const USABLE_SHARE: f64 = 0.7;
 pub(crate) const SERVICE_TIME_S: f64 = 0.1;
+/// At the sell-out, each of the shop's request threads may hold a loser who has passed the flag. Such
+/// a loser costs about as much as an order.
+const PAST_THE_FLAG_MAX: f64 = 200.0;
 
 /// The time for which buyers arrive in a spike, and in each cell of the map.
 pub(crate) const ARRIVALS_S: f64 = 5.0;
@@ -31,6 +34,8 @@ pub(crate) struct Rates {
     /// With async booking, losers wait only until the winners have been accepted.
     pub acceptances: Option<f64>,
     pub refusals: f64,
+    /// Whether a sold-out flag refuses the losers.
+    pub has_flag: bool,
 }
 
 /// The longest waits of a sale.
@@ -91,13 +96,17 @@ impl Rates {
     /// Returns the longest wait, with the margin.
     ///
     /// `requests_per_s` is what the machine can serve at all: the highest rate of refusals of any design.
-    pub(crate) fn cautious_wait_s(self, demand: Demand, requests_per_s: f64) -> f64 {
-        let usable =
-            |rate: f64| amid_arrivals(rate * USABLE_SHARE, demand, requests_per_s * USABLE_SHARE);
+    pub(crate) fn cautious_wait_s(self, mut demand: Demand, requests_per_s: f64) -> f64 {
+        if self.has_flag {
+            let overload = demand.buyers_per_s / (self.orders * USABLE_SHARE) - 1.0;
+            demand.units += (demand.winners() * overload).clamp(0.0, PAST_THE_FLAG_MAX);
+        }
+        let usable = |rate: f64| amid_arrivals(rate * USABLE_SHARE, demand, requests_per_s);
         let rates = Self {
             orders: usable(self.orders),
             acceptances: self.acceptances.map(usable),
             refusals: self.refusals * USABLE_SHARE,
+            ..self
         };
         rates.waits(demand).longest_s() + SERVICE_TIME_S
     }
@@ -148,6 +157,7 @@ mod tests {
                     orders,
                     acceptances: None,
                     refusals,
+                    has_flag: false,
                 };
                 let wait_s = rates.waits(demand).longest_s();
                 assert!(
@@ -162,11 +172,12 @@ mod tests {
 
     /// These sales of `flag-buckets` took two to seven times as long as the model says without a margin.
     #[test]
-    fn the_margin_covers_the_processor_time_of_arrivals() {
+    fn the_margin_covers_arrivals_and_the_losers_who_have_passed_the_flag() {
         let rates = Rates {
             orders: 907.0,
             acceptances: None,
             refusals: 15_530.0,
+            has_flag: true,
         };
         for (units, rate, measured_s) in [
             (300.0, 3000.0, 0.94),
@@ -176,7 +187,7 @@ mod tests {
         ] {
             let ratio =
                 measured_s / rates.cautious_wait_s(Demand::spike(units, rate), rates.refusals);
-            assert!((0.6..1.6).contains(&ratio), "{units} at {rate}: {ratio}");
+            assert!((0.8..1.2).contains(&ratio), "{units} at {rate}: {ratio}");
         }
     }
 
@@ -186,6 +197,7 @@ mod tests {
             orders: 500.0,
             acceptances: Some(2000.0),
             refusals: 1000.0,
+            has_flag: false,
         };
         let waits = rates.waits(Demand::spike(1000.0, 1000.0));
         assert_eq!((waits.winners_s, waits.losers_s), (1.0, 0.0));
@@ -197,6 +209,7 @@ mod tests {
             orders: 500.0,
             acceptances: None,
             refusals: 1.0,
+            has_flag: false,
         };
         assert_eq!(rates.waits(Demand::spike(1e6, 1000.0)).longest_s(), 5.0);
     }

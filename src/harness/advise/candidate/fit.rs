@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::Candidate;
 use super::rate::Basis;
-use crate::harness::bench::plan::Parameter;
+use crate::harness::bench::plan::{Front, Parameter};
 use crate::harness::bench::queueing::{Demand, Rates, Waits};
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
 use crate::harness::run::{ACCEPTANCE, Row};
@@ -96,12 +96,15 @@ impl<'a> Candidate<'a> {
         let demand = self.requirements.demand();
         let refusals = self.refusals_per_s();
         let is_limit = matches!(rate.basis, Basis::Limit | Basis::Estimate { .. });
+        let has_flag = self.row.trial.front() == Some(Front::Flag);
         let at_best = Rates {
+            has_flag,
             orders: if is_limit { rate.per_s } else { f64::INFINITY },
             acceptances: None,
             refusals: self.refusal_limit_per_s().unwrap_or(f64::INFINITY),
         };
         let rates = Rates {
+            has_flag,
             orders: rate.per_s,
             acceptances: self
                 .measured()

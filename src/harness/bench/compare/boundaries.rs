@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::harness::bench::metrics::{self, refusal};
-use crate::harness::bench::plan::{CompareOptions, Trial};
+use crate::harness::bench::plan::{CompareOptions, Front, Trial};
 use crate::harness::bench::queueing::{Demand, MAP_RATES, MAP_UNITS, PROMPT_S, Rates};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::stats;
@@ -86,6 +86,7 @@ impl Boundaries {
 impl Design {
     fn holds(&self, demand: Demand, requests_per_s: f64) -> bool {
         let rates = Rates {
+            has_flag: self.trial.front() == Some(Front::Flag),
             orders: stats::mean(&self.orders),
             acceptances: None,
             refusals: stats::mean(&self.refusals),
@@ -104,7 +105,7 @@ mod tests {
     fn the_checks_lie_on_both_sides_of_two_boundaries() {
         let designs = [
             (Variant::ReadFirst, 400.0, 5000.0),
-            (Variant::FlagBuckets, 1500.0, 20_000.0),
+            (Variant::FlagBuckets, 1700.0, 20_000.0),
         ];
         let designs = designs.map(|(variant, orders, refusals)| {
             let trial = Trial {
