@@ -1,6 +1,6 @@
 //! Runs the blocks of slices of one leg.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use super::deployment::{Deployment, journal_file};
 use super::finalists::Standings;
 use super::leg::Leg;
 use super::slice;
+use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{CompareOptions, Deduction, Profile, Trial};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
@@ -131,23 +132,38 @@ impl Throughput<'_> {
         Ok((record, started.elapsed()))
     }
 
-    /// Restarts the services on empty tables. Then it opens connections and fills caches, with one
-    /// slice for each configuration of `slices`, which is not recorded. A cold connection would
-    /// prepare its statements while it holds the stock, and each takes a round trip.
+    /// Restarts the services on empty tables. Then it opens connections and fills caches, with slices
+    /// that are not recorded. A cold connection would prepare its statements while it holds the
+    /// stock, and each takes a round trip.
     async fn reset(&self, slices: &[Trial]) -> Result<(), LabError> {
         self.deployment.reset().await?;
-        let mut warm = Vec::new();
-        for trial in slices {
-            if !warm.contains(&trial.way()) {
-                warm.push(trial.way());
-                let undelayed = Trial {
-                    rtt_ms: 0.0,
-                    hold_ms: 0.0,
-                    ..trial.clone()
-                };
-                slice::run(self.deployment, undelayed).await?;
-            }
+        for trial in warm_ups(slices) {
+            slice::run(self.deployment, trial).await?;
         }
         Ok(())
     }
+}
+
+/// Returns a slice for each configuration of `slices` that has a server or statements of its own.
+fn warm_ups(slices: &[Trial]) -> Vec<Trial> {
+    let mut trials = slices.to_vec();
+    // A batched slice is the quicker way to connect to a lock's server.
+    trials.sort_by_key(|trial| !trial.is_batched());
+
+    let mut strategies = HashSet::new();
+    let mut statements = HashSet::new();
+    trials.retain(|trial| {
+        // All locks outside the database protect the same critical section.
+        let mut section = trial.clone();
+        if trial.kind().has_lock() && trial.server().is_some() && trial.variant.is_none() {
+            section.strategy = StrategyKind::RedisSetNx.to_string();
+        }
+        let is_new_strategy = strategies.insert(trial.strategy.clone());
+        statements.insert(section.way()) || is_new_strategy
+    });
+    for trial in &mut trials {
+        trial.rtt_ms = 0.0;
+        trial.hold_ms = 0.0;
+    }
+    trials
 }
