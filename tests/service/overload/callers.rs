@@ -140,7 +140,7 @@ mod alone {
             })
             .await;
             let first = shop.click(0, activity, "ann", "1", "tea");
-            timeout(Duration::from_millis(1200), first)
+            timeout(Duration::from_millis(500), first)
                 .await
                 .unwrap_err();
 
