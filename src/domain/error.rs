@@ -283,7 +283,10 @@ impl Refusal {
             },
             members: self,
         };
-        serde_json::to_string(&problem).unwrap_or_default()
+        // Most responses in a spike are problems, and this size spares them a reallocation.
+        let mut body = Vec::with_capacity(256);
+        let _infallible = serde_json::to_writer(&mut body, &problem);
+        String::from_utf8(body).unwrap_or_default()
     }
 
     /// Returns the value of the `Retry-After` header in seconds, if the response has one.

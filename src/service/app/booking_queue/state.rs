@@ -6,6 +6,7 @@ mod simulation;
 mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::service::app::batch::{QUEUE_MAX, WAIT_MAX};
@@ -54,8 +55,8 @@ pub(super) enum Place {
 #[derive(Debug)]
 struct Saturation {
     since: Instant,
-    /// The time of the first booking in this period, or after its latest stall.
-    booking_since: Option<Instant>,
+    /// The time from the first booking in this period, or after its latest stall, to the last one.
+    booking: Option<Range<Instant>>,
     peak_rate: usize,
     /// How many waiters can have their turn in time. It grows with the rate, but shrinks only when
     /// a waiter times out: refusals lower the rate, and must not cause further refusals.
@@ -96,12 +97,12 @@ impl<W> State<W> {
 
         self.saturation.get_or_insert(Saturation {
             since: now,
-            booking_since: None,
+            booking: None,
             peak_rate: 0,
             capacity: 0,
             last_retry_at: now,
         });
-        if self.waiting.len() >= self.waiting_max(now) {
+        if self.waiting.len() >= self.waiting_max() {
             return Place::Refused;
         }
         self.last_number += 1;
@@ -140,7 +141,7 @@ impl<W> State<W> {
         self.advance_to(now);
         self.bookings.push_back(now);
         if let Some(saturation) = &mut self.saturation {
-            saturation.booking_since.get_or_insert(now);
+            saturation.booking.get_or_insert(now..now).end = now;
         }
     }
 
@@ -161,7 +162,7 @@ impl<W> State<W> {
         let rate_per_s = saturation.peak_rate.max(1) as f64 / WINDOW.as_secs_f64();
         let age = now - saturation.since;
 
-        let limit = match saturation.observed_for(now) {
+        let limit = match saturation.observed() {
             // A stall can end at any moment.
             observed if observed < WINDOW => age.min(WAIT_MAX),
             observed => (observed * EXTRAPOLATION_MAX).min(RETRY_MAX),
@@ -188,15 +189,22 @@ impl<W> State<W> {
         self.slots_taken < self.bookings.len().clamp(self.slots_min, QUEUE_MAX / 2)
     }
 
-    /// Until the rate is known, only the queue's size and the longest wait refuse anybody.
-    fn waiting_max(&self, now: Instant) -> usize {
+    /// Until the rate is known, only the queue's size and the longest wait refuse anybody. During the
+    /// warm-up, the rate may still rise by a factor that falls from 27 to 1.
+    fn waiting_max(&self) -> usize {
         let room = QUEUE_MAX - self.slots_taken;
-        match &self.saturation {
-            Some(saturation) if saturation.observed_for(now) >= WARM_UP => {
-                room.min(saturation.capacity)
-            }
-            Some(_) | None => room,
-        }
+        let Some(saturation) = self
+            .saturation
+            .as_ref()
+            .filter(|it| it.observed() >= WINDOW)
+        else {
+            return room;
+        };
+        let doubt = WARM_UP
+            .div_duration_f64(saturation.observed())
+            .powi(3)
+            .max(1.0);
+        room.min((saturation.capacity as f64 * doubt) as usize)
     }
 
     fn advance_to(&mut self, now: Instant) {
@@ -218,21 +226,23 @@ impl<W> State<W> {
 
         let rate = self.bookings.len();
         if rate == 0 {
-            saturation.booking_since = None;
+            saturation.booking = None;
         }
         let fitting = rate as f64 * WAITING_SHARE * self.wait_max.div_duration_f64(WINDOW);
         saturation.peak_rate = saturation.peak_rate.max(rate);
         saturation.capacity = saturation.capacity.max(fitting.ceil() as usize);
 
-        while self.waiting.len() > self.waiting_max(now) {
+        while self.waiting.len() > self.waiting_max() {
             self.waiting.pop_last();
         }
     }
 }
 
 impl Saturation {
-    fn observed_for(&self, now: Instant) -> Duration {
-        self.booking_since
-            .map_or(Duration::ZERO, |since| now - since)
+    /// Returns the time for which the rate has been observed.
+    fn observed(&self) -> Duration {
+        self.booking
+            .as_ref()
+            .map_or(Duration::ZERO, |booking| booking.end - booking.start)
     }
 }

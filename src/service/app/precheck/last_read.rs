@@ -47,6 +47,12 @@ impl LastRead {
             .is_some_and(|reads| unavailable_sku(purchase, &reads.latest).is_some())
     }
 
+    pub(super) fn age(&self) -> Duration {
+        lock(&self.0)
+            .as_ref()
+            .map_or(Duration::MAX, |reads| reads.latest.asked_at.elapsed())
+    }
+
     /// Returns the time until the activity closes, by the database's clock.
     pub fn closes_in(&self) -> Option<SignedDuration> {
         let reads = lock(&self.0);

@@ -1,7 +1,7 @@
 //! Finds the replays among the purchases for which an overloaded sale has no room.
 //!
 //! Those far outnumber the orders, so a whole pre-check for each would slow the sale. This looks up
-//! only their primary keys, in a few large batches per second.
+//! only their primary keys, and pauses between its batches.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +16,10 @@ use crate::service::app::batch::Batcher;
 use crate::service::store::Store;
 
 const BATCH_SIZE: usize = 1024;
-const BATCH_INTERVAL: Duration = Duration::from_millis(40);
+/// A shorter pause would cost more statements. After a longer one, the burst of refusals would delay the bookings.
+const BATCH_INTERVAL: Duration = Duration::from_millis(10);
+/// `Retry-After` rests on a closing time that was read within this time.
+const STOCK_AGE_MAX: Duration = Duration::from_millis(250);
 /// A database that has stalled does not delay a refusal for longer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -36,8 +39,9 @@ impl Replays {
                     if ids.len() < BATCH_SIZE {
                         sleep(BATCH_INTERVAL).await;
                     }
-                    // `Retry-After` needs the current closing time.
-                    last_read.record(&store.stock(activity).await?);
+                    if last_read.age() > STOCK_AGE_MAX {
+                        last_read.record(&store.stock(activity).await?);
+                    }
                     let orders = store.booked_orders(&ids).await?;
                     let by_id: HashMap<_, _> =
                         orders.into_iter().map(|order| (order.id, order)).collect();

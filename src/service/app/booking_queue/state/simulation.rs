@@ -1,7 +1,5 @@
 //! Seeded sales with stalls, closing times, and callers who time out, retry and obey `Retry-After`.
 
-use std::ops::Range;
-
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

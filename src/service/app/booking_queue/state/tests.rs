@@ -95,10 +95,19 @@ fn a_slow_start_refuses_nobody() {
 #[test]
 fn a_moderate_overload_is_shed_after_the_warm_up() {
     let mut sale = Sale::after_a_burst(1000);
-    sale.book(300);
-    assert_eq!(sale.state.waiting.len(), 600);
-    sale.book(1);
+    sale.book(250);
+    assert_eq!(sale.state.waiting.len(), 650);
+    sale.book(51);
     assert_eq!(sale.state.waiting.len(), 399);
+}
+
+#[test]
+fn the_tail_of_a_hopeless_burst_is_refused_during_the_warm_up() {
+    let mut sale = Sale::after_a_burst(5000);
+    sale.book(201);
+    assert!(sale.state.waiting.len() <= 1350);
+    sale.book(1000);
+    assert_eq!(sale.admitted, Vec::from_iter(1..=599));
 }
 
 #[test]
