@@ -7,9 +7,12 @@ use tokio::time::{Instant, sleep};
 
 use super::backend::{Backend, Claim};
 
-/// The initial delay between attempts. It grows slowly, because other clients may be waiting.
+/// The initial delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
+/// The delay grows only after this time, which a failover rarely exceeds. The new master still has the
+/// claim, so every client waits for the next attempt.
+const BACKOFF_AFTER: Duration = Duration::from_secs(10);
 
 /// Retries the release until the server has confirmed it twice or the lease has expired.
 ///
@@ -23,6 +26,7 @@ pub(crate) async fn release(backend: Arc<dyn Backend>, claim: Claim) {
         match backend.release(&claim).await {
             Ok(_) if confirmed == 1 => return,
             Ok(_) => confirmed += 1,
+            Err(_) if started_at.elapsed() < BACKOFF_AFTER => {}
             Err(_) => delay = (delay * 5 / 4).min(RETRY_DELAY_MAX),
         }
         sleep(delay).await;
