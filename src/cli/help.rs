@@ -13,6 +13,7 @@ pub(super) const COMPARE: &str = "\
 Examples:
   flashlock compare                               # about 6 minutes
   flashlock compare --database mysql --rtt-ms 2   # your database and your network
+  flashlock compare --replicated                  # with replicas, and through failures
   flashlock compare --requirements sale.toml      # your own sale
 
 `flashlock help compare` also explains each possible value.";
@@ -43,9 +44,8 @@ pub(super) fn group_compare_option(option: Arg) -> Arg {
     let heading = match option.get_long().unwrap_or_default() {
         "profile" | "requirements" | "strategies" | "ordinary" | "guards" | "booking"
         | "batch-max" => "What to compare",
-        "database" | "rtt-ms" | "hold-ms" | "processes" | "skus" | "extra-statements" | "vary" => {
-            "Conditions"
-        }
+        "database" | "rtt-ms" | "hold-ms" | "processes" | "skus" | "extra-statements" | "vary"
+        | "replicated" => "Conditions",
         "servers" | "server" | "database-durability" | "lock-durability" => "Servers",
         "stock" | "crowd" | "rate" | "arrivals" => "Load",
         "blocks" | "capacity-blocks" | "time-max-s" | "seed" => "Repetitions",

@@ -102,6 +102,7 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
     let ranked = ranking.ranked.iter().map(|candidate| {
         let mut reasons = candidate.reasons();
         reasons.extend(unmeasured(run, requirements, ranking.condition));
+        reasons.extend(missing_replication(run, requirements));
         choice(candidate.row, reasons)
     });
     Advice {
@@ -115,6 +116,11 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
             .collect(),
         would_change_it: Vec::new(),
     }
+}
+
+/// Warns if the reader's servers span several zones, and those of the run had no replicas.
+pub(crate) fn missing_replication(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
+    (requirements.zones > 1 && run.has_single_nodes()).then(|| text!("reason-not-replicated"))
 }
 
 /// Says what the advice takes for granted about the reader's transactions.

@@ -32,7 +32,7 @@ pub mod tap {
 
 use std::collections::HashMap;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -42,11 +42,13 @@ use std::sync::{Arc, LazyLock, Mutex};
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
 
+use self::distance::{CONNECT_TRIES, Distance};
 pub use self::node::Node;
 pub(crate) use self::node::READY_TIMEOUT;
 use self::port::Ports;
 use self::process::Process;
-use crate::harness::server::{self, ServerKind};
+use crate::harness::server::zookeeper::QUORUM_PORT;
+use crate::harness::server::{self, ReplicaSet, ServerKind};
 
 /// Divides 127.0.0.0/8 into 8,191 usable subnets of 2,046 addresses each.
 const HOST_BITS: u32 = 11;
@@ -255,7 +257,32 @@ impl Lab {
         kind: &'static ServerKind,
         env: &[Variable],
     ) -> Result<Vec<Node>, LabError> {
-        self.start_at(kind, &self.addresses(kind.nodes)?, env).await
+        let ips = self.addresses(kind.nodes)?;
+        self.start_at(kind, &ips, &ips, env).await
+    }
+
+    /// Like [`Self::start`], for nodes that reach each other across `distance`.
+    pub(crate) async fn start_apart(
+        &self,
+        set: &ReplicaSet,
+        distance: &Distance,
+        env: &[Variable],
+    ) -> Result<Vec<Node>, LabError> {
+        let ips = self.addresses(set.kind.nodes)?;
+        let proxies = self.addresses(set.kind.nodes)?;
+        for (&proxy, &ip) in proxies.iter().zip(&ips) {
+            for &usual in set.peer_ports {
+                // A follower connects before its new leader listens. It would retry a refused
+                // connection, but it starts another election if a proxy accepts and then closes one.
+                let tries = if usual == QUORUM_PORT {
+                    CONNECT_TRIES
+                } else {
+                    1
+                };
+                distance.lead_with_tries(proxy, SocketAddrV4::new(ip, self.port(usual)), tries)?;
+            }
+        }
+        self.start_at(set.kind, &ips, &proxies, env).await
     }
 
     /// Returns a variable by which the cleanup finds a process in any directory, even a daemon.
@@ -267,10 +294,12 @@ impl Lab {
         (0..count).map(|_| self.address()).collect()
     }
 
+    /// Starts nodes that listen at `ips`, and reach each other at `peers`.
     async fn start_at(
         &self,
         kind: &'static ServerKind,
         ips: &[Ipv4Addr],
+        peers: &[Ipv4Addr],
         env: &[Variable],
     ) -> Result<Vec<Node>, LabError> {
         let mut nodes = Vec::new();
@@ -280,6 +309,8 @@ impl Lab {
                 ("N", n.to_string()),
                 ("ALL", address_list(ips)),
                 ("FIRST", ips[0].to_string()),
+                ("PEERS", address_list(peers)),
+                ("FIRST_PEER", peers[0].to_string()),
             ];
             let env: Vec<_> = env
                 .iter()

@@ -6,6 +6,7 @@ mod incident;
 mod machine;
 mod ordinary;
 mod recorded;
+mod replicated;
 mod spike;
 mod stages;
 mod synthetic;
@@ -132,6 +133,7 @@ fn only_the_control_and_unguarded_locks_oversell() {
         assert!(round_trip_ms(row) >= 1.0, "{row}");
     }
     assert!(results.iter().all(|row| row["trial"]["rtt_ms"] == 0.0));
+    assert_eq!(report["faults"][0]["trial"]["rtt_ms"], 1.0);
     assert!(results[0]["model"]["round_trips_per_order"].is_number());
     assert!(
         output.contains("1 ms added") && output.contains("fsync "),

@@ -8,7 +8,7 @@ use super::prompt;
 /// The fields that are whole numbers, and the other numbers.
 const COUNTS: [&str; 5] = ["zones", "buyers", "processes", "skus", "extra_statements"];
 const AMOUNTS: [&str; 5] = ["peak_rate_per_s", "stock", "rtt_ms", "hold_ms", "p99_ms"];
-const FLAGS: [&str; 3] = ["fairness", "failover", "batching"];
+const FLAGS: [&str; 4] = ["fairness", "failover", "batching", "replicated"];
 /// The databases, which people list among their servers.
 const DATABASES: [&str; 4] = ["postgres", "mysql", "mariadb", "sqlite"];
 

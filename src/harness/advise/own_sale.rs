@@ -67,6 +67,9 @@ fn configure(
     if !is_lab && requirements.hold_ms > Some(0.0) {
         return Err("hold_ms needs --servers lab, and no --target".to_string());
     }
+    let flag = options.conditions.replicated.then_some(true);
+    options.conditions.replicated =
+        agree("replicated", flag, requirements.replicated)? == Some(true);
     if options.target.is_none() {
         options.conditions = conditions(options, requirements)?;
     }
@@ -132,8 +135,13 @@ fn conditions(
         ..flags
     };
     if options.plan.servers == Servers::Lab {
-        let cross_zone = (requirements.zones > 1).then_some(CROSS_ZONE_RTT_MS);
-        conditions.rtt_ms = agree("rtt_ms", flags.rtt_ms, requirements.rtt_ms)?.or(cross_zone);
+        let between_zones = match requirements.zones {
+            // Replicas would otherwise get the delay between zones.
+            1 if flags.replicated => Some(0.0),
+            0 | 1 => None,
+            _ => Some(CROSS_ZONE_RTT_MS),
+        };
+        conditions.rtt_ms = agree("rtt_ms", flags.rtt_ms, requirements.rtt_ms)?.or(between_zones);
         conditions.hold_ms = agree("hold_ms", flags.hold_ms, requirements.hold_ms)?;
     }
     Ok(conditions)

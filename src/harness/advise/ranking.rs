@@ -259,6 +259,11 @@ pub(crate) fn unmeasured(
     if requirements.zones > 1 && requirements.rtt_ms.is_none() && is_local {
         missing.push(format!("zones={}", requirements.zones).into());
     }
+    match requirements.replicated {
+        Some(true) if run.has_single_nodes() => missing.push("replicated=true".into()),
+        Some(false) if run.is_replicated() => missing.push("replicated=false".into()),
+        _ => {}
+    }
     let mut rows = run.choices().chain(run.ordinary());
     if !rows.any(|row| Field::of(requirements).contains(run, row)) {
         missing.extend(

@@ -97,6 +97,9 @@ pub(crate) struct SaleRequirements {
     /// The number of products that share the stock and the buyers evenly.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skus: Option<u16>,
+    /// Whether the database waits for a standby, and the other servers have replicas.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicated: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Transactions>,
     /// The statements of an ordinary transaction, apart from the update and the two inserts, that
@@ -240,6 +243,7 @@ impl SaleRequirements {
             hold_ms: self.hold_ms,
             processes: self.processes,
             skus: self.skus,
+            replicated: self.replicated == Some(true),
         }
     }
 
@@ -353,6 +357,7 @@ mod tests {
             "stock = 'many'",
             "zones = 1.5",
             "skus = 0",
+            "replicated = 'twice'",
             "database = 'oracle'",
             "servers = ['mysql', 'postgres']",
             "transactions = 'fast'",

@@ -33,6 +33,7 @@ use self::leg::unless_interrupted;
 use self::stages::Comparison;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, StrategyKind};
+use crate::harness::bench::fault::catalogue::outage::{NODE_LOSS, PROCESS_LOSS};
 use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::open_files;
@@ -93,6 +94,7 @@ async fn start(
     mut requested: CompareOptions,
     out: &Path,
 ) -> Result<(CompareOptions, Deployment), LabError> {
+    requested.separate_replicas();
     open_files::raise_limit();
     open_files::fit(&mut requested.plan)?;
     if let Some(target) = requested.target.clone() {
@@ -198,11 +200,17 @@ async fn select_offered(options: &mut CompareOptions, target: &Target) -> Result
 }
 
 /// Returns the pause scenarios, if a proxy can hold requests. Load alone never pauses a lock holder,
-/// so it cannot show whether a lock is safe.
+/// so it cannot show whether a lock is safe. A replicated comparison of strategies adds the outages.
 fn faults(options: &CompareOptions) -> Option<FaultPlan> {
     let plan = &options.plan;
     let is_lab = plan.servers == Servers::Lab && options.target.is_none();
-    (is_lab && plan.database != Database::Sqlite).then(|| FaultPlan::holder_pause(plan.subjects()))
+    let mut faults = FaultPlan::holder_pause(plan.subjects());
+    if options.conditions.replicated && options.own_sale.is_none() {
+        faults
+            .only
+            .extend([PROCESS_LOSS.name, NODE_LOSS.name].map(String::from));
+    }
+    (is_lab && plan.database != Database::Sqlite).then_some(faults)
 }
 
 async fn run_last_stage(
@@ -221,7 +229,7 @@ async fn run_last_stage(
             &local.lab,
             &faults,
             options.product,
-            options.conditions,
+            options.fault_conditions(),
             out,
         );
         try_join(run_expiry_trials(comparison), faults).await?;

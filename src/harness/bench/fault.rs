@@ -177,6 +177,11 @@ impl Cell {
         }
     }
 
+    /// Returns whether the scenario measures an outage of a steady sale.
+    fn is_outage(&self) -> bool {
+        Definition::of(self.fault).workload == Workload::SteadySale
+    }
+
     fn spec(&self) -> Option<Spec> {
         self.strategy.parse().ok().map(StrategyKind::spec)
     }

@@ -3,6 +3,7 @@
 mod checkout;
 mod cost;
 mod flow;
+pub(crate) mod outage;
 pub(crate) mod own_sale;
 pub(crate) mod refusal;
 pub(crate) mod slice;
@@ -29,9 +30,10 @@ pub use crate::harness::bench::metric::{Metric, Part, row};
 pub(crate) const TYPICAL_LOAD_PERCENT: u8 = 70;
 /// A rate has stopped rising if several times the clients raise it by less than this factor.
 pub(crate) const SATURATION_GAIN_MIN: f64 = 1.1;
-/// The observer and the counter under which a journal has the measured round-trip time.
+/// The observer and the counters under which a journal has the times of a round trip and a commit.
 pub(super) const NETWORK: &str = "network";
 pub(super) const ROUND_TRIP_COUNTER: &str = "round_trip_us";
+pub(super) const COMMIT_COUNTER: &str = "commit_us";
 
 /// A rate is sustained only if the `SLO_QUANTILE` of latency is within this limit.
 pub(crate) const SLO_LATENCY_MS: f64 = 250.0;
@@ -113,11 +115,12 @@ pub const CAPACITY: Metric = row("capacity_per_s", "orders/s at most", |history|
 
 /// The time of an empty query along the path from the service to the database.
 pub(crate) const ROUND_TRIP: Metric = row("round_trip_ms", "Round trip (ms)", |history| {
-    Mean(
-        history
-            .counter(NETWORK, ROUND_TRIP_COUNTER)
-            .map(|us| us as f64 / 1e3),
-    )
+    Mean(probe_ms(history, ROUND_TRIP_COUNTER))
+});
+
+/// The time of a `COMMIT` along that path, if the database waits for a standby.
+pub(crate) const COMMIT: Metric = row("commit_ms", "Commit (ms)", |history| {
+    Mean(probe_ms(history, COMMIT_COUNTER))
 });
 
 /// The CPU usage of the load generator and the delay proxy together.
@@ -146,11 +149,12 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
     [
         SPEED,
         LATENCY,
-        &[CAPACITY, ROUND_TRIP, HARNESS_CORES],
+        &[CAPACITY, ROUND_TRIP, COMMIT, HARNESS_CORES],
         refusal::METRICS,
         COST,
         ANSWERS,
         IMPACT,
+        outage::METRICS,
         HOLDS,
         FLOW,
         CHECKOUT,
@@ -158,6 +162,10 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
     ]
     .into_iter()
     .flatten()
+}
+
+fn probe_ms(history: &History, counter: &str) -> Option<f64> {
+    history.counter(NETWORK, counter).map(|us| us as f64 / 1e3)
 }
 
 /// Returns the orders per second in a slice, or until the stock sold out.

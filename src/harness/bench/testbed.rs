@@ -2,6 +2,7 @@
 
 mod hold;
 mod recorder;
+pub(super) mod replication;
 mod servers;
 
 use std::sync::Arc;
@@ -45,6 +46,9 @@ impl Testbed {
         let servers = Servers::start(lab, &topology).await?;
         if topology.counts_statements {
             try_join_all(servers.nodes.iter().flatten().map(statements::install)).await?;
+        }
+        if topology.is_replicated() {
+            replication::make_synchronous(&servers.nodes[0]).await?;
         }
         let testbed = Self::start_on(lab, servers, topology).await?;
         if testbed.topology.has_hold {
@@ -130,6 +134,8 @@ impl Testbed {
 
     /// Lets the gates settle, stops the services, and adds everything that the checks need to the
     /// journals: the stock, the orders, the gate, and any recorded lock events and stock writes.
+    ///
+    /// Fails if a replicated database has not waited for its standby.
     pub(crate) async fn finish(&self, records: &[Record]) -> Result<(), LabError> {
         self.servers.distance.set_round_trip(0.0);
         let gated = || records.iter().filter(|record| record.trial.has_gate());
@@ -158,6 +164,9 @@ impl Testbed {
         }
         if !self.topology.keeps_running {
             self.stop().await;
+        }
+        if self.topology.is_replicated() {
+            replication::ensure_synchronous(&self.servers.nodes[0][0]).await?;
         }
 
         if let Some(recorder) = &self.recorder {

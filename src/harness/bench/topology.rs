@@ -1,10 +1,16 @@
 //! Describes the servers and service processes of a testbed, and the links between them.
 
+use std::time::Duration;
+
 use crate::harness::bench::services::Limits;
 use crate::harness::lab::Variable;
+use crate::harness::server::mariadb::MARIADB;
 use crate::harness::server::redis::REDIS;
-use crate::harness::server::{Consensus, ServerKind};
+use crate::harness::server::{Consensus, ReplicaSet, ServerKind};
 use crate::service::strategy::Flaw;
+
+/// The time after which the sentinels of [`Layout::Replicated`] consider a Redis to have failed.
+pub(crate) const SENTINEL_DETECTION: Duration = Duration::from_secs(5);
 
 /// What a [`Testbed`](super::testbed::Testbed) starts.
 #[derive(Debug, Clone, Default)]
@@ -50,6 +56,9 @@ pub(crate) enum Layout {
     /// A cluster whose leader can be cut off. A proxied service reaches only the leader, and the
     /// other services reach only its followers.
     Partitioned(&'static Consensus),
+    /// A server as it is deployed. Any latency of the topology also lies between its nodes, and a
+    /// database waits for its standby.
+    Replicated(&'static ReplicaSet),
 }
 
 /// One service process.
@@ -70,6 +79,32 @@ pub(crate) enum Role {
     Api,
     /// `flashlock worker`, which is stopped until a workload or a fault restarts it.
     StoppedWorker,
+}
+
+impl Topology {
+    /// Gives every server the replicas that it has in production.
+    pub(crate) fn replicate(&mut self) {
+        for server in &mut self.servers {
+            let Some(set) = server.layout.kind().replica_set() else {
+                continue;
+            };
+            server.layout = Layout::Replicated(set);
+            if set.kind.has_sentinels() {
+                let detection_ms = SENTINEL_DETECTION.as_millis();
+                server.env.push(("DOWN_AFTER_MS", detection_ms.to_string()));
+            }
+            if set.kind.name == MARIADB.name {
+                // MySQL keeps and syncs its binary log by default.
+                server.add_options("--log-bin=binlog --sync-binlog=1");
+            }
+        }
+    }
+
+    /// Returns whether [`Self::replicate`] has given the database a standby.
+    pub(crate) fn is_replicated(&self) -> bool {
+        let database = self.servers.first();
+        database.is_some_and(|it| matches!(it.layout, Layout::Replicated(_)))
+    }
 }
 
 impl Server {
@@ -95,6 +130,7 @@ impl Layout {
             Self::Nodes(kind) => kind,
             Self::RedisWithReplica => &REDIS,
             Self::Partitioned(cluster) => cluster.kind,
+            Self::Replicated(set) => set.kind,
         }
     }
 }

@@ -21,6 +21,9 @@ const CHUNK_BYTES: usize = 64 * 1024;
 /// A connection stops reading while this many chunks are under way in one direction.
 const CHUNKS_MAX: usize = 1024;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
+/// A proxy has already accepted its client, which therefore cannot retry a refused connection.
+pub(super) const CONNECT_TRIES: u32 = 50;
+const CONNECT_DELAY: Duration = Duration::from_millis(20);
 
 static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_multi_thread()
@@ -48,14 +51,25 @@ impl Distance {
 
     /// Starts a proxy from `at:port` to `server:port`, which runs until this process exits.
     pub fn lead(&self, at: Ipv4Addr, server: Ipv4Addr, port: u16) -> io::Result<()> {
+        self.lead_with_tries(at, SocketAddrV4::new(server, port), 1)
+    }
+
+    /// Like [`Self::lead`], for a proxy that tries to connect to `server` up to `tries` times.
+    pub(super) fn lead_with_tries(
+        &self,
+        at: Ipv4Addr,
+        server: SocketAddrV4,
+        tries: u32,
+    ) -> io::Result<()> {
         let _context = RUNTIME.as_ref().map_err(io::Error::other)?.enter();
-        let listener = std::net::TcpListener::bind((at, port))?;
+        let listener = std::net::TcpListener::bind((at, server.port()))?;
         listener.set_nonblocking(true)?;
 
         let (queue, chunks) = mpsc::unbounded_channel();
         let link = Link {
             distance: self.clone(),
-            server: SocketAddrV4::new(server, port),
+            server,
+            tries,
             queue,
         };
         tokio::spawn(deliver(chunks, Timer::new()?));
@@ -69,6 +83,7 @@ impl Distance {
 struct Link {
     distance: Distance,
     server: SocketAddrV4,
+    tries: u32,
     /// All chunks have the same delay, so they become due in this order.
     queue: UnboundedSender<Chunk>,
 }
@@ -91,7 +106,7 @@ impl Link {
     }
 
     async fn connect(self, mut client: TcpStream) -> io::Result<()> {
-        let mut server = TcpStream::connect(self.server).await?;
+        let mut server = connect(self.server, self.tries).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
 
@@ -132,6 +147,17 @@ impl Link {
         };
         tokio::try_join!(reading, writing).map(drop)
     }
+}
+
+/// Connects to a server that may not be listening yet.
+pub(super) async fn connect(server: SocketAddrV4, tries: u32) -> io::Result<TcpStream> {
+    for _ in 1..tries {
+        if let Ok(connection) = TcpStream::connect(server).await {
+            return Ok(connection);
+        }
+        tokio::time::sleep(CONNECT_DELAY).await;
+    }
+    TcpStream::connect(server).await
 }
 
 /// Hands each chunk to its connection when it is due.

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::process::Process;
 use super::{DATABASE, LabError, Variable, mysql, platform, shell, version};
+use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::{Durability, Facts, ServerKind, facts};
 
 /// The startup limit. MySQL, RabbitMQ and Kafka can need more than a minute on a busy machine.
@@ -153,6 +154,21 @@ impl Node {
     /// Runs a command like [`sh`](Self::sh), with additional environment variables.
     pub async fn sh_with(&self, line: &str, env: &[Variable]) -> Result<String, LabError> {
         self.run(line, COMMAND_TIMEOUT, env).await
+    }
+
+    /// Runs statements in the default database of a database server, and returns their rows.
+    pub(crate) async fn administer(&self, sql: &str) -> Result<String, LabError> {
+        let client = if self.is_postgres() {
+            r#"psql -h $IP -U flashlock -XAtq -v ON_ERROR_STOP=1 flashlock <<<"$SQL""#
+        } else {
+            "mysql> USE flashlock; $SQL"
+        };
+        let rows = self.sh_with(client, &[("SQL", sql.to_string())]).await?;
+        Ok(rows.trim().to_string())
+    }
+
+    pub(crate) fn is_postgres(&self) -> bool {
+        self.kind.packages == POSTGRES.packages
     }
 
     /// Runs a Bash command in the directory of a stopped server. Fails if the server is running.

@@ -15,14 +15,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Lab, LabError, Node, Variable, address_list, platform};
+use super::distance::{CONNECT_TRIES, connect};
+use super::{Lab, LabError, Node, Variable, platform};
 use crate::harness::server::Consensus;
 use crate::harness::server::zookeeper::ELECTION_PORT;
 
 const CHUNK_BYTES: usize = 16 * 1024;
-/// A relay has already accepted its client, which therefore cannot retry a refused connection.
-const CONNECT_TRIES: u32 = 50;
-const CONNECT_DELAY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -64,8 +63,7 @@ impl Partition {
             }
         }
 
-        let env = [env, &[("PEERS", address_list(&relays))]].concat();
-        let mut nodes = lab.start_at(cluster.kind, &members, &env).await?;
+        let mut nodes = lab.start_at(cluster.kind, &members, &relays, env).await?;
         let leader = leader(cluster, &nodes).await?;
         nodes.swap(0, leader);
 
@@ -95,7 +93,7 @@ pub(crate) async fn leader(cluster: &Consensus, nodes: &[Node]) -> Result<usize,
         if let Some(index) = join_all(queries).await.iter().rposition(|leads| *leads) {
             return Ok(index);
         }
-        sleep(CONNECT_DELAY).await;
+        sleep(POLL_INTERVAL).await;
     }
     Err(LabError::other("the cluster has elected no leader"))
 }
@@ -143,7 +141,7 @@ struct Link {
 impl Link {
     async fn relay(self, mut client: TcpStream) -> io::Result<()> {
         self.wait_until_open().await;
-        let mut server = self.connect().await?;
+        let mut server = connect(self.destination, CONNECT_TRIES).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
         if self.usual_port == ELECTION_PORT {
@@ -156,16 +154,6 @@ impl Link {
             result = self.copy(from_client, to_server) => result,
             result = self.copy(from_server, to_client) => result,
         }
-    }
-
-    async fn connect(&self) -> io::Result<TcpStream> {
-        for _ in 1..CONNECT_TRIES {
-            if let Ok(server) = TcpStream::connect(self.destination).await {
-                return Ok(server);
-            }
-            sleep(CONNECT_DELAY).await;
-        }
-        TcpStream::connect(self.destination).await
     }
 
     /// Forwards one direction. A partition also holds back the end of the stream.

@@ -10,7 +10,7 @@ use super::section::{
 };
 use crate::harness::advise::{
     Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, best_first,
-    unmeasured, variations,
+    missing_replication, unmeasured, variations,
 };
 use crate::harness::bench::metrics::refusal;
 use crate::harness::bench::queueing::Waits;
@@ -95,6 +95,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
     }
     warnings.extend(assumption(run, requirements));
     warnings.extend(unmeasured(run, requirements, ranking.condition));
+    warnings.extend(missing_replication(run, requirements));
     warnings.extend(machine_limits(run));
     if run.outcome != Outcome::Held {
         warnings.push(run.outcome.summary());

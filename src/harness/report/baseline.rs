@@ -89,6 +89,9 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
             differences.push(name);
         }
     }
+    if run.is_replicated() != baseline.is_replicated() {
+        differences.push("replicated");
+    }
     let buyers = |run: &Run| {
         run.choices()
             .next()

@@ -27,6 +27,7 @@ fn every_id_has_a_message_that_matches_its_definition() {
         metrics::CHECKOUT,
         metrics::ANSWERS,
         metrics::OWN_SALE,
+        metrics::outage::METRICS,
         metrics::refusal::METRICS,
     ]
     .concat()

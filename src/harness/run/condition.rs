@@ -99,6 +99,16 @@ impl Run {
         Conditions::deserialize(&self.plan).unwrap_or_default()
     }
 
+    /// Returns whether the run started its servers with replicas.
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.fixed_conditions().replicated
+    }
+
+    /// Returns whether the run is known to have had no replicas. Servers that it did not start may have.
+    pub(crate) fn has_single_nodes(&self) -> bool {
+        !self.is_replicated() && self.plan["servers"] != "config" && !self.is_remote()
+    }
+
     /// Returns the latency that was added to each round trip under `condition`.
     pub(crate) fn added_rtt_ms(&self, condition: Condition) -> f64 {
         let varied = condition.value_of(Parameter::RttMs);

@@ -123,12 +123,18 @@ impl Row {
     /// Returns the name of a scenario in which this strategy and guard are known to oversell,
     /// whether or not the run includes it. Seeded bugs do not count.
     pub(crate) fn known_oversell(&self) -> Option<String> {
+        self.known_oversells(&self.trial.guard)
+            .next()
+            .map(Cell::name)
+    }
+
+    /// Returns every scenario in which this strategy is known to oversell with `guard`.
+    pub(crate) fn known_oversells(&self, guard: &str) -> impl Iterator<Item = &'static Cell> {
         MATRIX
             .iter()
             .filter(|cell| cell.strategy == self.trial.strategy && !is_seeded_bug(cell))
             .filter(|cell| cell.variant().is_none() || cell.variant() == self.trial.variant)
-            .find(|cell| cell.guard == self.trial.guard && cell.of.expect == Expect::Oversells)
-            .map(Cell::name)
+            .filter(move |cell| cell.guard == guard && cell.of.expect == Expect::Oversells)
     }
 
     /// Returns where the row's fault and injection point first appear in the fault matrix.

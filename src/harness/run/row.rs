@@ -94,7 +94,7 @@ pub struct Row {
     /// `report.json` has the rates of each block, so that it supports the same paired tests.
     #[serde(serialize_with = "serialize_rates")]
     samples: BTreeMap<&'static str, Samples>,
-    /// Units sold (y) by elapsed seconds (x), in a reader's own sale.
+    /// Units sold (y) by elapsed seconds (x), in a reader's own sale or through an outage.
     #[serde(skip)]
     pub(crate) sales_curve: Vec<Point>,
 }
@@ -204,6 +204,8 @@ impl Row {
         let valid = || histories.iter().filter(|history| !history.is_void());
 
         let metrics = Metrics::of(histories, slices);
+        let sales_s =
+            metrics::outage::sales_s(first).unwrap_or_else(|| metrics::own_sale::sales_s(first));
 
         // Most invariants do not apply to a slice, so it counts only if something is wrong with it.
         let faulty_slices = slices.iter().filter(|slice| {
@@ -244,7 +246,7 @@ impl Row {
             processes: count_processes(first),
             is_remote: first.is_remote(),
             samples: metrics.samples,
-            sales_curve: std::iter::zip(metrics::own_sale::sales_s(first), 1..)
+            sales_curve: std::iter::zip(sales_s, 1..)
                 .map(|(x, units)| Point {
                     x,
                     y: f64::from(units),

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Consensus, Durability, ServerKind};
+use super::{Consensus, Durability, ReplicaSet, ServerKind};
 
 pub(super) const RAFT_PORT: u16 = 2380;
 
@@ -15,7 +15,7 @@ pub const ETCD: ServerKind = ServerKind {
     user: None,
     port: 2379,
     conf: "",
-    run: "peers=(${PEERS:-$ALL})
+    run: "peers=($PEERS)
           n=0; for ip in ${peers[@]}; do all=$all,n$((++n))=http://$ip:$RAFT_PORT; done
           exec etcd --name n$N --data-dir data --initial-cluster ${all#,} \
               --listen-client-urls http://$IP:$GRPC_PORT --advertise-client-urls http://$IP:$GRPC_PORT \
@@ -40,6 +40,12 @@ pub(crate) const CONSENSUS: Consensus = Consensus {
     peer_ports: &[RAFT_PORT],
     status_request: "POST /v3/maintenance/status HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}",
     is_leader,
+};
+
+/// The cluster, in place of a single member.
+pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
+    kind: CONSENSUS.kind,
+    peer_ports: CONSENSUS.peer_ports,
 };
 
 fn is_leader(response: &str) -> bool {

@@ -1,6 +1,6 @@
 //! The lab's definition of MariaDB.
 
-use super::{Durability, ServerKind, says};
+use super::{Durability, ReplicaSet, ServerKind, says};
 
 /// A MariaDB server whose `root` user has no password.
 pub const MARIADB: ServerKind = ServerKind {
@@ -34,11 +34,17 @@ pub(crate) const REPLICATED: ServerKind = ServerKind {
     nodes: 2,
     join: "mysql>
                SET GLOBAL server_id = 2, rpl_semi_sync_slave_enabled = ON;
-               CHANGE MASTER TO MASTER_HOST = '$FIRST', MASTER_PORT = $MYSQL_TCP_PORT, MASTER_USER = 'root',
+               CHANGE MASTER TO MASTER_HOST = '$FIRST_PEER', MASTER_PORT = $MYSQL_TCP_PORT, MASTER_USER = 'root',
                    MASTER_SSL_VERIFY_SERVER_CERT = 0;
                START REPLICA",
     url: "mysql://root@$FIRST:$MYSQL_TCP_PORT/$DATABASE",
     ..MARIADB
+};
+
+/// The primary and its replica.
+pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
+    kind: &REPLICATED,
+    peer_ports: &[MARIADB.port],
 };
 
 /// A Galera cluster of two nodes, both of which accept writes.

@@ -6,8 +6,8 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::{env, fs};
 
-use super::ServerKind;
 use super::mariadb::{self, MARIADB};
+use super::{ReplicaSet, ServerKind};
 
 /// A MySQL server with default settings, whose `root` user has no password.
 pub const MYSQL: ServerKind = ServerKind {
@@ -27,10 +27,16 @@ pub(crate) const REPLICATED: ServerKind = ServerKind {
     join: "mysql>
                INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so';
                SET GLOBAL server_id = 2, rpl_semi_sync_replica_enabled = ON;
-               CHANGE REPLICATION SOURCE TO SOURCE_HOST = '$FIRST', SOURCE_PORT = $MYSQL_TCP_PORT, SOURCE_USER = 'root';
+               CHANGE REPLICATION SOURCE TO SOURCE_HOST = '$FIRST_PEER', SOURCE_PORT = $MYSQL_TCP_PORT, SOURCE_USER = 'root';
                START REPLICA",
     url: mariadb::REPLICATED.url,
     ..MYSQL
+};
+
+/// The primary and its replica.
+pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
+    kind: &REPLICATED,
+    peer_ports: &[MYSQL.port],
 };
 
 /// Debian does not package MySQL, and the user may have no checkout.

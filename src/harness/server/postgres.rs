@@ -1,6 +1,6 @@
 //! The lab's definition of PostgreSQL.
 
-use super::{Durability, ServerKind, says};
+use super::{Durability, ReplicaSet, ServerKind, says};
 
 /// A PostgreSQL server with trust authentication for the user `flashlock`.
 pub const POSTGRES: ServerKind = ServerKind {
@@ -37,7 +37,7 @@ pub const STANDBY: ServerKind = ServerKind {
     run: "until [ -e data/PG_VERSION ]; do
               if [ $N = 1 ]
               then initdb -D data -U flashlock -A trust -E UTF8 --locale=C --no-sync || exit
-              else sleep 0.2; pg_basebackup -h ${ALL%% *} -U flashlock -D data -R -c fast --no-sync
+              else sleep 0.2; pg_basebackup -h $FIRST_PEER -U flashlock -D data -R -c fast --no-sync
               fi
           done
           exec postgres -D data -c config_file=$PWD/conf -h $IP -k '' $OPTIONS",
@@ -45,4 +45,14 @@ pub const STANDBY: ServerKind = ServerKind {
            do sleep 0.05; done",
     url: "postgres://flashlock@$ALL:$PGPORT/$DATABASE?sslmode=disable",
     ..POSTGRES
+};
+
+/// The primary and its standby. The URL names the primary.
+pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
+    kind: &ServerKind {
+        name: POSTGRES.name,
+        url: "postgres://flashlock@$FIRST:$PGPORT/$DATABASE?sslmode=disable",
+        ..STANDBY
+    },
+    peer_ports: &[POSTGRES.port],
 };

@@ -1,6 +1,6 @@
 //! The lab's definitions of standalone Redis, RedLock nodes, Redis Cluster and Sentinel.
 
-use super::{Durability, ServerKind, says};
+use super::{Durability, ReplicaSet, ServerKind, says};
 
 pub(super) const CLUSTER_BUS_PORT: u16 = 16379;
 pub(crate) const SENTINEL_PORT: u16 = 26379;
@@ -83,21 +83,24 @@ pub const REPLICATED: ServerKind = ServerKind {
 };
 
 /// A master and two replicas, each sharing its address with a sentinel, as on three hosts.
+///
+/// The sentinels detect a failure after `$DOWN_AFTER_MS`, or else after one second.
 pub const SENTINEL: ServerKind = ServerKind {
     name: "redis-sentinel",
     nodes: 3,
     run: r#"own="--bind $IP --bind-source-addr $IP --protected-mode no"
-            touch sentinel
+            peers=($PEERS)
+            [ -e sentinel ] || echo sentinel announce-ip ${peers[N - 1]} >sentinel
             redis-server sentinel --sentinel --port $SENTINEL_PORT $own &
-            exec redis-server conf --port $REDIS_PORT $own $OPTIONS"#,
-    join: "set -e; master=${ALL%% *}
+            exec redis-server conf --port $REDIS_PORT $own --replica-announce-ip ${peers[N - 1]} $OPTIONS"#,
+    join: "set -e; master=$FIRST_PEER
            for ip in ${ALL#* }; do redis-cli -e -h $ip replicaof $master $REDIS_PORT; done
            until [ $(redis-cli -h $master info replication | grep -c state=online) = 2 ]
            do sleep 0.05; done
            for ip in $ALL; do
                redis-cli -e -h $ip -p $SENTINEL_PORT sentinel monitor flashlock $master $REDIS_PORT 2
                redis-cli -e -h $ip -p $SENTINEL_PORT sentinel set flashlock \
-                   down-after-milliseconds 1000 failover-timeout 3000
+                   down-after-milliseconds ${DOWN_AFTER_MS:-1000} failover-timeout 3000
            done
            for ip in $ALL; do
                until redis-cli -h $ip -p $SENTINEL_PORT sentinel ckquorum flashlock | grep -q 'OK 3'
@@ -105,4 +108,13 @@ pub const SENTINEL: ServerKind = ServerKind {
            done",
     url: "redis-sentinel://$ALL:$SENTINEL_PORT#flashlock",
     ..REDIS
+};
+
+/// The master with its replicas and sentinels, in place of a single server.
+pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
+    kind: &ServerKind {
+        name: REDIS.name,
+        ..SENTINEL
+    },
+    peer_ports: &[REDIS.port, SENTINEL_PORT],
 };

@@ -1,8 +1,8 @@
 //! The lab's definitions of ZooKeeper.
 
-use super::{Consensus, Durability, ServerKind};
+use super::{Consensus, Durability, ReplicaSet, ServerKind};
 
-pub(super) const QUORUM_PORT: u16 = 2888;
+pub(crate) const QUORUM_PORT: u16 = 2888;
 pub(crate) const ELECTION_PORT: u16 = 3888;
 
 /// A standalone ZooKeeper server. `$OPTIONS` holds further settings, as `name=value`.
@@ -15,7 +15,7 @@ pub const ZOOKEEPER: ServerKind = ServerKind {
     port: 2181,
     conf: include_str!("conf/zookeeper.conf"),
     run: "mkdir -p data; echo $N >data/myid
-          peers=(${PEERS:-$ALL}); peers[N - 1]=$IP
+          peers=($PEERS); peers[N - 1]=$IP
           { cat conf; printf '%s\\n' clientPortAddress=$IP clientPort=$ZOOKEEPER_PORT $OPTIONS
             n=0; for ip in ${peers[@]}; do echo server.$((++n))=$ip:$QUORUM_PORT:$ELECTION_PORT; done; } >zoo.cfg
           exec java -cp /usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar -Xmx256m \
@@ -44,4 +44,13 @@ pub(crate) const CONSENSUS: Consensus = Consensus {
     peer_ports: &[QUORUM_PORT, ELECTION_PORT],
     status_request: "srvr",
     is_leader: |status| status.contains("Mode: leader"),
+};
+
+/// The ensemble, in place of a single server.
+pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
+    kind: &ServerKind {
+        name: ZOOKEEPER.name,
+        ..ENSEMBLE
+    },
+    peer_ports: CONSENSUS.peer_ports,
 };

@@ -38,6 +38,19 @@ pub(crate) fn fault(name: &str) -> Text {
     find(format!("fault-{name}")).unwrap_or_else(|| name.into())
 }
 
+/// Returns the cause of overselling that a fault stands for. Similar faults share one.
+pub(crate) fn cause(fault_name: &str) -> Text {
+    let cause = match fault_name {
+        "holder_pause" | "long_work" | "long_work_unrenewed" => "stall",
+        "lock_blackhole" | "zk_leader_partition" | "etcd_leader_partition" => "partition",
+        "redis_empty" | "redis_kill_aof_tail" | "evict" | "redlock_amnesia" | "zk_node_deleted" => {
+            "lost-key"
+        }
+        other => other,
+    };
+    find(format!("cause-{cause}")).unwrap_or_else(|| fault(fault_name))
+}
+
 /// Returns the label of an injection point, which defaults to its name.
 pub(crate) fn point(name: &str) -> Text {
     find(format!("point-{name}")).unwrap_or_else(|| name.into())

@@ -108,7 +108,12 @@ fn one_scenario_per_fault() -> Vec<String> {
 }
 
 fn assert_every_fault_meets_its_prediction(database: &str) {
-    let scenarios = one_scenario_per_fault();
+    let mut scenarios = one_scenario_per_fault();
+    if database == "postgres" {
+        // The replicated comparison has these two, which take half a minute.
+        scenarios
+            .retain(|name| !name.starts_with("process_loss") && !name.starts_with("node_loss"));
+    }
     let faults = run(command().args(["--database", database]).args(&scenarios), 0);
     assert_eq!(faults.rows.len(), scenarios.len());
     assert!(!faults.output.contains("stands in"), "{}", faults.output);

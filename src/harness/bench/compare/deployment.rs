@@ -9,6 +9,7 @@ use super::external;
 use super::probe::{self, Link};
 use super::tables::Tables;
 use crate::harness::bench::buyers::Buyers;
+use crate::harness::bench::final_state::execute;
 use crate::harness::bench::journal::{Journal, now};
 use crate::harness::bench::plan::{
     CompareOptions, Database, Parameter, Plan, Product, Servers, Trial, kinds_of, servers_of,
@@ -82,6 +83,13 @@ impl Deployment {
         }
 
         let testbed = Testbed::start(&lab, topology).await?;
+        if testbed.topology.is_replicated() {
+            execute(
+                &testbed.servers.database_url(),
+                probe::COMMIT_TABLE.to_string(),
+            )
+            .await?;
+        }
         let link = link(&testbed)?;
         for kind in required_servers(options) {
             let is_encrypted = match link.as_ref().filter(|_| kind.option == DATABASE_URL) {
@@ -178,12 +186,16 @@ impl Deployment {
         Ok(record)
     }
 
-    /// Records the time of a round trip to the database, if there is a network path to measure.
+    /// Records the time of a round trip to the database, if there is a network path to measure,
+    /// and that of a commit if the database is replicated.
     pub(super) async fn measure_round_trip(&self, record: &Record) -> io::Result<()> {
-        match self.local.as_ref().and_then(|local| local.link.as_ref()) {
-            Some(link) => link.measure(&record.journal).await,
-            None => Ok(()),
+        let Some(link) = self.local.as_ref().and_then(|local| local.link.as_ref()) else {
+            return Ok(());
+        };
+        if self.testbed.topology.is_replicated() {
+            link.measure_commit(&record.journal).await?;
         }
+        link.measure(&record.journal).await
     }
 
     /// Returns the available units of `activity` in the database, summed over its SKUs.
@@ -259,6 +271,11 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
             Servers::Config => topology.external.push(from_config(kind)?),
             Servers::Lab => topology.servers.push(with_durability(plan, kind)),
         }
+    }
+    if options.conditions.replicated {
+        topology.replicate();
+        // Unlike the services, the nodes cannot be rerouted when a sweep comes to its delays.
+        topology.has_latency = options.sets(Parameter::RttMs);
     }
     if *product == Product::Sqlite {
         let file = std::path::absolute(out)?.join("sale.db");

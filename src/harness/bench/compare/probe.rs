@@ -1,4 +1,4 @@
-//! Observes the conditions that decide most results: a round trip, an fsync and encryption.
+//! Observes the conditions that decide most results: a round trip, a commit, an fsync and encryption.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -9,7 +9,7 @@ use sqlx::any::AnyPoolOptions;
 
 use crate::harness::bench::final_state::driver_url;
 use crate::harness::bench::journal::{EventKind, Journal};
-use crate::harness::bench::metrics::{NETWORK, ROUND_TRIP_COUNTER};
+use crate::harness::bench::metrics::{COMMIT_COUNTER, NETWORK, ROUND_TRIP_COUNTER};
 use crate::harness::bench::plan::Database;
 use crate::harness::bench::stats;
 use crate::service::store::text;
@@ -18,6 +18,11 @@ const PINGS: usize = 5;
 const SYNCS: usize = 51;
 /// The size of a page of PostgreSQL's log.
 const PAGE_BYTES: usize = 8192;
+
+pub(super) const COMMIT_TABLE: &str = "CREATE TABLE comparison_commit (n INT PRIMARY KEY)";
+/// Gives a commit something to replicate, and leaves the table empty.
+const WRITE: &str =
+    "BEGIN; INSERT INTO comparison_commit VALUES (1); DELETE FROM comparison_commit WHERE n = 1";
 
 /// A connection to the database along the path that the services take.
 pub(super) struct Link(AnyPool);
@@ -36,10 +41,14 @@ impl Link {
 
     /// Records the median time of a round trip.
     pub(super) async fn measure(&self, journal: &Journal) -> io::Result<()> {
-        let median_us = stats::quantile(self.ping().await?, 0.5) * 1e3;
-        let counter = (ROUND_TRIP_COUNTER.into(), median_us as u64);
-        journal.add(NETWORK, EventKind::Work([counter].into()));
-        Ok(())
+        self.record(journal, ROUND_TRIP_COUNTER, None, "SELECT 1")
+            .await
+    }
+
+    /// Records the median time of a `COMMIT`, including its round trip. It needs [`COMMIT_TABLE`].
+    pub(super) async fn measure_commit(&self, journal: &Journal) -> io::Result<()> {
+        self.record(journal, COMMIT_COUNTER, Some(WRITE), "COMMIT")
+            .await
     }
 
     /// Returns whether the server reports this connection as encrypted. The URL cannot tell, because
@@ -56,17 +65,33 @@ impl Link {
         Some(!text(&row, "Value").ok()?.is_empty())
     }
 
-    /// Returns the milliseconds of each of a few queries that do no work.
-    async fn ping(&self) -> io::Result<Vec<f64>> {
+    /// Runs `timed` a few times, each after `setup`, and records its median microseconds as `counter`.
+    async fn record(
+        &self,
+        journal: &Journal,
+        counter: &'static str,
+        setup: Option<&'static str>,
+        timed: &'static str,
+    ) -> io::Result<()> {
         let mut connection = self.0.acquire().await.map_err(io::Error::other)?;
-        let mut times_ms = Vec::new();
+        let mut times_us = Vec::new();
         for _ in 0..PINGS {
+            if let Some(setup) = setup {
+                let query = sqlx::raw_sql(setup).execute(&mut *connection);
+                query.await.map_err(io::Error::other)?;
+            }
             let started = Instant::now();
-            let query = sqlx::raw_sql("SELECT 1").execute(&mut *connection);
+            let query = sqlx::raw_sql(timed).execute(&mut *connection);
             query.await.map_err(io::Error::other)?;
-            times_ms.push(started.elapsed().as_secs_f64() * 1e3);
+            times_us.push(started.elapsed().as_secs_f64() * 1e6);
         }
-        Ok(times_ms)
+
+        let median_us = stats::quantile(times_us, 0.5) as u64;
+        journal.add(
+            NETWORK,
+            EventKind::Work([(counter.into(), median_us)].into()),
+        );
+        Ok(())
     }
 }
 

@@ -97,7 +97,7 @@ impl Comparison<'_> {
             };
             self.unless_interrupted(throughput.run(leg, share)).await?;
             self.unless_interrupted(self.run_refusals(leg)).await?;
-            if !leg.is_brief {
+            if !leg.is_brief && !self.options.favours_outages() {
                 self.run_saturation(leg).await?;
             }
         } else {

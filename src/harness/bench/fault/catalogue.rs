@@ -11,12 +11,13 @@
 //!
 //! After a fault, the allowance for the next sale is the fault's duration (at least one lease, at most 5 s)
 //! plus 4 s, or plus 6 s for a partition, 10 s for `db_restart`, 12 s for the queue and 15 s for a database
-//! failover.
+//! failover. The outages have a limit of their own.
 
 pub(crate) mod clock;
 pub(crate) mod consensus;
 pub(crate) mod database;
 pub(crate) mod network;
+pub(crate) mod outage;
 pub(crate) mod process;
 mod queue;
 pub(crate) mod redis_data;
@@ -102,6 +103,7 @@ pub(super) fn all() -> impl Iterator<Item = Definition> {
         clock::FAULTS,
         database::FAULTS,
         queue::FAULTS,
+        outage::FAULTS,
         seeded::FAULTS,
     ];
     modules.into_iter().flatten().copied()

@@ -25,6 +25,10 @@ pub(super) const COMMIT: Place =
 pub(super) const COMMITTED: Place =
     in_database("committed", Point::Answer(&[tag::WRITE_STOCK, tag::COMMIT]));
 
+/// The COMMIT of a cancellation. Until it arrives, the victim holds the stock row, which it never does
+/// between the requests of a purchase with a conditional update.
+pub(super) const ROW: Place = in_database("row", COMMIT.point);
+
 /// The stock write of a purchase, while the rivals buy another SKU.
 pub(super) const OTHER_SKU: Place = in_database("other_sku", WRITE.point);
 

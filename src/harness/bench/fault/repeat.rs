@@ -20,7 +20,7 @@ pub(crate) async fn repeat(dir: &Path) -> Result<(), LabError> {
     let environment = read_json(dir, "environment.json")?;
     let version = environment[Database::Mariadb.to_string()]["version"].as_str();
     let database = version.map_or(Product::Postgres, Product::of_mysql_family);
-    let conditions = Conditions::deserialize(&plan).map_err(LabError::other)?;
+    let mut conditions = Conditions::deserialize(&plan).map_err(LabError::other)?;
     let injection = if plan["spare"] == true {
         Injection::DryRun
     } else {
@@ -32,6 +32,9 @@ pub(crate) async fn repeat(dir: &Path) -> Result<(), LabError> {
         let message = format!("every fault scenario in {} was run", dir.display());
         return Err(LabError::other(message));
     }
+    // The plan lacks the delay that a comparison adds by default.
+    conditions.rtt_ms = Some(journal::open(&jobs[0].journal)?.0.rtt_ms);
+
     let lab = Lab::new()?;
     run_jobs(
         &CellRunner::new(&lab, database, conditions, injection),

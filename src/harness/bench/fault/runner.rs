@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
+use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
@@ -33,6 +34,12 @@ struct StoredPlan<'a> {
 pub(super) struct Job {
     pub cell: Cell,
     pub journal: PathBuf,
+}
+
+impl Job {
+    fn runs_alone(&self) -> bool {
+        Definition::of(self.cell.fault).runs_alone
+    }
 }
 
 /// Runs the plan on PostgreSQL in a new lab, and writes the results to `out`, which must be empty or
@@ -127,29 +134,39 @@ async fn run_cells(runner: &CellRunner<'_>, cells: &[Cell], out: &Path) -> Resul
 
 pub(super) async fn run_jobs(runner: &CellRunner<'_>, jobs: Vec<Job>) -> Result<(), LabError> {
     let progress = Progress::start(text!("progress-faults"), jobs.len());
-    let mut groups = group_jobs(jobs, runner.injection);
+    let mut groups = group_jobs(jobs, runner);
     // Start the largest groups first, so that none of them runs alone at the end.
     groups.sort_by_key(|group| Reverse(group.len()));
 
     let (alone, together): (Vec<_>, Vec<_>) = groups
         .into_iter()
-        .partition(|group| Definition::of(group[0].cell.fault).runs_alone);
-    for (groups, concurrency) in [(together, TESTBEDS_MAX), (alone, 1)] {
-        stream::iter(groups)
-            .map(|group| run_group(runner.sibling(), group, &progress))
-            .buffer_unordered(concurrency)
-            .try_collect::<()>()
-            .await?;
+        .partition(|group| group.iter().any(Job::runs_alone));
+    let run = |group: Vec<Job>| {
+        let progress = &progress;
+        async move {
+            run_group(runner.sibling(), &group, progress)
+                .await
+                .map(drop)
+        }
+    };
+    stream::iter(together)
+        .map(run)
+        .buffer_unordered(TESTBEDS_MAX)
+        .try_collect::<()>()
+        .await?;
+    for groups in alone.chunks(TESTBEDS_MAX) {
+        run_ending_alone(runner, groups, &progress).await?;
     }
     progress.finish();
     Ok(())
 }
 
 /// Groups the cells that can run one after another on the same testbed.
-fn group_jobs(jobs: Vec<Job>, injection: Injection) -> Vec<Vec<Job>> {
+fn group_jobs(jobs: Vec<Job>, runner: &CellRunner<'_>) -> Vec<Vec<Job>> {
     let shared_topology = |cell: &Cell| {
         let is_shared = Definition::of(cell.fault).topology.is_none();
-        is_shared.then(|| (cell.strategy, cell.variant(), setup(cell, injection)))
+        let servers = (setup(cell, runner.injection), runner.replicates(cell));
+        is_shared.then(|| (cell.strategy, cell.variant(), servers))
     };
 
     let mut groups: Vec<Vec<Job>> = Vec::new();
@@ -166,14 +183,36 @@ fn group_jobs(jobs: Vec<Job>, injection: Injection) -> Vec<Vec<Job>> {
     groups
 }
 
-async fn run_group(
-    mut runner: CellRunner<'_>,
-    jobs: Vec<Job>,
+/// Runs `groups` concurrently up to their first job that needs the machine to itself, and then one
+/// after another.
+async fn run_ending_alone(
+    runner: &CellRunner<'_>,
+    groups: &[Vec<Job>],
     progress: &Progress,
 ) -> Result<(), LabError> {
-    for Job { cell, journal } in &jobs {
+    let mut beginnings = Vec::new();
+    let mut endings = Vec::new();
+    for jobs in groups {
+        let shared = jobs.iter().take_while(|job| !job.runs_alone()).count();
+        beginnings.push(run_group(runner.sibling(), &jobs[..shared], progress));
+        endings.push(&jobs[shared..]);
+    }
+
+    for (runner, jobs) in std::iter::zip(try_join_all(beginnings).await?, endings) {
+        run_group(runner, jobs, progress).await?;
+    }
+    Ok(())
+}
+
+/// Runs `jobs` in order, and returns the runner, whose testbed is still running.
+async fn run_group<'a>(
+    mut runner: CellRunner<'a>,
+    jobs: &[Job],
+    progress: &Progress,
+) -> Result<CellRunner<'a>, LabError> {
+    for Job { cell, journal } in jobs {
         runner.run(cell, journal).await?;
         progress.advance();
     }
-    Ok(())
+    Ok(runner)
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::catalogue::Definition;
+use super::catalogue::{Definition, outage};
 use super::place::PAY;
-use super::workload::{HOLD_MAX, RIVALS, Workload, lease};
+use super::workload::{HOLD_MAX, RIVALS, Workload, lease, steady_sale};
 use super::{Cell, Expect, FaultTestbed, Injection, Setup, topology};
 use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::{Family, StrategyKind};
@@ -139,12 +139,20 @@ impl<'a> CellRunner<'a> {
         trial
     }
 
+    /// Returns whether `cell` runs on replicated servers.
+    pub(super) fn replicates(&self, cell: &Cell) -> bool {
+        self.conditions.replicated || cell.is_outage()
+    }
+
     async fn start(&self, cell: &Cell) -> Result<FaultTestbed, LabError> {
         let subject = self.trial(cell);
         let setup = setup(cell, self.injection);
         let mut topology = topology(self.lab, self.database, &subject, setup)?;
         if let Some(change) = Definition::of(cell.fault).topology {
             change(cell, &mut topology);
+        }
+        if self.replicates(cell) {
+            topology.replicate();
         }
         FaultTestbed::start(self.lab, self.database, topology).await
     }
@@ -157,6 +165,7 @@ impl Experiment for SharedRun<'_, '_> {
         let is_shared = Definition::of(self.cell.fault).topology.is_none();
         if let Some(used) = runner.testbed.take()
             && is_shared
+            && !used.has_failed_over()
             && used.revive().await.is_ok()
         {
             return Ok(runner.testbed.insert(used).all.clone());
@@ -206,7 +215,7 @@ impl FaultTestbed {
         is_dry_run: bool,
         file: &Path,
     ) -> Result<bool, LabError> {
-        if Definition::of(cell.fault).topology.is_some() {
+        if Definition::of(cell.fault).topology.is_some() || cell.is_outage() {
             let error = LabError::other("this fault needs a topology of its own");
             give_up(cell, &error, file)?;
             return Ok(false);
@@ -235,24 +244,29 @@ impl FaultTestbed {
 }
 
 fn scenario(cell: &Cell, database: Database, attempts_max: u32, file: &Path) -> Scenario {
+    let trial = trial(cell, database);
     Scenario {
-        trial: trial(cell, database),
-        prediction: Some(prediction(cell)),
+        prediction: Some(prediction(cell, &trial)),
+        trial,
         attempts_max,
-        timeout: CELL_TIMEOUT,
+        timeout: if cell.is_outage() {
+            CELL_TIMEOUT + steady_sale::PATIENCE
+        } else {
+            CELL_TIMEOUT
+        },
         file: file.to_path_buf(),
     }
 }
 
 fn trial(cell: &Cell, database: Database) -> Trial {
     let is_lock = cell.spec().is_some_and(|spec| spec.family == Family::Lock);
-    Trial {
+    let trial = Trial {
         strategy: cell.strategy.to_string(),
         guard: cell.guard.to_string(),
         database,
         booking: match Definition::of(cell.fault).workload {
             Workload::Backlog(_) => Booking::Async,
-            Workload::HeldRequest | Workload::StandbyLag => Booking::Sync,
+            Workload::HeldRequest | Workload::StandbyLag | Workload::SteadySale => Booking::Sync,
         },
         lease_ms: Some(cell.fault.lease_ms),
         is_unrenewed: !cell.fault.is_renewed,
@@ -278,10 +292,15 @@ fn trial(cell: &Cell, database: Database) -> Trial {
         batch_max: 1,
         fault: Some(format!("{} at its {}", cell.fault.name, cell.of.at.name)),
         ..Trial::default()
+    };
+    if cell.is_outage() {
+        steady_sale::trial(trial)
+    } else {
+        trial
     }
 }
 
-fn prediction(cell: &Cell) -> journal::Cell {
+fn prediction(cell: &Cell, trial: &Trial) -> journal::Cell {
     // Overselling (S1) also makes the orders disagree with the stock (S2).
     let oversold: &[_] = if cell.of.expect == Expect::Oversells {
         &["S1", "S2"]
@@ -289,11 +308,16 @@ fn prediction(cell: &Cell) -> journal::Cell {
         &[]
     };
     let breaks = oversold.iter().chain(cell.fault.breaks);
-    let duration = lease(cell) * cell.fault.leases.max(1);
+    let recovery_max = if cell.is_outage() {
+        outage::gap_max(cell.fault, trial)
+    } else {
+        let duration = lease(cell) * cell.fault.leases.max(1);
+        duration.min(HOLD_MAX) + cell.fault.recovery
+    };
     journal::Cell {
         name: cell.name().into(),
         breaks: breaks.map(|id| (*id).into()).collect(),
-        recovery_ms_max: (duration.min(HOLD_MAX) + cell.fault.recovery).as_millis() as u64,
+        recovery_ms_max: recovery_max.as_millis() as u64,
         why: cell.of.why.into(),
     }
 }

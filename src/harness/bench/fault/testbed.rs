@@ -230,6 +230,11 @@ impl FaultTestbed {
         self.all.stop().await;
     }
 
+    /// Returns whether a replicated server has lost a node. A restart would not restore its roles.
+    pub(super) fn has_failed_over(&self) -> bool {
+        self.all.topology.is_replicated() && !self.lock_servers.iter().all(Node::is_running)
+    }
+
     /// Prepares for the next scenario: restarts any server that is down, and both services.
     pub(crate) async fn revive(&self) -> Result<(), LabError> {
         self.proxies().for_each(Proxy::open);

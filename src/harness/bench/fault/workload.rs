@@ -3,11 +3,12 @@
 mod backlog;
 mod held_request;
 mod standby_lag;
+pub(super) mod steady_sale;
 
 use futures::future::join_all;
 
 pub(super) use self::backlog::Loss;
-pub(super) use self::held_request::{HOLD_MAX, RIVALS, lease};
+pub(super) use self::held_request::{HOLD_MAX, RIVALS, ZOOKEEPER_LEASE_MIN_MS, lease};
 use super::{Cell, FaultTestbed, Injection};
 use crate::harness::bench::journal::now;
 use crate::harness::bench::lifecycle::Observation;
@@ -26,6 +27,8 @@ pub(super) enum Workload {
     Backlog(Loss),
     /// Buyers order while the database's standby is behind.
     StandbyLag,
+    /// Buyers arrive at a constant rate, and the servers are replicated.
+    SteadySale,
 }
 
 impl Workload {
@@ -41,6 +44,7 @@ impl Workload {
         match self {
             Self::HeldRequest => held_request::run(testbed, cell, injection, record).await,
             Self::Backlog(loss) => backlog::run(testbed, cell, loss, injection, record).await,
+            Self::SteadySale => steady_sale::run(testbed, cell, injection, record).await,
             Self::StandbyLag => standby_lag::run(testbed, cell, injection, record).await,
         }
     }

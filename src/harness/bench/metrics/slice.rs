@@ -10,7 +10,7 @@ use crate::harness::server::flashlock::FLASHLOCK;
 pub(crate) fn measures(history: &History, metric: &Metric) -> bool {
     match metric.name {
         "selling_rate_per_s" | "accepted_per_s" | "buyers_cores" | "harness_cores"
-        | "round_trip_ms" => true,
+        | "round_trip_ms" | "commit_ms" => true,
         "cpu_us" | "service_cpu_us" | "database_cpu_us" | "lock_server_cpu_us" => history
             .work(Phase::Selling, &[FLASHLOCK.name], "cpu_us")
             .is_some(),

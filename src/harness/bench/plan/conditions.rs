@@ -9,7 +9,7 @@ pub(crate) const CROSS_ZONE_RTT_MS: f64 = 1.0;
 /// At this delay, round trips outweigh the processor's time, so that their number can be fitted.
 pub(crate) const FITTED_RTT_MS: f64 = 3.0;
 
-/// The fixed values of parameters that a sweep could otherwise vary.
+/// The fixed values of parameters that a sweep could otherwise vary, and the servers' replication.
 #[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args, Serialize, Deserialize)]
 pub(crate) struct Conditions {
     /// Milliseconds added to each round trip from the service to a server. Without any condition or
@@ -29,6 +29,11 @@ pub(crate) struct Conditions {
     #[arg(long, value_name = "N", value_parser = |text: &str| parse_count(Parameter::Skus, text))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skus: Option<u16>,
+    /// Run the servers as they are deployed, with a synchronous standby, Sentinel and clusters of
+    /// three, and measure the outages when a process or a node fails. Implies --rtt-ms 1 by default
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replicated: bool,
 }
 
 impl Conditions {

@@ -11,8 +11,10 @@ use serde_json::{Value as Json, json};
 
 use super::ordinary::{NONE, OrdinaryOptions};
 use super::{
-    CONTROL, Conditions, Parameter, Plan, Product, Profile, Servers, Target, TargetOptions, Variant,
+    CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Plan, Product, Profile, Servers, Target,
+    TargetOptions, Variant,
 };
+use crate::domain::activity::Guard;
 use crate::domain::strategy::Server;
 use crate::harness::bench::stats::bonferroni;
 
@@ -92,6 +94,12 @@ impl CompareOptions {
         }
 
         let is_lab = self.plan.servers == Servers::Lab && self.target.is_none();
+        if self.conditions.replicated {
+            if !is_lab {
+                return Err("replicated needs --servers lab, and no --target".to_string());
+            }
+            self.validate_standby()?;
+        }
         for delay in [Parameter::RttMs, Parameter::HoldMs] {
             if self.sets(delay) && !is_lab {
                 return Err(format!("{delay} needs --servers lab, and no --target"));
@@ -115,6 +123,30 @@ impl CompareOptions {
             return Err("the stock must have at least one unit per SKU".to_string());
         }
         Ok(())
+    }
+
+    /// Fails if the database cannot wait for a standby.
+    fn validate_standby(&self) -> Result<(), &'static str> {
+        match (self.product, self.plan.database_durability.as_deref()) {
+            (Product::Sqlite, _) => Err("replicated needs --database postgres, mariadb or mysql"),
+            (Product::Postgres, Some("second")) => Err(
+                "replicated needs synchronous_commit, which --database-durability second turns off",
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Puts replicas into different availability zones, unless the options name a delay.
+    pub(crate) fn separate_replicas(&mut self) {
+        if self.conditions.replicated && !self.sets(Parameter::RttMs) {
+            self.conditions.rtt_ms.get_or_insert(CROSS_ZONE_RTT_MS);
+        }
+    }
+
+    /// Returns whether the run leaves out what the decision table and the advice can do without, so that
+    /// it has time for the outages.
+    pub(crate) fn favours_outages(&self) -> bool {
+        self.conditions.replicated && self.plan.profile == Profile::Quick
     }
 
     fn can_run_ordinary(&self) -> bool {
@@ -220,25 +252,33 @@ impl Args for CompareOptions {
 
 impl FromArgMatches for CompareOptions {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let defaults = Self::new(Plan::from_arg_matches(matches)?);
+        let defaults = Self {
+            conditions: Conditions::from_arg_matches(matches)?,
+            ..Self::new(Plan::from_arg_matches(matches)?)
+        };
         let is_named = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         let mut names = matches.get_raw(DATABASE_ARGUMENT).into_iter().flatten();
         let named = names.find_map(|name| Product::from_str(name.to_str()?, false).ok());
         let ordinary = OrdinaryOptions::from_arg_matches(matches)?;
-        let is_whole = defaults.plan.strategies.is_empty() && defaults.plan.rate.is_none();
+        let is_whole = defaults.plan.strategies.is_empty()
+            && defaults.plan.rate.is_none()
+            && !defaults.favours_outages();
         let all = || Variant::default_ordinary().filter(|_| is_whole).collect();
         let mut options = Self {
             product: named.unwrap_or(defaults.product),
             is_product_named: is_named(DATABASE_ARGUMENT),
             is_budget_named: is_named("time_max_s"),
             is_blocks_named: is_named("blocks"),
-            conditions: Conditions::from_arg_matches(matches)?,
             ordinary: ordinary.designs().unwrap_or_else(all),
             is_ordinary_named: is_named("ordinary"),
             extra_statements: ordinary.extra_statements,
             target: TargetOptions::from_arg_matches(matches)?.into_target(),
             ..defaults
         };
+        // The pause scenarios still show what a lock does without a guard.
+        if options.favours_outages() && !is_named("guards") {
+            options.plan.guards = vec![Guard::Fence.to_string()];
+        }
         options.retain_default_ordinary();
         Ok(options)
     }
@@ -252,7 +292,6 @@ impl FromArgMatches for CompareOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::activity::Guard;
     use crate::harness::bench::plan::Trial;
 
     fn options(arguments: &str) -> CompareOptions {
@@ -273,6 +312,27 @@ mod tests {
                 (2.0, Some(3), 4)
             );
         }
+    }
+
+    #[test]
+    fn replicas_are_a_millisecond_apart_unless_the_options_name_a_delay() {
+        for (arguments, rtt_ms) in [
+            ("", None),
+            ("--replicated", Some(1.0)),
+            ("--replicated --rtt-ms 0", Some(0.0)),
+            ("--replicated --vary rtt_ms=2", None),
+        ] {
+            let mut options = options(arguments);
+            options.separate_replicas();
+            options.validate().unwrap();
+            assert_eq!(options.conditions.rtt_ms, rtt_ms, "{arguments}");
+        }
+    }
+
+    #[test]
+    fn a_quick_replicated_run_loads_unguarded_locks_only_on_request() {
+        assert_eq!(options("--replicated").plan.guards, ["fence"]);
+        assert_eq!(options("--replicated --guards none").plan.guards, ["none"]);
     }
 
     #[test]
@@ -324,6 +384,9 @@ mod tests {
                 25,
             ),
             ("--ordinary none", 0),
+            ("--replicated", 0),
+            ("--replicated --ordinary update-last", 1),
+            ("--replicated --profile standard", 12),
             ("--rate 100", 0),
             ("--database sqlite", 0),
             ("--target http://127.0.0.1:1", 0),
@@ -345,6 +408,7 @@ mod tests {
             ("--ordinary read-first,buckets", 2),
             ("--strategies redis-lua", 0),
             ("--blocks 1", 0),
+            ("--replicated", 0),
             ("--time-max-s 30", 0),
             ("--rate 100", 0),
             ("--vary skus=1,4", 0),

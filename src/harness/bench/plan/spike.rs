@@ -30,6 +30,7 @@ impl CompareOptions {
         let plan = &self.plan;
         let is_ranked = plan.has_slices() && usize::from(plan.blocks) >= RANKED_BLOCKS_MIN;
         if !is_ranked
+            || self.favours_outages()
             || plan.vary.is_some()
             || self.target.is_some()
             || self.sets(Parameter::HoldMs)

@@ -11,7 +11,7 @@ use crate::harness::lab::partition::Partition;
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::postgres::POSTGRES;
-use crate::harness::server::redis::REDIS;
+use crate::harness::server::redis::{REDIS, SENTINEL_PORT};
 
 /// The environment variable that holds the URL of the database, whatever its kind.
 pub(crate) const DATABASE_URL: &str = POSTGRES.option;
@@ -45,12 +45,16 @@ impl Servers {
             external: topology.external.clone(),
             ..Self::default()
         };
-        let started = try_join_all(topology.servers.iter().map(|server| start(lab, server)));
+        let distance = topology.has_latency.then(|| servers.distance.clone());
+        let starts = topology
+            .servers
+            .iter()
+            .map(|server| start(lab, server, distance.as_ref()));
         for Started {
             nodes,
             replica,
             partition,
-        } in started.await?
+        } in try_join_all(starts).await?
         {
             if partition.is_some() {
                 servers.partitioned = Some(servers.nodes.len());
@@ -83,14 +87,25 @@ impl Servers {
         let mut addresses = self.external.clone();
         for (index, nodes) in self.nodes.iter().enumerate() {
             let reachable = &nodes[usize::from(self.partitioned == Some(index))..];
-            let mut address = lab::option(reachable);
-            for node in reachable {
-                let entry = self.entry(lab, topology, node.ip, node.address().port())?;
-                reroute(&mut address, node, entry);
-            }
-            addresses.push(address);
+            addresses.push(self.address_of(lab, topology, reachable)?);
         }
         Ok(addresses)
+    }
+
+    /// Returns the variable with which a service reaches `nodes`.
+    fn address_of(&self, lab: &Lab, topology: &Topology, nodes: &[Node]) -> io::Result<Variable> {
+        let mut address = lab::option(nodes);
+        for node in nodes {
+            // Sentinels name the master by the address at which they reach it, which has the latency.
+            let port = if node.kind.has_sentinels() {
+                SENTINEL_PORT
+            } else {
+                node.kind.port
+            };
+            let entry = self.entry(lab, topology, node.ip, lab.port(port))?;
+            reroute(&mut address, node, entry);
+        }
+        Ok(address)
     }
 
     /// Returns the address at which a service reaches `ip`, with any latency of the topology.
@@ -119,6 +134,12 @@ impl Servers {
     ) -> Result<Vec<Vec<Proxy>>, LabError> {
         let mut all = Vec::new();
         for (index, nodes) in self.nodes.iter().enumerate() {
+            // The sentinels would lead the service past any proxy.
+            if topology.is_replicated() && nodes[0].kind.has_sentinels() {
+                env.push(self.address_of(lab, topology, nodes)?);
+                all.push(Vec::new());
+                continue;
+            }
             let reachable = if self.partitioned == Some(index) {
                 &nodes[..1]
             } else {
@@ -141,11 +162,19 @@ impl Servers {
     }
 }
 
-async fn start(lab: &Lab, server: &Server) -> Result<Started, LabError> {
+async fn start(
+    lab: &Lab,
+    server: &Server,
+    distance: Option<&Distance>,
+) -> Result<Started, LabError> {
     let mut replica = None;
     let mut partition = None;
     let nodes = match server.layout {
         Layout::Nodes(kind) => lab.start(kind, &server.env).await?,
+        Layout::Replicated(set) => match distance {
+            Some(distance) => lab.start_apart(set, distance, &server.env).await?,
+            None => lab.start(set.kind, &server.env).await?,
+        },
         Layout::RedisWithReplica => {
             let master = lab.start(&REDIS, &server.env).await?;
             let options = format!("--replicaof {} {}", master[0].ip, lab.port(REDIS.port));

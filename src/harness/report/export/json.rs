@@ -4,6 +4,7 @@ use serde_json::{Value as Json, json};
 
 use crate::harness::advise::{Assessment, Effort, Field, MapCell, Ranking, SaleRequirements, map};
 use crate::harness::bench::check::{CHECKS, Verdict};
+use crate::harness::bench::metrics::outage;
 use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, RedisInFront, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
@@ -249,6 +250,8 @@ fn scenario(row: &Row) -> Option<Json> {
         "refused_by_fence": row.figure("refused_by_fence"),
         "selling_rate_during": row.figure("selling_rate_during"),
         "recovery_ms": row.figure("recovery_ms"),
+        (outage::LONGEST_GAP): row.figure(outage::LONGEST_GAP),
+        (outage::FAILED_BUYERS): row.figure(outage::FAILED_BUYERS),
         "unknown": row.figure("unanswered"),
         "unsold": row.figure("unsold"),
         "overlap_belief_ms": row.figure("overlap_belief_ms"),

@@ -1,15 +1,53 @@
-//! The decision table.
+//! The decision table: each strategy's speed, availability and consistency under one condition.
 
+mod outage;
+mod oversell;
+
+use strum::IntoEnumIterator;
+
+use super::{distinct, setup};
+use crate::domain::activity::Guard;
+use crate::domain::strategy::{Server, StrategyKind};
 use crate::harness::bench::check::Verdict;
-use crate::harness::document::{Cell, Section, Status, Table};
-use crate::harness::run::{Condition, Row, Run, Stall};
+use crate::harness::document::{Cell, Conclusion, Section, Status, Table};
+use crate::harness::run::{Row, Run, Stall};
 use crate::harness::text::{Text, by_id, text};
 
+/// The strategies of the classic comparison, which come first.
+const CLASSIC: [StrategyKind; 7] = [
+    StrategyKind::RedisSetNx,
+    StrategyKind::Redlock,
+    StrategyKind::Zookeeper,
+    StrategyKind::Etcd,
+    StrategyKind::DbUniqueInsert,
+    StrategyKind::DbConditionalUpdate,
+    StrategyKind::RedisLua,
+];
+
 pub(super) fn sections(run: &Run) -> Vec<Section> {
-    if run.choices().next().is_none() || run.is_own_sale() {
+    let rows = strategies(run);
+    if rows.is_empty() || run.is_own_sale() {
         return Vec::new();
     }
-    vec![decision_table(run)]
+    let note = [vec![condition(run)], notes(run, &rows)].concat();
+    let mut sections = vec![Section::new(
+        Text::EMPTY,
+        Text::Sentences(note),
+        table(run, &rows),
+    )];
+    sections.extend(outage::section(run, &rows));
+    sections.push(use_cases(run, &rows));
+    sections
+}
+
+/// Returns the table for the summary, if the run has measured the outages.
+pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
+    let rows = strategies(run);
+    (run.is_replicated() && !rows.is_empty()).then(|| Conclusion {
+        tables: vec![table(run, &rows)],
+        notes: [notes(run, &rows), outage::settings(run, &rows)].concat(),
+        ..Conclusion::new(text!("decision-question"), Vec::new())
+    })
 }
 
 /// Returns the configurations worth choosing from. An unguarded lock is left out if the run has
@@ -23,55 +61,104 @@ pub(in crate::harness::report) fn shortlist(run: &Run) -> impl Iterator<Item = &
     })
 }
 
-fn decision_table(run: &Run) -> Section {
-    let condition = run.headline_condition();
-    let mut throughput = vec![text!("decision-throughput")];
-    throughput.extend((condition != Condition::BASE).then(|| condition.label()));
-    let headings = [
-        text!("decision-consistency"),
-        Text::List(throughput),
-        by_id::metric("overtaken_buyers"),
-        text!("decision-reliability"),
-        text!("durability"),
-        text!("decision-servers"),
-        text!("decision-cpu"),
-        text!("decision-use-case"),
-    ];
-    // The service batches by default, so the largest batch size is the one to decide from.
-    let batch_max = shortlist(run).map(|row| row.trial.batch_max).max();
-    let rows = shortlist(run)
-        .filter(|row| Some(row.trial.batch_max) == batch_max)
-        .map(|row| decision_row(run, row));
-    let mut note = vec![text!("decision-note")];
-    // The API does not show which database a target has.
-    let first = run.choices().next().filter(|_| !run.is_remote());
-    note.extend(first.map(|row| {
-        text!(
-            "decision-worst-stall",
-            stall = stall_with_setting(row.worst_stall())
-        )
-    }));
-    Section::new(
-        Text::EMPTY,
-        Text::Sentences(note),
-        Table::new(headings, rows),
-    )
+/// Returns one row for each strategy of the run: unbatched if possible, and with its strongest guard.
+fn strategies(run: &Run) -> Vec<&Row> {
+    let representative = |kind| {
+        let rows = run.choices().filter(|row| row.kind() == kind);
+        rows.max_by_key(|row| (!row.trial.is_batched(), row.trial.guard_strength()))
+    };
+    let kinds = distinct(CLASSIC.into_iter().chain(StrategyKind::iter()));
+    kinds.into_iter().filter_map(representative).collect()
 }
 
-fn decision_row(run: &Run, row: &Row) -> Vec<Cell> {
-    let consistency = safety_problem(run, row)
-        .unwrap_or_else(|| Cell::status(Status::Good, text!("verdict-safe")));
+fn table(run: &Run, rows: &[&Row]) -> Table {
+    let headings = [
+        Text::list([text!("summary-unbatched"), text!("decision-throughput")]),
+        Text::list([text!("decision-outage"), text!("decision-process")]),
+        Text::list([text!("decision-outage"), text!("decision-node")]),
+        Text::list([text!("decision-oversells"), text!("summary-unfenced")]),
+        Text::list([text!("decision-oversells"), text!("summary-fenced")]),
+        text!("decision-servers"),
+    ];
+    Table::new(headings, rows.iter().map(|row| cells(run, row)))
+}
+
+fn cells(run: &Run, row: &Row) -> Vec<Cell> {
+    let measured = run.at(row, run.headline_condition());
+    let unbatched = measured.filter(|row| !row.trial.is_batched());
     vec![
-        Cell::Text(row.label()),
-        consistency,
-        rate_cell(run.at(row, run.headline_condition())),
-        Cell::number(row.figure("overtaken_buyers").map(f64::round)),
-        Cell::Text(stall_label(row.stall_before_write())),
-        Cell::Text(by_id::durability(run.class(row))),
-        servers_cell(row),
-        Cell::number(row.figure("cpu_us")),
-        Cell::Text(by_id::use_case(row.kind())),
+        Cell::text(row.trial.strategy.as_str()),
+        unbatched
+            .and_then(Row::throughput)
+            .map_or_else(not_run, Cell::Rate),
+        outage::process_cell(run, row),
+        outage::node_cell(run, row),
+        oversell::cell(run, row, Guard::None),
+        oversell::cell(run, row, Guard::Fence),
+        Cell::Text(servers(run, row)),
     ]
+}
+
+fn not_run() -> Cell {
+    Cell::Text(text!("decision-not-run"))
+}
+
+/// Names the servers that the strategy had in this run, apart from the database.
+fn servers(run: &Run, row: &Row) -> Text {
+    match row.trial.server() {
+        None => text!("decision-database-only"),
+        Some(Server::Redis) if run.is_replicated() => text!("decision-sentinels"),
+        Some(server @ (Server::Zookeeper | Server::Etcd)) if run.is_replicated() => {
+            text!("decision-cluster", server = by_id::server(server.into()))
+        }
+        Some(server) => by_id::server(server.into()),
+    }
+}
+
+/// States the condition of the table, so that it can be cited alone.
+fn condition(run: &Run) -> Text {
+    let conditions = [run.headline_condition()];
+    let facts = [
+        setup::deployment(run, &conditions),
+        setup::load(run, &conditions),
+        setup::machine(run, &conditions),
+    ];
+    text!("decision-condition", facts = Text::List(facts.concat()))
+}
+
+fn notes(run: &Run, rows: &[&Row]) -> Vec<Text> {
+    let mut notes = vec![outage::note(run, rows), text!("decision-note")];
+
+    // A sweep does not repeat the faults, and earlier releases ran them without the default delay.
+    let condition = run.headline_condition();
+    let differs =
+        |fault: &Row| condition.0.is_some() && condition.rtt_ms() != Some(fault.trial.rtt_ms);
+    if run.faults.iter().any(differs) {
+        notes.push(text!(
+            "decision-other-condition",
+            condition = condition.label()
+        ));
+    }
+    notes
+}
+
+/// Lists what follows from each strategy's design, and is not measured.
+fn use_cases(run: &Run, rows: &[&Row]) -> Section {
+    let mut note = vec![text!("decision-guidance-note")];
+    // The API does not show which database a target has.
+    if !run.is_remote() {
+        let stall = stall_with_setting(rows[0].worst_stall());
+        note.push(text!("decision-worst-stall", stall = stall));
+    }
+
+    let rows = rows.iter().map(|row| {
+        vec![
+            Cell::text(row.trial.strategy.as_str()),
+            Cell::Text(by_id::use_case(row.kind())),
+        ]
+    });
+    let table = Table::new([text!("decision-use-case")], rows);
+    Section::new(text!("decision-guidance"), Text::Sentences(note), table)
 }
 
 /// Returns why `row` cannot be called safe under load and faults, or `None` if it can.

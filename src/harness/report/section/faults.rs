@@ -2,9 +2,10 @@
 
 use super::{distinct, shell_word};
 use crate::domain::activity::Guard;
+use crate::harness::bench::metrics::outage::{FAILED_BUYERS, LONGEST_GAP};
 use crate::harness::document::{Cell, Plot, Section, Status, Table, Visibility};
 use crate::harness::run::{Expectation, FaultVerdict, Row, Run};
-use crate::harness::text::{Text, text};
+use crate::harness::text::{Text, by_id, text};
 
 /// A wider grid is split into several tables.
 const GRID_COLUMNS_MAX: usize = 7;
@@ -156,6 +157,8 @@ fn details(run: &Run) -> Section {
         text!("fence-rejections"),
         text!("faults-throughput"),
         text!("faults-recovery"),
+        by_id::metric(LONGEST_GAP),
+        by_id::metric(FAILED_BUYERS),
     ];
     let rows = run.faults.iter().enumerate().map(|(index, row)| {
         vec![
@@ -166,6 +169,8 @@ fn details(run: &Run) -> Section {
             Cell::value(row.metric("refused_by_fence")),
             Cell::value(row.metric("selling_rate_during")),
             Cell::value(row.metric("recovery_ms")),
+            Cell::value(row.metric(LONGEST_GAP)),
+            Cell::value(row.metric(FAILED_BUYERS)),
         ]
     });
     Section::new(

@@ -188,7 +188,9 @@ fn is_option(run: &Run, name: &str, value: &Json) -> bool {
     let is_in_file = !run.plan["requirements"][name].is_null();
     match name {
         "database" => !is_in_file && value != "postgres",
-        "rtt_ms" | "hold_ms" | "processes" | "skus" | "extra_statements" => !is_in_file,
+        "rtt_ms" | "hold_ms" | "processes" | "skus" | "extra_statements" | "replicated" => {
+            !is_in_file
+        }
         "strategies" => *value != json!(SaleRequirements::of(run).candidates()),
         "servers" => value != "lab",
         _ => [

@@ -127,7 +127,7 @@ pub(super) fn flattery(run: &Run) -> Option<Text> {
         .into_iter()
         .filter(|server| uses(*server));
     let single: Vec<_> = single.map(|server| by_id::server(server.into())).collect();
-    let is_relevant = !single.is_empty() && run.plan["servers"] != "config" && !run.is_remote();
+    let is_relevant = !single.is_empty() && run.has_single_nodes();
     is_relevant.then(|| text!("summary-flattery", servers = Text::List(single)))
 }
 

@@ -1,6 +1,6 @@
 //! The line above every summary, which states the conditions of all numbers below it.
 
-use crate::harness::bench::metrics::ROUND_TRIP;
+use crate::harness::bench::metrics::{COMMIT, ROUND_TRIP};
 use crate::harness::bench::plan::{Parameter, Product};
 use crate::harness::bench::run_directory::{FSYNC_FIELD, TLS_FIELD};
 use crate::harness::run::{Condition, Row, Run, format_number};
@@ -35,6 +35,7 @@ pub(in crate::harness::report) fn deployment(run: &Run, conditions: &[Condition]
         facts.push(text!("setup-target", urls = Text::abbreviated(urls, 2)));
     } else {
         facts.extend(database(run));
+        facts.extend(run.is_replicated().then(|| text!("setup-replicated")));
         facts.extend(
             values(&rows, |row| row.processes as f64).map(|count| match count.as_str() {
                 "1" => text!("setup-process"),
@@ -98,14 +99,8 @@ pub(in crate::harness::report) fn machine(run: &Run, conditions: &[Condition]) -
     } else {
         &conditions[..conditions.len().min(1)]
     };
-    let times: Vec<_> = shown
-        .iter()
-        .filter_map(|it| round_trip_ms(run, *it))
-        .map(format_number)
-        .collect();
-    if !times.is_empty() {
-        facts.push(text!("setup-round-trip", ms = times.join(" / ")));
-    }
+    facts.extend(medians(run, shown, ROUND_TRIP.name).map(|ms| text!("setup-round-trip", ms = ms)));
+    facts.extend(medians(run, shown, COMMIT.name).map(|ms| text!("setup-commit", ms = ms)));
     match run.database_fact(TLS_FIELD) {
         Some("on") => facts.push(text!("setup-tls-on")),
         Some("off") => facts.push(text!("setup-tls-off")),
@@ -120,11 +115,17 @@ pub(super) fn unknown_encryption(run: &Run) -> Option<Text> {
     (has_link && run.database_fact(TLS_FIELD).is_none()).then(|| text!("setup-tls-unknown"))
 }
 
-/// Returns the median of the rows' measured round trips.
-fn round_trip_ms(run: &Run, condition: Condition) -> Option<f64> {
+/// Lists the median of `metric` under each of `conditions`, unless the run did not measure it.
+fn medians(run: &Run, conditions: &[Condition], metric: &str) -> Option<String> {
+    let medians = conditions.iter().filter_map(|it| median(run, *it, metric));
+    let medians: Vec<_> = medians.map(format_number).collect();
+    (!medians.is_empty()).then(|| medians.join(" / "))
+}
+
+fn median(run: &Run, condition: Condition, metric: &str) -> Option<f64> {
     let mut times: Vec<_> = run
         .rows_at(condition)
-        .filter_map(|row| row.figure(ROUND_TRIP.name))
+        .filter_map(|row| row.figure(metric))
         .collect();
     times.sort_by(f64::total_cmp);
     times.get(times.len() / 2).copied()

@@ -1,8 +1,8 @@
 //! The first screen of a report on a comparison or a fault run.
 
-use super::decision::shortlist;
+use super::decision::{self, shortlist};
 use super::{faults, map, notes, overview, own_sale, setup};
-use crate::harness::advise::{Field, MapCell, Ranking, SaleRequirements};
+use crate::harness::advise::{Field, MapCell, Ranking, SaleRequirements, missing_replication};
 use crate::harness::bench::check::Verdict;
 use crate::harness::document::{Conclusion, Summary};
 use crate::harness::run::{Expectation, Outcome, Row, Run};
@@ -29,6 +29,9 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
     if run.outcome == Outcome::Unknown && run.is_ranked() && !run.results.is_empty() {
         summary.warnings.push(text!("summary-inconclusive"));
     }
+    summary
+        .warnings
+        .extend(missing_replication(run, &SaleRequirements::of(run)));
     summary.warnings.extend(problems(run));
     summary.warnings.extend(not_started(run, dir));
     summary.warnings.extend(notes::omissions(run));
@@ -45,10 +48,10 @@ fn of_faults(run: &Run) -> Summary {
 }
 
 /// Answers how the strategies compare, and what to build. A run that cannot answer the second
-/// question says so first.
+/// question says so first. A replicated run ends with the decision table.
 fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
     let comparison = overview::conclusion(run);
-    let conclusions = if cells.is_empty() {
+    let mut conclusions = if cells.is_empty() {
         let reasons = if run.is_ranked() {
             objections(run)
         } else {
@@ -61,6 +64,7 @@ fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
     } else {
         vec![comparison, map::conclusion(run, cells)]
     };
+    conclusions.extend(decision::conclusion(run));
     Summary {
         setup: setup::header(run),
         conclusions,

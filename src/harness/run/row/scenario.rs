@@ -2,6 +2,7 @@
 
 use super::Row;
 use crate::harness::bench::check::Verdict;
+use crate::harness::bench::metrics::outage::LONGEST_GAP;
 use crate::harness::run::fault::{Expectation, FaultVerdict, ScenarioId};
 
 impl Row {
@@ -74,7 +75,8 @@ impl Row {
         }
 
         let has_recovered = self
-            .figure("recovery_ms")
+            .figure(LONGEST_GAP)
+            .or(self.figure("recovery_ms"))
             .is_some_and(|ms| ms <= scenario.recovery_ms_max as f64);
         if !has_recovered {
             return Expectation::SlowRecovery;

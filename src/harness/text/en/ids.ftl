@@ -17,6 +17,8 @@ field-fsync = fsync
 ## Column headings, by metric
 
 metric-selling_rate_per_s = Orders/s
+metric-longest_gap_ms = Longest gap between orders (ms)
+metric-failed_buyers_percent = First requests that failed (%)
 metric-time_to_sell_out_s = Time to sell out (s)
 metric-accepted_per_s = Accepted/s
 metric-answers_per_s_after = Sold-out responses/s
@@ -239,6 +241,15 @@ scenario-script_flush-none-write-redis-watch = The script is reloaded, and Redis
 
 scenario-zk_leader_kill = Sessions survive the election; fencing covers any that expire.
 scenario-zk_leader_kill-lease = Sessions survive the leader election.
+scenario-process_loss = The lock is free when its lease ends (lock.ttl_ms, 10 s).
+scenario-process_loss-fence-write-zookeeper = The lock is free when its session ends (sessionTimeout, 4 s).
+scenario-process_loss-fence-write-etcd = The lock is free when the rest of its process's lease ends (lock.ttl_ms, 10 s).
+scenario-process_loss-none = The database frees the row when the connection closes, without a timeout.
+scenario-node_loss = The sentinels detect the failure (down-after-milliseconds, 5 s) and promote a replica.
+scenario-node_loss-fence-write-redlock = The other four nodes are a majority, so no timeout applies.
+scenario-node_loss-fence-write-zookeeper = The followers see their connections close, and elect a leader (finalizeWait, 0.2 s).
+scenario-node_loss-fence-write-etcd = The followers wait for one to two election timeouts (--election-timeout, 1 s).
+scenario-node_loss-none = The database sells alone until the sentinels have promoted a replica.
 
 scenario-zk_node_deleted = The holder overwrites the stock from a stale read.
 scenario-zk_node_deleted-lease = The holder notices the loss only at its next renewal.
@@ -304,6 +315,8 @@ fault-reply_drop = Response is lost
 fault-script_flush = Redis loses its scripts
 fault-leaked_reservation = Seeded bug (leaked reservation), paused
 fault-zk_leader_kill = ZooKeeper leader crashes
+fault-process_loss = Steady sale loses a process
+fault-node_loss = Steady sale loses a node
 fault-zk_leader_partition = ZooKeeper leader is isolated with the holder
 fault-zk_node_deleted = Lock znode is deleted
 
@@ -314,6 +327,7 @@ point-backlog = during a backlog
 point-cluster_backlog = during a backlog on Redis Cluster
 point-book = before the order insert
 point-close = during a cancellation
+point-row = before a cancellation's COMMIT
 point-commit = before COMMIT
 point-committed = after COMMIT
 point-grant = during the lock grant
@@ -327,3 +341,11 @@ point-load = under load
 point-other_sku = on another SKU
 point-pay = during a payment
 point-paid = after a payment's COMMIT
+
+## Causes of overselling
+
+cause-stall = stalled holder
+cause-partition = partition
+cause-lost-key = lost key
+cause-redis_failover_stale = failover
+cause-clock_step = clock jump

@@ -17,6 +17,8 @@ field-fsync = 落盘
 ## Column headings, by metric
 
 metric-selling_rate_per_s = 单/秒
+metric-longest_gap_ms = 订单最长间隔（毫秒）
+metric-failed_buyers_percent = 首次请求失败（%）
 metric-time_to_sell_out_s = 售罄用时（秒）
 metric-accepted_per_s = 受理/秒
 metric-answers_per_s_after = 售罄响应/秒
@@ -239,6 +241,15 @@ scenario-script_flush-none-write-redis-watch = 脚本被重新加载，Redis 完
 
 scenario-zk_leader_kill = 会话在选举后仍然有效；若过期则由防护令牌保护。
 scenario-zk_leader_kill-lease = 会话在领导者选举后仍然有效。
+scenario-process_loss = 租约到期后锁才释放（lock.ttl_ms，10 秒）。
+scenario-process_loss-fence-write-zookeeper = 会话过期后锁才释放（sessionTimeout，4 秒）。
+scenario-process_loss-fence-write-etcd = 该进程租约的剩余时间结束后锁才释放（lock.ttl_ms，10 秒）。
+scenario-process_loss-none = 连接一关闭，数据库就释放行锁，无需等待超时。
+scenario-node_loss = 哨兵发现故障（down-after-milliseconds，5 秒）后提升一个副本。
+scenario-node_loss-fence-write-redlock = 其余四个节点仍构成多数，无需等待超时。
+scenario-node_loss-fence-write-zookeeper = 跟随者发现连接关闭后选出新的领导者（finalizeWait，0.2 秒）。
+scenario-node_loss-fence-write-etcd = 跟随者等待一到两个选举超时（--election-timeout，1 秒）。
+scenario-node_loss-none = 哨兵提升副本之前，由数据库单独销售。
 
 scenario-zk_node_deleted = 持锁者用过期的读取结果覆盖了库存。
 scenario-zk_node_deleted-lease = 持锁者到下一次续期时才发现锁已丢失。
@@ -304,6 +315,8 @@ fault-reply_drop = 响应丢失
 fault-script_flush = Redis 脚本缓存丢失
 fault-leaked_reservation = 植入缺陷：预扣泄漏
 fault-zk_leader_kill = ZooKeeper 领导者崩溃
+fault-process_loss = 匀速销售中进程被终止
+fault-node_loss = 匀速销售中节点宕机
 fault-zk_leader_partition = ZooKeeper 领导者与持锁者一同被隔离
 fault-zk_node_deleted = 锁节点被删除
 
@@ -314,6 +327,7 @@ point-backlog = 积压期间
 point-cluster_backlog = Redis Cluster 积压期间
 point-book = 插入订单前
 point-close = 取消订单时
+point-row = 取消订单的 COMMIT 前
 point-commit = COMMIT 前
 point-committed = COMMIT 后
 point-grant = 加锁时
@@ -327,3 +341,11 @@ point-load = 负载期间
 point-other_sku = 在另一个 SKU 上
 point-pay = 支付期间
 point-paid = 支付提交后
+
+## Causes of overselling
+
+cause-stall = 持锁者停顿
+cause-partition = 网络分区
+cause-lost-key = 锁数据丢失
+cause-redis_failover_stale = 故障转移
+cause-clock_step = 时钟跳变

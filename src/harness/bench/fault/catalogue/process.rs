@@ -205,7 +205,7 @@ pub(crate) const HOLDER_KILL: Fault = Fault {
     ..DEFAULTS
 };
 
-async fn kill_victim(testbed: &FaultTestbed) -> Result<(), LabError> {
+pub(super) async fn kill_victim(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.victim.process.kill();
     testbed.tap.cut();
     Ok(())

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::FaultTestbed;
 use crate::harness::bench::plan::Product;
-use crate::harness::lab::{LabError, Node};
+use crate::harness::lab::LabError;
 
 /// Counts the transactions that wait for a stock row or an advisory lock.
 const POSTGRES_BLOCKED: &str = "SELECT CONCAT(COUNT(*), '') FROM pg_stat_activity
@@ -90,7 +90,7 @@ impl FaultTestbed {
             Product::Mariadb => "SELECT @@binlog_commit_wait_count",
             Product::Mysql => "SELECT @@binlog_group_commit_sync_delay",
         };
-        self.administer(&self.database, query).await
+        self.database.administer(query).await
     }
 
     /// Makes every commit wait for `delay`, as a server does to group it with others.
@@ -108,7 +108,7 @@ impl FaultTestbed {
             ),
             Product::Mysql => format!("SET GLOBAL binlog_group_commit_sync_delay = {delay_us}"),
         };
-        self.administer(&self.database, &statements).await.map(drop)
+        self.database.administer(&statements).await.map(drop)
     }
 
     /// Returns the server's own count of the sessions that an administrator has ended.
@@ -118,7 +118,7 @@ impl FaultTestbed {
             return Ok(log.matches("terminating connection").count().to_string());
         }
         let query = "SHOW GLOBAL STATUS LIKE 'Com_kill'";
-        let row = self.administer(&self.database, query).await?;
+        let row = self.database.administer(query).await?;
         Ok(row.trim_start_matches("Com_kill").to_string())
     }
 
@@ -142,17 +142,6 @@ impl FaultTestbed {
             kill.execute(&self.sql).await.map_err(LabError::other)?;
         }
         blocker.rollback().await.map_err(LabError::other)
-    }
-
-    /// Runs statements on a database node, and returns their rows.
-    pub(super) async fn administer(&self, node: &Node, sql: &str) -> Result<String, LabError> {
-        let client = if self.is_postgres() {
-            r#"psql -h $IP -U flashlock -XAtq -v ON_ERROR_STOP=1 flashlock <<<"$SQL""#
-        } else {
-            "mysql> USE flashlock; $SQL"
-        };
-        let rows = node.sh_with(client, &[("SQL", sql.to_string())]).await?;
-        Ok(rows.trim().to_string())
     }
 
     pub(super) fn is_postgres(&self) -> bool {

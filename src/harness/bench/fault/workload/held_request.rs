@@ -13,16 +13,16 @@ use crate::domain::strategy::Server;
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::fault::place::{CLOSE, OTHER_SKU};
 use crate::harness::bench::fault::{Cell, Expect, FaultTestbed, Injection};
-use crate::harness::bench::journal::{Change, EventKind, now};
+use crate::harness::bench::journal::{Change, EventKind, Journal, now};
 use crate::harness::bench::lifecycle::{Effect, HARNESS, Observation};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::Services;
-use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{NOTHING, Proxy};
+use crate::harness::lab::{LabError, Node};
 use crate::service::store::STATEMENT_MAX;
 
 /// The shortest session timeout that ZooKeeper grants.
-const ZOOKEEPER_LEASE_MIN_MS: u64 = 4000;
+pub(crate) const ZOOKEEPER_LEASE_MIN_MS: u64 = 4000;
 /// The shortest lease that etcd grants.
 const ETCD_LEASE_MIN_MS: u64 = 2000;
 /// The time after the end of a lease by which every server has expired it.
@@ -114,13 +114,17 @@ pub(super) async fn run(
         buyers.buy_rest().await;
     }
 
-    for process in &processes {
+    record_counters(&processes, sale.journal).await;
+    Ok(observation)
+}
+
+/// Records the counters of the service processes that have survived.
+pub(super) async fn record_counters(processes: &[Arc<Node>], journal: &Journal) {
+    for process in processes {
         if process.is_running() {
-            let counters = process.work().await;
-            sale.journal.add(HARNESS, EventKind::Work(counters));
+            journal.add(HARNESS, EventKind::Work(process.work().await));
         }
     }
-    Ok(observation)
 }
 
 /// Orders a unit, and pays for it if only that deducts it. Returns the order's id.

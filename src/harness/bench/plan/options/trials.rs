@@ -63,9 +63,9 @@ impl CompareOptions {
     }
 
     /// Returns the slices whose configurations also get a slice of refusals: those of the summary's
-    /// condition. A sweep and a target take that rate from their sell-out trials.
+    /// condition. A sweep, a target and a quick replicated run take that rate from their sell-out trials.
     pub(crate) fn refusal_slices(&self, block: u16) -> Vec<Trial> {
-        if self.plan.vary.is_some() || self.target.is_some() {
+        if self.plan.vary.is_some() || self.target.is_some() || self.favours_outages() {
             return Vec::new();
         }
         let mut slices = self.slices(0);
@@ -117,6 +117,18 @@ impl CompareOptions {
     /// Returns the configurations of the pause and expiry trials.
     pub(crate) fn defaults(&self) -> Vec<Trial> {
         self.admit(self.plan.defaults(0))
+    }
+
+    /// Returns the conditions of the fault scenarios, which include a delay that the run adds by default.
+    pub(crate) fn fault_conditions(&self) -> Conditions {
+        let is_added = self.adds_cross_zone_rows() && self.plan.has_slices();
+        Conditions {
+            rtt_ms: self
+                .conditions
+                .rtt_ms
+                .or(is_added.then_some(CROSS_ZONE_RTT_MS)),
+            ..self.conditions
+        }
     }
 
     /// A run that names no condition shows what a second availability zone would change.

@@ -1,0 +1,166 @@
+//! Buyers arrive at a constant rate, with the service's default settings, and a fault interrupts them.
+//!
+//! A proxy holds the victim only for the moment of the injection. The fault thereby always meets a
+//! lock that is held, as it would in a busy sale.
+
+use std::slice;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, join};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::held_request::record_counters;
+use crate::harness::bench::buyers::{Buyers, arrivals};
+use crate::harness::bench::fault::place::ROW;
+use crate::harness::bench::fault::{Cell, FaultTestbed, Injection};
+use crate::harness::bench::journal::{Change, now};
+use crate::harness::bench::lifecycle::{Effect, Observation};
+use crate::harness::bench::metrics::outage::{LEAD_IN, WINDOW};
+use crate::harness::bench::plan::{Arrivals, Trial};
+use crate::harness::bench::record::Record;
+use crate::harness::bench::services::{Purchase, Services};
+use crate::harness::lab::LabError;
+
+/// Every strategy sustains this rate, so a gap between orders is an outage and not a queue.
+const BUYERS_PER_S: u32 = 20;
+/// Buyers keep arriving for a second after the window, because the victim may be late.
+const BUYERS: u32 = BUYERS_PER_S * (LEAD_IN.as_secs() + WINDOW.as_secs() + 1) as u32;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A buyer gives up after this time, which exceeds every acceptable outage.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(45);
+
+/// The victim's place among the processes that receive requests.
+const VICTIM: usize = 1;
+
+struct SteadySale<'a> {
+    testbed: &'a FaultTestbed,
+    cell: &'a Cell,
+    record: &'a Record,
+    both: Services,
+    rival: Services,
+}
+
+/// Adapts the trial of a scenario. Every buyer gets a unit, and the stock of `base` is left to sell out.
+pub(crate) fn trial(base: Trial) -> Trial {
+    Trial {
+        stock: base.stock + BUYERS,
+        rate: Some(BUYERS_PER_S.into()),
+        arrivals: Arrivals::Constant,
+        lease_ms: None,
+        ..base
+    }
+}
+
+pub(super) async fn run(
+    testbed: &FaultTestbed,
+    cell: &Cell,
+    injection: Injection,
+    record: &Record,
+) -> Result<Observation, LabError> {
+    let processes = [Arc::clone(&testbed.rival), Arc::clone(&testbed.victim)];
+    let steady = SteadySale {
+        testbed,
+        cell,
+        record,
+        both: testbed.all.services.through(&processes),
+        rival: testbed
+            .all
+            .services
+            .through(slice::from_ref(&testbed.rival)),
+    };
+
+    // These orders open the connections of both processes.
+    let sale = record.sale();
+    steady.rival.buy(&sale, 0, "early", 0, now()).await;
+    let (_, order) = steady.both.buy(&sale, VICTIM, "victim", 0, now()).await;
+    let order = order.ok_or(LabError::other("nothing was sold before the fault"))?;
+
+    let load = arrivals(
+        record.trial.arrivals,
+        BUYERS_PER_S.into(),
+        record.trial.seed,
+    )
+    .take(BUYERS as usize)
+    .enumerate()
+    .for_each_concurrent(None, |(buyer, due)| steady.buy(buyer, due));
+    let fault = async {
+        sleep(LEAD_IN).await;
+        // The fault is polled first, so the proxy is armed before the cancellation is sent.
+        join!(steady.inject(injection), steady.lock_row(&order)).0
+    };
+    let before = join!(fault, load).0?;
+
+    let mut observation = testbed.heal(cell.fault, &before, &record.journal).await?;
+    observation.note = cell.of.why.to_string();
+    observation.effect = Some(Effect::default());
+
+    Buyers::new(&steady.rival, &sale, &record.trial)
+        .sell_out(&[])
+        .await;
+    record_counters(&processes, &record.journal).await;
+    Ok(observation)
+}
+
+impl SteadySale<'_> {
+    /// Injects the fault when the victim is at the injection point, and returns what the witness saw
+    /// before. Fails if the victim does not get there while buyers are still arriving.
+    async fn inject(&self, injection: Injection) -> Result<String, LabError> {
+        let Self {
+            testbed,
+            cell,
+            record,
+            ..
+        } = self;
+        if timeout(WINDOW, testbed.tap.keep(cell.of.at.point))
+            .await
+            .is_err()
+        {
+            testbed.tap.open();
+            return Err(LabError::other(
+                "the victim did not reach the injection point",
+            ));
+        }
+        let before = testbed.inject(cell.fault, injection, &record.journal).await;
+        testbed.tap.release().await;
+        before
+    }
+
+    /// Returns whether the fault interrupts a cancellation. The victim then receives no purchases,
+    /// because the proxy could not tell them from it.
+    fn cancels(&self) -> bool {
+        self.cell.of.at.name == ROW.name
+    }
+
+    async fn lock_row(&self, order: &str) {
+        if self.cancels() {
+            let sale = self.record.sale();
+            self.both
+                .change(&sale, VICTIM, Change::CANCEL, "victim", order)
+                .await;
+        }
+    }
+
+    /// Sends a purchase until it is decided. Like a load balancer, it avoids a process that has died.
+    async fn buy(&self, buyer: usize, due: u64) {
+        let purchase = Purchase {
+            user: &format!("steady{buyer}"),
+            key: 0,
+            due,
+            sku: buyer % usize::from(self.record.trial.skus.max(1)),
+        };
+        let deadline = Instant::now() + PATIENCE;
+        for via in buyer.. {
+            let services = if self.testbed.victim.is_running() && !self.cancels() {
+                &self.both
+            } else {
+                &self.rival
+            };
+            let (answer, _) = services.attempt(&self.record.sale(), via, &purchase).await;
+            if !answer.is_retryable() || Instant::now() > deadline {
+                return;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+}
