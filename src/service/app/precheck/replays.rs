@@ -17,7 +17,7 @@ use crate::service::store::Store;
 
 const BATCH_SIZE: usize = 1024;
 /// A shorter pause would cost more statements. After a longer one, the burst of refusals would delay the bookings.
-const BATCH_INTERVAL: Duration = Duration::from_millis(10);
+const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// `Retry-After` rests on a closing time that was read within this time.
 const STOCK_AGE_MAX: Duration = Duration::from_millis(250);
 /// A database that has stalled does not delay a refusal for longer.
