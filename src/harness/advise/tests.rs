@@ -152,6 +152,10 @@ fn a_harder_transaction_than_the_measured_one_does_not_hold() {
     let easy = || requirements(100.0, 1000.0);
     for harder in [
         SaleRequirements {
+            replicated: Some(true),
+            ..easy()
+        },
+        SaleRequirements {
             database: Some(Product::Mysql),
             ..easy()
         },

@@ -192,7 +192,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// Returns whether the reader's transaction locks its stock for longer than the measured one, or
-    /// runs on another database.
+    /// runs on another database, or waits for replicas that the run did not have.
     fn may_be_slower(&self) -> bool {
         let measured_ms = self
             .condition
@@ -204,6 +204,7 @@ impl<'a> Candidate<'a> {
             .is_some_and(|it| it != self.row.product);
         self.requirements.hold_ms > Some(measured_ms)
             || (is_other_database && !self.run.is_remote())
+            || (self.requirements.replicated == Some(true) && self.run.has_single_nodes())
     }
 
     /// Returns the configuration's spikes, if they ran under the reader's conditions. They end too
