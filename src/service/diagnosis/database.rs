@@ -67,7 +67,7 @@ pub(crate) async fn check_schema(url: &str, report: &mut Report) {
         }
         let dialect = migrator.dialect;
         if let Some(select) = dialect.live_key_index().filter(|_| pending == 0)
-            && migrator.rows(dialect.sql(&select)).await?.is_empty()
+            && migrator.rows(dialect.sql(select)).await?.is_empty()
         {
             report.fail(
                 Check::Schema,

@@ -116,7 +116,7 @@ impl<'a> Scan<'a> {
             index: None,
         };
         if let Some(select) = dialect.live_key_index() {
-            let rows = scan.rows(dialect.sql(&select)).await?;
+            let rows = scan.rows(dialect.sql(select)).await?;
             // A name that would need escaping gets no hint.
             let is_plain = |name: &String| {
                 name.chars()

@@ -198,19 +198,15 @@ impl Dialect {
     }
 
     /// Returns a query for the `name` of the unique key on `(activity_id, live_key)` of `orders`, if
-    /// this dialect has index hints.
-    pub(crate) fn live_key_index(self) -> Option<String> {
-        let is_usable = match self {
-            Self::Sqlite | Self::Postgres => return None,
-            Self::Mariadb => "ignored = 'NO'",
-            Self::Mysql => "is_visible = 'YES'",
-        };
-        Some(format!(
+    /// this dialect has index hints. The server chooses between the two comments, as in
+    /// [`Self::session`], because a proxy may report another version than it has.
+    pub(crate) fn live_key_index(self) -> Option<&'static str> {
+        self.is_mysql_family().then_some(
             "SELECT index_name AS name FROM information_schema.statistics \
              WHERE table_schema = DATABASE() AND table_name = 'orders' AND non_unique = 0 \
-             AND {is_usable} GROUP BY index_name \
-             HAVING GROUP_CONCAT(column_name ORDER BY seq_in_index) = 'activity_id,live_key'"
-        ))
+             /*M! AND ignored = 'NO' */ /*!80000 AND is_visible = 'YES' */ GROUP BY index_name \
+             HAVING GROUP_CONCAT(column_name ORDER BY seq_in_index) = 'activity_id,live_key'",
+        )
     }
 
     /// Returns the SQL that a migration runs after [`Self::session`]. Statements may run long, but
