@@ -36,6 +36,10 @@ fn modules_that_use_mariadb() -> Vec<String> {
         .collect()
 }
 
+/// The lab asks `mariadbd` for its version, in the caller's directory, where the rest of the script
+/// would start a server. The response is empty, because MySQL's version is too low for a MariaDB.
+const WITHOUT_VERSION: &str = "[ \"$1\" != --version ] || exit 0\n";
+
 /// Returns a directory for the front of `PATH`, with which the lab starts MySQL instead of MariaDB.
 fn mysql_as_mariadb() -> TempDir {
     // Servers run as `nobody` if the tests run as root.
@@ -43,10 +47,8 @@ fn mysql_as_mariadb() -> TempDir {
     let directory = tempfile::tempdir_in("/var/tmp").unwrap();
     publish(directory.path());
 
-    for (program, script) in [
-        ("mariadb-install-db", String::new()),
-        ("mariadbd", read("src/harness/server/conf/mysql.sh")),
-    ] {
+    let server = WITHOUT_VERSION.to_string() + &read("src/harness/server/conf/mysql.sh");
+    for (program, script) in [("mariadb-install-db", ""), ("mariadbd", &server)] {
         let path = directory.path().join(program);
         fs::write(&path, format!("#!/bin/bash\n{script}")).unwrap();
         publish(&path);
