@@ -1,5 +1,8 @@
 //! Shows how a fencing token rejects the write of a holder whose lease has expired.
 //!
+//! That is enough only for a write that depends on no earlier read, and only while tokens rise. A
+//! stock count needs a condition or a version check instead: see `docs/fencing.md`.
+//!
 //! Run `cargo run --example database [URL]` with a PostgreSQL, MySQL or MariaDB URL. The default is
 //! a temporary SQLite file.
 

@@ -3,7 +3,7 @@
 //! ```no_run
 //! # #[cfg(feature = "lock-redis")]
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! # async fn write_report(token: Option<i64>) {}
+//! # async fn write_report() {}
 //! use std::time::Duration;
 //!
 //! use flashlock::lock::{AcquireError, LockClient, redis::Redis};
@@ -15,7 +15,7 @@
 //!     guard => guard?,
 //! };
 //! tokio::select! {
-//!     () = write_report(guard.fencing_token()) => {}
+//!     () = write_report() => {}
 //!     () = guard.lost() => {} // Stop working: another process may hold the lock now.
 //! }
 //! guard.release().await?;
@@ -32,25 +32,33 @@
 //! Checking [`LockGuard::is_held`] before each write does not guarantee mutual exclusion. A process
 //! pause or a network delay between the check and the write can outlast the lease.
 //!
-//! # Fencing
+//! # Protecting data
 //!
-//! Only the protected resource can reject such a late write. Each holder receives a [fencing
-//! token](LockGuard::fencing_token) that is greater than all earlier tokens of the same lock. Store
-//! the token with the data, and reject lower tokens in the statement that writes:
+//! Only the protected resource can reject such a late write. Keep the condition in the `UPDATE`, as
+//! in `stock >= 1`, or read with `FOR UPDATE`. Otherwise, write only where the row's version is still
+//! the one that you read. Every writer of the row must increment that version.
 //!
-//! ```no_run
-//! # #[cfg(feature = "lock-database")]
-//! /// Returns `false` if a later holder of the lock has already written.
-//! async fn write(reports: &sqlx::AnyPool, text: &str, token: i64) -> Result<bool, sqlx::Error> {
-//!     // PostgreSQL uses $1, $2 and $3 in place of the question marks.
-//!     let sql = "UPDATE report SET text = ?, fence = ? WHERE id = 1 AND fence <= ?";
-//!     let done = sqlx::query(sql).bind(text).bind(token).bind(token).execute(reports).await?;
-//!     Ok(done.rows_affected() == 1)
-//! }
+//! ```sql
+//! BEGIN;
+//! SELECT stock, version FROM products WHERE id = :product;  -- Stock is 0: ROLLBACK, sold out
+//! UPDATE products SET stock = :stock - 1, version = version + 1
+//!   WHERE id = :product AND version = :version;             -- No row matched: ROLLBACK, start again
+//! INSERT INTO orders (id, product_id, user_id, state) VALUES (:order, :product, :user, 'pending');
+//! COMMIT;
 //! ```
 //!
-//! For a read-modify-write, store the token before reading. Otherwise an earlier holder can still
-//! write after the read. `examples/database.rs` shows a stale write being rejected.
+//! No lock makes a call to another system happen exactly once. That takes an outbox, and an
+//! idempotency key that the receiver enforces.
+//!
+//! # Fencing
+//!
+//! A [fencing token](LockGuard::fencing_token) orders the holders of a lock. A store that rejects
+//! lower tokens keeps an earlier holder from overwriting a later one, as `examples/database.rs` shows.
+//! **That does not protect a read-modify-write**, because the earlier holder can write between the
+//! later one's read and write. `docs/fencing.md` compares the alternatives.
+//!
+//! Tokens can repeat or decrease if a ZooKeeper or etcd cluster is rebuilt or restored, or if Redis
+//! or the database loses writes while its clock is behind the earlier tokens.
 //!
 //! # Choosing a backend
 //!
@@ -64,11 +72,11 @@
 //! | `etcd::Etcd` | A minority of members | Yes | FIFO |
 //! | `database::Database` | What the database tolerates | Yes | None |
 //!
-//! - Redis is the fastest by far. Use it if the lock only prevents duplicate work, or if the
-//!   resource checks fencing tokens. Each lock name leaves a small key for up to 24 hours.
-//! - Use ZooKeeper or etcd if two holders would cause harm and the resource cannot check tokens.
-//! - Use RedLock if you run independent Redis servers and no single resource could check tokens.
-//! - Use the database that holds your data if a few hundred acquisitions per second are enough.
+//! Every backend can have two holders, so a lock only reduces duplicate work. Choose it by cost:
+//!
+//! - Use a server that you already operate. Redis is the fastest, and keeps a small key per lock
+//!   name for up to 24 hours. A database allows a few hundred acquisitions per second.
+//! - Use RedLock only if the work must not wait for a failover.
 //!
 //! # Server outages
 //!
@@ -88,8 +96,7 @@
 //!
 //! # Limits
 //!
-//! In the following cases, two clients can both believe that they hold a lock. Fencing tokens still
-//! order them, except on RedLock, which has none.
+//! In the following cases, two clients can both believe that they hold a lock.
 //!
 //! - **Clock steps.** Redis and databases expire leases by the wall clock. Stepping it forward ends
 //!   leases early without notice, so slew server clocks instead. ZooKeeper and etcd use monotonic

@@ -32,6 +32,7 @@ mod overload;
 mod overview;
 mod proxy;
 mod queue;
+mod recipes;
 mod reports;
 mod reservation;
 mod retention;

@@ -18,8 +18,8 @@
 //! clients of a lock should use the same `ttl`. An acquisition that times out during this *restart
 //! delay* fails with [`Unknown`](super::AcquireError::Unknown) and states the remaining time.
 //!
-//! After a failover to a lagging replica, two clients can hold the same lock, and only fencing
-//! protects the data. Tokens keep increasing across restarts and failovers, provided that the
+//! After a failover to a lagging replica, two clients can hold the same lock, so writes must
+//! be conditional. Tokens keep increasing across restarts and failovers, provided that the
 //! servers' clocks are roughly synchronized.
 
 mod cluster;

@@ -137,7 +137,7 @@ table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease 
 ($all | on_newest_servers),
 
 "## Faults\n",
-"Each cell shows the sale without / with a fence. ✓: nothing was oversold. L: oversold, as a limit of leases.",
+"Each cell shows the sale without / with a fence. **The fence is [ours](../../fencing.md#flashlocks-fencing)**, and the library provides at most its token. ✓: nothing was oversold. L: oversold, as a limit of leases.",
 "S: oversold, because the server lost the lock. ✗: oversold unexpectedly. ?: inconclusive. –: does not apply.\n",
 (map(select(.backend == "redis")) | matrix),
 (map(select(.backend | startswith("redis-"))) | matrix),

@@ -98,7 +98,7 @@ impl StrategyKind {
                     script",
                 on_failure: "sales stop while Redis is unavailable; fencing rejects the writes \
                     of a stale holder",
-                use_case: "critical sections that call external systems",
+                use_case: "reducing duplicate work in deployments that already run Redis",
                 ..LOCK
             },
             Self::Redlock => Spec {

@@ -41,7 +41,8 @@ pub(in crate::harness::report) fn unrecorded_gates<'a>(
     (count > 0).then(|| text!("summary-gate-not-recorded", count = count))
 }
 
-/// Says how many locks oversold when their holder paused, without a fencing token and with one.
+/// Says how many locks oversold when their holder paused, without and with fencing, and what to
+/// write instead.
 pub(super) fn fencing(run: &Run) -> Option<Text> {
     let unfenced = PausedLocks::count(run, Guard::None)?;
     let mut sentences = vec![text!(
@@ -56,7 +57,7 @@ pub(super) fn fencing(run: &Run) -> Option<Text> {
             total = fenced.total
         ));
     }
-    sentences.push(text!("summary-fencing-token"));
+    sentences.push(text!("summary-keep-condition"));
     Some(Text::Sentences(sentences))
 }
 

@@ -122,7 +122,7 @@ audit-remedy-relative = A restock and a deduction overwrite each other. Change t
 audit-remedy-unique-key = Add a unique key on the user or on the idempotency key, and answer its violation with the existing record.
 audit-remedy-reconcile = A fault left a unit out of the stock, without a live order. Return it once the order has certainly failed or ended, and reconcile the counter with the orders periodically.
 audit-remedy-unknown-outcome = A failure left the stock and the orders out of step. Write both in one transaction, treat an error of COMMIT as an unknown outcome, and make a retry idempotent.
-audit-remedy-fence = No lease prevents this. Let the database reject the late write, with a conditional UPDATE or a fencing token.
+audit-remedy-fence = No lease prevents this. Let the database reject the late write, with a conditional UPDATE or a version check.
 audit-remedy-lock-order = Lock rows in one fixed order, such as by id, and retry a transaction that the database has aborted.
 audit-remedy-check-lock = A request did not get the lock, and went on without it. Check the result of tryLock, and refuse the request if it is false.
 audit-remedy-retry-conflict = A conditional UPDATE met a concurrent change, and that was reported as sold out. Retry it, or make the stock its only condition (stock >= 1).

@@ -122,7 +122,7 @@ audit-remedy-relative = 回补和扣减互相覆盖。请使用相对修改（st
 audit-remedy-unique-key = 请在用户或幂等键上建立唯一键，冲突时返回已有的记录。
 audit-remedy-reconcile = 故障后有一件商品既不在库存中，也不属于有效订单。请在订单确定失败或结束后归还，并定期按订单对账。
 audit-remedy-unknown-outcome = 故障使库存与订单不再一致。请在同一个事务中写入两者，把 COMMIT 的错误视为结果未知，并使重试幂等。
-audit-remedy-fence = 任何租约都无法避免这一点。请用条件 UPDATE 或防护令牌，让数据库拒绝迟到的写入。
+audit-remedy-fence = 任何租约都无法避免这一点。请用条件 UPDATE 或版本号检查，让数据库拒绝迟到的写入。
 audit-remedy-lock-order = 请按固定顺序（例如按 id）锁定行，并重试被数据库中止的事务。
 audit-remedy-check-lock = 请求没有拿到锁却继续执行。请检查 tryLock 的返回值，为 false 时拒绝请求。
 audit-remedy-retry-conflict = 条件 UPDATE 遇到并发修改，却被当作售罄。请重试，或只以库存为条件（stock >= 1）。
