@@ -4,7 +4,7 @@ mod actions;
 mod classic;
 mod file;
 mod isolation;
-mod java;
+pub mod java;
 mod lifecycle;
 mod own_service;
 mod project;

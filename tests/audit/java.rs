@@ -1,10 +1,11 @@
 //! The Java reference shop and the Spring Boot shop have no defect.
 
 use std::process::Command;
+use std::sync::Once;
 
 use super::audit;
 
-const DESIGNS: [&str; 13] = [
+pub const DESIGNS: [&str; 13] = [
     "update-first",
     "update-last",
     "for-update",
@@ -20,15 +21,19 @@ const DESIGNS: [&str; 13] = [
     "lua-buckets",
 ];
 
+/// Builds the reference shop only once, because a build deletes the classes of a running shop.
+pub fn build_shop() {
+    static BUILD: Once = Once::new();
+    BUILD.call_once(|| {
+        let status = Command::new("examples/shops/java/build.sh").status();
+        assert!(status.unwrap().success());
+    });
+}
+
 #[test]
 #[ignore = "needs Maven and MySQL"]
 fn every_design_of_the_reference_shop_passes() {
-    assert!(
-        Command::new("examples/shops/java/build.sh")
-            .status()
-            .unwrap()
-            .success()
-    );
+    build_shop();
     for design in DESIGNS {
         let run = audit(
             "examples/shops/java/shop.toml",

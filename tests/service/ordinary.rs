@@ -57,3 +57,23 @@ async fn every_front_replays_a_winner_and_sells_a_returned_unit() {
         eventually("the other process sells the returned unit", is_resold).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn postgres_compiles_no_statement_of_an_ordinary_transaction() {
+    let shop = Shop::open("postgres", 1, "--ordinary-statements 0").await;
+    shop.execute("ALTER TABLE orders ADD jit TEXT DEFAULT current_setting('jit')")
+        .await;
+    let id = format!(
+        "00000000-0000-4000-8000-f1a5410c{:02x}00",
+        Variant::UpdateFirst as u8
+    );
+    let activity = shop
+        .create("db-conditional-update", &[("tea", 1)], json!({"id": id}))
+        .await;
+    assert_eq!(shop.buy(0, &activity, "ann", "1", "tea").await.status, 201);
+    assert_eq!(
+        shop.number("SELECT COUNT(*) FROM orders WHERE jit = 'off'")
+            .await,
+        1
+    );
+}

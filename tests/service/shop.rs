@@ -13,7 +13,7 @@ use flashlock::strategy::{Family, Feature, StrategyKind};
 use futures::future::join_all;
 use reqwest::{Client, Method, header::HeaderMap};
 use serde_json::{Value, json};
-use sqlx::{Any, AnyPool, AssertSqlSafe, Row, Transaction};
+use sqlx::{Any, AnyConnection, AnyPool, AssertSqlSafe, Row, Transaction};
 use strum::IntoEnumIterator;
 
 pub const DATABASES: [&str; 3] = ["sqlite", "postgres", "mariadb"];
@@ -482,4 +482,17 @@ pub fn text(value: &Value) -> String {
         .as_str()
         .unwrap_or_else(|| panic!("no text: {value}"))
         .to_string()
+}
+
+/// Counts the server's sessions that wait for a lock.
+pub async fn lock_waits(connection: &mut AnyConnection) -> usize {
+    if connection.backend_name() == "PostgreSQL" {
+        let waits = sqlx::raw_sql("SELECT 1 FROM pg_locks WHERE NOT granted");
+        return waits.fetch_all(connection).await.unwrap().len();
+    }
+    // InnoDB's tables of lock waits are cached for as long as they are polled.
+    let status = sqlx::raw_sql("SHOW ENGINE INNODB STATUS");
+    let status: String = status.fetch_all(connection).await.unwrap()[0].get(2);
+    let (_last_deadlock, current) = status.split_once("\nTRANSACTIONS\n").unwrap();
+    current.matches("\nLOCK WAIT ").count()
 }

@@ -10,6 +10,7 @@ mod buyer_set;
 mod deduction;
 mod flag;
 mod front;
+mod pool;
 mod transaction;
 
 use std::sync::Arc;
@@ -21,8 +22,9 @@ use uuid::Uuid;
 pub(super) use self::buyer_set::write_stock_back;
 pub(crate) use self::flag::FLAG_LIFETIME;
 use self::flag::Flags;
-pub(crate) use self::transaction::CONNECTIONS_MAX;
-use self::transaction::{Outcome, Pool, Transaction, wait_for};
+pub(crate) use self::pool::CONNECTIONS_MAX;
+use self::pool::{Pool, wait_for};
+use self::transaction::{Outcome, Transaction};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
@@ -39,7 +41,7 @@ const THREADS: usize = 100;
 #[derive(Debug)]
 pub(crate) struct Ordinary {
     threads: Semaphore,
-    pool: Pool,
+    pool: Arc<Pool>,
     flags: Flags,
     extra_statements: u8,
 }
@@ -51,7 +53,7 @@ impl Ordinary {
     pub(crate) fn new(database_url: &str, extra_statements: u8) -> std::io::Result<Self> {
         Ok(Self {
             threads: Semaphore::new(THREADS),
-            pool: Pool::new(database_url)?,
+            pool: Pool::start(database_url)?,
             flags: Flags::default(),
             extra_statements,
         })
@@ -119,6 +121,6 @@ struct Purchase<'a> {
 
 impl Purchase<'_> {
     async fn begin(&self) -> Result<Transaction<'_>, Refusal> {
-        self.shop.pool.begin(self.activity, self.order).await
+        Transaction::begin(&self.shop.pool, self.activity, self.order).await
     }
 }

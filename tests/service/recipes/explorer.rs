@@ -8,7 +8,7 @@ use sqlx::{AnyConnection, AssertSqlSafe, Connection, Row};
 use tokio::time::timeout;
 
 use super::script::{Execution, SCHEMA, Script};
-use crate::service::shop::WAIT_MAX;
+use crate::service::shop::{WAIT_MAX, lock_waits};
 
 /// The token that an earlier holder has left in the product's row.
 pub const STORED_TOKEN: i64 = 100;
@@ -125,24 +125,17 @@ impl Explorer {
                     }
                     Ok(Some(client)) => ready.push(client),
                     Ok(None) => break,
-                    Err(_) if !ready.is_empty() && self.blocked().await == running.len() => break,
+                    Err(_)
+                        if !ready.is_empty()
+                            && lock_waits(&mut self.observer).await == running.len() =>
+                    {
+                        break;
+                    }
                     Err(_) => assert!(Instant::now() < deadline, "{schedule:?} hangs"),
                 }
             }
         }
         alternatives
-    }
-
-    /// Counts the sessions that wait for a lock. InnoDB's tables of that are cached for 100 ms.
-    async fn blocked(&mut self) -> usize {
-        if self.observer.backend_name() == "PostgreSQL" {
-            return self
-                .query("SELECT 1 FROM pg_locks WHERE NOT granted")
-                .await
-                .len();
-        }
-        let status: String = self.query("SHOW ENGINE INNODB STATUS").await[0].get(2);
-        status.matches("\nLOCK WAIT ").count()
     }
 
     /// Lets later holders buy one after another, and judges the sale.

@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.SQLTransientConnectionException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -11,11 +12,19 @@ import java.util.concurrent.TimeUnit;
 
 /** A pool of connections with autocommit off, at the server's default isolation level. */
 final class Database {
+    private static final int ER_LOCK_WAIT_TIMEOUT = 1205;
     private static final int ER_LOCK_DEADLOCK = 1213;
     /** MariaDB's write conflict under {@code innodb_snapshot_isolation}. */
     private static final int ER_CHECKREAD = 1020;
     private static final long RETRY_S = 10;
     private static final long POOL_WAIT_MS = 5000;
+    /**
+     * The server ends the sessions of a frozen process after 12 s, and frees its rows. The lock wait must be shorter,
+     * or each of that process's waiting connections would get the row in turn, and keep it for another 12 s.
+     */
+    private static final String TIMEOUTS = "SET SESSION innodb_lock_wait_timeout = 3, wait_timeout = 12";
+    /** Keeps {@code wait_timeout} from closing the idle connections of a healthy process before a sale opens. */
+    private static final long KEEPALIVE_MS = 4000;
 
     interface Work<T> {
         T run() throws SQLException;
@@ -28,7 +37,15 @@ final class Database {
     private final HikariDataSource pool;
 
     Database(String jdbcUrl, int poolSize, boolean allowMultiQueries) {
-        HikariConfig config = new HikariConfig();
+        HikariConfig config = new HikariConfig() {
+            /** HikariCP's validation would switch off a keepalive below 30 s. */
+            @Override
+            public void validate() {
+                super.validate();
+                setKeepaliveTime(KEEPALIVE_MS);
+            }
+        };
+        config.setConnectionInitSql(TIMEOUTS);
         config.setJdbcUrl(jdbcUrl);
         config.setMaximumPoolSize(poolSize);
         config.setConnectionTimeout(POOL_WAIT_MS);
@@ -52,16 +69,28 @@ final class Database {
             try {
                 return work.run();
             } catch (SQLException failure) {
-                int code = failure.getErrorCode();
-                boolean conflict = code == ER_LOCK_DEADLOCK || code == ER_CHECKREAD;
-                if (!conflict || System.nanoTime() - start > TimeUnit.SECONDS.toNanos(RETRY_S)) {
+                if (!isConflict(failure) || System.nanoTime() - start > TimeUnit.SECONDS.toNanos(RETRY_S)) {
                     throw failure;
                 }
             }
         }
     }
 
-    /** Each method is one round trip. Closing a transaction rolls it back unless it has committed. */
+    /** Returns whether a transaction certainly had no effect, and may succeed later. */
+    static boolean isBusy(SQLException failure) {
+        return failure instanceof SQLTransientConnectionException
+                || failure.getErrorCode() == ER_LOCK_WAIT_TIMEOUT
+                || isConflict(failure);
+    }
+
+    private static boolean isConflict(SQLException failure) {
+        return failure.getErrorCode() == ER_LOCK_DEADLOCK || failure.getErrorCode() == ER_CHECKREAD;
+    }
+
+    /**
+     * Each method is one round trip. Closing a transaction rolls it back unless it has committed. That matters
+     * after error 1205, for which the server undoes only the statement that waited, and keeps an inserted order.
+     */
     final class Transaction implements AutoCloseable {
         private final Connection connection;
         private boolean committed;

@@ -4,7 +4,6 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
-import java.sql.SQLTransientConnectionException;
 import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
@@ -130,13 +129,15 @@ public final class Server {
         try {
             boolean isOverdue = System.nanoTime() - QUEUED_AT_NS.get() > QUEUE_WAIT_NS;
             response = isOverdue ? Response.TRY_AGAIN : route(exchange);
-        } catch (SQLTransientConnectionException noConnection) {
-            response = Response.TRY_AGAIN;
         } catch (BadRequest failure) {
             response = Response.of(400, "error", failure.getMessage());
         } catch (SQLException | RuntimeException failure) {
-            LOG.error("{} {} failed", exchange.getRequestMethod(), exchange.getRequestURI(), failure);
-            response = Response.of(500, "error", "outcome unknown");
+            if (failure instanceof SQLException refusal && Database.isBusy(refusal)) {
+                response = Response.TRY_AGAIN;
+            } else {
+                LOG.error("{} {} failed", exchange.getRequestMethod(), exchange.getRequestURI(), failure);
+                response = Response.of(500, "error", "outcome unknown");
+            }
         }
 
         try (exchange) {

@@ -9,7 +9,8 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::transaction::{Outcome, Winners, wait_for};
+use super::pool::wait_for;
+use super::transaction::{Outcome, Winners};
 use crate::domain::error::Refusal;
 
 /// A flag answers the buyers who reach it within this time of the start of its read. Until then, it

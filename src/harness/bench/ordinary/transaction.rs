@@ -1,30 +1,17 @@
-//! A pool of connections with autocommit off, and the statements of a purchase on one of them.
-//!
-//! The pool of sqlx would add a round trip whenever a connection returns, which HikariCP does not.
+//! The statements of a purchase, on one connection of the pool.
 
 use std::collections::HashMap;
-use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
-use sqlx::{AnyConnection, Connection, Row};
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::timeout;
+use sqlx::{AnyConnection, Row};
+use tokio::sync::SemaphorePermit;
 
+use super::pool::{Pool, in_time};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderState};
-use crate::harness::bench::final_state::driver_url;
-use crate::service::store::{Dialect, EventRow, Statement, text};
-
-/// Two processes together have the 32 connections of the Java shop.
-pub(crate) const CONNECTIONS_MAX: usize = 16;
-/// The Java shop's limit on the wait for a thread, and on that for a connection.
-const QUEUE_WAIT: Duration = Duration::from_secs(5);
-/// The Java shop's `socketTimeout`.
-const SOCKET_TIMEOUT: Duration = Duration::from_secs(20);
+use crate::service::store::{EventRow, Statement, text};
 
 const INSERT_ORDER: &str = "INSERT INTO orders \
     (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at) \
@@ -47,15 +34,7 @@ pub(super) enum Outcome {
     SoldOut,
 }
 
-#[derive(Debug)]
-pub(super) struct Pool {
-    url: String,
-    dialect: Dialect,
-    permits: Semaphore,
-    idle: Mutex<Vec<AnyConnection>>,
-}
-
-/// Dropping a transaction closes its connection, which rolls it back.
+/// Dropping a transaction, as after a lock wait timeout, closes its connection and so rolls it back.
 pub(super) struct Transaction<'a> {
     pool: &'a Pool,
     activity: &'a Activity,
@@ -64,72 +43,22 @@ pub(super) struct Transaction<'a> {
     _permit: SemaphorePermit<'a>,
 }
 
-impl Pool {
-    pub(super) fn new(url: &str) -> io::Result<Self> {
-        sqlx::any::install_default_drivers();
+impl<'a> Transaction<'a> {
+    pub(super) async fn begin(
+        pool: &'a Pool,
+        activity: &'a Activity,
+        order: &'a NewOrder,
+    ) -> Result<Self, Refusal> {
+        let (connection, permit) = pool.take().await?;
         Ok(Self {
-            url: driver_url(url)?,
-            dialect: Dialect::of_url(url),
-            permits: Semaphore::new(CONNECTIONS_MAX),
-            idle: Mutex::default(),
+            pool,
+            activity,
+            order,
+            connection,
+            _permit: permit,
         })
     }
 
-    /// Sends nothing on an open connection, because its next statement starts a transaction.
-    pub(super) async fn begin<'a>(
-        &'a self,
-        activity: &'a Activity,
-        order: &'a NewOrder,
-    ) -> Result<Transaction<'a>, Refusal> {
-        let permit = wait_for(&self.permits).await?;
-        let idle = self.idle().pop();
-        let is_new = idle.is_none();
-        let mut tx = Transaction {
-            pool: self,
-            activity,
-            order,
-            connection: match idle {
-                Some(connection) => connection,
-                None => in_time(AnyConnection::connect(&self.url)).await?,
-            },
-            _permit: permit,
-        };
-        if is_new {
-            tx.send(self.autocommit_off().start).await?;
-        }
-        Ok(tx)
-    }
-
-    /// PostgreSQL has no such setting, and its JDBC driver sends `BEGIN` with the first statement.
-    /// Chaining each transaction to the previous one takes the same round trips.
-    fn autocommit_off(&self) -> Boundaries {
-        match self.dialect {
-            Dialect::Postgres => Boundaries {
-                // A plan from when the tables were nearly empty would scan the stock of every trial.
-                start: "BEGIN; SET enable_seqscan = off; COMMIT AND CHAIN",
-                commit: "COMMIT AND CHAIN",
-                rollback: "ROLLBACK AND CHAIN",
-            },
-            _ => Boundaries {
-                start: "SET autocommit = 0",
-                commit: "COMMIT",
-                rollback: "ROLLBACK",
-            },
-        }
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<AnyConnection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-struct Boundaries {
-    start: &'static str,
-    commit: &'static str,
-    rollback: &'static str,
-}
-
-impl Transaction<'_> {
     pub(super) async fn send(&mut self, sql: &'static str) -> Result<(), Refusal> {
         in_time(sqlx::raw_sql(sql).execute(&mut self.connection)).await?;
         Ok(())
@@ -255,9 +184,9 @@ impl Transaction<'_> {
     /// Commits a created order, and otherwise rolls back.
     pub(super) async fn finish(mut self, outcome: Outcome) -> Result<Outcome, Refusal> {
         if matches!(outcome, Outcome::Created(_)) {
-            let committed = self.send(self.pool.autocommit_off().commit).await;
+            let committed = self.send(self.pool.boundaries().commit).await;
             committed.map_err(|_failure| Refusal::OutcomeUnknown)?;
-            self.pool.idle().push(self.connection);
+            self.pool.put(self.connection);
         } else {
             self.roll_back().await?;
         }
@@ -266,8 +195,8 @@ impl Transaction<'_> {
 
     /// Rolls back, and returns the connection to the pool.
     pub(super) async fn roll_back(mut self) -> Result<(), Refusal> {
-        self.send(self.pool.autocommit_off().rollback).await?;
-        self.pool.idle().push(self.connection);
+        self.send(self.pool.boundaries().rollback).await?;
+        self.pool.put(self.connection);
         Ok(())
     }
 
@@ -284,29 +213,5 @@ impl Transaction<'_> {
         statement
             .bind(self.activity.id.to_string())
             .bind(self.order.lines[0].sku.to_string())
-    }
-}
-
-/// Takes a permit, or fails with [`Refusal::Busy`] after [`QUEUE_WAIT`].
-pub(super) async fn wait_for(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Refusal> {
-    let permit = timeout(QUEUE_WAIT, permits.acquire()).await;
-    permit.ok().and_then(Result::ok).ok_or(Refusal::Busy)
-}
-
-async fn in_time<T>(request: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
-    timeout(SOCKET_TIMEOUT, request)
-        .await
-        .map_err(io::Error::from)?
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn the_wait_for_an_exhausted_pool_ends_with_a_refusal() {
-        let permits = Semaphore::new(1);
-        let _held = wait_for(&permits).await.unwrap();
-        assert!(matches!(wait_for(&permits).await, Err(Refusal::Busy)));
     }
 }
