@@ -33,7 +33,7 @@ use self::leg::unless_interrupted;
 use self::stages::Comparison;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Family, StrategyKind};
-use crate::harness::bench::fault::catalogue::outage::{NODE_LOSS, PROCESS_LOSS};
+use crate::harness::bench::fault::catalogue::outage;
 use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::open_files;
@@ -206,9 +206,7 @@ fn faults(options: &CompareOptions) -> Option<FaultPlan> {
     let is_lab = plan.servers == Servers::Lab && options.target.is_none();
     let mut faults = FaultPlan::holder_pause(plan.subjects());
     if options.conditions.replicated && options.own_sale.is_none() {
-        faults
-            .only
-            .extend([PROCESS_LOSS.name, NODE_LOSS.name].map(String::from));
+        faults.only.extend(outage::names());
     }
     (is_lab && plan.database != Database::Sqlite).then_some(faults)
 }

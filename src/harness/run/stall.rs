@@ -7,10 +7,9 @@ use serde::Serialize;
 use super::Row;
 use crate::domain::activity::LockTerms;
 use crate::domain::strategy::StrategyKind;
+use crate::harness::bench::fault::catalogue::outage::IDLE_TRANSACTION_TIMEOUT;
 use crate::harness::bench::plan::Product;
 
-/// The idle transaction timeout that the service sets on each database connection.
-const IDLE_TRANSACTION_TIMEOUT_S: f64 = 12.0;
 /// The session timeout that the ZooKeeper lock requests. It replaces the lease.
 const ZOOKEEPER_SESSION_TIMEOUT_S: f64 = 4.0;
 
@@ -71,7 +70,7 @@ impl Row {
             Product::Sqlite => return Stall::Unbounded,
         };
         Stall::Bounded {
-            seconds: IDLE_TRANSACTION_TIMEOUT_S,
+            seconds: IDLE_TRANSACTION_TIMEOUT.as_secs_f64(),
             setting,
         }
     }
@@ -84,7 +83,7 @@ mod tests {
     #[test]
     fn the_bounds_match_the_settings_of_the_service() {
         let sql = include_str!("../../service/store/dialect.rs");
-        let idle_s = IDLE_TRANSACTION_TIMEOUT_S;
+        let idle_s = IDLE_TRANSACTION_TIMEOUT.as_secs_f64();
         assert!(sql.contains(&format!(
             "idle_in_transaction_session_timeout = '{idle_s}s'"
         )));

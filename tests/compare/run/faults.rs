@@ -110,9 +110,9 @@ fn one_scenario_per_fault() -> Vec<String> {
 fn assert_every_fault_meets_its_prediction(database: &str) {
     let mut scenarios = one_scenario_per_fault();
     if database == "postgres" {
-        // The replicated comparison has these two, which take half a minute.
-        scenarios
-            .retain(|name| !name.starts_with("process_loss") && !name.starts_with("node_loss"));
+        // The replicated comparison has these, which take over a minute.
+        let outages = ["process_loss", "process_freeze", "node_loss", "node_freeze"];
+        scenarios.retain(|name| !outages.iter().any(|outage| name.starts_with(outage)));
     }
     let faults = run(command().args(["--database", database]).args(&scenarios), 0);
     assert_eq!(faults.rows.len(), scenarios.len());

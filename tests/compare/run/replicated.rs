@@ -35,7 +35,7 @@ fn outage<'a>(report: &'a Value, name: &str) -> &'a Value {
 
 /// Every time in this test has only a lower bound, which a busy machine cannot break.
 #[test]
-fn a_replicated_run_waits_for_its_standby_and_measures_both_outages() {
+fn a_replicated_run_waits_for_its_standby_and_measures_every_outage() {
     let out = tempfile::tempdir().unwrap();
     let dir = out.path().display();
     let Finished { code, output } = run(&format!(
@@ -51,16 +51,24 @@ fn a_replicated_run_waits_for_its_standby_and_measures_both_outages() {
     assert!(figure(&report["results"][0], "commit_ms") >= 2.0 * RTT_MS);
 
     // The lease lasts 10 s, and the sentinels need 5 s.
-    let killed = outage(&report, "process_loss.redis-set-nx.fence.write");
-    assert!(figure(killed, "longest_gap_ms") > 6000.0, "{killed}");
-    let failover = outage(&report, "node_loss.redis-set-nx.fence.write");
-    assert!(figure(failover, "longest_gap_ms") > 3000.0, "{failover}");
-    assert!(
-        figure(failover, "failed_buyers_percent") > 0.0,
-        "{failover}"
-    );
+    let [killed, frozen, failover, silent_failover] =
+        ["process_loss", "process_freeze", "node_loss", "node_freeze"]
+            .map(|fault| outage(&report, &format!("{fault}.redis-set-nx.fence.write")));
+    for holder in [killed, frozen] {
+        assert!(figure(holder, "longest_gap_ms") > 6000.0, "{holder}");
+    }
+    for node in [failover, silent_failover] {
+        let gap_ms = figure(node, "longest_gap_ms");
+        assert!(gap_ms > 3000.0, "{node}");
+        assert!(figure(node, "failed_buyers_percent") > 0.0, "{node}");
+        let gap = format!("{:.1} s", gap_ms / 1e3);
+        assert!(
+            output.contains(&gap) && !output.contains(&format!("✓ {gap}")),
+            "{output}"
+        );
+    }
 
-    let is_late = [killed, failover]
+    let is_late = [killed, frozen, failover, silent_failover]
         .iter()
         .any(|row| Some(figure(row, "longest_gap_ms")) > row["cell"]["recovery_ms_max"].as_f64());
     assert_eq!(code, Some(is_late.into()), "{output}");
@@ -70,15 +78,19 @@ fn a_replicated_run_waits_for_its_standby_and_measures_both_outages() {
         "measured commit",
         "% failed",
         "✗ stalled holder",
-        "✓ no (faults run: 3)",
+        "✓ no (faults run: 5)",
         "✗ oversold ✓ safe",
         "lock.ttl_ms, 10 s",
+        "holder killed holder frozen node killed node frozen",
+        "failover-timeout 3 s (180 s",
         "down-after-milliseconds, 5 s",
     ] {
         assert!(output.contains(part), "{part}: {output}");
     }
-    let chart = fs::read_to_string(out.path().join("charts/node-loss.svg")).unwrap();
-    assert!(chart.contains("redis-set-nx"), "{chart}");
+    for file in ["charts/node-loss.svg", "charts/node-freeze.svg"] {
+        let chart = fs::read_to_string(out.path().join(file)).unwrap();
+        assert!(chart.contains("redis-set-nx"), "{chart}");
+    }
 
     fs::write(out.path().join("sale.toml"), "zones = 3").unwrap();
     let advice = run(&format!(
@@ -89,6 +101,23 @@ fn a_replicated_run_waits_for_its_standby_and_measures_both_outages() {
         advice.contains("synchronous standby") && !advice.contains("no replication"),
         "{advice}"
     );
+}
+
+#[test]
+fn a_freeze_lasts_for_the_idle_timeout_or_for_the_stock_ticks_of_zookeeper() {
+    for (scenario, gap_ms_min) in [
+        ("process_freeze.db-conditional-update", 10_000.0),
+        ("node_freeze.zookeeper", 7000.0),
+    ] {
+        let out = tempfile::tempdir().unwrap();
+        let Finished { code, output } =
+            run(&format!("faults {scenario} --out {}", out.path().display()));
+        let row = &report_json(out.path())["faults"][0];
+        let gap_ms = figure(row, "longest_gap_ms");
+        assert!(gap_ms > gap_ms_min, "{row}");
+        let is_late = Some(gap_ms) > row["cell"]["recovery_ms_max"].as_f64();
+        assert_eq!(code, Some(is_late.into()), "{output}");
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
-use super::catalogue::Definition;
+use super::catalogue::{Definition, outage};
 use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::harness::bench::installed::Selection;
@@ -165,7 +165,11 @@ pub(super) async fn run_jobs(runner: &CellRunner<'_>, jobs: Vec<Job>) -> Result<
 fn group_jobs(jobs: Vec<Job>, runner: &CellRunner<'_>) -> Vec<Vec<Job>> {
     let shared_topology = |cell: &Cell| {
         let is_shared = Definition::of(cell.fault).topology.is_none();
-        let servers = (setup(cell, runner.injection), runner.replicates(cell));
+        let servers = (
+            setup(cell, runner.injection),
+            runner.replicates(cell),
+            outage::server_options(cell),
+        );
         is_shared.then(|| (cell.strategy, cell.variant(), servers))
     };
 

@@ -151,6 +151,9 @@ impl<'a> CellRunner<'a> {
         if let Some(change) = Definition::of(cell.fault).topology {
             change(cell, &mut topology);
         }
+        if let Some(options) = outage::server_options(cell) {
+            topology.servers[1].add_options(&options);
+        }
         if self.replicates(cell) {
             topology.replicate();
         }

@@ -232,7 +232,8 @@ impl FaultTestbed {
 
     /// Returns whether a replicated server has lost a node. A restart would not restore its roles.
     pub(super) fn has_failed_over(&self) -> bool {
-        self.all.topology.is_replicated() && !self.lock_servers.iter().all(Node::is_running)
+        let is_lost = |node: &Node| !node.is_running() || node.process.is_paused();
+        self.all.topology.is_replicated() && self.lock_servers.iter().any(is_lost)
     }
 
     /// Prepares for the next scenario: restarts any server that is down, and both services.

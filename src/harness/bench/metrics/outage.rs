@@ -8,14 +8,43 @@ use crate::harness::bench::impact::struck;
 use crate::harness::bench::journal::Answer::Booked;
 use crate::harness::bench::metric::Part::Mean;
 use crate::harness::bench::metric::{Metric, row};
+use crate::harness::bench::plan::Trial;
 
 pub(crate) const LONGEST_GAP: &str = "longest_gap_ms";
 pub(crate) const FAILED_BUYERS: &str = "failed_buyers_percent";
 
 /// How long a steady sale runs before its fault.
 pub(crate) const LEAD_IN: Duration = Duration::from_secs(2);
-/// [`FAILED_BUYERS`] counts the buyers of this time after the fault, so that shares are comparable.
-pub(crate) const WINDOW: Duration = Duration::from_secs(10);
+pub(crate) const PROCESS_FREEZE_NAME: &str = "process_freeze";
+pub(crate) const NODE_FREEZE_NAME: &str = "node_freeze";
+
+/// How a process or a node fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// Its connections close, so its peers notice immediately.
+    Killed,
+    /// It goes silent, as a lost machine does, so its peers need a timeout.
+    Frozen,
+}
+
+impl Failure {
+    /// Returns the failure in the trial of an outage, whose `fault` starts with the fault's name.
+    pub(crate) fn of(trial: &Trial) -> Self {
+        match trial.fault.as_deref().and_then(|it| it.split(' ').next()) {
+            Some(PROCESS_FREEZE_NAME | NODE_FREEZE_NAME) => Self::Frozen,
+            _ => Self::Killed,
+        }
+    }
+
+    /// Returns the time after the fault whose buyers [`FAILED_BUYERS`] counts. It is the same for
+    /// every strategy, so that shares are comparable.
+    pub(crate) fn window(self) -> Duration {
+        Duration::from_secs(match self {
+            Self::Killed => 10,
+            Self::Frozen => 15,
+        })
+    }
+}
 
 pub(crate) const METRICS: &[Metric] = &[
     row(LONGEST_GAP, "Longest gap between orders (ms)", |history| {
@@ -55,10 +84,11 @@ fn longest_gap_ms(history: &History) -> Option<f64> {
 }
 
 /// Returns the share of buyers who had to retry, among those who were waiting at the injection or
-/// arrived within [`WINDOW`] after it.
+/// arrived within [`Failure::window`] after it.
 fn failed_buyers_percent(history: &History) -> Option<f64> {
     let (injected, end) = period(history)?;
-    let window_end = end.min(injected + WINDOW.as_nanos() as u64);
+    let window = Failure::of(history.trial).window();
+    let window_end = end.min(injected + window.as_nanos() as u64);
     let mut users = HashSet::new();
     let answers: Vec<_> = history
         .calls()
@@ -84,7 +114,6 @@ mod tests {
     use super::*;
     use crate::harness::bench::journal::Answer::{self, Busy, Open, Replayed};
     use crate::harness::bench::journal::{Call, Event, EventKind};
-    use crate::harness::bench::plan::Trial;
 
     /// Measures a sale whose fault lasts from second 20 to 40. Each response has the second at which
     /// its buyer arrived, which also names the buyer, and its own second.

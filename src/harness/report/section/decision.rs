@@ -36,8 +36,8 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
         Text::Sentences(note),
         table(run, &rows),
     )];
-    sections.extend(outage::section(run, &rows));
-    sections.push(use_cases(run, &rows));
+    sections.extend(outage::sections(run, &rows));
+    sections.push(use_cases(&rows));
     sections
 }
 
@@ -73,31 +73,30 @@ fn strategies(run: &Run) -> Vec<&Row> {
 }
 
 fn table(run: &Run, rows: &[&Row]) -> Table {
-    let headings = [
+    let mut headings = vec![
         Text::list([text!("summary-unbatched"), text!("decision-throughput")]),
-        Text::list([text!("decision-outage"), text!("decision-process")]),
-        Text::list([text!("decision-outage"), text!("decision-node")]),
         Text::list([text!("decision-oversells"), text!("summary-unfenced")]),
         Text::list([text!("decision-oversells"), text!("summary-fenced")]),
         text!("decision-servers"),
     ];
+    headings.extend(outage::headings());
     Table::new(headings, rows.iter().map(|row| cells(run, row)))
 }
 
 fn cells(run: &Run, row: &Row) -> Vec<Cell> {
     let measured = run.at(row, run.headline_condition());
     let unbatched = measured.filter(|row| !row.trial.is_batched());
-    vec![
+    let mut cells = vec![
         Cell::text(row.trial.strategy.as_str()),
         unbatched
             .and_then(Row::throughput)
             .map_or_else(not_run, Cell::Rate),
-        outage::process_cell(run, row),
-        outage::node_cell(run, row),
         oversell::cell(run, row, Guard::None),
         oversell::cell(run, row, Guard::Fence),
         Cell::Text(servers(run, row)),
-    ]
+    ];
+    cells.extend(outage::cells(run, row));
+    cells
 }
 
 fn not_run() -> Cell {
@@ -133,14 +132,7 @@ fn notes(run: &Run, rows: &[&Row]) -> Vec<Text> {
 }
 
 /// Lists what follows from each strategy's design, and is not measured.
-fn use_cases(run: &Run, rows: &[&Row]) -> Section {
-    let mut note = vec![text!("decision-guidance-note")];
-    // The API does not show which database a target has.
-    if !run.is_remote() {
-        let stall = stall_with_setting(rows[0].worst_stall());
-        note.push(text!("decision-worst-stall", stall = stall));
-    }
-
+fn use_cases(rows: &[&Row]) -> Section {
     let rows = rows.iter().map(|row| {
         vec![
             Cell::text(row.trial.strategy.as_str()),
@@ -152,7 +144,20 @@ fn use_cases(run: &Run, rows: &[&Row]) -> Section {
         [text!("decision-mechanism"), text!("decision-use-case")],
         rows,
     );
-    Section::new(text!("decision-guidance"), Text::Sentences(note), table)
+    Section::new(
+        text!("decision-guidance"),
+        text!("decision-guidance-note"),
+        table,
+    )
+}
+
+/// States the stall that every strategy shares. The API does not show which database a target has.
+pub(super) fn worst_stall(run: &Run) -> Option<Text> {
+    let row = run.choices().next().filter(|_| !run.is_remote())?;
+    Some(text!(
+        "decision-worst-stall",
+        stall = stall_with_setting(row.worst_stall())
+    ))
 }
 
 /// Returns why `row` cannot be called safe under load and faults, or `None` if it can.

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use super::decision::{safety_problem, stall_label};
+use super::decision::{safety_problem, stall_label, worst_stall};
 use super::rates::{bars, chart_title, metric_cell, rate, refusals_cell, titled};
 use super::{distinct, notes, ordinary, setup};
 use crate::domain::activity::Guard;
@@ -34,6 +34,7 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
 
     let mut notes = Vec::from_iter(has_star.then(|| text!("summary-processor-bound")));
     notes.push(text!("summary-columns"));
+    notes.extend(worst_stall(run));
     notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
     notes.extend(ordinary::lua_note(run));
     Conclusion {

@@ -1,26 +1,42 @@
 //! A steady sale on replicated servers loses a service process or a node. Each explanation names the
 //! setting that determines the outage.
 
-use super::process::kill_victim;
+use super::process::{kill_victim, pause_victim};
 use super::*;
 use crate::harness::bench::fault::place::ROW;
 use crate::harness::bench::fault::workload::ZOOKEEPER_LEASE_MIN_MS;
+use crate::harness::bench::metrics::outage::{NODE_FREEZE_NAME, PROCESS_FREEZE_NAME};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::topology::SENTINEL_DETECTION;
 use crate::harness::lab::partition;
 use crate::harness::server::{etcd, zookeeper};
 
-/// Both can share a testbed in this order, because the lost node does not return. Another
-/// scenario would take the processor from them, and cause gaps of its own.
+/// In this order, only the last needs a new testbed, because a lost node does not return.
 pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&PROCESS_LOSS)
-        .with_workload(Workload::SteadySale)
-        .alone(),
-    Definition::new(&NODE_LOSS)
-        .with_workload(Workload::SteadySale)
-        .alone(),
+    outage(&PROCESS_LOSS),
+    outage(&PROCESS_FREEZE),
+    outage(&NODE_LOSS),
+    outage(&NODE_FREEZE),
 ];
 
+/// Another scenario would take the processor from an outage, and cause gaps of its own.
+const fn outage(fault: &'static Fault) -> Definition {
+    Definition::new(fault)
+        .with_workload(Workload::SteadySale)
+        .alone()
+}
+
+/// Returns the names of the faults that measure outages.
+pub(crate) fn names() -> impl Iterator<Item = String> {
+    FAULTS.iter().map(|it| it.fault.name.to_string())
+}
+
+/// The idle transaction timeout that the service sets on each database connection.
+pub(crate) const IDLE_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(12);
+/// The `tickTime` of the configuration that ZooKeeper ships.
+const ZOOKEEPER_TICK: Duration = Duration::from_secs(2);
+/// The ticks after which followers abandon a silent leader.
+const ZOOKEEPER_SYNC_LIMIT: u32 = 5;
 /// The service's default. The activity requests no lease of its own.
 const DEFAULT_LEASE_MS: u64 = 10_000;
 const MASTER_ADDRESS: &str =
@@ -34,7 +50,7 @@ pub(crate) const PROCESS_LOSS: Fault = Fault {
         cells(Full, Only(&[RedisSetNx, Redlock, DbUniqueInsert]), &[Fence], WRITE, Survives, ANY_RESPONSE,
             "The lock is free when its lease ends (lock.ttl_ms, 10 s)."),
         cells(Full, Only(&[Zookeeper]), &[Fence], WRITE, Survives, ANY_RESPONSE,
-            "The lock is free when its session ends (sessionTimeout, 4 s)."),
+            "The lock is free at the first tick after its session ends (sessionTimeout, 4 s)."),
         cells(Full, Only(&[StrategyKind::Etcd]), &[Fence], WRITE, Survives, ANY_RESPONSE,
             "The lock is free when the rest of its process's lease ends (lock.ttl_ms, 10 s)."),
         cells(Full, Only(&[DbConditionalUpdate, RedisLua]), &[Unguarded], ROW, Survives, ANY_RESPONSE,
@@ -46,6 +62,25 @@ pub(crate) const PROCESS_LOSS: Fault = Fault {
     ..DEFAULTS
 };
 
+/// The process of [`PROCESS_LOSS`] freezes instead, and never resumes.
+pub(crate) const PROCESS_FREEZE: Fault = Fault {
+    name: PROCESS_FREEZE_NAME,
+    #[rustfmt::skip]
+    cells: &[
+        cells(Full, Only(&[RedisSetNx, Redlock, DbUniqueInsert]), &[Fence], WRITE, Survives, ANY_RESPONSE,
+            "The lock is free when its lease ends (lock.ttl_ms, 10 s)."),
+        cells(Full, Only(&[Zookeeper]), &[Fence], WRITE, Survives, ANY_RESPONSE,
+            "The lock is free at the first tick after its session ends (sessionTimeout, 4 s)."),
+        cells(Full, Only(&[StrategyKind::Etcd]), &[Fence], WRITE, Survives, ANY_RESPONSE,
+            "The lock is free when the rest of its process's lease ends (lock.ttl_ms, 10 s)."),
+        cells(Full, Only(&[DbConditionalUpdate, RedisLua]), &[Unguarded], ROW, Survives, ANY_RESPONSE,
+            "The database frees the row when it ends the silent session (idle timeout, 12 s)."),
+    ],
+    strike: |testbed| Box::pin(pause_victim(testbed)),
+    heal: PROCESS_LOSS.strike,
+    ..PROCESS_LOSS
+};
+
 /// The Redis master and its sentinel, one of RedLock's nodes, or the leader of ZooKeeper or etcd is killed.
 pub(crate) const NODE_LOSS: Fault = Fault {
     name: "node_loss",
@@ -54,7 +89,7 @@ pub(crate) const NODE_LOSS: Fault = Fault {
         cells(Full, Only(&[RedisSetNx]), &[Fence], WRITE, Survives, ANY_RESPONSE,
             "The sentinels detect the failure (down-after-milliseconds, 5 s) and promote a replica. A split vote adds twice their failover-timeout of 3 s."),
         cells(Full, Only(&[Redlock]), &[Fence], WRITE, Survives, ANY_RESPONSE,
-            "The other four nodes are a majority, so no timeout applies."),
+            "The other four nodes are a majority."),
         cells(Full, Only(&[Zookeeper]), &[Fence], WRITE, Survives, ANY_RESPONSE,
             "The followers see their connections close, and elect a leader (finalizeWait, 0.2 s)."),
         cells(Full, Only(&[StrategyKind::Etcd]), &[Fence], WRITE, Survives, ANY_RESPONSE,
@@ -68,25 +103,58 @@ pub(crate) const NODE_LOSS: Fault = Fault {
     ..DEFAULTS
 };
 
+/// The node of [`NODE_LOSS`] freezes instead, and never resumes.
+pub(crate) const NODE_FREEZE: Fault = Fault {
+    name: NODE_FREEZE_NAME,
+    #[rustfmt::skip]
+    cells: &[
+        cells(Full, Only(&[RedisSetNx]), &[Fence], WRITE, Survives, ANY_RESPONSE,
+            "The sentinels detect the failure (down-after-milliseconds, 5 s) and promote a replica. A split vote adds twice their failover-timeout of 3 s."),
+        cells(Full, Only(&[Redlock]), &[Fence], WRITE, Survives, ANY_RESPONSE,
+            "The other four nodes are a majority."),
+        cells(Full, Only(&[Zookeeper]), &[Fence], WRITE, Survives, ANY_RESPONSE,
+            "The followers wait for five ticks (tickTime, 2 s), and then elect a leader."),
+        cells(Full, Only(&[StrategyKind::Etcd]), &[Fence], WRITE, Survives, ANY_RESPONSE,
+            "The followers wait for one to two election timeouts (--election-timeout, 1 s)."),
+        cells(Full, Only(&[RedisLua]), &[Unguarded], WRITE, Survives, ANY_RESPONSE,
+            "The database sells alone until the sentinels have promoted a replica."),
+    ],
+    strike: |testbed| Box::pin(freeze_node(testbed)),
+    heal: |testbed| Box::pin(kill_frozen_nodes(testbed)),
+    ..NODE_LOSS
+};
+
+/// Returns the options with which the lock servers of `cell` differ from the lab's usual ones. Other
+/// scenarios need a short tick, so that a session expires before the held statement times out.
+pub(in crate::harness::bench::fault) fn server_options(cell: &Cell) -> Option<String> {
+    (cell.is_outage() && cell.strategy == <&str>::from(Zookeeper)).then(|| {
+        format!(
+            "tickTime={} syncLimit={ZOOKEEPER_SYNC_LIMIT}",
+            ZOOKEEPER_TICK.as_millis()
+        )
+    })
+}
+
 /// Returns the longest acceptable gap between orders: the detection of the failure, one lease, and
 /// [`Fault::recovery`] for an election. A longer one is a defect of the client.
 pub(crate) fn gap_max(fault: &Fault, trial: &Trial) -> Duration {
-    let waits_for_sentinels = fault.name == NODE_LOSS.name && trial.kind() == RedisSetNx;
-    let detection = if waits_for_sentinels {
-        SENTINEL_DETECTION
-    } else {
-        Duration::ZERO
+    let loses_node = [NODE_LOSS.name, NODE_FREEZE.name].contains(&fault.name);
+    let detection = match trial.kind() {
+        RedisSetNx if loses_node => SENTINEL_DETECTION,
+        Zookeeper if fault.name == NODE_FREEZE.name => ZOOKEEPER_TICK * ZOOKEEPER_SYNC_LIMIT,
+        _ => Duration::ZERO,
     };
     detection + fault.recovery + lease(fault, trial)
 }
 
-/// Returns the time for which the lock of `trial` outlives its holder.
+/// Returns the time for which the lock or the row lock of `trial` outlives its holder.
 fn lease(fault: &Fault, trial: &Trial) -> Duration {
-    Duration::from_millis(match trial.kind() {
-        Zookeeper => ZOOKEEPER_LEASE_MIN_MS,
-        kind if kind.has_lock() => fault.lease_ms,
-        _ => 0,
-    })
+    match trial.kind() {
+        Zookeeper => Duration::from_millis(ZOOKEEPER_LEASE_MIN_MS) + ZOOKEEPER_TICK,
+        kind if kind.has_lock() => Duration::from_millis(fault.lease_ms),
+        _ if fault.name == PROCESS_FREEZE.name => IDLE_TRANSACTION_TIMEOUT,
+        _ => Duration::ZERO,
+    }
 }
 
 /// Returns the index of the leader, if the lock servers elect one.
@@ -99,10 +167,27 @@ async fn leader(testbed: &FaultTestbed) -> Result<Option<usize>, LabError> {
     }
 }
 
-/// Kills the leader, or else the first node, which is the master if there is one.
+/// Returns the leader, or else the first node, which is the master if there is one.
+async fn target(testbed: &FaultTestbed) -> Result<&Node, LabError> {
+    Ok(&testbed.lock_servers[leader(testbed).await?.unwrap_or(0)])
+}
+
 async fn kill_node(testbed: &FaultTestbed) -> Result<(), LabError> {
-    let index = leader(testbed).await?.unwrap_or(0);
-    testbed.lock_servers[index].process.kill();
+    target(testbed).await?.process.kill();
+    Ok(())
+}
+
+async fn freeze_node(testbed: &FaultTestbed) -> Result<(), LabError> {
+    target(testbed).await?.process.pause().await;
+    Ok(())
+}
+
+async fn kill_frozen_nodes(testbed: &FaultTestbed) -> Result<(), LabError> {
+    for node in &testbed.lock_servers {
+        if node.process.is_paused() {
+            node.process.kill();
+        }
+    }
     Ok(())
 }
 
@@ -112,8 +197,10 @@ async fn describe_nodes(testbed: &FaultTestbed) -> Result<String, LabError> {
         let master = testbed.on_lock(1, MASTER_ADDRESS).await?;
         return Ok(format!("the master is {master}"));
     }
-    let leader = leader(testbed).await?;
-    Ok(leader.map_or_else(|| testbed.dead(), |index| format!("node {index} leads")))
+    Ok(match leader(testbed).await? {
+        Some(index) => format!("node {index} leads"),
+        None => format!("node 0: {}", testbed.lock_servers[0].describe_state()),
+    })
 }
 
 #[cfg(test)]
@@ -124,11 +211,13 @@ mod tests {
     #[test]
     fn the_explanations_state_the_settings_that_apply() {
         assert_eq!(DEFAULT_LEASE_MS as i64, LockTerms::default().ttl_ms);
-        let cells = PROCESS_LOSS.cells.iter().chain(NODE_LOSS.cells);
+        let cells = FAULTS.iter().flat_map(|it| it.fault.cells);
         let explanations: String = cells.map(|it| it.why).collect();
         for (setting, seconds) in [
             ("lock.ttl_ms", DEFAULT_LEASE_MS / 1000),
             ("sessionTimeout", ZOOKEEPER_LEASE_MIN_MS / 1000),
+            ("idle timeout", IDLE_TRANSACTION_TIMEOUT.as_secs()),
+            ("tickTime", ZOOKEEPER_TICK.as_secs()),
             ("down-after-milliseconds", SENTINEL_DETECTION.as_secs()),
         ] {
             assert!(

@@ -115,7 +115,7 @@ pub(crate) const LONG_PAUSE: Fault = Fault {
     ..HOLDER_PAUSE
 };
 
-async fn pause_victim(testbed: &FaultTestbed) -> Result<(), LabError> {
+pub(super) async fn pause_victim(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.victim.process.pause().await;
     Ok(())
 }

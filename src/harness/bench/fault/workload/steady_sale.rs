@@ -16,7 +16,7 @@ use crate::harness::bench::fault::place::ROW;
 use crate::harness::bench::fault::{Cell, FaultTestbed, Injection};
 use crate::harness::bench::journal::{Change, now};
 use crate::harness::bench::lifecycle::{Effect, Observation};
-use crate::harness::bench::metrics::outage::{LEAD_IN, WINDOW};
+use crate::harness::bench::metrics::outage::{Failure, LEAD_IN};
 use crate::harness::bench::plan::{Arrivals, Trial};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Purchase, Services};
@@ -24,8 +24,6 @@ use crate::harness::lab::LabError;
 
 /// Every strategy sustains this rate, so a gap between orders is an outage and not a queue.
 const BUYERS_PER_S: u32 = 20;
-/// Buyers keep arriving for a second after the window, because the victim may be late.
-const BUYERS: u32 = BUYERS_PER_S * (LEAD_IN.as_secs() + WINDOW.as_secs() + 1) as u32;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A buyer gives up after this time, which exceeds every acceptable outage.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(45);
@@ -44,10 +42,16 @@ struct SteadySale<'a> {
     rival: Services,
 }
 
+/// Buyers keep arriving for a second after the window, because the victim may be late.
+fn buyers(trial: &Trial) -> u32 {
+    let duration = LEAD_IN + Failure::of(trial).window();
+    BUYERS_PER_S * (duration.as_secs() as u32 + 1)
+}
+
 /// Adapts the trial of a scenario. Every buyer gets a unit, and the stock of `base` is left to sell out.
 pub(crate) fn trial(base: Trial) -> Trial {
     Trial {
-        stock: base.stock + BUYERS,
+        stock: base.stock + buyers(&base),
         rate: Some(BUYERS_PER_S.into()),
         arrivals: Arrivals::Constant,
         lease_ms: None,
@@ -84,7 +88,7 @@ pub(super) async fn run(
         BUYERS_PER_S.into(),
         record.trial.seed,
     )
-    .take(BUYERS as usize)
+    .take(buyers(&record.trial) as usize)
     .enumerate()
     .for_each_concurrent(None, |(buyer, due)| steady.buy(buyer, due));
     let fault = async {
@@ -132,7 +136,8 @@ impl SteadySale<'_> {
             record,
             ..
         } = self;
-        if timeout(WINDOW, testbed.tap.keep(cell.of.at.point))
+        let window = Failure::of(&record.trial).window();
+        if timeout(window, testbed.tap.keep(cell.of.at.point))
             .await
             .is_err()
         {
@@ -142,7 +147,10 @@ impl SteadySale<'_> {
             ));
         }
         let before = testbed.inject(cell.fault, injection, &record.journal).await;
-        testbed.tap.release().await;
+        // The victim froze before it could send the held request, which may be its COMMIT.
+        if !testbed.victim.process.is_paused() {
+            testbed.tap.release().await;
+        }
         before
     }
 
@@ -161,7 +169,7 @@ impl SteadySale<'_> {
         }
     }
 
-    /// Sends a purchase until it is decided. Like a load balancer, it avoids a process that has died.
+    /// Sends a purchase until it is decided. Like a load balancer, it avoids a process that has failed.
     async fn buy(&self, buyer: usize, due: u64) {
         let purchase = Purchase {
             user: &format!("steady{buyer}"),
@@ -171,7 +179,9 @@ impl SteadySale<'_> {
         };
         let deadline = Instant::now() + PATIENCE;
         for via in buyer.. {
-            let services = if self.testbed.victim.is_running() && !self.cancels() {
+            let victim = &self.testbed.victim;
+            let is_healthy = victim.is_running() && !victim.process.is_paused();
+            let services = if is_healthy && !self.cancels() {
                 &self.both
             } else {
                 &self.rival
