@@ -9,7 +9,8 @@ use tempfile::TempDir;
 
 use super::assert_includes;
 use crate::service::fixture::{
-    Fixture, RELEASE_1BC9CDD, RELEASE_222D87D, RELEASE_850AB16, RELEASE_2451D25, RELEASE_A54A5AB,
+    Fixture, RELEASE_1BC9CDD, RELEASE_2AE70DC, RELEASE_222D87D, RELEASE_850AB16, RELEASE_2451D25,
+    RELEASE_A54A5AB,
 };
 
 /// A working directory with copies of stored runs, because `report` writes into a run.
@@ -116,6 +117,21 @@ fn a_comparison_of_2451d25_gives_the_recorded_measurements_and_verdicts() {
     let recorded = RELEASE_2451D25.json("report.json");
     assert_includes(&workspace.report("run", 0), &recorded, "report");
     assert_recorded_violations(RELEASE_2451D25, &workspace);
+}
+
+#[test]
+fn the_comparisons_of_2ae70dc_give_the_recorded_maps_and_outages() {
+    let workspace = Workspace::with(RELEASE_2AE70DC, &["run", "replicated"]);
+    for (run, file) in [
+        ("run", "report.json"),
+        ("replicated", "replicated-report.json"),
+    ] {
+        assert_includes(&workspace.report(run, 0), &RELEASE_2AE70DC.json(file), run);
+    }
+    assert_recorded_violations(RELEASE_2AE70DC, &workspace);
+
+    let page = crate::docs::read(workspace.0.path().join("replicated/report.md"));
+    assert!(page.contains("ZooKeeper has tickTime 0.5 s"), "{page}");
 }
 
 #[test]
@@ -276,6 +292,7 @@ fn stored_runs_keep_their_exit_codes() {
     assert_recorded_exit_codes(RELEASE_850AB16, &["run", "sale", "faults", "verify"]);
     assert_recorded_exit_codes(RELEASE_1BC9CDD, &["run", "verify", "audit"]);
     assert_recorded_exit_codes(RELEASE_2451D25, &["run", "verify", "audit"]);
+    assert_recorded_exit_codes(RELEASE_2AE70DC, &["run", "replicated"]);
 }
 
 fn assert_recorded_exit_codes(release: Fixture, runs: &[&str]) {
@@ -301,6 +318,7 @@ fn stored_comparisons_are_baselines_for_limits() {
         (RELEASE_850AB16, RELEASE_850AB16),
         (RELEASE_1BC9CDD, RELEASE_1BC9CDD),
         (RELEASE_2451D25, RELEASE_2451D25),
+        (RELEASE_2AE70DC, RELEASE_2AE70DC),
     ] {
         let workspace = Workspace::with(current, &["run"]);
         let baseline = release.release;
