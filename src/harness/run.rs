@@ -60,7 +60,7 @@ use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
 pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
 use crate::harness::bench::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
-use crate::harness::bench::plan::{Database, Product, Variant};
+use crate::harness::bench::plan::{Database, Product, Purpose, Variant, Workload};
 use crate::harness::bench::run_directory::FAILED_SECTION;
 use crate::harness::server::{Durability, Facts};
 
@@ -99,7 +99,7 @@ pub fn load(dir: &Path) -> io::Result<Run> {
 pub(crate) fn load_without_slices(dir: &Path) -> io::Result<Run> {
     from_rows(
         dir,
-        Row::read_all(dir, |journal| !journal.trial.is_slice())?,
+        Row::read_all(dir, |journal| !journal.trial.workload().is_slice())?,
     )
 }
 
@@ -132,23 +132,18 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
         if row.trial.database == Database::Mariadb {
             row.product = in_mysql_family.unwrap_or(row.product);
         }
-        if row.trial.fault.is_some() {
-            run.faults.push(row);
-        } else if row.trial.is_ordinary() && row.trial.is_own_sale() {
-            run.results.push(row);
-        } else if row.is_load_test() || row.trial.is_ordinary() || only_fits {
-            run.loads.push(row);
-        } else if row.trial.varied.is_some() {
-            run.curves.push(row);
-        } else if row.trial.is_slice()
-            || row.trial.pay_window_s.is_some()
-            || row.trial.is_whole_flow
-            || row.trial.variant.is_some()
-        {
-            run.loads.push(row);
-        } else {
-            run.results.push(row);
-        }
+        let is_ordinary = row.trial.is_ordinary();
+        let group = match row.trial.workload() {
+            Workload::Fault => &mut run.faults,
+            Workload::Sale(Purpose::Own) if is_ordinary || row.trial.variant.is_none() => {
+                &mut run.results
+            }
+            other if other.is_load_test() || is_ordinary || only_fits => &mut run.loads,
+            _ if row.trial.varied.is_some() => &mut run.curves,
+            Workload::SellOut if row.trial.variant.is_none() => &mut run.results,
+            _ => &mut run.loads,
+        };
+        group.push(row);
     }
     run.add_round_trips();
     run
@@ -169,7 +164,10 @@ impl Run {
     /// Returns the ordinary transactions that ran beside the results, starting with the simplest.
     pub(crate) fn ordinary(&self) -> impl Iterator<Item = &Row> {
         Variant::ordinary().filter_map(|design| {
-            let mut rows = self.loads.iter().filter(|row| !row.is_load_test());
+            let mut rows = self
+                .loads
+                .iter()
+                .filter(|row| !row.trial.workload().is_load_test());
             rows.find(|row| row.trial.variant == Some(design) && row.trial.varied.is_none())
         })
     }
@@ -182,7 +180,11 @@ impl Run {
     /// Returns whether `row` kept so much of the machine busy that a faster one would raise its rate.
     pub(crate) fn is_processor_bound(&self, row: &Row) -> bool {
         // The spike has no throughput, and must do its work while the buyers arrive.
-        let orders_per_s = match row.trial.lasts_ms.filter(|_| row.trial.is_spike()) {
+        let orders_per_s = match row
+            .trial
+            .lasts_ms
+            .filter(|_| row.trial.workload().checks_model())
+        {
             Some(ms) => row
                 .figure("units_sold")
                 .map(|units| units * 1e3 / ms as f64),

@@ -9,7 +9,7 @@ use crate::domain::activity::Booking;
 use crate::domain::strategy::Ordering;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::ordinary::FLAG_LIFETIME;
-use crate::harness::bench::plan::{Complexity, Deduction, Front};
+use crate::harness::bench::plan::{Complexity, Front};
 use crate::harness::run::{Condition, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::server::Durability;
 use crate::harness::text::{Text, by_id, text};
@@ -194,8 +194,10 @@ impl<'a> Candidate<'a> {
             ));
         }
         // A strategy that does not queue its buyers can keep their order in a few sales by chance.
-        let is_queued = self.row.kind().spec().ordering == Ordering::Fifo
-            && self.row.trial.deduction() != Some(Deduction::RedisLock);
+        let is_queued = match self.row.trial.deduction() {
+            Some(deduction) => deduction.facts().is_fifo,
+            None => self.row.kind().spec().ordering == Ordering::Fifo,
+        };
         (!is_queued).then(|| text!("objection-unfair"))
     }
 

@@ -161,7 +161,7 @@ impl Check {
         if !history.is_whole() {
             return Evaluation::new(Verdict::Unknown, text!("finding-incomplete"));
         }
-        if history.trial.is_slice() && self.id != API_CONTRACT {
+        if history.trial.workload().is_slice() && self.id != API_CONTRACT {
             // Without the final orders, a slice cannot tell a lost order from a late one.
             return if history.is_slice_balanced() {
                 Evaluation::new(Verdict::NotTried, Text::EMPTY)

@@ -50,7 +50,7 @@ pub const SPEED: &[Metric] = &[
         Mean(throughput(history))
     }),
     row("time_to_sell_out_s", "Time to sell out (s)", |history| {
-        Mean(if history.trial.has_fixed_buyers() {
+        Mean(if history.trial.workload().is_sale() {
             own_sale::sell_out_s(history)
         } else {
             history.selling_s()
@@ -170,7 +170,7 @@ fn probe_ms(history: &History, counter: &str) -> Option<f64> {
 
 /// Returns the orders per second in a slice, or until the stock sold out.
 pub(super) fn throughput(history: &History) -> Option<f64> {
-    if history.trial.is_slice() {
+    if history.trial.workload().is_slice() {
         return slice::throughput(history);
     }
     Some(history.booked() / history.selling_s()?)
@@ -184,7 +184,7 @@ pub(super) fn intake(history: &History) -> Option<f64> {
 
 /// Returns the average number of cores that one of this process's CPU counters shows.
 fn own_cores(history: &History, counter: &str) -> Option<f64> {
-    if history.trial.is_slice() {
+    if history.trial.workload().is_slice() {
         return slice::own_cores(history, counter);
     }
     let cores = history.work(Phase::Selling, &["buyers"], counter)?

@@ -29,7 +29,7 @@ use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::plan::{Deduction, Front, Variant};
+use crate::harness::bench::plan::{Deduction, Design, Front, Variant};
 use crate::harness::bench::services::design_of;
 use crate::service::store::Store;
 use crate::service::strategy::{Applied, Servers, Substitute};
@@ -76,8 +76,8 @@ impl Substitute for Ordinary {
         if order.units() != 1 {
             return Err(Refusal::invalid("an ordinary transaction sells one unit"));
         }
-        let parts = design_of(activity.id).and_then(Variant::parts);
-        let (front, deduction) = parts.ok_or(Refusal::Internal)?;
+        let design = design_of(activity.id).and_then(Variant::design);
+        let Design { front, deduction } = design.ok_or(Refusal::Internal)?;
         let purchase = Purchase {
             deduction,
             shop: self,
@@ -99,12 +99,13 @@ impl Substitute for Ordinary {
 
     /// The activity's strategy has returned the unit to the database, but not to the front.
     async fn cancelled(&self, servers: &Servers, order: &Order) -> Result<(), Refusal> {
-        match design_of(order.activity_id).and_then(Variant::parts) {
-            Some((Front::Lua, _)) => {
+        let design = design_of(order.activity_id).and_then(Variant::design);
+        match design.map(|it| it.front) {
+            Some(Front::Lua) => {
                 buyer_set::remove(servers.redis(StrategyKind::RedisLua)?, order).await?;
             }
-            Some((Front::Flag, _)) => self.flags.clear(order.activity_id, &order.lines[0].sku),
-            Some((Front::None | Front::Read, _)) | None => {}
+            Some(Front::Flag) => self.flags.clear(order.activity_id, &order.lines[0].sku),
+            Some(Front::None | Front::Read) | None => {}
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! such a run, variants and ordinary transactions have a slice in every second block too.
 
 mod conditions;
+mod design;
 mod options;
 mod ordinary;
 mod product;
@@ -14,6 +15,7 @@ mod target;
 mod trial;
 mod variant;
 mod vary;
+mod workload;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -29,6 +31,7 @@ use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
 
 pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS};
+pub(crate) use self::design::{Contention, Deduction, Design, Front};
 pub(crate) use self::options::{
     ALPHA_FIELD, CompareOptions, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, OwnSale, PROCESSES,
 };
@@ -36,12 +39,12 @@ pub(crate) use self::ordinary::EXTRA_STATEMENTS_MAX;
 pub(crate) use self::product::Product;
 pub(crate) use self::stages::UNLIMITED_STOCK;
 pub(crate) use self::target::{Target, TargetOptions, parse_url};
+pub(crate) use self::trial::Complexity;
 pub use self::trial::Trial;
-pub(crate) use self::trial::{Complexity, SATURATION_PERCENT};
 pub use self::variant::Variant;
-pub(crate) use self::variant::{Deduction, Front};
 pub(crate) use self::vary::Parameter;
 pub use self::vary::Vary;
+pub(crate) use self::workload::{Purpose, Workload};
 
 /// The name of the negative control, which sells without a lock. If it does not oversell, the
 /// workload exposes no races and the run is not valid.

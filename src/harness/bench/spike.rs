@@ -51,7 +51,7 @@ struct Attempts {
 
 /// Returns the time after which the sale of `trial` is stopped.
 pub(crate) fn time_limit(trial: &Trial) -> Duration {
-    if trial.is_spike() {
+    if trial.workload().checks_model() {
         SPIKE_LIMIT
     } else {
         SALE_LIMIT
@@ -150,7 +150,7 @@ impl Spike<'_> {
             let request = self.services.attempt_since(sent, &sale, via, &purchase);
             let attempt = tokio::select! {
                 attempt = request => attempt,
-                () = sleep_until(self.stop_at), if self.record.trial.is_spike() => {
+                () = sleep_until(self.stop_at), if self.record.trial.workload().checks_model() => {
                     return attempts.leave_open(self.record, sent, None);
                 }
             };

@@ -6,7 +6,7 @@
 
 use std::collections::HashSet;
 
-use crate::harness::bench::plan::PROCESSES;
+use crate::harness::bench::plan::{PROCESSES, Workload};
 use crate::harness::bench::stats::{self, LogMean};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Difference, Outcome, Row, Run, THROUGHPUT, Value};
@@ -141,7 +141,7 @@ fn fixed_conditions(run: &Run) -> [(&'static str, f64); 4] {
 pub(super) fn section(run: &Run, baseline: &Run) -> Section {
     let pairs: Vec<_> = run
         .rows_without_faults()
-        .filter(|row| !row.trial.is_twin && !row.trial.is_spike())
+        .filter(|row| !row.trial.is_twin && !row.trial.workload().checks_model())
         .filter_map(|new| {
             Some(Pair {
                 new,
@@ -191,7 +191,12 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
 /// trials have no counterpart, because they do not measure performance, and neither has a step
 /// towards saturation, because its slices are too few to compare.
 pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
-    if row.is_control() || row.trial.pay_window_s.is_some() || row.trial.is_saturation_step() {
+    if row.is_control()
+        || matches!(
+            row.trial.workload(),
+            Workload::Expiry | Workload::SaturationStep
+        )
+    {
         return None;
     }
     baseline

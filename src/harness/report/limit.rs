@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use super::baseline::counterpart;
 use crate::harness::bench::metrics;
+use crate::harness::bench::plan::{Purpose, Workload};
 use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
 use crate::service::logging::print_notice;
 
@@ -130,17 +131,16 @@ impl Limit {
 
     fn applies_to(&self, row: &Row) -> bool {
         let trial = &row.trial;
-        let is_representative = match trial.lasts_ms {
-            None if trial.is_whole_flow => {
-                metrics::FLOW.iter().any(|flow| flow.name == self.metric)
+        let is_representative = match trial.workload() {
+            Workload::SellOut | Workload::Fault | Workload::Sale(Purpose::Own) => true,
+            Workload::WholeFlow => metrics::FLOW.iter().any(|flow| flow.name == self.metric),
+            Workload::Latency { percent } => {
+                percent == TYPICAL_LOAD_PERCENT && trial.varied.is_none()
             }
-            None => trial.pay_window_s.is_none(),
-            Some(_) if trial.is_own_sale() => true,
-            Some(_) if trial.varied.is_some() => false,
-            // A capacity ramp ends in overload, so its other metrics are not representative.
-            Some(_) => {
-                trial.load_percent == Some(TYPICAL_LOAD_PERCENT)
-                    || self.metric == metrics::CAPACITY.name
+            // A ramp ends in overload, so its other metrics are not representative.
+            Workload::Ramp => self.metric == metrics::CAPACITY.name && trial.varied.is_none(),
+            Workload::Slice | Workload::SaturationStep | Workload::Sale(_) | Workload::Expiry => {
+                false
             }
         };
         let matches_strategy = trial.qualified_strategy() == self.subject && is_representative;

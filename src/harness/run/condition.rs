@@ -120,7 +120,8 @@ impl Run {
     /// Returns the main rows under `condition`, including the A/A run and ordinary transactions.
     pub(crate) fn rows_at(&self, condition: Condition) -> impl Iterator<Item = &Row> {
         let others = self.loads.iter().filter(|row| {
-            !row.is_load_test() && (row.trial.is_ordinary() || row.trial.varied.is_some())
+            !row.trial.workload().is_load_test()
+                && (row.trial.is_ordinary() || row.trial.varied.is_some())
         });
         let rows = self.results.iter().chain(&self.curves).chain(others);
         rows.filter(move |row| Condition::of(row) == condition)

@@ -9,7 +9,7 @@ use super::{Row, Run};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
-use crate::harness::bench::plan::{CONTROL, Database, Servers};
+use crate::harness::bench::plan::{CONTROL, Database, Servers, Workload};
 use crate::harness::bench::run_directory::RUNNING_FIELD;
 use crate::harness::bench::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
 use crate::harness::server::Facts;
@@ -59,7 +59,7 @@ impl Run {
         let has_expiry_trial = self
             .loads
             .iter()
-            .any(|row| row.trial.pay_window_s.is_some());
+            .any(|row| row.trial.workload() == Workload::Expiry);
         // A plan that names only the control has no expiry trial.
         let has_subject =
             self.choices().next().is_some() || self.plan["strategies"] != json!([CONTROL]);

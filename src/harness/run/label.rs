@@ -4,6 +4,7 @@ use super::fault::Expectation;
 use super::row::Row;
 use super::value::format_number;
 use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX, Guard};
+use crate::harness::bench::plan::{Purpose, Workload};
 use crate::harness::text::{Text, by_id, text};
 
 impl Row {
@@ -15,32 +16,33 @@ impl Row {
         if trial.is_twin {
             label = text!("row-repeat", row = label);
         }
-        if trial.is_saturation_step() {
-            label = Text::list([label, text!("setup-clients", count = trial.crowd)]);
-        } else if trial.is_map_check() {
-            let rate = format_number(trial.rate.unwrap_or_default());
-            label = Text::list([
+        label = match trial.workload() {
+            Workload::SaturationStep => {
+                Text::list([label, text!("setup-clients", count = trial.crowd)])
+            }
+            Workload::Sale(Purpose::MapCheck) => Text::list([
                 label,
                 text!("setup-stock", count = format_number(trial.stock.into())),
-                text!("setup-rate", rate = rate),
-            ]);
-        } else if trial.is_spike() {
-            label = text!("row-spike", row = label);
-        } else if let Some(percent) = trial.load_percent {
-            label = Text::list([label, format!("{percent} %").into()]);
-        } else if trial.is_whole_flow {
-            label = text!("row-flow", row = label);
-        } else if trial.lasts_ms.is_some() && !trial.is_slice() && !trial.is_own_sale() {
-            label = text!("row-ramp", row = label);
-        }
+                text!(
+                    "setup-rate",
+                    rate = format_number(trial.rate.unwrap_or_default())
+                ),
+            ]),
+            Workload::Sale(Purpose::Spike) => text!("row-spike", row = label),
+            Workload::Latency { percent } => Text::list([label, format!("{percent} %").into()]),
+            Workload::WholeFlow => text!("row-flow", row = label),
+            Workload::Ramp => text!("row-ramp", row = label),
+            Workload::Expiry => text!("row-unpaid", row = label),
+            Workload::Sale(Purpose::Own)
+            | Workload::SellOut
+            | Workload::Slice
+            | Workload::Fault => label,
+        };
         if let Some((parameter, value)) = &trial.varied {
             label = Text::list([label, format!("{parameter} {value}").into()]);
         }
         if let Some(fault) = self.fault_label() {
             label = text!("row-fault", row = label, fault = fault);
-        }
-        if trial.pay_window_s.is_some() {
-            label = text!("row-unpaid", row = label);
         }
         label
     }

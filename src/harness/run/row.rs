@@ -25,7 +25,7 @@ use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{self, Answer, Event, EventKind};
 use crate::harness::bench::lifecycle::FAILURE_PREFIX;
 use crate::harness::bench::metrics::{self, TYPICAL_LOAD_PERCENT};
-use crate::harness::bench::plan::{Arrivals, CONTROL, Product, Trial};
+use crate::harness::bench::plan::{CONTROL, Product, Trial, Workload};
 use crate::harness::bench::stats;
 use crate::harness::text::Text;
 
@@ -111,12 +111,10 @@ impl Row {
     pub fn is_client_bound(&self) -> bool {
         let exceeds = |name, max| self.figure(name).is_some_and(|value| value > max);
         // Near saturation, requests are always sent late, so the delay is not evidence there.
-        let is_near_saturation = self.trial.lasts_ms.is_some()
-            && !self.trial.is_own_sale()
-            && self
-                .trial
-                .load_percent
-                .is_none_or(|percent| percent > TYPICAL_LOAD_PERCENT);
+        let is_near_saturation = match self.trial.workload() {
+            Workload::Latency { percent } => percent > TYPICAL_LOAD_PERCENT,
+            other => other.is_slice() || other.is_load_test(),
+        };
 
         let p99_ms = self.worst_p99_ms().or(self.figure("booked_p99_ms"));
         let delay_max_ms = SEND_DELAY_MAX_MS.max(p99_ms.unwrap_or_default() * SEND_DELAY_SHARE_MAX);
@@ -124,7 +122,7 @@ impl Row {
         let slip_max_ms = SCHEDULE_SLIP_MS.max(arrivals_ms * SCHEDULE_SLIP_SHARE_MAX);
 
         exceeds("buyers_cores", CLIENT_CORES_MAX)
-            || (self.trial.has_fixed_buyers() && exceeds("late_p99_ms", slip_max_ms))
+            || (self.trial.workload().is_sale() && exceeds("late_p99_ms", slip_max_ms))
             || (!is_near_saturation && exceeds("late_p99_ms", delay_max_ms))
     }
 
@@ -182,13 +180,13 @@ impl Row {
     fn new(name: String, mut journals: Vec<StoredJournal>) -> Self {
         journals.sort_by_cached_key(|journal| {
             (
-                journal.trial.is_slice(),
+                journal.trial.workload().is_slice(),
                 journal.history().is_refusal_slice(),
             )
         });
         let all: Vec<_> = journals.iter().map(StoredJournal::history).collect();
         let (trials, slices) =
-            all.split_at(all.partition_point(|history| !history.trial.is_slice()));
+            all.split_at(all.partition_point(|history| !history.trial.workload().is_slice()));
         let order_slices = slices.partition_point(|history| !history.is_refusal_slice());
         let histories = if trials.is_empty() {
             &slices[..order_slices.max(1)]
@@ -285,16 +283,8 @@ impl Row {
     /// Returns whether orders share transactions. Runs without slices may predate the queue, which
     /// batches whatever `batch_max` is.
     pub(crate) fn is_batched(&self) -> bool {
-        let has_queue = self.slices > 0 || self.trial.is_own_sale();
+        let has_queue = self.slices > 0 || self.trial.workload().is_own_sale();
         self.trial.batch_max > 1 || (self.trial.booking == Booking::Async && has_queue)
-    }
-
-    /// Returns whether the row is a step towards saturation, a ramp, a latency trial or the spike.
-    pub(crate) fn is_load_test(&self) -> bool {
-        let trial = &self.trial;
-        let is_ramp =
-            trial.lasts_ms.is_some() && trial.rate.is_some() && trial.arrivals == Arrivals::Stairs;
-        is_ramp || trial.load_percent.is_some()
     }
 
     /// Returns the highest sustainable orders per second, if this row is a capacity ramp.

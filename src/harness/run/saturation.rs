@@ -3,6 +3,7 @@
 use super::{Row, Run, Value};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::metrics::SATURATION_GAIN_MIN;
+use crate::harness::bench::plan::Workload;
 
 /// With fewer clients, a row or lock can stand idle while they make their other round trips.
 const SLICE_CLIENTS_MIN: u16 = 16;
@@ -21,7 +22,9 @@ pub(crate) struct Saturation<'a> {
 impl Run {
     /// Returns `None` unless the run raised the clients of `row`'s configuration and condition.
     pub(crate) fn saturation<'a>(&'a self, row: &'a Row) -> Option<Saturation<'a>> {
-        let is_step = |step: &&Row| step.trial.is_saturation_step() && step.has_setting_of(row);
+        let is_step = |step: &&Row| {
+            step.trial.workload() == Workload::SaturationStep && step.has_setting_of(row)
+        };
         let mut steps: Vec<_> = std::iter::once(row)
             .chain(self.loads.iter().filter(is_step))
             .filter_map(|step| Some((step, step.intake()?)))

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::{Row, Run};
+use crate::harness::bench::plan::{Purpose, Workload};
 
 const LOSER_P99: &str = "loser_p99_ms";
 /// A database that answers 99% of the losers within this time needs nothing in front of it.
@@ -36,7 +37,7 @@ impl Run {
         let mut rows: Vec<_> = self
             .loads
             .iter()
-            .filter(|row| row.trial.is_spike() && !row.trial.is_map_check())
+            .filter(|row| row.trial.workload() == Workload::Sale(Purpose::Spike))
             .collect();
         rows.sort_by_key(|row| (row.is_batched(), row.trial.complexity()));
         rows
@@ -46,7 +47,7 @@ impl Run {
     pub(crate) fn map_checks(&self) -> Vec<&Row> {
         self.loads
             .iter()
-            .filter(|row| row.trial.is_map_check())
+            .filter(|row| row.trial.workload() == Workload::Sale(Purpose::MapCheck))
             .collect()
     }
 

@@ -64,7 +64,7 @@ impl Assessment<'_> {
 
 impl<'a> Candidate<'a> {
     pub(crate) fn assess(&self) -> Assessment<'a> {
-        if self.row.trial.is_own_sale() {
+        if self.row.trial.workload().is_own_sale() {
             let is_same = self.requirements.differences_from_sale(self.run).is_empty();
             return if is_same {
                 self.judge(self.row)
@@ -218,7 +218,10 @@ impl<'a> Candidate<'a> {
             && self.limit_s() <= WAIT_MAX_S;
         let rows = self.run.loads.iter();
         rows.filter(move |row| {
-            applies && row.trial.is_spike() && row.has_setting_of(measured) && !row.is_disturbed
+            applies
+                && row.trial.workload().checks_model()
+                && row.has_setting_of(measured)
+                && !row.is_disturbed
         })
         .filter_map(|row| Some((row.trial.demand()?, row)))
     }

@@ -2,7 +2,7 @@
 
 use super::Candidate;
 use crate::harness::bench::ordinary::CONNECTIONS_MAX;
-use crate::harness::bench::plan::{Deduction, Front};
+use crate::harness::bench::plan::{Contention, Deduction, Front};
 use crate::harness::run::{Row, format_number};
 use crate::harness::text::{Text, text};
 
@@ -121,15 +121,13 @@ impl Candidate<'_> {
         let measured = self.run.extra_statements();
         let extra = self.unmeasured_statements();
         let order_ms = 1e3 / rate.per_s;
-        let order_ms = match self.row.trial.deduction() {
-            _ if extra == 0.0 || !self.row.trial.is_ordinary() => return rate,
-            // The statements run before the row is locked.
-            Some(Deduction::UpdateLast) => return rate,
-            // Orders run concurrently, and each occupies its row and its connection for longer.
-            Some(Deduction::Buckets | Deduction::InsertOnly) => {
+        let contention = self.row.trial.deduction().map(|it| it.facts().contention);
+        let order_ms = match contention.filter(|_| extra > 0.0) {
+            None | Some(Contention::Commit) => return rate,
+            Some(Contention::Spread) => {
                 order_ms * (1.0 + extra / (BUCKET_ROUND_TRIPS + f64::from(measured)))
             }
-            _ => order_ms + extra * (rtt_ms + STATEMENT_MS),
+            Some(Contention::Whole) => order_ms + extra * (rtt_ms + STATEMENT_MS),
         };
         Rate {
             per_s: 1e3 / order_ms,

@@ -72,9 +72,13 @@ fn plan(slice: Trial, stock: u32) -> Trial {
         duration += FLAG_LIFETIME;
         units = stock.min(FLAG_STOCK_MAX);
     }
-    let clients = match slice.front() {
-        Some(Front::None | Front::Read) => slice.crowd,
-        Some(Front::Flag | Front::Lua) | None => slice.crowd.saturating_mul(CLIENTS_FACTOR),
+    let clients = if slice
+        .front()
+        .is_some_and(|it| it.facts().losers_need_connection)
+    {
+        slice.crowd
+    } else {
+        slice.crowd.saturating_mul(CLIENTS_FACTOR)
     };
     Trial {
         crowd: usize::from(clients).min(open_files::requests_max()) as u16,

@@ -6,7 +6,7 @@ use super::deployment::Deployment;
 use super::finalists::Contender;
 use super::slice;
 use crate::harness::bench::metrics::{self, SATURATION_GAIN_MIN};
-use crate::harness::bench::plan::{SATURATION_PERCENT, Trial};
+use crate::harness::bench::plan::{Trial, Workload};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::{open_files, stats};
 use crate::harness::lab::LabError;
@@ -37,7 +37,7 @@ pub(super) async fn run(
         let step = Trial {
             crowd: clients,
             lasts_ms: Some(SLICE_MS),
-            load_percent: Some(SATURATION_PERCENT),
+            load_percent: Workload::SaturationStep.load_percent(),
             ..contender.trial.clone()
         };
         // One purchase per client opens the connections. Without batching, that hardly matters.

@@ -48,7 +48,7 @@ fn has_all_cpu_counters(history: &History) -> bool {
 
 /// Divides a resource counter by the number of orders, if the trial is a slice or sold out.
 fn per_order(history: &History, names: &[&str], unit: &str) -> Part {
-    let orders = if history.trial.is_slice() {
+    let orders = if history.trial.workload().is_slice() {
         slice::orders(history)
     } else {
         history.is_sold_out().then(|| history.booked())

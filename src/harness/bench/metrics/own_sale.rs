@@ -105,7 +105,8 @@ pub(crate) fn served_p99_s(history: &History) -> Option<f64> {
 pub(crate) fn sales_s(history: &History) -> Vec<f64> {
     let buyers = history
         .trial
-        .has_fixed_buyers()
+        .workload()
+        .is_sale()
         .then(|| Buyers::of(history));
     let mut sold_at_s = buyers.flatten().map(|it| it.sold_at_s).unwrap_or_default();
     sold_at_s.sort_unstable_by(f64::total_cmp);
@@ -115,7 +116,8 @@ pub(crate) fn sales_s(history: &History) -> Vec<f64> {
 fn of(history: &History, metric: impl Fn(Buyers) -> Option<f64>) -> Part {
     let buyers = history
         .trial
-        .has_fixed_buyers()
+        .workload()
+        .is_sale()
         .then(|| Buyers::of(history));
     Mean(buyers.flatten().and_then(metric))
 }

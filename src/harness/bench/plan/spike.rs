@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::trial::{MAP_CHECK_PERCENT, SPIKE_PERCENT};
-use super::{Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Parameter, Trial, Variant};
+use super::{
+    Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Parameter, Purpose, Trial, Variant, Workload,
+};
 use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::queueing::{ARRIVALS_S, Demand};
@@ -79,7 +80,7 @@ impl CompareOptions {
             block: 0,
             stock: demand.units as u32,
             rate: Some(demand.buyers_per_s),
-            load_percent: Some(MAP_CHECK_PERCENT),
+            load_percent: Workload::Sale(Purpose::MapCheck).load_percent(),
             ..self.spike(design)
         }
     }
@@ -92,7 +93,7 @@ impl CompareOptions {
             rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS_S),
             arrivals: Arrivals::Poisson,
             lasts_ms: Some((ARRIVALS_S * 1e3) as u64),
-            load_percent: Some(SPIKE_PERCENT),
+            load_percent: Workload::Sale(Purpose::Spike).load_percent(),
             ..finalist.clone()
         };
         if self.adds_cross_zone_rows() {

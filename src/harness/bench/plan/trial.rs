@@ -4,17 +4,10 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Arrivals, Database, Deduction, Front, Variant, guard_name};
+use super::{Arrivals, Database, Deduction, Design, Front, Purpose, Variant, Workload, guard_name};
 use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::{Server, StrategyKind};
 use crate::harness::bench::queueing::Demand;
-
-/// The value of [`Trial::load_percent`] that marks a slice as a step towards saturation.
-pub(crate) const SATURATION_PERCENT: u8 = 100;
-/// The value of [`Trial::load_percent`] that marks the spike, whose load is far beyond capacity.
-pub(super) const SPIKE_PERCENT: u8 = u8::MAX;
-/// The value of [`Trial::load_percent`] that marks a further spike, which checks a cell of the map.
-pub(super) const MAP_CHECK_PERCENT: u8 = SPIKE_PERCENT - 1;
 
 /// The parameters of one sale. They form the first line of its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -80,7 +73,7 @@ pub(crate) struct Complexity {
     nodes: usize,
     /// The position in the list of strategies, which starts with the simplest.
     strategy: usize,
-    variant: Option<Variant>,
+    design: Option<Design>,
     is_async: bool,
     /// Batching is the service's default, so it needs no configuration.
     batch_max: Reverse<u16>,
@@ -119,19 +112,22 @@ impl Trial {
     /// of the report.
     pub fn name(&self) -> String {
         let repeat = if self.is_twin { " (again)" } else { "" };
-        let load = match self.load_percent {
-            Some(_) if self.is_slice() => format!(", {} clients", self.crowd),
-            Some(SPIKE_PERCENT) => ", spike".to_string(),
-            Some(MAP_CHECK_PERCENT) => format!(
+        let load = match self.workload() {
+            Workload::SaturationStep => format!(", {} clients", self.crowd),
+            Workload::Sale(Purpose::Spike) => ", spike".to_string(),
+            Workload::Sale(Purpose::MapCheck) => format!(
                 ", {} units at {}/s",
                 self.stock,
                 self.rate.unwrap_or_default()
             ),
-            Some(percent) => format!(", {percent} %"),
-            None if self.is_whole_flow => ", whole flow".to_string(),
-            None if self.is_own_sale() => String::new(),
-            None if self.lasts_ms.is_some() && self.rate.is_some() => ", stairs".to_string(),
-            None => String::new(),
+            Workload::Latency { percent } => format!(", {percent} %"),
+            Workload::WholeFlow => ", whole flow".to_string(),
+            Workload::Ramp => ", stairs".to_string(),
+            Workload::Sale(Purpose::Own)
+            | Workload::SellOut
+            | Workload::Slice
+            | Workload::Expiry
+            | Workload::Fault => String::new(),
         };
         let varied = self
             .varied
@@ -149,40 +145,6 @@ impl Trial {
             ""
         };
         format!("{}{repeat}{load}{varied}{fault}{unpaid}", self.way())
-    }
-
-    /// Returns whether this is a *slice*: a short, timed closed loop that measures the throughput
-    /// of the sell-out trial with the same name.
-    pub(crate) fn is_slice(&self) -> bool {
-        self.lasts_ms.is_some() && self.rate.is_none() && self.fault.is_none()
-    }
-
-    /// Returns whether this slice belongs to the search for a saturation rate.
-    pub(crate) fn is_saturation_step(&self) -> bool {
-        self.is_slice() && self.load_percent == Some(SATURATION_PERCENT)
-    }
-
-    /// Returns whether this is a reader's own sale, to which a fixed number of buyers come.
-    pub(crate) fn is_own_sale(&self) -> bool {
-        self.lasts_ms.is_some()
-            && self.rate.is_some()
-            && self.arrivals != Arrivals::Stairs
-            && self.load_percent.is_none()
-            && self.fault.is_none()
-    }
-
-    /// Returns whether this is a *spike*: an oversubscribed sale of a default comparison.
-    pub(crate) fn is_spike(&self) -> bool {
-        self.load_percent == Some(SPIKE_PERCENT) || self.is_map_check()
-    }
-
-    pub(crate) fn is_map_check(&self) -> bool {
-        self.load_percent == Some(MAP_CHECK_PERCENT)
-    }
-
-    /// Returns whether a fixed number of buyers compete for a limited stock in an open loop.
-    pub(crate) fn has_fixed_buyers(&self) -> bool {
-        self.is_own_sale() || self.is_spike()
     }
 
     /// Returns the number of buyers that a timed open loop schedules.
@@ -223,14 +185,18 @@ impl Trial {
         self.variant.is_some_and(Variant::is_ordinary)
     }
 
+    pub(crate) fn design(&self) -> Option<Design> {
+        self.variant?.design()
+    }
+
     /// Returns the front of an ordinary transaction.
     pub(crate) fn front(&self) -> Option<Front> {
-        self.variant?.parts().map(|(front, _)| front)
+        Some(self.design()?.front)
     }
 
     /// Returns the deduction of an ordinary transaction.
     pub(crate) fn deduction(&self) -> Option<Deduction> {
-        self.variant?.parts().map(|(_, deduction)| deduction)
+        Some(self.design()?.deduction)
     }
 
     /// Returns whether Redis is the only stock check.
@@ -246,8 +212,10 @@ impl Trial {
                 Some(Server::Zookeeper | Server::Etcd) => 3,
                 Some(Server::Redlock) => 5,
             },
-            strategy: self.kind() as usize,
-            variant: self.variant,
+            strategy: self
+                .deduction()
+                .map_or(self.kind(), |it| it.facts().ranks_as) as usize,
+            design: self.design(),
             is_async: self.booking == Booking::Async,
             batch_max: Reverse(self.batch_max),
         }

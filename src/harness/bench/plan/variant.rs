@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::IntoEnumIterator;
 
+use super::{Deduction, Design, Front};
 use crate::domain::strategy::StrategyKind;
 
 /// A design with the load that shows its effect, the default design under that same load, or an
@@ -89,81 +90,78 @@ pub enum Variant {
     LuaRedisLock,
 }
 
-/// The part of an ordinary transaction that turns losers away.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Front {
-    None,
-    Read,
-    Flag,
-    Lua,
-}
-
-/// The part of an ordinary transaction that books winners.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Deduction {
-    UpdateFirst,
-    UpdateLast,
-    ForUpdate,
-    Version,
-    Buckets,
-    RedisLock,
-    /// The front has deducted the unit in Redis, so the database only inserts the order.
-    InsertOnly,
+struct Facts {
+    strategy: StrategyKind,
+    needs_redis: bool,
+    design: Option<Design>,
 }
 
 impl Variant {
-    /// Returns the strategy that the variant is tested with.
-    ///
-    /// Under an ordinary transaction, it only lays out the stock, and handles cancellations.
-    pub(crate) fn strategy(self) -> StrategyKind {
-        match (self, self.parts().map(|(_, deduction)| deduction)) {
-            (Self::ActivityLock | Self::SkuLocks, _) => StrategyKind::RedisSetNx,
-            (Self::Gate, _) | (_, Some(Deduction::Version)) => StrategyKind::DbVersion,
-            (_, Some(Deduction::ForUpdate)) => StrategyKind::DbForUpdate,
-            (_, Some(Deduction::Buckets)) => StrategyKind::DbBuckets,
-            _ => StrategyKind::DbConditionalUpdate,
+    fn facts(self) -> Facts {
+        let option_of = |strategy| Facts {
+            strategy,
+            needs_redis: false,
+            design: None,
+        };
+        let option_in_redis = |strategy| Facts {
+            needs_redis: true,
+            ..option_of(strategy)
+        };
+        let ordinary = |front, deduction| {
+            let design = Design { front, deduction };
+            Facts {
+                strategy: design.deduction.facts().stored_as,
+                needs_redis: design.needs_redis(),
+                design: Some(design),
+            }
+        };
+        match self {
+            Self::ActivityLock | Self::SkuLocks => option_of(StrategyKind::RedisSetNx),
+            Self::Gate => option_in_redis(StrategyKind::DbVersion),
+            Self::SharedLimits => option_in_redis(StrategyKind::DbConditionalUpdate),
+            Self::DeductOnOrder | Self::DeductOnPayment => {
+                option_of(StrategyKind::DbConditionalUpdate)
+            }
+            Self::UpdateFirst => ordinary(Front::None, Deduction::UpdateFirst),
+            Self::UpdateLast => ordinary(Front::None, Deduction::UpdateLast),
+            Self::ForUpdate => ordinary(Front::None, Deduction::ForUpdate),
+            Self::Version => ordinary(Front::None, Deduction::Version),
+            Self::Buckets => ordinary(Front::None, Deduction::Buckets),
+            Self::RedisLock => ordinary(Front::None, Deduction::RedisLock),
+            Self::ReadUpdateFirst => ordinary(Front::Read, Deduction::UpdateFirst),
+            Self::ReadFirst => ordinary(Front::Read, Deduction::UpdateLast),
+            Self::ReadForUpdate => ordinary(Front::Read, Deduction::ForUpdate),
+            Self::ReadVersion => ordinary(Front::Read, Deduction::Version),
+            Self::ReadBuckets => ordinary(Front::Read, Deduction::Buckets),
+            Self::ReadRedisLock => ordinary(Front::Read, Deduction::RedisLock),
+            Self::FlagUpdateFirst => ordinary(Front::Flag, Deduction::UpdateFirst),
+            Self::FlagUpdateLast => ordinary(Front::Flag, Deduction::UpdateLast),
+            Self::FlagForUpdate => ordinary(Front::Flag, Deduction::ForUpdate),
+            Self::FlagVersion => ordinary(Front::Flag, Deduction::Version),
+            Self::FlagBuckets => ordinary(Front::Flag, Deduction::Buckets),
+            Self::FlagRedisLock => ordinary(Front::Flag, Deduction::RedisLock),
+            Self::LuaUpdateFirst => ordinary(Front::Lua, Deduction::UpdateFirst),
+            Self::LuaGate => ordinary(Front::Lua, Deduction::UpdateLast),
+            Self::LuaForUpdate => ordinary(Front::Lua, Deduction::ForUpdate),
+            Self::LuaVersion => ordinary(Front::Lua, Deduction::Version),
+            Self::LuaBuckets => ordinary(Front::Lua, Deduction::Buckets),
+            Self::LuaRedisLock => ordinary(Front::Lua, Deduction::RedisLock),
+            Self::Lua => ordinary(Front::Lua, Deduction::InsertOnly),
         }
     }
 
-    /// Returns the two parts of an ordinary transaction.
-    pub(crate) fn parts(self) -> Option<(Front, Deduction)> {
-        Some(match self {
-            Self::ActivityLock
-            | Self::SkuLocks
-            | Self::Gate
-            | Self::SharedLimits
-            | Self::DeductOnOrder
-            | Self::DeductOnPayment => return None,
-            Self::UpdateFirst => (Front::None, Deduction::UpdateFirst),
-            Self::UpdateLast => (Front::None, Deduction::UpdateLast),
-            Self::ForUpdate => (Front::None, Deduction::ForUpdate),
-            Self::Version => (Front::None, Deduction::Version),
-            Self::Buckets => (Front::None, Deduction::Buckets),
-            Self::RedisLock => (Front::None, Deduction::RedisLock),
-            Self::ReadUpdateFirst => (Front::Read, Deduction::UpdateFirst),
-            Self::ReadFirst => (Front::Read, Deduction::UpdateLast),
-            Self::ReadForUpdate => (Front::Read, Deduction::ForUpdate),
-            Self::ReadVersion => (Front::Read, Deduction::Version),
-            Self::ReadBuckets => (Front::Read, Deduction::Buckets),
-            Self::ReadRedisLock => (Front::Read, Deduction::RedisLock),
-            Self::FlagUpdateFirst => (Front::Flag, Deduction::UpdateFirst),
-            Self::FlagUpdateLast => (Front::Flag, Deduction::UpdateLast),
-            Self::FlagForUpdate => (Front::Flag, Deduction::ForUpdate),
-            Self::FlagVersion => (Front::Flag, Deduction::Version),
-            Self::FlagBuckets => (Front::Flag, Deduction::Buckets),
-            Self::FlagRedisLock => (Front::Flag, Deduction::RedisLock),
-            Self::LuaUpdateFirst => (Front::Lua, Deduction::UpdateFirst),
-            Self::LuaGate => (Front::Lua, Deduction::UpdateLast),
-            Self::LuaForUpdate => (Front::Lua, Deduction::ForUpdate),
-            Self::LuaVersion => (Front::Lua, Deduction::Version),
-            Self::LuaBuckets => (Front::Lua, Deduction::Buckets),
-            Self::LuaRedisLock => (Front::Lua, Deduction::RedisLock),
-            Self::Lua => (Front::Lua, Deduction::InsertOnly),
-        })
+    /// Returns the strategy that the variant is tested with.
+    pub(crate) fn strategy(self) -> StrategyKind {
+        self.facts().strategy
+    }
+
+    /// Returns the design, if this is an ordinary transaction.
+    pub(crate) fn design(self) -> Option<Design> {
+        self.facts().design
     }
 
     pub(crate) fn is_ordinary(self) -> bool {
-        self >= Self::UpdateFirst
+        self.design().is_some()
     }
 
     /// Returns the designs of ordinary transactions.
@@ -174,18 +172,25 @@ impl Variant {
     /// Returns the ordinary transactions of a default run: each deduction alone, `update-last` behind
     /// a read and behind Lua, and buckets behind each front.
     pub(crate) fn default_ordinary() -> impl Iterator<Item = Self> {
-        let pairs = [Self::ReadBuckets, Self::FlagBuckets, Self::LuaBuckets];
-        Self::ordinary()
-            .filter(|design| *design <= Self::LuaGate)
-            .chain(pairs)
+        [
+            Self::UpdateFirst,
+            Self::UpdateLast,
+            Self::ForUpdate,
+            Self::Version,
+            Self::Buckets,
+            Self::RedisLock,
+            Self::Lua,
+            Self::ReadFirst,
+            Self::LuaGate,
+            Self::ReadBuckets,
+            Self::FlagBuckets,
+            Self::LuaBuckets,
+        ]
+        .into_iter()
     }
 
     pub(crate) fn needs_redis(self) -> bool {
-        matches!(self, Self::Gate | Self::SharedLimits)
-            || matches!(
-                self.parts(),
-                Some((Front::Lua, _) | (_, Deduction::RedisLock))
-            )
+        self.facts().needs_redis
     }
 
     pub(crate) fn has_several_skus(self) -> bool {

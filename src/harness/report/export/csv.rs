@@ -5,7 +5,7 @@ use std::io;
 use serde::{Serialize, Serializer};
 
 use crate::domain::activity::Booking;
-use crate::harness::bench::plan::Database;
+use crate::harness::bench::plan::{Database, Purpose, Workload};
 use crate::harness::run::Run;
 
 #[derive(Serialize)]
@@ -51,14 +51,11 @@ pub(in crate::harness::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
         for row in rows {
             for (metric, value) in &row.figures {
                 writer.serialize(Record {
-                    group: if row.trial.is_map_check() {
-                        "map_checks"
-                    } else if row.trial.is_spike() {
-                        "spike"
-                    } else if group == "loads" && row.trial.is_ordinary() {
-                        "ordinary"
-                    } else {
-                        group
+                    group: match row.trial.workload() {
+                        Workload::Sale(Purpose::MapCheck) => "map_checks",
+                        Workload::Sale(Purpose::Spike) => "spike",
+                        _ if group == "loads" && row.trial.is_ordinary() => "ordinary",
+                        _ => group,
                     },
                     name: Inert(&row.name),
                     strategy: Inert(&row.trial.strategy),

@@ -21,7 +21,7 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
     let (ordinary, loads): (Vec<_>, Vec<_>) = run
         .loads
         .iter()
-        .filter(|row| !row.trial.is_spike())
+        .filter(|row| !row.trial.workload().checks_model())
         .partition(|row| row.trial.is_ordinary());
     let ordinary: Json = ordinary.iter().map(|row| result(run, row)).collect();
     let requirements = SaleRequirements::of(run);

@@ -8,6 +8,14 @@ use crate::harness::run::Row;
 use crate::harness::text::{Text, by_id, text};
 
 pub(super) const JAVA_DIRECTORY: &str = "examples/shops/java/src";
+/// The strategies that have a counterpart in the Java shop, when they are not batched.
+const SIMILAR_JAVA_METHODS: [(StrategyKind, &str); 5] = [
+    (StrategyKind::DbConditionalUpdate, "oneRequest"),
+    (StrategyKind::DbForUpdate, "forUpdate"),
+    (StrategyKind::DbVersion, "version"),
+    (StrategyKind::DbBuckets, "buckets"),
+    (StrategyKind::RedisSetNx, "redisLock"),
+];
 
 /// Says what the design of `row` does, for a reader who does not know its name.
 pub(in crate::harness::report) fn description(row: &Row) -> Text {
@@ -36,25 +44,22 @@ pub(in crate::harness::report) fn java_reference(row: &Row) -> Option<Text> {
 }
 
 pub(super) fn java_methods(trial: &Trial) -> Option<String> {
-    let deduction = match (trial.deduction(), trial.kind()) {
-        _ if trial.is_batched() => return None,
-        (Some(Deduction::UpdateFirst), _) => "updateFirst",
-        (Some(Deduction::UpdateLast), _) => "updateLast",
-        (Some(Deduction::InsertOnly), _) => "lua",
-        (Some(Deduction::RedisLock), _) | (_, StrategyKind::RedisSetNx) => "redisLock",
-        (_, StrategyKind::DbForUpdate) => "forUpdate",
-        (_, StrategyKind::DbVersion) => "version",
-        (_, StrategyKind::DbBuckets) => "buckets",
-        (_, StrategyKind::DbConditionalUpdate) => "oneRequest",
-        _ => return None,
-    };
-    let front = match trial.front() {
-        Some(Front::Read) => "Fronts.read() + ",
-        Some(Front::Flag) => "Fronts.flag() + ",
-        Some(Front::Lua) => "Fronts.lua() + ",
-        Some(Front::None) | None => "",
-    };
-    Some(format!("{front}Designs.{deduction}()"))
+    if let Some(design) = trial.design() {
+        let front = design
+            .front
+            .facts()
+            .java_method
+            .map(|it| format!("Fronts.{it}() + "));
+        let deduction = design.deduction.facts().java_method;
+        return Some(format!(
+            "{}Designs.{deduction}()",
+            front.unwrap_or_default()
+        ));
+    }
+    let (_, method) = SIMILAR_JAVA_METHODS
+        .iter()
+        .find(|(kind, _)| *kind == trial.kind())?;
+    (!trial.is_batched()).then(|| format!("Designs.{method}()"))
 }
 
 /// Says what an ordinary transaction does, in one sentence.

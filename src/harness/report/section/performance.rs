@@ -155,7 +155,7 @@ fn metrics_row(metrics: &[Metric], row: &Row) -> Vec<Cell> {
     }
 
     // Such a sale has a metric for the units that it sold.
-    if row.trial.has_fixed_buyers() {
+    if row.trial.workload().is_sale() {
         sold_out.clear();
     }
 

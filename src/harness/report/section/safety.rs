@@ -58,7 +58,7 @@ pub(super) fn invariants(run: &Run) -> Section {
 
 /// Saturation, latency and sweep trials are numerous, so they are listed only if they did not pass.
 fn is_listed(row: &Row) -> bool {
-    let is_numerous = row.is_load_test() || row.trial.varied.is_some();
+    let is_numerous = row.trial.workload().is_load_test() || row.trial.varied.is_some();
     !is_numerous || row.worst() >= Verdict::Unknown
 }
 

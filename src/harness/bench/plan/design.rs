@@ -1,0 +1,98 @@
+//! The design of an ordinary transaction, and the facts about its two parts.
+
+use crate::domain::strategy::StrategyKind::{
+    self, DbBuckets, DbConditionalUpdate, DbForUpdate, DbVersion, RedisSetNx,
+};
+
+/// Among designs that rank as the same strategy, less is simpler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Design {
+    pub front: Front,
+    pub deduction: Deduction,
+}
+
+/// The part of a design that turns losers away.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Front {
+    None,
+    Read,
+    Flag,
+    Lua,
+}
+
+/// The part of a design that books winners.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Deduction {
+    UpdateFirst,
+    UpdateLast,
+    ForUpdate,
+    Version,
+    Buckets,
+    RedisLock,
+    /// The front has deducted the unit in Redis, so the database only inserts the order.
+    InsertOnly,
+}
+
+/// The part of an order's transaction during which all other orders wait.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Contention {
+    Whole,
+    Commit,
+    /// Orders run concurrently, on several rows or on none.
+    Spread,
+}
+
+pub(crate) struct FrontFacts {
+    /// Its method in the Java shop's `Fronts`.
+    pub java_method: Option<&'static str>,
+    pub losers_need_connection: bool,
+    needs_redis: bool,
+}
+
+pub(crate) struct DeductionFacts {
+    /// Its method in the Java shop's `Designs`.
+    pub java_method: &'static str,
+    /// The strategy in its journals, which only lays out the stock and handles cancellations.
+    pub stored_as: StrategyKind,
+    /// The strategy that is as simple to build, and needs the same server.
+    pub ranks_as: StrategyKind,
+    pub contention: Contention,
+    /// Whether buyers get their units in the order in which they queued.
+    pub is_fifo: bool,
+}
+
+impl Design {
+    pub(crate) fn needs_redis(self) -> bool {
+        self.front.facts().needs_redis || self.deduction.facts().ranks_as == RedisSetNx
+    }
+}
+
+impl Front {
+    #[rustfmt::skip]
+    pub(crate) fn facts(self) -> FrontFacts {
+        let (java_method, losers_need_connection, needs_redis) = match self {
+            Self::None => (None,         true,  false),
+            Self::Read => (Some("read"), true,  false),
+            Self::Flag => (Some("flag"), false, false),
+            Self::Lua  => (Some("lua"),  false, true),
+        };
+        FrontFacts { java_method, losers_need_connection, needs_redis }
+    }
+}
+
+impl Deduction {
+    #[rustfmt::skip]
+    pub(crate) fn facts(self) -> DeductionFacts {
+        use Contention::{Commit, Spread, Whole};
+        let (java_method, stored_as, ranks_as, contention, is_fifo) = match self {
+            Self::UpdateFirst => ("updateFirst", DbConditionalUpdate, DbConditionalUpdate, Whole,  true),
+            Self::UpdateLast  => ("updateLast",  DbConditionalUpdate, DbConditionalUpdate, Commit, true),
+            Self::ForUpdate   => ("forUpdate",   DbForUpdate,         DbForUpdate,         Whole,  true),
+            Self::Version     => ("version",     DbVersion,           DbVersion,           Whole,  false),
+            Self::Buckets     => ("buckets",     DbBuckets,           DbBuckets,           Spread, false),
+            Self::RedisLock   => ("redisLock",   DbConditionalUpdate, RedisSetNx,          Whole,  false),
+            Self::InsertOnly  => ("lua",         DbConditionalUpdate, DbConditionalUpdate, Spread, true),
+        };
+        DeductionFacts { java_method, stored_as, ranks_as, contention, is_fifo }
+    }
+}

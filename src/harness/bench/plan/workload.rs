@@ -1,0 +1,113 @@
+//! The kind of a trial. [`Trial`] is released and cannot gain a field, so its other fields encode it.
+
+use super::{Arrivals, Trial};
+
+// The values of `Trial::load_percent` that are marks, and not shares of a capacity.
+const SATURATION_MARK: u8 = 100;
+const MAP_CHECK_MARK: u8 = 254;
+const SPIKE_MARK: u8 = 255;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Workload {
+    /// Clients buy a small stock, cancel and pay.
+    SellOut,
+    /// A short closed loop, which measures a rate of the sell-out trial with the same name.
+    Slice,
+    /// A slice with more clients, in the search for the highest rate.
+    SaturationStep,
+    /// An open loop whose rate rises until it finds the capacity.
+    Ramp,
+    /// An open loop at this share of the capacity.
+    Latency {
+        percent: u8,
+    },
+    /// A fixed number of buyers compete for a limited stock in an open loop.
+    Sale(Purpose),
+    /// A sell-out with rate limits, payments and event delivery.
+    WholeFlow,
+    /// Unpaid orders expire.
+    Expiry,
+    Fault,
+}
+
+/// Why a [`Workload::Sale`] runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// It compares designs with and without Redis, in the first cell of the map.
+    Spike,
+    MapCheck,
+    /// It is the reader's own sale.
+    Own,
+}
+
+impl Workload {
+    /// Returns the value of [`Trial::load_percent`] that encodes this workload.
+    pub(crate) fn load_percent(self) -> Option<u8> {
+        match self {
+            Self::SaturationStep => Some(SATURATION_MARK),
+            Self::Latency { percent } => Some(percent),
+            Self::Sale(Purpose::Spike) => Some(SPIKE_MARK),
+            Self::Sale(Purpose::MapCheck) => Some(MAP_CHECK_MARK),
+            Self::Sale(Purpose::Own)
+            | Self::SellOut
+            | Self::Slice
+            | Self::Ramp
+            | Self::WholeFlow
+            | Self::Expiry
+            | Self::Fault => None,
+        }
+    }
+
+    pub(crate) fn is_slice(self) -> bool {
+        matches!(self, Self::Slice | Self::SaturationStep)
+    }
+
+    pub(crate) fn is_sale(self) -> bool {
+        matches!(self, Self::Sale(_))
+    }
+
+    pub(crate) fn is_own_sale(self) -> bool {
+        self == Self::Sale(Purpose::Own)
+    }
+
+    /// Returns whether this is a sale that the comparison has chosen, to test its model.
+    pub(crate) fn checks_model(self) -> bool {
+        self.is_sale() && !self.is_own_sale()
+    }
+
+    /// Returns whether this tries another load on a configuration that has a row of its own.
+    pub(crate) fn is_load_test(self) -> bool {
+        matches!(
+            self,
+            Self::SaturationStep | Self::Ramp | Self::Latency { .. }
+        ) || self.checks_model()
+    }
+}
+
+impl Trial {
+    pub(crate) fn workload(&self) -> Workload {
+        if self.fault.is_some() {
+            Workload::Fault
+        } else if self.lasts_ms.is_some() {
+            self.timed_workload()
+        } else if self.is_whole_flow {
+            Workload::WholeFlow
+        } else if self.pay_window_s.is_some() {
+            Workload::Expiry
+        } else {
+            Workload::SellOut
+        }
+    }
+
+    fn timed_workload(&self) -> Workload {
+        match (self.rate, self.load_percent) {
+            (None, Some(SATURATION_MARK)) => Workload::SaturationStep,
+            (None, _) => Workload::Slice,
+            (Some(_), Some(SPIKE_MARK)) => Workload::Sale(Purpose::Spike),
+            (Some(_), Some(MAP_CHECK_MARK)) => Workload::Sale(Purpose::MapCheck),
+            (Some(_), Some(percent)) => Workload::Latency { percent },
+            (Some(_), None) if self.arrivals == Arrivals::Stairs => Workload::Ramp,
+            (Some(_), None) => Workload::Sale(Purpose::Own),
+        }
+    }
+}
