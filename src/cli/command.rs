@@ -12,7 +12,7 @@ use clap_complete::Shell;
 use super::compare::Compare;
 use super::doctor::Doctor;
 use super::help;
-use crate::harness::advise::SaleRequirements;
+use crate::harness::advise::{SaleRequirements, built_in_run};
 use crate::harness::audit;
 use crate::harness::bench;
 use crate::harness::bench::ordinary::Ordinary;
@@ -167,12 +167,12 @@ enum Command {
         #[command(flatten)]
         presentation: report::Presentation,
     },
-    /// Recommend a strategy for your requirements, based on a stored run
+    /// Recommend a strategy for your requirements, from a stored run or the published rates
     Advise {
-        /// The directory of the run, or its report.json
+        /// The directory of the run, or its report.json (default: the published rates, which are built in)
         #[arg(long, value_name = "PATH")]
-        run: PathBuf,
-        /// Also count the scenarios of this run of `flashlock faults`, as `failover = true` needs
+        run: Option<PathBuf>,
+        /// Also count the scenarios of this run of `flashlock faults`, for `failover = true`
         #[arg(long, value_name = "PATH")]
         faults: Option<PathBuf>,
         /// A TOML file with the requirements; without it, they are prompted for
@@ -342,18 +342,22 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             json,
             presentation,
         } => {
-            let mut run = load_run_or_report(&run)?;
+            // Both runs are read first, so that a wrong path does not waste the answers to the prompt.
+            let run = run.as_deref().map(load_run_or_report).transpose()?;
+            let mut scenarios = Vec::new();
             if let Some(path) = faults {
-                let scenarios = load_run_or_report(&path)?.faults;
+                scenarios = load_run_or_report(&path)?.faults;
                 if scenarios.is_empty() {
                     return Err(
                         format!("--faults: {} has no fault scenario", path.display()).into(),
                     );
                 }
-                run.faults.extend(scenarios);
             }
-            let requirements = SaleRequirements::read(requirements.as_deref())?;
-            let requirements = requirements.unwrap_or_else(|| SaleRequirements::of(&run));
+            let requirements = SaleRequirements::read(requirements.as_deref())?
+                .or_else(|| run.as_ref().map(SaleRequirements::of))
+                .unwrap_or_default();
+            let mut run = run.map_or_else(|| built_in_run(&requirements), Ok)?;
+            run.faults.extend(scenarios);
             if json {
                 println!("{:#}", report::advice::json(&run, &requirements));
             } else {

@@ -6,6 +6,7 @@
 //! | `candidate` | Evaluates one configuration: its rates, whether it holds the sale, and the objections to it |
 //! | `ranking` | Orders the candidates, under the run's condition that matches the requirements |
 //! | `map` | Applies that order to sales of many sizes |
+//! | `released` | Fills the released JSON fields that nothing else needs |
 //! | `own_sale` | Turns requirements into the plan of `compare --requirements` |
 
 mod candidate;
@@ -14,21 +15,26 @@ mod map;
 mod own_sale;
 mod prompt;
 mod ranking;
+pub(crate) mod released;
 mod requirements;
 #[cfg(test)]
 mod tests;
 
+use std::io;
+
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
-pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Rate, flag_caveat};
+pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Speed, flag_caveat};
 pub(crate) use self::map::{Check, Effort, MapCell, map};
 pub(crate) use self::own_sale::plan_own_sale;
 pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
 pub use self::requirements::{Loss, Requirements};
 pub(crate) use self::requirements::{SaleRequirements, Transactions};
 use crate::domain::strategy::Server;
-use crate::harness::run::{Outcome, Row, Run};
+use crate::harness::bench::plan::Product;
+use crate::harness::bench::queueing::ARRIVALS_S;
+use crate::harness::run::{Outcome, Row, Run, format_number, load_built_in};
 use crate::harness::text::{Text, text};
 
 /// A run's configurations, ranked for a set of requirements.
@@ -59,6 +65,7 @@ pub struct Choice {
 /// A change to one requirement.
 #[derive(Clone, Copy, strum::EnumIter)]
 enum Variation {
+    Sustained,
     LessStock,
     MoreStock,
     TolerateLoss,
@@ -101,6 +108,7 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
     };
     let ranked = ranking.ranked.iter().map(|candidate| {
         let mut reasons = candidate.reasons();
+        reasons.extend(if_sustained(candidate));
         reasons.extend(unmeasured(run, requirements, ranking.condition));
         reasons.extend(missing_replication(run, requirements));
         choice(candidate.row, reasons)
@@ -118,9 +126,47 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
     }
 }
 
+/// Returns the published run that is most like the reader's deployment.
+pub(crate) fn built_in_run(requirements: &SaleRequirements) -> io::Result<Run> {
+    // Only the replicated run has the outages, and it has no ordinary transactions.
+    let needs_outages = requirements.failover && !requirements.is_ordinary();
+    let wants_replicas = requirements.replicated.unwrap_or(needs_outages);
+    let family = requirements.database.unwrap_or_default().family();
+    let differences = |run: &Run| {
+        (
+            run.product().map(Product::family) != Some(family),
+            run.is_replicated() != wants_replicas,
+        )
+    };
+    let closest = load_built_in()?.into_iter().min_by_key(differences);
+    closest.ok_or_else(|| io::Error::other("no rates are built in; name a run with --run"))
+}
+
 /// Warns if the reader's servers span several zones, and those of the run had no replicas.
 pub(crate) fn missing_replication(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
     (requirements.zones > 1 && run.has_single_nodes()).then(|| text!("reason-not-replicated"))
+}
+
+/// Says how `candidate` fares in [`SaleRequirements::sustained`], if there is such a sale.
+pub(crate) fn if_sustained(candidate: &Candidate) -> Option<Text> {
+    let requirements = &candidate.requirements.sustained()?;
+    let assessment = Candidate {
+        requirements,
+        ..*candidate
+    }
+    .assess();
+    let wait = assessment.waits.map(|it| format_number(it.longest_s()));
+    let result = match wait {
+        Some(wait) if assessment.fit == Fit::Holds => text!("sustained-holds", wait = wait),
+        Some(wait) => text!("sustained-misses", wait = wait),
+        None => text!("reason-not-shown"),
+    };
+    Some(text!(
+        "sustained-sale",
+        seconds = ARRIVALS_S,
+        buyers = format_number(requirements.demand().buyers),
+        result = result
+    ))
 }
 
 /// Says what the advice takes for granted about the reader's transactions.
@@ -188,7 +234,7 @@ impl Variation {
     /// Returns whether `run` has the results that the changed requirements would be judged by.
     fn is_measured(self, run: &Run) -> bool {
         match self {
-            Self::LessStock | Self::MoreStock => !run.is_own_sale(),
+            Self::Sustained | Self::LessStock | Self::MoreStock => !run.is_own_sale(),
             Self::AllowBatching => run.choices().any(Row::is_batched),
             Self::ForbidBatching => run.choices().any(|row| !row.is_batched()),
             _ => true,
@@ -197,6 +243,7 @@ impl Variation {
 
     fn apply(self, mut requirements: SaleRequirements) -> SaleRequirements {
         match self {
+            Self::Sustained => return requirements.sustained().unwrap_or(requirements),
             Self::LessStock => requirements.stock /= 10.0,
             Self::MoreStock => requirements.stock *= 10.0,
             Self::TolerateLoss => requirements.tolerated_loss = Loss::Second,
@@ -220,6 +267,7 @@ impl Variation {
 
     fn label(self) -> Text {
         match self {
+            Self::Sustained => text!("variation-sustained", seconds = ARRIVALS_S),
             Self::LessStock => text!("variation-less-stock"),
             Self::MoreStock => text!("variation-more-stock"),
             Self::TolerateLoss => text!("variation-tolerate-loss"),

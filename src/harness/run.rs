@@ -10,7 +10,7 @@
 //! | `files`, `published` | Read a run directory, or restore a run from its `report.json` alone |
 //! | `row`, `metrics`, `value` | Aggregate trials into rows, whose metrics have confidence intervals |
 //! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
-//! | `spike` | Lists the oversubscribed sales, and decides `redis_in_front` |
+//! | `rates`, `spike` | Give the rates that every answer rests on, and list the real sales |
 //! | `fault`, `timeline` | Describe the result of a fault scenario, and what each process did |
 //! | `coverage`, `outcome` | Compare the run with its plan, and give its overall result |
 
@@ -24,6 +24,7 @@ mod metrics;
 mod model;
 mod outcome;
 mod published;
+mod rates;
 mod row;
 mod saturation;
 mod significance;
@@ -46,11 +47,11 @@ pub(crate) use self::files::{StoredJournal, file_error, read_json};
 pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
 pub(crate) use self::model::Model;
 pub use self::outcome::Outcome;
-pub(crate) use self::published::load_run_or_report;
+pub(crate) use self::published::{load_built_in, load_run_or_report};
+pub(crate) use self::rates::{Rate, Rates};
 pub use self::row::Row;
 pub(crate) use self::row::{NO_OVERSELLING, Point};
 pub(crate) use self::significance::{Incomparable, Standing};
-pub(crate) use self::spike::RedisInFront;
 pub(crate) use self::stall::Stall;
 pub use self::value::Value;
 pub(crate) use self::value::{Difference, format_number};

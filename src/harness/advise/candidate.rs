@@ -8,18 +8,20 @@ use super::requirements::{Loss, SaleRequirements};
 use crate::domain::activity::Booking;
 use crate::domain::strategy::Ordering;
 use crate::harness::bench::check::Verdict;
+use crate::harness::bench::fault::catalogue::outage::{NODE_FREEZE, NODE_LOSS};
+use crate::harness::bench::metrics::outage::LONGEST_GAP;
 use crate::harness::bench::ordinary::FLAG_LIFETIME;
 use crate::harness::bench::plan::{Complexity, Front};
+use crate::harness::bench::queueing::PROMPT_S;
 use crate::harness::run::{Condition, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::server::Durability;
 use crate::harness::text::{Text, by_id, text};
 
 pub(crate) use self::fit::{Assessment, Fit};
-pub(crate) use self::rate::{Basis, Rate};
+pub(crate) use self::rate::{Basis, Speed};
 
-/// The largest share of the concurrent clients that a fair configuration lets later buyers
-/// overtake. It is not zero, because each service process has a queue of its own.
-const OVERTAKEN_SHARE_MAX: f64 = 0.1;
+/// The faults that measure how long sales stop when a server fails.
+const NODE_FAULTS: [&str; 2] = [NODE_LOSS.name, NODE_FREEZE.name];
 /// The faults that keep one server down while sales continue without it.
 const FAILOVER_FAULTS: [&str; 3] = ["redis_down", "redlock_minority", "zk_leader_kill"];
 
@@ -182,20 +184,9 @@ impl<'a> Candidate<'a> {
         if !self.requirements.fairness {
             return None;
         }
-        let tolerated = OVERTAKEN_SHARE_MAX * f64::from(self.row.trial.crowd);
-        if let Some(count) = self
-            .row
-            .figure("overtaken_buyers")
-            .filter(|count| *count > tolerated)
-        {
-            return Some(text!(
-                "objection-unfair-measured",
-                count = format_number(count)
-            ));
-        }
-        // A strategy that does not queue its buyers can keep their order in a few sales by chance.
-        let is_queued = match self.row.trial.deduction() {
-            Some(deduction) => deduction.facts().is_fifo,
+        // The count of overtaken buyers varies too much between sales to decide this.
+        let is_queued = match self.row.trial.design() {
+            Some(design) => design.is_fifo(),
             None => self.row.kind().spec().ordering == Ordering::Fifo,
         };
         (!is_queued).then(|| text!("objection-unfair"))
@@ -204,6 +195,31 @@ impl<'a> Candidate<'a> {
     fn failover_objection(&self) -> Option<Text> {
         if !self.requirements.failover || self.row.trial.server().is_none() {
             return None;
+        }
+
+        // The outages ran with sync booking, and a queue in Redis stops with its server.
+        let outages: Vec<_> = self
+            .run
+            .confirmed_faults(self.row)
+            .filter(|it| it.trial.booking == self.row.trial.booking)
+            .filter(|it| {
+                it.scenario_id()
+                    .is_some_and(|id| NODE_FAULTS.contains(&id.fault))
+            })
+            .collect();
+        if let Some(gap_ms) = outages
+            .iter()
+            .filter_map(|it| it.figure(LONGEST_GAP))
+            .reduce(f64::max)
+        {
+            let limit_s = self.requirements.target_s().max(PROMPT_S);
+            return (gap_ms / 1e3 > limit_s).then(|| {
+                text!(
+                    "objection-outage",
+                    seconds = format!("{:.1}", gap_ms / 1e3),
+                    limit = limit_s
+                )
+            });
         }
 
         let is_shown = self

@@ -92,7 +92,7 @@ fn designs(run: &Run) -> Vec<&Row> {
         rows.filter(|row| {
             ranked
                 .iter()
-                .any(|it| it.row.name == row.name && it.rate().is_some())
+                .any(|it| it.row.name == row.name && it.speed().is_some())
         })
         .collect()
     };

@@ -23,6 +23,11 @@ const QUESTIONS: &[Question] = &[
         to_toml: |answer| Ok(number(answer)?.to_string()),
     },
     Question {
+        field: "buyers",
+        prompt: "How many buyers come in total, including those who get nothing?",
+        to_toml: |answer| Ok(number(answer)?.to_string()),
+    },
+    Question {
         field: "tolerated_loss",
         prompt: "Which confirmed orders may be lost in a power failure: nothing, second (the last \
             second's) or all?",
@@ -61,6 +66,11 @@ const QUESTIONS: &[Question] = &[
             .to_string())
         },
     },
+    Question {
+        field: "database",
+        prompt: "Which database has the stock: mysql, postgres, mariadb or sqlite?",
+        to_toml: word,
+    },
 ];
 
 /// Returns a line of TOML for each question that was answered. A question is repeated until
@@ -68,6 +78,7 @@ const QUESTIONS: &[Question] = &[
 pub(super) fn ask(
     input: &mut impl BufRead,
     output: &mut impl Write,
+    skipped: &[&str],
     validate: impl Fn(&str) -> Result<(), String>,
 ) -> io::Result<String> {
     let mut document = String::new();
@@ -75,7 +86,7 @@ pub(super) fn ask(
         field,
         prompt,
         to_toml,
-    } in QUESTIONS
+    } in QUESTIONS.iter().filter(|it| !skipped.contains(&it.field))
     {
         loop {
             writeln!(output, "{prompt}")?;

@@ -6,11 +6,11 @@
 use super::candidate::{Assessment, Candidate, Fit};
 use super::requirements::SaleRequirements;
 use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
-use crate::harness::run::{Condition, Row, Run, Standing};
+use crate::harness::run::{Condition, Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
 /// Among configurations that miss the target, a simpler one may be slower by this factor.
-const SIMILAR_WAIT: f64 = 1.25;
+pub(super) const SIMILAR_WAIT: f64 = 1.25;
 
 pub(crate) struct Ranking<'a> {
     /// The configurations that no requirement rules out, best first.
@@ -105,25 +105,6 @@ impl<'a> Ranking<'a> {
         best_first(self.eligible().collect()).first().copied()
     }
 
-    /// Returns the candidate that released JSON fields name, which need not hold.
-    pub(crate) fn named(&self) -> Option<Candidate<'a>> {
-        let selling = self.eligible().filter(Candidate::sells_in_time);
-        best_first(selling.collect())
-            .first()
-            .copied()
-            .filter(|best| best.run.is_ranked())
-    }
-
-    /// Makes [`Self::named`] the first of `ranked`, where programs expect it.
-    pub(crate) fn with_named_first(mut self) -> Self {
-        if let Some(named) = self.named() {
-            self.ranked.retain(|it| it.row.name != named.row.name);
-            self.ruled_out.retain(|it| it.row.name != named.row.name);
-            self.ranked.insert(0, named);
-        }
-        self
-    }
-
     /// Returns the candidates that nothing rules out, except perhaps their speed.
     pub(crate) fn eligible(&self) -> impl Iterator<Item = Candidate<'a>> {
         let is_only_slow = |it: &&Candidate| it.objections_besides_speed().is_empty();
@@ -131,30 +112,6 @@ impl<'a> Ranking<'a> {
             .iter()
             .chain(self.ruled_out.iter().filter(is_only_slow))
             .copied()
-    }
-
-    /// Returns the less simple candidates that are as fast as the first, and need no more servers.
-    pub(crate) fn tied(&self) -> Vec<Candidate<'a>> {
-        let Some((best, others)) = self.ranked.split_first() else {
-            return Vec::new();
-        };
-        let is_as_fast = |other: &Candidate| {
-            if best.row.trial.workload().is_own_sale() {
-                let ratio = other.assess().distance_s / best.assess().distance_s;
-                (1.0 / SIMILAR_WAIT..=SIMILAR_WAIT).contains(&ratio)
-            } else {
-                best.run.standing(best.measured(), other.measured()) == Standing::Tied
-            }
-        };
-        others
-            .iter()
-            .copied()
-            .filter(|other| other.extra_servers().len() == best.extra_servers().len())
-            .filter(|other| {
-                other.complexity() > best.complexity() && other.assess().fit == best.assess().fit
-            })
-            .filter(is_as_fast)
-            .collect()
     }
 }
 

@@ -66,7 +66,8 @@ impl Requirements {
     ///
     /// An empty line or the end of input keeps the default. An invalid value repeats the prompt.
     pub fn ask(answers: &mut impl BufRead, questions: &mut impl Write) -> io::Result<Self> {
-        Ok(SaleRequirements::ask(answers, questions)?.basic())
+        // Programs supply the answers by position, so this keeps its released questions.
+        Ok(SaleRequirements::ask(answers, questions, &["buyers", "database"])?.basic())
     }
 }
 
@@ -129,7 +130,7 @@ impl SaleRequirements {
         match file {
             Some(file) => Ok(Some(Self::from_file(file)?.0)),
             None if io::stdin().is_terminal() => {
-                Self::ask(&mut io::stdin().lock(), &mut io::stderr()).map(Some)
+                Self::ask(&mut io::stdin().lock(), &mut io::stderr(), &[]).map(Some)
             }
             None => Ok(None),
         }
@@ -150,8 +151,14 @@ impl SaleRequirements {
         read().map_err(|error| file_error(file, error))
     }
 
-    fn ask(answers: &mut impl BufRead, questions: &mut impl Write) -> io::Result<Self> {
-        let document = prompt::ask(answers, questions, |line| Self::parse(line).map(drop))?;
+    fn ask(
+        answers: &mut impl BufRead,
+        questions: &mut impl Write,
+        skipped: &[&str],
+    ) -> io::Result<Self> {
+        let document = prompt::ask(answers, questions, skipped, |line| {
+            Self::parse(line).map(drop)
+        })?;
         Self::parse(&document).map_err(io::Error::other)
     }
 
@@ -229,6 +236,16 @@ impl SaleRequirements {
                 .filter(|rate| *rate > 0.0)
                 .unwrap_or(buyers),
         }
+    }
+
+    /// Returns this sale with buyers who keep arriving for as long as on the map, if the default number
+    /// of buyers would end it sooner.
+    pub(crate) fn sustained(&self) -> Option<Self> {
+        let buyers = self.peak_rate_per_s * ARRIVALS_S;
+        (self.buyers <= Some(0) && buyers > self.demand().buyers).then(|| Self {
+            buyers: Some(buyers as u32),
+            ..self.clone()
+        })
     }
 
     /// Returns the time within which buyers should have their answer. Only `p99_ms` makes it a limit.
@@ -330,6 +347,23 @@ mod tests {
             zones: 2,
         };
         assert_eq!(requirements, expected);
+    }
+
+    #[test]
+    fn the_command_asks_for_the_buyers_and_the_database() {
+        let answers = "10,000\n100\n50,000\n\n\n\n\n\ny\nMySQL\n";
+        let sale = SaleRequirements::ask(&mut answers.as_bytes(), &mut Vec::new(), &[]).unwrap();
+        assert_eq!(sale.demand(), Demand::spike(100.0, 10_000.0));
+        assert_eq!(sale.database, Some(Product::Mysql));
+    }
+
+    #[test]
+    fn too_many_products_lead_to_the_hottest_one() {
+        let error = SaleRequirements::parse("skus = 200").unwrap_err();
+        assert!(
+            error.contains("1 to 20") && error.contains("hottest"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The ranking and the map, on stored rates from PostgreSQL at 1 ms.
 
+mod published;
+
 use serde_json::{Value as Json, json};
 
 use super::*;
@@ -160,7 +162,7 @@ fn a_harder_transaction_than_the_measured_one_does_not_hold() {
             ..easy()
         },
         SaleRequirements {
-            hold_ms: Some(50.0),
+            hold_ms: Some(500.0),
             ..easy()
         },
         SaleRequirements {

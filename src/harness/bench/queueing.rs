@@ -2,7 +2,7 @@
 //!
 //! This is a fluid model of one queue: the design books winners while the stock lasts, and then
 //! refuses losers. It is optimistic, because it leaves out the service time, retries, and the processor
-//! time that arrivals take from bookings. [`Rates::cautious_wait_s`] adds a margin for those.
+//! time that arrivals take from bookings. [`Queue::cautious_wait_s`] adds a margin for those.
 
 /// Without a limit of the reader's, a design should answer within this time.
 pub(crate) const PROMPT_S: f64 = 1.0;
@@ -27,9 +27,9 @@ pub(crate) struct Demand {
     pub buyers_per_s: f64,
 }
 
-/// What a design can do per second.
+/// A design as one queue, with what it serves per second.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Rates {
+pub(crate) struct Queue {
     pub orders: f64,
     /// With async booking, losers wait only until the winners have been accepted.
     pub acceptances: Option<f64>,
@@ -73,7 +73,7 @@ impl Demand {
     }
 }
 
-impl Rates {
+impl Queue {
     /// Returns the waits of the last winner and of the last loser.
     pub(crate) fn waits(self, demand: Demand) -> Waits {
         let backlog_s = |count: f64, rate: f64| count / rate - count / demand.buyers_per_s;
@@ -153,7 +153,7 @@ mod tests {
         ] {
             let demand = Demand::spike(units, rate);
             for (design, (orders, refusals)) in RATES.into_iter().enumerate() {
-                let rates = Rates {
+                let rates = Queue {
                     orders,
                     acceptances: None,
                     refusals,
@@ -173,7 +173,7 @@ mod tests {
     /// These sales of `flag-buckets` took two to seven times as long as the model says without a margin.
     #[test]
     fn the_margin_covers_arrivals_and_the_losers_who_have_passed_the_flag() {
-        let rates = Rates {
+        let rates = Queue {
             orders: 907.0,
             acceptances: None,
             refusals: 15_530.0,
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_queue_shortens_only_the_wait_of_the_losers() {
-        let rates = Rates {
+        let rates = Queue {
             orders: 500.0,
             acceptances: Some(2000.0),
             refusals: 1000.0,
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn units_that_nobody_wants_cause_no_wait() {
-        let rates = Rates {
+        let rates = Queue {
             orders: 500.0,
             acceptances: None,
             refusals: 1.0,

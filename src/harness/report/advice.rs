@@ -9,13 +9,13 @@ use super::section::{
     setup, shortlist,
 };
 use crate::harness::advise::{
-    Basis, Candidate, Ranking, Rate, SaleRequirements, advise_on_sale, assumption, best_first,
-    missing_replication, unmeasured, variations,
+    Basis, Candidate, Ranking, SaleRequirements, Speed, advise_on_sale, assumption, best_first,
+    if_sustained, missing_replication, released, unmeasured, variations,
 };
 use crate::harness::bench::metrics::refusal;
 use crate::harness::bench::queueing::Waits;
 use crate::harness::document::{Cell, Conclusion, Summary, Table};
-use crate::harness::run::{Outcome, RedisInFront, Run};
+use crate::harness::run::{Outcome, Run};
 use crate::harness::text::{Text, by_id, text};
 
 /// The most configurations that the table lists, and the most objections below it.
@@ -40,8 +40,7 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
     let ranking = Ranking::new(run, requirements).with_named_first();
     json["requirements"] = json!(requirements);
     json["assumption"] = json!(assumption(run, requirements).map(|it| it.to_string()));
-    json["redis_in_front"] =
-        json!(redis_in_front(run, requirements).map(export::json::redis_in_front));
+    released::add_to_advice(&mut json, run, requirements);
     json["measured_on"] = provenance(run, &ranking).to_string().into();
 
     for (group, candidates) in [
@@ -52,15 +51,16 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
             let assessment = candidate.assess();
             json[group][index]["holds"] = json!(assessment.holds());
             json[group][index]["assessment"] = export::json::assessment(assessment);
-            json[group][index]["refusals_per_s"] = json!(candidate.refusals_per_s());
-            json[group][index]["rate"] = json!(candidate.rate().map(|rate| {
-                let basis = match rate.basis {
+            json[group][index]["refusals_per_s"] =
+                json!(candidate.speed().and_then(Speed::refusals_per_s));
+            json[group][index]["rate"] = json!(candidate.speed().map(|speed| {
+                let basis = match speed.basis {
                     Basis::Limit => "limit",
                     Basis::LowerBound => "lower_bound",
                     Basis::Estimate { .. } => "estimate",
                     Basis::OtherDelay { .. } => "other_delay",
                 };
-                json!({"per_s": rate.per_s, "basis": basis})
+                json!({"per_s": speed.rates.orders.per_s, "basis": basis})
             }));
         }
     }
@@ -97,6 +97,13 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
             text!("advice-default-sale", sale = sale)
         });
     }
+    warnings.extend(
+        ranking
+            .recommended()
+            .or_else(|| ranking.closest())
+            .as_ref()
+            .and_then(if_sustained),
+    );
     warnings.extend(assumption(run, requirements));
     warnings.extend(unmeasured(run, requirements, ranking.condition));
     warnings.extend(missing_replication(run, requirements));
@@ -131,7 +138,9 @@ fn provenance(run: &Run, ranking: &Ranking) -> Text {
     ]
     .concat();
     facts.extend(setup::machine(run, &conditions));
-    text!("advice-setup", facts = Text::List(facts))
+    let mut sentences = Vec::from_iter(run.is_built_in().then(|| text!("advice-built-in")));
+    sentences.push(text!("advice-setup", facts = Text::List(facts)));
+    Text::Sentences(sentences)
 }
 
 /// Lists the candidates that meet every requirement, except perhaps for their speed.
@@ -154,27 +163,16 @@ fn table(ranking: &Ranking) -> Table {
                     candidate.row.label()
                 }),
                 candidate
-                    .rate()
-                    .map(Rate::label)
+                    .speed()
+                    .map(Speed::label)
                     .map_or(Cell::Missing, Cell::Text),
-                Cell::number(candidate.refusals_per_s()),
+                Cell::number(candidate.speed().and_then(Speed::refusals_per_s)),
                 Cell::number(candidate.assess().waits.map(Waits::longest_s)),
                 servers_cell(candidate.row),
                 fit_cell(&candidate),
             ]
         });
     Table::new(headings, rows)
-}
-
-/// Returns the spike's comparison for the reader's kind of transaction.
-fn redis_in_front<'a>(run: &'a Run, sale: &SaleRequirements) -> Option<RedisInFront<'a>> {
-    run.redis_in_front().into_iter().find(|it| {
-        if sale.is_ordinary() {
-            it.with.trial.is_ordinary()
-        } else {
-            it.with.is_batched() && sale.batching != Some(false)
-        }
-    })
 }
 
 /// Says why the simplest few of the configurations that are ruled out fail.

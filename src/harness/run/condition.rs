@@ -127,16 +127,6 @@ impl Run {
         rows.filter(move |row| Condition::of(row) == condition)
     }
 
-    /// Returns how many requests the machine can serve, as its fastest refusals under `condition` show.
-    /// It is infinite if the run measured none.
-    pub(crate) fn requests_per_s(&self, condition: Condition) -> f64 {
-        let rates = self.rows_at(condition).filter_map(Row::refusals);
-        rates
-            .map(|rate| rate.value)
-            .reduce(f64::max)
-            .unwrap_or(f64::INFINITY)
-    }
-
     /// Returns the measurement of `row`'s configuration under `condition`.
     pub(crate) fn at(&self, row: &Row, condition: Condition) -> Option<&Row> {
         self.rows_at(condition)

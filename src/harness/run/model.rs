@@ -57,9 +57,10 @@ impl Model {
         1e3 / (self.order_ms + slope * (rtt_ms - self.delay_ms))
     }
 
-    /// Returns [`Self::rate_at`] where it can be relied on.
-    pub(crate) fn estimate(self, rtt_ms: f64) -> Option<f64> {
-        (self.gives_estimates && rtt_ms <= ESTIMATED_RTT_MAX_MS).then(|| self.rate_at(rtt_ms))
+    /// Returns the time that each order gains between two delays, where the line can be relied on.
+    pub(crate) fn growth_ms(self, from_ms: f64, to_ms: f64) -> Option<f64> {
+        (self.gives_estimates && to_ms <= ESTIMATED_RTT_MAX_MS)
+            .then(|| 1e3 / self.rate_at(to_ms) - 1e3 / self.rate_at(from_ms))
     }
 
     /// Returns the relative error of the line at a delay that `row` measured, unless the line was

@@ -1,4 +1,5 @@
-//! Restores a run from its `report.json`, which is all that is published of it.
+//! Restores a run from its `report.json`, which is all that is published of it, or from the extract
+//! of the published reports that is built in.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +11,14 @@ use serde_json::Value as Json;
 use super::files::{file_error, read_json};
 use super::row::StoredRow;
 use super::{Run, THROUGHPUT, assemble, load};
+use crate::harness::bench::check::Verdict;
 use crate::harness::server::Facts;
+
+/// `docs/results/rates.sh` writes this. It has a report for each published deployment, without the
+/// checks that passed.
+const BUILT_IN: &str = include_str!("published.json");
+/// The field of the plan that marks such a report.
+const BUILT_IN_FIELD: &str = "is_built_in";
 
 #[derive(Deserialize)]
 struct Report {
@@ -47,8 +55,30 @@ pub(crate) fn load_run_or_report(path: &Path) -> io::Result<Run> {
     }
 }
 
+/// Returns the published runs. The first is on a single PostgreSQL.
+pub(crate) fn load_built_in() -> io::Result<Vec<Run>> {
+    let reports: Vec<Report> = serde_json::from_str(BUILT_IN)?;
+    reports
+        .into_iter()
+        .map(|mut report| {
+            report.plan[BUILT_IN_FIELD] = true.into();
+            restore(report, Verdict::Ok)
+        })
+        .collect()
+}
+
+impl Run {
+    pub(crate) fn is_built_in(&self) -> bool {
+        self.plan[BUILT_IN_FIELD] == true
+    }
+}
+
 fn load_report(path: &Path) -> io::Result<Run> {
-    let report: Report = read_json(path)?;
+    restore(read_json(path)?, Verdict::Unknown).map_err(|error| file_error(path, error))
+}
+
+/// `omitted` is the verdict of a check that the report leaves out.
+fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
     let Validity {
         a_a_run,
         passes_a_a_check,
@@ -66,8 +96,8 @@ fn load_report(path: &Path) -> io::Result<Run> {
         report.faults,
     ];
     let rows = groups.into_iter().flatten().chain(a_a_run);
-    let rows: Result<Vec<_>, _> = rows.map(|row| row.restore(is_remote)).collect();
-    let mut rows = rows.map_err(|error| file_error(path, io::Error::other(error)))?;
+    let rows: Result<Vec<_>, _> = rows.map(|row| row.restore(is_remote, omitted)).collect();
+    let mut rows = rows.map_err(io::Error::other)?;
 
     // Reports of earlier releases lack the rates of each block, so only their intervals can show a
     // difference. They must not if the A/A check did not pass.

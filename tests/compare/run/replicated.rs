@@ -172,3 +172,25 @@ fn replication_is_refused_where_the_run_cannot_provide_it() {
         }
     }
 }
+
+#[test]
+fn advice_without_a_run_names_the_published_deployment_that_it_uses() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (requirements, deployment) in [
+        ("", "PostgreSQL"),
+        ("database = 'mysql'", "MySQL"),
+        ("failover = true", "synchronous standby"),
+    ] {
+        fs::write(&file, requirements).unwrap();
+        let Finished { code, output } =
+            run(&format!("advise --requirements {}", file.path().display()));
+        assert_eq!(code, Some(0), "{output}");
+        for part in [
+            deployment,
+            "project's machine, not of yours",
+            "Recommended: ",
+        ] {
+            assert!(output.contains(part), "{part}: {output}");
+        }
+    }
+}

@@ -1,16 +1,17 @@
 //! Decides whether a configuration *holds* a sale: it sells what was asked for, nobody gives up, and
 //! 99% of the winners and of the losers have their answer in time.
 //!
-//! A real sale of that size decides if the run has one. Otherwise, the queueing model does.
+//! A real sale of that size decides if the run has one. Otherwise, the queueing model does, unless a
+//! harder sale has held or an easier one has not.
 
 use serde::Serialize;
 
 use super::Candidate;
-use super::rate::Basis;
-use crate::harness::bench::plan::{Front, Parameter};
-use crate::harness::bench::queueing::{Demand, Rates, Waits};
+use super::rate::{Basis, Speed};
+use crate::harness::bench::plan::Front;
+use crate::harness::bench::queueing::{Queue, Waits};
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
-use crate::harness::run::{ACCEPTANCE, Row};
+use crate::harness::run::{Condition, Rate, Row};
 
 /// The longest predicted wait without `p99_ms`. After this time, requests are refused and retried,
 /// which the model leaves out.
@@ -37,6 +38,8 @@ pub(crate) struct Assessment<'a> {
     pub waits: Option<Waits>,
     /// The real sale, if one decided.
     pub sale: Option<&'a Row>,
+    /// A harder real sale that held, if it overruled the model.
+    pub harder_sale: Option<&'a Row>,
     /// Whether the run lacks a rate of refusals, so that only the winners were judged.
     pub ignores_losers: bool,
     /// The time that orders the configurations which miss the target, from the closest.
@@ -48,6 +51,7 @@ impl Assessment<'_> {
         fit: Fit::Unmeasured,
         waits: None,
         sale: None,
+        harder_sale: None,
         ignores_losers: false,
         distance_s: f64::INFINITY,
     };
@@ -65,7 +69,9 @@ impl Assessment<'_> {
 impl<'a> Candidate<'a> {
     pub(crate) fn assess(&self) -> Assessment<'a> {
         if self.row.trial.workload().is_own_sale() {
-            let is_same = self.requirements.differences_from_sale(self.run).is_empty();
+            let is_same = self.requirements.differences_from_sale(self.run).is_empty()
+                && !self.is_other_deployment()
+                && self.is_no_slower_than(self.row);
             return if is_same {
                 self.judge(self.row)
             } else {
@@ -73,56 +79,71 @@ impl<'a> Candidate<'a> {
             };
         }
 
-        let demand = self.requirements.demand();
         let mut assessment = self.predict();
-        for (size, sale) in self.spikes() {
+        let mut doubt = Fit::Holds;
+        for sale in self.real_sales() {
             let measured = self.judge(sale);
-            if size == demand {
-                return measured;
+            // A sale ends too early to refute a longer limit than the default.
+            let refutes = self.is_at_least_as_hard_as(sale) && self.limit_s() <= WAIT_MAX_S;
+            let covers = self.is_at_most_as_hard_as(sale);
+            if refutes {
+                doubt = doubt.max(measured.fit.min(Fit::Marginal));
             }
-            // The model is not trusted where a smaller sale has refuted it.
-            if size.is_within(demand) {
-                assessment.fit = assessment.fit.max(measured.fit.min(Fit::Marginal));
+            if refutes && covers && !self.is_easier_than_measured() {
+                assessment = measured;
+            } else if covers
+                && assessment.sale.is_none()
+                && measured.fit < assessment.fit.min(Fit::Marginal)
+            {
+                assessment = Assessment {
+                    sale: None,
+                    harder_sale: Some(sale),
+                    ..measured
+                };
             }
         }
-        assessment
+        Assessment {
+            fit: assessment.fit.max(doubt),
+            ..assessment
+        }
     }
 
     /// Applies the model, whatever real sales the run has.
     pub(crate) fn predict(&self) -> Assessment<'a> {
-        let Some(rate) = self.rate() else {
+        let Some(Speed { rates, basis }) = self.speed() else {
             return Assessment::UNMEASURED;
         };
         let demand = self.requirements.demand();
-        let refusals = self.refusals_per_s();
-        let is_limit = matches!(rate.basis, Basis::Limit | Basis::Estimate { .. });
-        let has_flag = self.row.trial.front() == Some(Front::Flag);
-        let at_best = Rates {
-            has_flag,
-            orders: if is_limit { rate.per_s } else { f64::INFINITY },
-            acceptances: None,
-            refusals: self.refusal_limit_per_s().unwrap_or(f64::INFINITY),
+        // Earlier releases measured refusals only on loopback, and a delay can only lower them.
+        let on_loopback = || self.run.rates(self.row, Condition::BASE)?.refusals;
+        let refusals = rates
+            .refusals
+            .or_else(on_loopback)
+            .unwrap_or(Rate::at_least(f64::INFINITY));
+        let queue = Queue {
+            has_flag: self.row.trial.front() == Some(Front::Flag),
+            orders: rates.orders.per_s,
+            acceptances: rates.acceptances.map(|it| it.max(rates.orders.per_s)),
+            refusals: refusals.per_s,
         };
-        let rates = Rates {
-            has_flag,
-            orders: rate.per_s,
-            acceptances: self
-                .measured()
-                .figure(ACCEPTANCE)
-                .map(|it| it.max(rate.per_s)),
-            // Earlier releases measured refusals only on loopback.
-            refusals: refusals
-                .or(self.row.refusals().map(|rate| rate.value))
-                .unwrap_or(f64::INFINITY),
+        let at_best = Queue {
+            orders: rates.orders.ceiling,
+            acceptances: None,
+            refusals: refusals.ceiling,
+            ..queue
         };
 
-        let waits = rates.waits(demand);
-        let cautious_s = rates.cautious_wait_s(demand, self.run.requests_per_s(self.condition));
-        let is_harder = self.may_be_slower()
-            || matches!(rate.basis, Basis::OtherDelay { measured_ms } if self.rtt_ms() > measured_ms);
+        // Even a winner who meets no queue waits for their own transaction.
+        let work_s = (self.measured().trial.hold_ms + self.unmeasured_work_ms()) / 1e3;
+        let mut waits = queue.waits(demand);
+        waits.winners_s = waits.winners_s.max(work_s);
+        let cautious_s = queue.cautious_wait_s(demand, self.run.requests_per_s()) + work_s;
+        let ignores_delay =
+            matches!(basis, Basis::OtherDelay { measured_ms } if self.rtt_ms() > measured_ms);
+
         let fit = if at_best.waits(demand).longest_s() > self.limit_s() {
             Fit::Fails
-        } else if is_harder || waits.longest_s() > self.limit_s() {
+        } else if ignores_delay || waits.longest_s() > self.limit_s() {
             Fit::Unmeasured
         } else if cautious_s > self.limit_s() {
             Fit::Marginal
@@ -133,15 +154,15 @@ impl<'a> Candidate<'a> {
         };
         Assessment {
             fit,
-            waits: Some(waits),
-            sale: None,
-            ignores_losers: refusals.is_none() && demand.losers() > 0.0,
+            // With orders from another delay, only the losers can fail, and their rate is adapted.
+            waits: (!ignores_delay || fit == Fit::Fails).then_some(waits),
+            ignores_losers: rates.refusals.is_none() && demand.losers() > 0.0,
             distance_s: cautious_s,
+            ..Assessment::UNMEASURED
         }
     }
 
-    /// Returns whether it sells its units in time, although buyers may give up. Released JSON fields
-    /// name such a configuration even if none holds.
+    /// Returns whether it sells its units in time, although buyers may give up.
     pub(crate) fn sells_in_time(&self) -> bool {
         let Assessment { waits, sale, .. } = self.assess();
         match sale {
@@ -174,6 +195,7 @@ impl<'a> Candidate<'a> {
             fit,
             waits: Some(waits),
             sale: Some(sale),
+            harder_sale: None,
             ignores_losers: false,
             distance_s,
         }
@@ -191,39 +213,37 @@ impl<'a> Candidate<'a> {
         limit_s.min(PATIENCE.as_secs_f64())
     }
 
-    /// Returns whether the reader's transaction locks its stock for longer than the measured one, or
-    /// runs on another database, or waits for replicas that the run did not have.
-    fn may_be_slower(&self) -> bool {
-        let measured_ms = self
-            .condition
-            .value_of(Parameter::HoldMs)
-            .unwrap_or(self.measured().trial.hold_ms);
-        let is_other_database = self
-            .requirements
-            .database
-            .is_some_and(|it| it != self.row.product);
-        self.requirements.hold_ms > Some(measured_ms)
-            || (is_other_database && !self.run.is_remote())
-            || (self.requirements.replicated == Some(true) && self.run.has_single_nodes())
+    fn real_sales(&self) -> impl Iterator<Item = &'a Row> {
+        self.run.loads.iter().filter(|sale| {
+            sale.trial.workload().checks_model()
+                && sale.has_configuration_of(self.row)
+                && !sale.is_disturbed
+                && !self.is_other_deployment()
+        })
     }
 
-    /// Returns the configuration's spikes, if they ran under the reader's conditions. They end too
-    /// early to test a longer limit than the default.
-    fn spikes(&self) -> impl Iterator<Item = (Demand, &'a Row)> {
-        let measured = self.measured();
-        let applies = self.rtt_ms() == self.run.added_rtt_ms(self.condition)
-            && self.unmeasured_statements() == 0.0
-            && self.requirements.skus <= Some(measured.trial.skus.max(1))
-            && !self.may_be_slower()
-            && self.limit_s() <= WAIT_MAX_S;
-        let rows = self.run.loads.iter();
-        rows.filter(move |row| {
-            applies
-                && row.trial.workload().checks_model()
-                && row.has_setting_of(measured)
-                && !row.is_disturbed
-        })
-        .filter_map(|row| Some((row.trial.demand()?, row)))
+    /// Returns whether the reader's network and transaction are at least as fast as those of `sale`.
+    fn is_no_slower_than(&self, sale: &Row) -> bool {
+        // Servers that the lab did not start have their real delay, whatever the requirements say.
+        let has_real_delay = self.run.plan["servers"] == "config";
+        (has_real_delay || self.rtt_ms() <= self.run.added_rtt_ms(Condition::of(sale)))
+            && self.unmeasured_work_ms() == 0.0
+    }
+
+    fn is_at_most_as_hard_as(&self, sale: &Row) -> bool {
+        let is_larger = sale
+            .trial
+            .demand()
+            .is_some_and(|size| self.requirements.demand().is_within(size));
+        is_larger && self.is_no_slower_than(sale)
+    }
+
+    fn is_at_least_as_hard_as(&self, sale: &Row) -> bool {
+        let is_smaller = sale
+            .trial
+            .demand()
+            .is_some_and(|size| size.is_within(self.requirements.demand()));
+        is_smaller && self.rtt_ms() >= self.run.added_rtt_ms(Condition::of(sale))
     }
 }
 

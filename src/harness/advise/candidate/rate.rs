@@ -1,22 +1,25 @@
-//! Derives the rates of a configuration for the reader's sale from the rates that a run measured.
+//! Adapts the rates that a run measured to the reader's delay and transaction.
 
 use super::Candidate;
 use crate::harness::bench::ordinary::CONNECTIONS_MAX;
-use crate::harness::bench::plan::{Contention, Deduction, Front};
-use crate::harness::run::{Row, format_number};
+use crate::harness::bench::plan::{Contention, Front, Product};
+use crate::harness::run::{Rate, Rates, format_number};
 use crate::harness::text::{Text, text};
 
-/// The round trips for which `update-first` holds a row, with no extra statement.
-const BUCKET_ROUND_TRIPS: f64 = 3.0;
+/// The round trips of an ordinary transaction with no extra statement. It holds a bucket for all but one.
+const ORDER_ROUND_TRIPS: f64 = 4.0;
 /// The round trips in which `update-last` refuses a loser, with no extra statement.
 const LOSER_ROUND_TRIPS: f64 = 6.0;
+/// Orders that pick among 16 buckets at random collide, but keep at least this many of them busy.
+const BUSY_BUCKETS_MIN: f64 = 6.0;
 /// The time of a simple statement on loopback.
 const STATEMENT_MS: f64 = 0.1;
 
-/// The orders per second that a configuration can book.
+/// The rates of a configuration in the reader's sale.
 #[derive(Clone, Copy)]
-pub(crate) struct Rate {
-    pub per_s: f64,
+pub(crate) struct Speed {
+    pub rates: Rates,
+    /// What the rate of orders rests on.
     pub basis: Basis,
 }
 
@@ -25,7 +28,7 @@ pub(crate) enum Basis {
     /// More clients would not raise it.
     Limit,
     LowerBound,
-    /// The model extrapolated it to this round-trip time.
+    /// It is a limit that was derived for this round-trip time.
     Estimate {
         rtt_ms: f64,
     },
@@ -36,49 +39,27 @@ pub(crate) enum Basis {
 }
 
 impl Candidate<'_> {
-    /// Returns the rate that best matches the requirements.
-    pub(crate) fn rate(&self) -> Option<Rate> {
-        let measured_ms = self.run.added_rtt_ms(self.condition);
-        let wanted_ms = self.requirements.rtt_ms.filter(|_| !self.run.is_remote());
-        let mut rate = match wanted_ms.filter(|ms| *ms != measured_ms) {
-            Some(rtt_ms) => self.rate_at(rtt_ms, measured_ms)?,
-            None => self.measured_rate()?,
+    /// Returns `None` if the run has no rate, or only one that would ignore a requirement.
+    pub(crate) fn speed(&self) -> Option<Speed> {
+        if self.is_other_deployment() {
+            return None;
+        }
+        let Speed { mut rates, basis } = self.speed_at_delay()?;
+        self.add_statements(&mut rates);
+        self.add_hold(&mut rates.orders);
+        if self.is_easier_than_measured() {
+            rates.orders = Rate::at_least(rates.orders.per_s);
+        }
+
+        let basis = match basis {
+            Basis::OtherDelay { .. } => basis,
+            _ if !rates.orders.is_limit() => Basis::LowerBound,
+            _ if self.unmeasured_work_ms() > 0.0 => Basis::Estimate {
+                rtt_ms: self.rtt_ms(),
+            },
+            _ => basis,
         };
-        let is_other_delay = matches!(rate.basis, Basis::OtherDelay { .. });
-        if !is_other_delay {
-            rate = self.with_extra_statements(rate, wanted_ms.unwrap_or(measured_ms));
-        }
-        // Buyers of different products need not wait for each other.
-        if !is_other_delay && self.requirements.skus > Some(self.measured().trial.skus.max(1)) {
-            rate.basis = Basis::LowerBound;
-        }
-        Some(rate)
-    }
-
-    /// Returns the refusals per second that can be counted on, if the run measured them under its condition.
-    pub(crate) fn refusals_per_s(&self) -> Option<f64> {
-        let trial = &self.row.trial;
-        let mut per_s = self.measured().refusals()?.value;
-        let measured_ms = self.run.added_rtt_ms(self.condition);
-        // At worst, a refusal consists of round trips alone. A flag makes none.
-        if self.rtt_ms() > measured_ms && trial.front() != Some(Front::Flag) {
-            per_s *= (measured_ms + STATEMENT_MS) / (self.rtt_ms() + STATEMENT_MS);
-        }
-        if trial.front() == Some(Front::None) && trial.deduction() == Some(Deduction::UpdateLast) {
-            per_s /= 1.0 + self.unmeasured_statements() / LOSER_ROUND_TRIPS;
-        }
-        Some(per_s)
-    }
-
-    /// Returns a rate of refusals that more clients would not exceed. There is one if each loser needs
-    /// a connection to the database. The load of a slice does not exhaust other designs.
-    pub(super) fn refusal_limit_per_s(&self) -> Option<f64> {
-        let needs_connection = matches!(self.row.trial.front()?, Front::None | Front::Read);
-        // Earlier releases measured refusals only on loopback, and a delay can only lower them.
-        let rows = [self.measured(), self.row].into_iter();
-        rows.filter(|row| needs_connection && fills_pools(row) && row.trial.rtt_ms <= self.rtt_ms())
-            .find_map(Row::refusals)
-            .map(|rate| rate.value)
+        Some(Speed { rates, basis })
     }
 
     /// Returns the delay of the reader's sale.
@@ -87,81 +68,155 @@ impl Candidate<'_> {
         wanted_ms.unwrap_or_else(|| self.run.added_rtt_ms(self.condition))
     }
 
-    /// Counts the statements that the reader's transaction has beyond those of the run.
-    pub(super) fn unmeasured_statements(&self) -> f64 {
+    /// Returns how much longer the reader's transaction takes than the measured one, at their delay.
+    pub(super) fn unmeasured_work_ms(&self) -> f64 {
+        self.unmeasured_hold_ms().max(0.0) + self.unmeasured_statements() * self.statement_ms()
+    }
+
+    /// Returns whether the reader has another database, replicas that the run lacked, or fewer products.
+    pub(super) fn is_other_deployment(&self) -> bool {
+        let wanted = self.requirements;
+        let stands_in = |it| it == Product::Mysql && self.run.has_stand_in();
+        let is_other_database = wanted
+            .database
+            .is_some_and(|it| it != self.row.product && !stands_in(it));
+        (is_other_database && !self.run.is_remote())
+            || (wanted.replicated == Some(true) && self.run.has_single_nodes())
+            || wanted
+                .skus
+                .is_some_and(|skus| skus < self.measured().trial.skus)
+    }
+
+    /// Returns whether the reader has more products, less work under the lock, or no standby.
+    pub(super) fn is_easier_than_measured(&self) -> bool {
+        self.requirements.skus > Some(self.measured().trial.skus.max(1))
+            || self.unmeasured_hold_ms() < 0.0
+            || (self.requirements.replicated == Some(false) && self.run.is_replicated())
+    }
+
+    fn unmeasured_hold_ms(&self) -> f64 {
+        self.requirements
+            .hold_ms
+            .map_or(0.0, |ms| ms - self.measured().trial.hold_ms)
+    }
+
+    fn unmeasured_statements(&self) -> f64 {
         self.requirements
             .extra_statements
             .saturating_sub(self.run.extra_statements())
             .into()
     }
 
-    /// Returns the rate at another delay than that of the candidate's condition.
-    fn rate_at(&self, rtt_ms: f64, measured_ms: f64) -> Option<Rate> {
-        let model = self.run.model(self.row);
-        if let Some(per_s) = model.and_then(|model| model.estimate(rtt_ms)) {
-            let basis = Basis::Estimate { rtt_ms };
-            return Some(Rate { per_s, basis });
-        }
-
-        // A longer delay can only lower a rate.
-        let conditions = self.run.measured_conditions().into_iter();
-        let longer = conditions
-            .filter(|condition| rtt_ms > measured_ms && condition.rtt_ms() >= Some(rtt_ms))
-            .find_map(|condition| self.run.at(self.row, condition));
-        let (row, basis): (&Row, _) = match longer {
-            Some(row) => (row, Basis::LowerBound),
-            None => (self.measured(), Basis::OtherDelay { measured_ms }),
-        };
-        let per_s = row.throughput()?.value;
-        Some(Rate { per_s, basis })
+    fn statement_ms(&self) -> f64 {
+        self.rtt_ms() + STATEMENT_MS
     }
 
-    /// Adds the statements that the reader's transaction has beyond those of the run.
-    fn with_extra_statements(&self, rate: Rate, rtt_ms: f64) -> Rate {
-        let measured = self.run.extra_statements();
-        let extra = self.unmeasured_statements();
-        let order_ms = 1e3 / rate.per_s;
-        let contention = self.row.trial.deduction().map(|it| it.facts().contention);
-        let order_ms = match contention.filter(|_| extra > 0.0) {
-            None | Some(Contention::Commit) => return rate,
-            Some(Contention::Spread) => {
-                order_ms * (1.0 + extra / (BUCKET_ROUND_TRIPS + f64::from(measured)))
-            }
-            Some(Contention::Whole) => order_ms + extra * (rtt_ms + STATEMENT_MS),
-        };
-        Rate {
-            per_s: 1e3 / order_ms,
-            basis: Basis::Estimate { rtt_ms },
-        }
-    }
+    /// Returns the rates at the reader's delay. Between two measured delays, they lie between theirs.
+    fn speed_at_delay(&self) -> Option<Speed> {
+        let rtt_ms = self.rtt_ms();
+        let delays = self.run.delays(self.condition).into_iter();
+        let measured: Vec<_> = delays
+            .filter_map(|it| Some((self.run.added_rtt_ms(it), self.run.rates(self.row, it)?)))
+            .collect();
+        let (shorter, longer) =
+            measured.split_at(measured.partition_point(|(ms, _)| *ms <= rtt_ms));
 
-    fn measured_rate(&self) -> Option<Rate> {
-        let measured = self.measured();
-        let rate = |per_s, basis| Some(Rate { per_s, basis });
-        if let Some(saturation) = self.run.saturation(measured) {
-            let is_limit = !saturation.is_lower_bound;
-            return rate(saturation.row.throughput()?.value, basis(is_limit));
-        }
-        // A run without slices has only sell-out trials, which are too short to show a limit.
-        if let Some(capacity) = self
+        let Some(&(near_ms, mut rates)) = shorter.last() else {
+            let &(measured_ms, mut rates) = longer.first()?;
+            rates.orders = Rate::at_least(rates.orders.per_s);
+            rates.refusals = rates.refusals.map(|it| Rate::at_least(it.per_s));
+            return Some(Speed {
+                rates,
+                basis: Basis::OtherDelay { measured_ms },
+            });
+        };
+
+        let mut basis = Basis::Estimate { rtt_ms };
+        if near_ms == rtt_ms {
+            basis = Basis::Limit;
+        } else if let Some(&(far_ms, far)) = longer.first() {
+            rates = rates.interpolate(far, (rtt_ms - near_ms) / (far_ms - near_ms));
+        } else if let Some(growth_ms) = self
             .run
-            .capacity(measured)
-            .filter(|_| !self.run.is_capacity_refuted(measured))
-            .filter(|_| measured.slices == 0 && measured.trial.rate.is_none())
+            .model(self.row)
+            .and_then(|it| it.growth_ms(near_ms, rtt_ms))
         {
-            return rate(capacity.value, Basis::Limit);
+            rates.orders = rates.orders.map_ms(|ms| ms + growth_ms);
+        } else {
+            rates.orders = Rate::at_least(rates.orders.per_s);
+            basis = Basis::OtherDelay {
+                measured_ms: near_ms,
+            };
         }
-        rate(
-            measured.throughput()?.value,
-            basis(measured.is_serial() || fills_pools(measured)),
-        )
+
+        if longer.iter().all(|(_, it)| it.refusals.is_none()) {
+            rates.refusals = self.extrapolated_refusals(shorter);
+        }
+        Some(Speed { rates, basis })
+    }
+
+    /// At worst, a refusal consists of round trips alone. A flag makes none.
+    fn extrapolated_refusals(&self, shorter: &[(f64, Rates)]) -> Option<Rate> {
+        // Earlier releases measured refusals only on loopback, which says too little about a delay.
+        self.measured().refusals()?;
+        let (measured_ms, mut rate) = shorter
+            .iter()
+            .rev()
+            .find_map(|(ms, it)| Some((ms, it.refusals?)))?;
+        if self.row.trial.front() != Some(Front::Flag) {
+            rate.per_s *= (measured_ms + STATEMENT_MS) / self.statement_ms();
+        }
+        Some(rate)
+    }
+
+    fn add_statements(&self, rates: &mut Rates) {
+        let extra = self.unmeasured_statements();
+        let Some(design) = self.row.trial.design().filter(|_| extra > 0.0) else {
+            return;
+        };
+        let round_trips = ORDER_ROUND_TRIPS + f64::from(self.run.extra_statements());
+        let connections = (self.measured().processes.max(1) * CONNECTIONS_MAX) as f64;
+        let contention = design.deduction.facts().contention;
+        rates.orders = rates.orders.map_ms(|ms| match contention {
+            Contention::Whole => ms + extra * self.statement_ms(),
+            // The statements run before the row is locked, but they occupy a connection.
+            Contention::Commit => ms.max((round_trips + extra) * self.statement_ms() / connections),
+            Contention::Spread => ms * (1.0 + extra / (round_trips - 1.0)),
+        });
+        if let (Front::None, Contention::Commit, Some(refusals)) =
+            (design.front, contention, &mut rates.refusals)
+        {
+            refusals.per_s /= 1.0 + extra / LOSER_ROUND_TRIPS;
+        }
+    }
+
+    /// The result is only a lower bound if orders can share or overlap the work.
+    fn add_hold(&self, orders: &mut Rate) {
+        let hold_ms = self.unmeasured_hold_ms();
+        if hold_ms <= 0.0 {
+            return;
+        }
+        let is_spread = self
+            .row
+            .trial
+            .deduction()
+            .is_some_and(|it| it.facts().contention == Contention::Spread);
+        let rows = if is_spread { BUSY_BUCKETS_MIN } else { 1.0 };
+        *orders = orders.map_ms(|ms| ms + hold_ms / rows);
+        if !self.measured().is_serial() {
+            *orders = Rate::at_least(orders.per_s);
+        }
     }
 }
 
-impl Rate {
-    /// Formats the rate with its unit and its basis.
+impl Speed {
+    pub(crate) fn refusals_per_s(self) -> Option<f64> {
+        self.rates.refusals.map(|it| it.per_s)
+    }
+
+    /// Formats the rate of orders with its unit and its basis.
     pub(crate) fn label(self) -> Text {
-        let rate = format_number(self.per_s);
+        let rate = format_number(self.rates.orders.per_s);
         match self.basis {
             Basis::Limit => text!("rate-limit", rate = rate),
             Basis::LowerBound => text!("rate-lower-bound", rate = rate),
@@ -170,20 +225,5 @@ impl Rate {
                 text!("rate-other-delay", rate = rate, ms = measured_ms)
             }
         }
-    }
-}
-
-/// Returns whether an ordinary transaction had a client for each of its connections.
-fn fills_pools(row: &Row) -> bool {
-    row.trial.is_ordinary()
-        && usize::from(row.trial.crowd) >= row.processes * CONNECTIONS_MAX
-        && !row.is_client_bound()
-}
-
-fn basis(is_limit: bool) -> Basis {
-    if is_limit {
-        Basis::Limit
-    } else {
-        Basis::LowerBound
     }
 }

@@ -17,9 +17,14 @@ impl Candidate<'_> {
     /// States the measured or predicted waits, and why they are too long if they are.
     pub(crate) fn speed_reasons(&self) -> Vec<Text> {
         let assessment = self.assess();
-        let mut reasons = match assessment.sale {
-            Some(sale) => self.describe_sale(sale),
-            None => self.describe_prediction(assessment),
+        let mut reasons = match (assessment.sale, assessment.harder_sale) {
+            (Some(sale), _) => self.describe_sale(sale),
+            (None, Some(sale)) => [
+                vec![text!("reason-harder-sale", row = sale.label())],
+                self.describe_sale(sale),
+            ]
+            .concat(),
+            (None, None) => self.describe_prediction(assessment),
         };
         if assessment.fit != Fit::Holds {
             reasons.extend(self.bottleneck(assessment));
@@ -63,17 +68,20 @@ impl Candidate<'_> {
     }
 
     fn describe_prediction(&self, assessment: Assessment) -> Vec<Text> {
-        let Some((rate, waits)) = self.rate().zip(assessment.waits) else {
+        let Some(speed) = self.speed() else {
             return vec![text!("objection-not-measured")];
         };
-        let mut sentences = vec![match self.refusals_per_s() {
+        let mut sentences = vec![match speed.refusals_per_s() {
             Some(refusals) => text!(
                 "reason-rates",
-                rate = rate.label(),
+                rate = speed.label(),
                 refusals = format_number(refusals)
             ),
-            None => text!("reason-throughput", rate = rate.label()),
+            None => text!("reason-throughput", rate = speed.label()),
         }];
+        let Some(waits) = assessment.waits else {
+            return sentences;
+        };
         let wait = format_number(waits.longest_s());
         if assessment.fit == Fit::Fails {
             sentences.push(match self.requirements.p99_ms {

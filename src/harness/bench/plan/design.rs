@@ -58,10 +58,15 @@ pub(crate) struct DeductionFacts {
     pub ranks_as: StrategyKind,
     pub contention: Contention,
     /// Whether buyers get their units in the order in which they queued.
-    pub is_fifo: bool,
+    is_fifo: bool,
 }
 
 impl Design {
+    /// Returns whether the units go to buyers in order of arrival. A Lua front decides that alone.
+    pub(crate) fn is_fifo(self) -> bool {
+        self.front == Front::Lua || self.deduction.facts().is_fifo
+    }
+
     pub(crate) fn needs_redis(self) -> bool {
         self.front.facts().needs_redis || self.deduction.facts().ranks_as == RedisSetNx
     }

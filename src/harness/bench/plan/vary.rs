@@ -50,7 +50,12 @@ impl Parameter {
         }
         let kind = if is_duration { "" } else { "a whole number " };
         let (min, max) = range.into_inner();
-        Err(format!("{self} must be {kind}from {min} to {max}"))
+        let mut message = format!("{self} must be {kind}from {min} to {max}");
+        if self == Self::Skus && value > max {
+            message += ". Size a larger sale by its hottest product: leave out skus, and give that \
+                product's stock, buyers and rate. See docs/sizing.md#many-products";
+        }
+        Err(message)
     }
 
     pub(super) fn parse(self, text: &str) -> Result<f64, String> {

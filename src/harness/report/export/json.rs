@@ -2,10 +2,10 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::harness::advise::{Assessment, Effort, Field, MapCell, Ranking, SaleRequirements, map};
+use crate::harness::advise::{Assessment, Effort, MapCell, map, released};
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::metrics::outage;
-use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, RedisInFront, Row, Run};
+use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
 
@@ -24,23 +24,10 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         .filter(|row| !row.trial.workload().checks_model())
         .partition(|row| row.trial.is_ordinary());
     let ordinary: Json = ordinary.iter().map(|row| result(run, row)).collect();
-    let requirements = SaleRequirements::of(run);
-    let [overall, unbatched] = [Field::of(&requirements), Field::Unbatched]
-        .map(|field| Ranking::of(run, &requirements, field, run.asked_condition()).named());
-    let recommendations: Json = run
-        .conditions()
-        .into_iter()
-        .map(|condition| recommendations(run, &requirements, condition))
-        .collect();
 
-    json!({
+    let mut report = json!({
         "schema": SCHEMA_VERSION,
         "outcome": run.outcome,
-        "recommendation": overall.map(|it| &it.row.name),
-        "recommendation_holds": overall.and_then(|it| it.assess().holds()),
-        "unbatched_recommendation": unbatched.map(|it| &it.row.name),
-        "unbatched_recommendation_holds": unbatched.and_then(|it| it.assess().holds()),
-        "recommendations": recommendations,
         "validity": validity(run),
         "plan": run.plan,
         "environment": run.environment,
@@ -49,25 +36,17 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         "spike": run.spikes(),
         "map": map(run).iter().map(map_cell).collect::<Json>(),
         "map_checks": run.map_checks(),
-        "redis_in_front": run.redis_in_front().into_iter().map(redis_in_front).collect::<Json>(),
         "loads": loads,
         "curves": curves,
         "faults": run.faults,
-    })
+    });
+    released::add_to_report(&mut report, run);
+    report
 }
 
 /// Returns the content of `faults.json`. A journal that does not name its scenario yields `null`.
 pub(in crate::harness::report) fn faults(run: &Run) -> Json {
     run.faults.iter().map(scenario).collect()
-}
-
-pub(in crate::harness::report) fn redis_in_front(comparison: RedisInFront) -> Json {
-    json!({
-        "transactions": if comparison.with.is_batched() { "flashlock" } else { "ordinary" },
-        "need": comparison.need(),
-        "with": comparison.with.name,
-        "without": comparison.without.name,
-    })
 }
 
 pub(in crate::harness::report) fn assessment(assessment: Assessment) -> Json {
@@ -78,7 +57,7 @@ pub(in crate::harness::report) fn assessment(assessment: Assessment) -> Json {
         "fit": fit,
         "winners_wait_s": waits.map(|it| it.winners_s),
         "losers_wait_s": waits.filter(|_| !assessment.ignores_losers).map(|it| it.losers_s),
-        "measured_in": sale.map(|sale| &sale.name),
+        "measured_in": sale.or(assessment.harder_sale).map(|sale| &sale.name),
     })
 }
 
@@ -92,22 +71,6 @@ fn map_cell(cell: &MapCell) -> Json {
         "holds": cell.assessment.holds(),
         "assessment": assessment(cell.assessment),
         "contradicted_by": contradictions.map(|check| &check.sale.name).collect::<Vec<_>>(),
-    })
-}
-
-fn recommendations(run: &Run, requirements: &SaleRequirements, condition: Condition) -> Json {
-    let choice = |field| {
-        let ranking = Ranking::of(run, requirements, field, condition).with_named_first();
-        let best = ranking.named()?;
-        let tied: Vec<_> = ranking.tied().iter().map(|other| &other.row.name).collect();
-        Some(json!({"name": best.row.name, "holds": best.assess().holds(), "tied_with": tied}))
-    };
-    json!({
-        "varied": condition.0.map(|(parameter, value)| (parameter.to_string(), value)),
-        "ordinary": choice(Field::Ordinary),
-        "unbatched": choice(Field::Unbatched),
-        "batched": choice(Field::Batched),
-        "lock": choice(Field::Locks),
     })
 }
 

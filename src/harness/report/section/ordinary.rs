@@ -2,14 +2,14 @@
 
 use super::decision::rate_cell;
 use super::explanation::{JAVA_DIRECTORY, description, java_methods};
-use super::rates::{bars, chart_title, metric_cell, rate, refusals_cell, round_trips_cell, titled};
+use super::rates::{bars, chart_title, orders_cell, rate, refusals_cell, round_trips_cell, titled};
 use super::setup;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::metrics::refusal;
 use crate::harness::bench::ordinary::FLAG_LIFETIME;
 use crate::harness::bench::plan::Front;
 use crate::harness::document::{Cell, Chart, Section, Status, Table};
-use crate::harness::run::{Row, Run, THROUGHPUT};
+use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
 /// Lists the designs under the summary's condition, fastest first.
@@ -22,7 +22,7 @@ pub(super) fn table(run: &Run) -> Table {
     let rows = fastest_first(run).into_iter().map(|(row, measured)| {
         vec![
             Cell::Text(row.design_label()),
-            metric_cell(run, Some(measured), THROUGHPUT),
+            orders_cell(run, Some(measured)),
             refusals_cell(run, Some(measured)),
             safety(run, row),
         ]

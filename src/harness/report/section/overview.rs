@@ -3,13 +3,13 @@
 use std::cmp::Reverse;
 
 use super::decision::{safety_problem, stall_label, worst_stall};
-use super::rates::{bars, chart_title, metric_cell, rate, refusals_cell, titled};
+use super::rates::{bars, chart_title, latency_cell, orders_cell, rate, refusals_cell, titled};
 use super::{distinct, notes, ordinary, setup};
 use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
 use crate::harness::bench::metrics::refusal;
 use crate::harness::document::{Cell, Conclusion, Section, Status, Table};
-use crate::harness::run::{Condition, Row, Run, THROUGHPUT};
+use crate::harness::run::{Condition, Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
 const GUARDS: [Guard; 3] = [Guard::None, Guard::Lease, Guard::Fence];
@@ -51,10 +51,15 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
 fn table(run: &Run, entries: &[Entry]) -> Table {
     let condition = run.headline_condition();
     let is_open_loop = run.plan["rate"].is_number();
-    let (metric, unit) = if is_open_loop {
-        ("booked_p50_ms", text!("summary-p50"))
+    let unit = if is_open_loop {
+        text!("summary-p50")
     } else {
-        (THROUGHPUT, text!("decision-throughput"))
+        text!("decision-throughput")
+    };
+    let speed_cell = if is_open_loop {
+        latency_cell
+    } else {
+        orders_cell
     };
     let mut headings = FIELDS
         .map(|field| Text::list([field_label(field), unit.clone()]))
@@ -70,7 +75,7 @@ fn table(run: &Run, entries: &[Entry]) -> Table {
     let rows = entries.iter().map(|entry| {
         let measured = FIELDS.map(|field| entry.row(field, condition));
         let mut cells = vec![Cell::Text(label(entry.rows[0]))];
-        cells.extend(measured.map(|row| metric_cell(run, row, metric)));
+        cells.extend(measured.map(|row| speed_cell(run, row)));
         cells.push(refusals_cell(
             run,
             measured[0].or(measured[1]).filter(|_| !is_open_loop),
@@ -97,9 +102,11 @@ fn sweep_table(run: &Run, entries: &[Entry]) -> Table {
         .filter(|entry| !entry.rows[0].is_control())
         .map(|entry| {
             let mut cells = vec![Cell::Text(label(entry.rows[0]))];
-            cells.extend(columns.iter().map(|(field, condition)| {
-                metric_cell(run, entry.row(*field, *condition), THROUGHPUT)
-            }));
+            cells.extend(
+                columns
+                    .iter()
+                    .map(|(field, condition)| orders_cell(run, entry.row(*field, *condition))),
+            );
             cells
         });
     let mut table = Table::new(headings, rows);

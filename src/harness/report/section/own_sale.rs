@@ -156,6 +156,19 @@ fn conclusion(run: &Run, ranking: &Ranking) -> Conclusion {
 
 /// Says that nothing can be recommended, which candidate comes closest, and what limits it.
 pub(in crate::harness::report) fn no_choice(ranking: &Ranking) -> Conclusion {
+    // Without a rate or a sale, nothing is known to be close, or to fail.
+    let is_measured = |it: &Candidate| it.speed().is_some() || it.assess().sale.is_some();
+    if !ranking
+        .ranked
+        .iter()
+        .chain(&ranking.ruled_out)
+        .any(is_measured)
+    {
+        return Conclusion::new(
+            text!("advice-none-shown"),
+            vec![text!("objection-not-measured")],
+        );
+    }
     let Some(closest) = ranking.closest() else {
         return Conclusion::new(text!("own-sale-none"), Vec::new());
     };

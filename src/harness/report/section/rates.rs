@@ -14,17 +14,27 @@ pub(super) fn titled(run: &Run, title: Text) -> Text {
     }
 }
 
-/// Shows a metric, with a star if the machine's processor limits it.
-pub(super) fn metric_cell(run: &Run, row: Option<&Row>, metric: &str) -> Cell {
+/// Shows the median latency, with a star if the machine's processor limits it.
+pub(super) fn latency_cell(run: &Run, row: Option<&Row>) -> Cell {
     row.map_or(Cell::Missing, |row| {
-        starred(row.figure(metric), run.is_processor_bound(row))
+        starred(row.figure("booked_p50_ms"), run.is_processor_bound(row))
+    })
+}
+
+pub(super) fn orders_cell(run: &Run, row: Option<&Row>) -> Cell {
+    row.map_or(Cell::Missing, |row| {
+        let rates = run.rates(row, Condition::of(row));
+        starred(rates.map(|it| it.orders.per_s), run.is_processor_bound(row))
     })
 }
 
 pub(super) fn refusals_cell(run: &Run, row: Option<&Row>) -> Cell {
     row.map_or(Cell::Missing, |row| {
+        let refusals = run
+            .rates(row, Condition::of(row))
+            .and_then(|it| it.refusals);
         starred(
-            row.refusals().map(|rate| rate.value),
+            refusals.map(|it| it.per_s),
             run.are_refusals_processor_bound(row),
         )
     })

@@ -43,7 +43,11 @@ struct StoredValue {
 
 impl StoredRow {
     /// Fails if the strategy is unknown, because the row would pass for the control.
-    pub(in crate::harness::run) fn restore(mut self, is_remote: bool) -> Result<Row, String> {
+    pub(in crate::harness::run) fn restore(
+        mut self,
+        is_remote: bool,
+        omitted: Verdict,
+    ) -> Result<Row, String> {
         if self.trial.strategy.parse::<StrategyKind>().is_err() {
             return Err(format!("unknown strategy {:?}", self.trial.strategy));
         }
@@ -60,7 +64,9 @@ impl StoredRow {
             .map(|check| {
                 (
                     check.id,
-                    self.checks.remove(check.id).unwrap_or_else(unknown),
+                    self.checks
+                        .remove(check.id)
+                        .unwrap_or_else(|| without_evidence(omitted)),
                 )
             })
             .collect();
@@ -103,9 +109,9 @@ impl StoredRow {
     }
 }
 
-fn unknown() -> Finding {
+fn without_evidence(verdict: Verdict) -> Finding {
     Finding {
-        verdict: Verdict::Unknown,
+        verdict,
         count: 0,
         says: String::new(),
         lines: Vec::new(),

@@ -247,15 +247,15 @@ fn only_a_rival_of_the_same_speed_is_tied_with_the_simplest() {
     }
 }
 
-/// Creates a run whose batched strategy books 1,000 orders/s, and then the rates of `steps` as its
+/// Creates a run whose batched strategy books `first` orders/s, and then the rates of `steps` as its
 /// clients are multiplied. Async booking books 5,000/s, and accepts 7,500/s.
-fn saturation(steps: &[f64]) -> TempDir {
+fn saturation(first: f64, steps: &[f64]) -> TempDir {
     let [booked, accepted] = [SIMPLEST, "redis-lua"].map(|strategy| Sale {
         batch_max: 64,
         ..Sale::sold_out(strategy)
     });
     let dir = run_of(&[booked, accepted, Sale::oversold("no-lock")]);
-    for (sale, first, steps) in [(booked, 1000.0, steps), (accepted, 5000.0, &[5000.0])] {
+    for (sale, first, steps) in [(booked, first, steps), (accepted, 5000.0, &[5000.0])] {
         let slice = Sale {
             lasts_ms: Some(100),
             ..sale
@@ -287,7 +287,7 @@ fn only_a_saturated_rate_is_a_threshold() {
         (&[2000.0, 3000.0], false),
         (&[2000.0, 2100.0], true),
     ] {
-        let dir = saturation(steps);
+        let dir = saturation(1000.0, steps);
         let markdown = report(&dir).markdown;
         assert_eq!(
             markdown.contains("| 2,100 (1,024 clients)"),
@@ -303,8 +303,13 @@ fn only_a_saturated_rate_is_a_threshold() {
 
 #[test]
 fn the_map_asks_for_a_queue_only_where_batching_does_not_hold() {
-    for (steps, needs) in [([1000.0, 1000.0], "queue"), ([7000.0, 7100.0], "batching")] {
-        let dir = saturation(&steps);
+    // A peak with more clients does not show that a design holds.
+    for (first, peak, needs) in [
+        (1000.0, 1000.0, "queue"),
+        (1000.0, 7000.0, "queue"),
+        (7000.0, 7100.0, "batching"),
+    ] {
+        let dir = saturation(first, &[peak, peak]);
         let environment = json!({"redis": {"an answer survives": "second"}});
         std::fs::write(dir.path().join("environment.json"), environment.to_string()).unwrap();
         let json = report(&dir).json;

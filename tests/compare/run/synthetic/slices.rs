@@ -124,7 +124,7 @@ fn a_truncated_slice_is_named() {
 }
 
 #[test]
-fn measured_overtaking_rules_out_a_strategy_that_queues() {
+fn measured_overtaking_is_shown_but_chooses_no_strategy() {
     let run = sliced_run(1, |_| 1.0);
     let best = || ranked_names(&advise(run.path(), "fairness = true")).remove(0);
     assert_eq!(best(), "db-conditional-update");
@@ -134,7 +134,18 @@ fn measured_overtaking_rules_out_a_strategy_that_queues() {
         r#""due":9000000,"sent":9000000,"user":"u1""#,
     );
     replace(run.path(), "db-conditional-update-sale", &[late_winner]);
-    assert_eq!(best(), "db-for-update");
+    assert_eq!(best(), "db-conditional-update");
+    let advice = advise(run.path(), "fairness = true");
+    assert!(
+        advice["ranked"][0]
+            .to_string()
+            .contains("lost their unit to a later one"),
+        "{advice}"
+    );
+    assert!(
+        !ranked_names(&advice).contains(&"db-version".to_string()),
+        "{advice}"
+    );
 }
 
 #[test]
