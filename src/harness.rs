@@ -7,6 +7,7 @@
 pub mod advise;
 pub(crate) mod audit;
 pub mod bench;
+pub mod compare;
 pub(crate) mod demo;
 mod document;
 pub(crate) mod incident;

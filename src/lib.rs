@@ -34,9 +34,16 @@ mod service;
 pub use {
     cli::command,
     domain::{activity, error, order},
-    harness::{advise, bench, lab, report, server},
+    harness::{advise, lab, report, server},
     service::{app, config, gate, http, serve, store, strategy, tls},
 };
+
+/// Load generation, fault injection and checking for `flashlock compare` and `flashlock faults`.
+#[cfg(feature = "service")]
+pub mod bench {
+    pub use crate::harness::bench::*;
+    pub use crate::harness::compare;
+}
 
 /// Compiles the examples in the READMEs.
 #[cfg(all(doctest, feature = "lock-redis"))]

@@ -9,9 +9,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::harness::advise::plan_own_sale;
-use crate::harness::bench::compare::compare_with;
 use crate::harness::bench::plan::CompareOptions;
 use crate::harness::bench::run_directory::{has_journals, record_in};
+use crate::harness::compare::compare_with;
 use crate::harness::report;
 use crate::harness::server::named::ServerOptions;
 use crate::service::logging::print_notice;

@@ -6,10 +6,12 @@
 //! | `candidate` | Evaluates one configuration: its rates, whether it holds the sale, and the objections to it |
 //! | `ranking` | Orders the candidates, under the run's condition that matches the requirements |
 //! | `map` | Applies that order to sales of many sizes |
+//! | `follow_up` | Chooses the later trials of a running comparison, by the same order |
 //! | `released` | Fills the released JSON fields that nothing else needs |
 //! | `own_sale` | Turns requirements into the plan of `compare --requirements` |
 
 mod candidate;
+pub(crate) mod follow_up;
 mod lenient;
 mod map;
 mod own_sale;

@@ -5,7 +5,7 @@
 //!
 //! | Step | Modules |
 //! |---|---|
-//! | Choose and run the trials | [`plan`], [`compare`], [`fault`] |
+//! | Choose and run the trials | [`plan`], [`fault`] |
 //! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
 //! | Generate load | [`buyers`], `spike`, [`services`] |
 //! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
@@ -21,7 +21,6 @@
 
 pub mod buyers;
 pub mod check;
-pub mod compare;
 pub mod explain;
 pub mod fault;
 pub mod final_state;
@@ -46,7 +45,7 @@ mod released;
 pub(crate) mod remote;
 pub(crate) mod run_directory;
 pub(crate) mod spike;
-mod statements;
+pub(crate) mod statements;
 pub(crate) mod testbed;
 pub(crate) mod topology;
 

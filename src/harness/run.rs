@@ -67,6 +67,8 @@ use crate::harness::server::{Durability, Facts};
 
 /// Above this share of the cores, work waits for a processor. The kernel uses much of the rest.
 const BUSY_SHARE_MIN: f64 = 0.7;
+/// Marks a plan in memory only, because [`Run`] is released and cannot gain a field.
+const IN_PROGRESS_FIELD: &str = "is_in_progress";
 
 /// The checked and aggregated results of one `compare` or `faults` command.
 #[derive(Debug)]
@@ -94,6 +96,14 @@ pub struct Run {
 /// Fails if a journal, `plan.json` or `environment.json` cannot be read.
 pub fn load(dir: &Path) -> io::Result<Run> {
     from_rows(dir, Row::read_all(dir, |_| true)?)
+}
+
+/// Like [`load`], for a comparison that is still running. It is ranked as if its remaining stages,
+/// including the faults, will pass.
+pub(crate) fn load_in_progress(dir: &Path) -> io::Result<Run> {
+    let mut run = load(dir)?;
+    run.plan[IN_PROGRESS_FIELD] = true.into();
+    Ok(run)
 }
 
 /// Like [`load`], but takes every metric from the sell-out trials.
@@ -330,6 +340,10 @@ impl Run {
     pub(crate) fn product(&self) -> Option<Product> {
         let mut rows = self.rows_without_faults().chain(&self.faults);
         rows.next().map(|row| row.product)
+    }
+
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.plan[IN_PROGRESS_FIELD] == true
     }
 
     /// Returns whether the run drove somebody's deployment through its API.

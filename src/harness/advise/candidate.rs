@@ -149,7 +149,9 @@ impl<'a> Candidate<'a> {
         }
 
         // Load alone never makes a holder outlive its lease, so it does not test a lock's guard.
-        if self.row.kind().has_lock() && self.run.confirmed_faults(self.row).next().is_none() {
+        let is_tested =
+            self.run.is_in_progress() || self.run.confirmed_faults(self.row).next().is_some();
+        if self.row.kind().has_lock() && !is_tested {
             return Some(text!("objection-untested"));
         }
         let mut trials = self

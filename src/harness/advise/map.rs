@@ -13,18 +13,22 @@ use crate::harness::run::{Row, Run};
 
 /// The sale of each cell, row by row.
 static SALES: LazyLock<Vec<SaleRequirements>> = LazyLock::new(|| {
-    let sale = |demand: Demand| SaleRequirements {
-        stock: demand.units,
-        buyers: Some(demand.buyers as u32),
-        peak_rate_per_s: demand.buyers_per_s,
-        p99_ms: Some(PROMPT_S * 1e3),
-        ..SaleRequirements::default()
-    };
     MAP_UNITS
         .into_iter()
         .flat_map(|units| MAP_RATES.map(|rate| sale(Demand::spike(units, rate))))
         .collect()
 });
+
+/// Returns the requirements of a cell.
+pub(super) fn sale(demand: Demand) -> SaleRequirements {
+    SaleRequirements {
+        stock: demand.units,
+        buyers: Some(demand.buyers as u32),
+        peak_rate_per_s: demand.buyers_per_s,
+        p99_ms: Some(PROMPT_S * 1e3),
+        ..SaleRequirements::default()
+    }
+}
 
 /// What a team has to build, from the least.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

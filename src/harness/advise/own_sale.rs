@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::requirements::{Loss, SaleRequirements};
+use super::requirements::SaleRequirements;
 use crate::domain::activity::{DEFAULT_BATCH_MAX, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{
@@ -94,9 +94,6 @@ fn configure(
     }
     options.own_sale = Some(OwnSale {
         buyers,
-        target_s: requirements.target_s(),
-        allows_queue: requirements.tolerated_loss > Loss::Nothing
-            && requirements.batching != Some(false),
         requirements: json!(requirements),
         source,
     });

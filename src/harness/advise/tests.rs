@@ -225,3 +225,53 @@ fn noisy_refusals_cannot_put_a_slower_strategy_on_the_map() {
         );
     }
 }
+
+#[test]
+fn the_checks_lie_on_both_sides_of_two_boundaries_of_the_map() {
+    let rows = [
+        (Variant::ReadFirst, 400.0, 5000.0),
+        (Variant::FlagBuckets, 1700.0, 20_000.0),
+    ]
+    .map(|(design, orders, refusals)| {
+        row(
+            design,
+            &[("selling_rate_per_s", orders), ("refusals_per_s", refusals)],
+        )
+    });
+    let run = run_of(&rows);
+    let checks: Vec<_> = follow_up::boundaries(&run)
+        .iter()
+        .map(|(design, sale)| format!("{}, {} at {}", design.name, sale.units, sale.buyers_per_s))
+        .collect();
+    assert_eq!(
+        checks,
+        [
+            "read-first, 100 at 3000",
+            "read-first, 100 at 10000",
+            "flag-buckets, 1000 at 3000",
+            "flag-buckets, 3000 at 3000"
+        ]
+    );
+}
+
+#[test]
+fn only_a_result_within_the_noise_is_repeated() {
+    let designs = [Variant::ReadFirst, Variant::Buckets, Variant::LuaGate];
+    for (waits, repeated) in [
+        ([0.3, 0.3, 0.1], &[][..]),
+        ([1.2, 0.3, 0.1], &designs[..2]),
+        ([20.0, 8.0, 9.7], &designs[1..]),
+        ([20.0, 4.0, 9.7], &[]),
+    ] {
+        let sales: Vec<_> = std::iter::zip(designs, waits)
+            .map(|(design, wait)| sale(design, 1000.0, wait))
+            .collect();
+        let mut run = run_of(&sales);
+        run.plan["requirements"] = json!(requirements(100.0, 1000.0));
+        let chosen: Vec<_> = follow_up::undecided(&run)
+            .iter()
+            .filter_map(|it| it.variant)
+            .collect();
+        assert_eq!(chosen, repeated, "{waits:?}");
+    }
+}

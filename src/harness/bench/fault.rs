@@ -40,6 +40,9 @@ pub use self::strategies::{GATES, LOCKS};
 pub use self::testbed::{FaultTestbed, Setup, Way};
 pub(crate) use self::testbed::{Injection, topology};
 
+/// The name in journals of the pause that a comparison runs where this matrix cannot.
+pub(crate) const PAUSE_UNDER_LOAD: &str = "process_pause";
+
 /// A fault, with the hooks that inject it and the outcomes that are expected.
 #[derive(Debug)]
 pub struct Fault {

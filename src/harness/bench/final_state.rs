@@ -80,7 +80,7 @@ pub(super) async fn read_counter(url: &str, sale: &Sale<'_>) -> Result<(), LabEr
     Ok(())
 }
 
-pub(super) fn connect(url: &str) -> io::Result<Redis> {
+pub(crate) fn connect(url: &str) -> io::Result<Redis> {
     let urls: Vec<String> = url.split(',').map(String::from).collect();
     let nodes = tls::redis_servers(&urls).map_err(io::Error::other)?;
     let server = match nodes.as_slice() {
@@ -93,7 +93,7 @@ pub(super) fn connect(url: &str) -> io::Result<Redis> {
 }
 
 /// Translates the options that only the service understands.
-pub(super) fn driver_url(url: &str) -> io::Result<String> {
+pub(crate) fn driver_url(url: &str) -> io::Result<String> {
     let parsed = tls::DatabaseUrl::parse(url).map_err(io::Error::other)?;
     match &parsed.hosts[..] {
         [host] => Ok(host.url.clone()),
@@ -104,7 +104,7 @@ pub(super) fn driver_url(url: &str) -> io::Result<String> {
 }
 
 /// Runs statements on a connection of their own.
-pub(super) async fn execute(url: &str, sql: String) -> Result<(), LabError> {
+pub(crate) async fn execute(url: &str, sql: String) -> Result<(), LabError> {
     sqlx::any::install_default_drivers();
     let statements = async {
         let mut connection = AnyConnection::connect(&driver_url(url)?).await?;

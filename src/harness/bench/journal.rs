@@ -104,7 +104,7 @@ pub(crate) enum Evidence {
 pub(super) const REQUIRED: &str = "required";
 
 /// The observer of a final state that was read through the API, which does not show the outbox.
-pub(super) const REST: &str = "rest";
+pub(crate) const REST: &str = "rest";
 
 /// A phase of the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -157,7 +157,7 @@ impl Change {
     pub(super) const PAYMENT: &str = "payments";
     pub(super) const REFUND_DUE: &str = "refund-due";
     pub(super) const EXPIRY: &str = "expiry";
-    pub(super) const DELIVERY: &str = "delivery";
+    pub(crate) const DELIVERY: &str = "delivery";
 
     pub(super) fn is_delivery(&self) -> bool {
         self.kind == Self::DELIVERY

@@ -31,9 +31,9 @@ pub(crate) const TYPICAL_LOAD_PERCENT: u8 = 70;
 /// A rate has stopped rising if several times the clients raise it by less than this factor.
 pub(crate) const SATURATION_GAIN_MIN: f64 = 1.1;
 /// The observer and the counters under which a journal has the times of a round trip and a commit.
-pub(super) const NETWORK: &str = "network";
-pub(super) const ROUND_TRIP_COUNTER: &str = "round_trip_us";
-pub(super) const COMMIT_COUNTER: &str = "commit_us";
+pub(crate) const NETWORK: &str = "network";
+pub(crate) const ROUND_TRIP_COUNTER: &str = "round_trip_us";
+pub(crate) const COMMIT_COUNTER: &str = "commit_us";
 
 /// A rate is sustained only if the `SLO_QUANTILE` of latency is within this limit.
 pub(crate) const SLO_LATENCY_MS: f64 = 250.0;
@@ -169,7 +169,7 @@ fn probe_ms(history: &History, counter: &str) -> Option<f64> {
 }
 
 /// Returns the orders per second in a slice, or until the stock sold out.
-pub(super) fn throughput(history: &History) -> Option<f64> {
+pub(crate) fn throughput(history: &History) -> Option<f64> {
     if history.trial.workload().is_slice() {
         return slice::throughput(history);
     }
@@ -178,7 +178,7 @@ pub(super) fn throughput(history: &History) -> Option<f64> {
 
 /// Returns the rate at which buyers get a unit: acceptances with async booking, or else orders. It
 /// does not need the final state.
-pub(super) fn intake(history: &History) -> Option<f64> {
+pub(crate) fn intake(history: &History) -> Option<f64> {
     accepted_per_s(history).or_else(|| throughput(history))
 }
 
@@ -267,7 +267,7 @@ fn offered(history: &History) -> Option<f64> {
 }
 
 /// Returns the highest rate of a ramp at which latency met its limit and the queue did not grow.
-pub(super) fn capacity(history: &History) -> Option<f64> {
+pub(crate) fn capacity(history: &History) -> Option<f64> {
     let rate = history
         .trial
         .rate

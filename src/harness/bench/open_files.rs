@@ -35,7 +35,7 @@ pub(crate) fn for_buyers() -> usize {
 
 /// Returns the most concurrent requests that the limit allows. As many connections may be idle,
 /// because those to one process stay open while another is busy.
-pub(super) fn requests_max() -> usize {
+pub(crate) fn requests_max() -> usize {
     for_buyers() / 2
 }
 
@@ -49,7 +49,7 @@ pub(super) fn restricts_load() -> bool {
 }
 
 /// Lowers the clients of `plan` to the limit. Fails if that would change the values of a sweep.
-pub(super) fn fit(plan: &mut Plan) -> io::Result<()> {
+pub(crate) fn fit(plan: &mut Plan) -> io::Result<()> {
     let clients_max = u16::try_from(requests_max()).unwrap_or(u16::MAX);
     plan.crowd = plan.crowd.min(clients_max);
 
@@ -66,7 +66,7 @@ pub(super) fn fit(plan: &mut Plan) -> io::Result<()> {
 }
 
 /// Returns the fields of `environment.json` that record a restriction of the load.
-pub(super) fn describe() -> Facts {
+pub(crate) fn describe() -> Facts {
     if !restricts_load() {
         return Facts::new();
     }

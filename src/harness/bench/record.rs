@@ -34,14 +34,14 @@ impl Record {
     }
 
     /// Computes a metric from the events so far, unless a process died.
-    pub(super) fn measure(&self, metric: fn(&History) -> Option<f64>) -> Option<f64> {
+    pub(crate) fn measure(&self, metric: fn(&History) -> Option<f64>) -> Option<f64> {
         let events = self.journal.events();
         let history = History::new(&self.trial, &events);
         metric(&history).filter(|_| !history.is_void())
     }
 
     /// Counts the successful payments.
-    pub(super) fn payments(&self) -> usize {
+    pub(crate) fn payments(&self) -> usize {
         self.journal
             .events()
             .iter()
@@ -51,7 +51,7 @@ impl Record {
     }
 
     /// Writes the journal to `file`.
-    pub(super) fn write(&self, file: &Path) -> io::Result<()> {
+    pub(crate) fn write(&self, file: &Path) -> io::Result<()> {
         self.journal.write(file, &self.trial)
     }
 }

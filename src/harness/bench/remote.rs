@@ -96,7 +96,7 @@ impl Remote {
 
     /// Returns the strategies that every URL offers. Fails unless each accepts the token as an
     /// operator's.
-    pub(super) async fn strategies(&self) -> Result<Vec<StrategyKind>, LabError> {
+    pub(crate) async fn strategies(&self) -> Result<Vec<StrategyKind>, LabError> {
         let mut common: Option<Vec<StrategyKind>> = None;
         for base in &self.urls {
             let _: Page<serde::de::IgnoredAny> = self.get(url(base, "/v1/overview")?).await?;
@@ -118,7 +118,7 @@ impl Remote {
     }
 
     /// Closes an activity of this process. If that fails, [`Self::close_all`] tries again.
-    pub(super) async fn close(&self, activity: Uuid) {
+    pub(crate) async fn close(&self, activity: Uuid) {
         if self
             .try_close(activity, 0)
             .await
@@ -129,7 +129,7 @@ impl Remote {
     }
 
     /// Closes the remaining activities of this process, and names those that stay open.
-    pub(super) async fn close_all(&self) -> Result<(), LabError> {
+    pub(crate) async fn close_all(&self) -> Result<(), LabError> {
         let activities = self.open().clone();
         futures::stream::iter(activities)
             .for_each_concurrent(CONCURRENT_CLOSES_MAX, |activity| {

@@ -68,7 +68,7 @@ pub fn begin(out: &Path, plan: &impl Serialize) -> io::Result<()> {
     write_plan(out, plan)
 }
 
-pub(super) fn write_plan(out: &Path, plan: &impl Serialize) -> io::Result<()> {
+pub(crate) fn write_plan(out: &Path, plan: &impl Serialize) -> io::Result<()> {
     std::fs::write(out.join("plan.json"), serde_json::to_vec_pretty(plan)?)
 }
 
@@ -109,7 +109,7 @@ pub async fn describe(out: &Path, servers: &[Vec<Node>]) -> Result<(), LabError>
 }
 
 /// Like [`describe`], and also writes the sections of `environment` that are not empty.
-pub(super) async fn describe_with(
+pub(crate) async fn describe_with(
     out: &Path,
     servers: &[Vec<Node>],
     mut environment: Environment,
@@ -139,7 +139,7 @@ pub(super) async fn describe_with(
 
 /// Returns the section of `environment.json` that describes a server. That of a database is named
 /// after its family, as the database is in journals and reports.
-pub(super) fn section_of(kind: &ServerKind) -> &'static str {
+pub(crate) fn section_of(kind: &ServerKind) -> &'static str {
     if kind.name == MYSQL.name {
         MARIADB.name
     } else {
@@ -148,7 +148,7 @@ pub(super) fn section_of(kind: &ServerKind) -> &'static str {
 }
 
 /// Returns the section that records how many fault scenarios a run has planned.
-pub(super) fn planned_scenarios(count: usize) -> (&'static str, Facts) {
+pub(crate) fn planned_scenarios(count: usize) -> (&'static str, Facts) {
     let field = (SCENARIOS_FIELD.to_string(), count.to_string());
     (MATRIX_SECTION, [field].into())
 }

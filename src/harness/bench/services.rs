@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use self::connection::Connections;
-pub(super) use self::counters::{Counters, count_own_cpu};
+pub(crate) use self::counters::{Counters, count_own_cpu};
 pub(crate) use self::response::Limits;
 use self::response::{
     Attempt, Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
@@ -34,7 +34,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The last group of an activity's id starts with these digits if the harness created it. The console
 /// marks such activities.
-pub(super) const ID_MARKER: u32 = 0xf1a5_410c;
+pub(crate) const ID_MARKER: u32 = 0xf1a5_410c;
 
 /// A group of service processes and a client for them.
 #[derive(Debug, Clone)]
@@ -125,7 +125,7 @@ impl Services {
     }
 
     /// Returns a client for the processes that `trial` uses. It shares this client's connections.
-    pub(super) fn for_trial(&self, trial: &Trial) -> Self {
+    pub(crate) fn for_trial(&self, trial: &Trial) -> Self {
         let count = trial.processes.map_or(self.services.len(), usize::from);
         self.through(&self.services[..count])
     }

@@ -59,7 +59,7 @@ pub(crate) fn time_limit(trial: &Trial) -> Duration {
 }
 
 /// Runs the sale of `record`, and records the resource counters of `servers` around it.
-pub(super) async fn run(services: &Services, record: &Record, servers: &[&Node]) {
+pub(crate) async fn run(services: &Services, record: &Record, servers: &[&Node]) {
     let Record { trial, journal, .. } = record;
     statements::sample(journal, servers).await;
     services.count(journal, servers, Counters::CpuOnly).await;

@@ -35,12 +35,12 @@ pub(super) async fn install(server: &Node) -> Result<(), LabError> {
 
 /// Counting would slow the measurement of throughput, so it is on only where it is needed.
 #[derive(Clone, Copy)]
-pub(super) enum Counting {
+pub(crate) enum Counting {
     On,
     Off,
 }
 
-pub(super) async fn set_counting(server: &Node, counting: Counting) -> Result<(), LabError> {
+pub(crate) async fn set_counting(server: &Node, counting: Counting) -> Result<(), LabError> {
     if server.kind.name != POSTGRES.name || read(&[server]).await.is_none() {
         return Ok(());
     }
@@ -63,7 +63,7 @@ pub(super) async fn sample(journal: &Journal, servers: &[&Node]) {
 }
 
 /// Records the statements since the count `before` as `counter`.
-pub(super) async fn record_since(
+pub(crate) async fn record_since(
     before: Option<u64>,
     journal: &Journal,
     counter: &'static str,
@@ -78,7 +78,7 @@ pub(super) async fn record_since(
 }
 
 /// Returns the count so far, if `servers` include a database that has one.
-pub(super) async fn read(servers: &[&Node]) -> Option<u64> {
+pub(crate) async fn read(servers: &[&Node]) -> Option<u64> {
     let database = servers
         .iter()
         .find(|it| it.kind.option == POSTGRES.option)?;

@@ -46,6 +46,9 @@ impl Run {
     /// Missing blocks or stages do not show this, because the time limit may skip them. A
     /// comparison ends with its expiry trials and fault scenarios, so those are checked instead.
     pub(crate) fn is_partial(&self) -> bool {
+        if self.is_in_progress() {
+            return false;
+        }
         if let Ok(plan) = FaultPlan::deserialize(&self.plan) {
             return self.faults.len() < self.planned_scenarios(&plan);
         }

@@ -93,14 +93,6 @@ pub(super) fn sell_out_s(history: &History) -> Option<f64> {
     (sold_at_s.len() >= demand).then(|| sold_at_s.into_iter().fold(0.0, f64::max))
 }
 
-/// Returns the higher p99 of winners and losers, unless a buyer gave up.
-pub(crate) fn served_p99_s(history: &History) -> Option<f64> {
-    let buyers = Buyers::of(history).filter(|it| it.undecided == 0)?;
-    Some(
-        stats::quantile(buyers.winners_ms, 0.99).max(stats::quantile(buyers.losers_ms, 0.99)) / 1e3,
-    )
-}
-
 /// Returns when each unit was sold, in ascending seconds since the first arrival.
 pub(crate) fn sales_s(history: &History) -> Vec<f64> {
     let buyers = history

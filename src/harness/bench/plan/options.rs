@@ -58,10 +58,6 @@ pub(crate) struct CompareOptions {
 #[derive(Debug, Clone)]
 pub(crate) struct OwnSale {
     pub buyers: u32,
-    /// The time within which the buyers should have their answer.
-    pub target_s: f64,
-    /// Whether the requirements tolerate the losses of async booking.
-    pub allows_queue: bool,
     /// The requirements that the report judges the candidates by.
     pub requirements: Json,
     /// The text of the file, which the run keeps so that it can be repeated.

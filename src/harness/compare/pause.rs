@@ -10,6 +10,7 @@ use futures::future::join;
 use tokio::time::{Instant, sleep};
 
 use crate::harness::bench::buyers::Buyers;
+use crate::harness::bench::fault::PAUSE_UNDER_LOAD;
 use crate::harness::bench::journal::{Cell, Event, EventKind, Journal, now};
 use crate::harness::bench::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
 use crate::harness::bench::plan::Trial;
@@ -18,8 +19,6 @@ use crate::harness::bench::services::SALE_MAX;
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::{LabError, Node};
 
-/// The name of the fault in journals.
-pub(crate) const PAUSE_UNDER_LOAD: &str = "process_pause";
 const PAUSE: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const STOCK: u32 = 100;

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::deployment::Deployment;
-use super::finalists::Contender;
+use super::leg::Contender;
 use super::slice;
 use crate::harness::bench::metrics::{self, SATURATION_GAIN_MIN};
 use crate::harness::bench::plan::{Trial, Workload};
@@ -29,7 +29,7 @@ pub(super) async fn run(
     contender: &Contender,
 ) -> Result<Vec<Record>, LabError> {
     let mut records = Vec::new();
-    let mut best = contender.rate();
+    let mut best = contender.rate;
     let mut clients = contender.trial.crowd.saturating_mul(STEP_FACTOR);
 
     let clients_max = CLIENTS_MAX.min(open_files::requests_max());

@@ -9,14 +9,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::boundaries::Boundaries;
 use super::deployment::{Deployment, write_block};
-use super::finalists::Standings;
 use super::leg::{Leg, unless_interrupted};
-use super::repetition::{self, Served};
 use super::throughput::Throughput;
 use super::{flow, latency, refusals, saturation, slice};
-use crate::harness::bench::metrics::own_sale;
+use crate::harness::advise::follow_up;
 use crate::harness::bench::plan::{CompareOptions, Parameter, Profile, Trial};
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
@@ -24,6 +21,7 @@ use crate::harness::bench::services::Limits;
 use crate::harness::bench::statements::Counting;
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 use crate::harness::lab::LabError;
+use crate::harness::run::{self, Run};
 use crate::harness::text::{Text, text};
 
 /// The share of a leg for sell-out trials and slices, if only refusals and saturation follow.
@@ -59,10 +57,10 @@ impl Comparison<'_> {
         let budget = Duration::from_secs(self.options.plan.time_max_s)
             .saturating_sub(self.options.spike_time());
         let started = Instant::now();
-        let mut spikes = self.options.spikes();
+        let mut results = None;
         for (index, &has_latency) in legs.iter().enumerate() {
             self.deployment.reroute(has_latency).await?;
-            let mut leg = Leg {
+            let leg = Leg {
                 has_latency,
                 is_brief: !has_latency
                     && self.options.adds_cross_zone_rows()
@@ -70,18 +68,37 @@ impl Comparison<'_> {
                 suffix: if index == 0 { "" } else { "-delayed" },
                 started: Instant::now(),
                 budget: budget.saturating_sub(started.elapsed()) / (legs.len() - index) as u32,
-                standings: Standings::default(),
-                boundaries: Boundaries::default(),
             };
-            self.run_leg(&mut leg).await?;
-            spikes.extend(leg.boundaries.sales(self.options));
+            results = self.run_leg(&leg).await?;
         }
         self.run_own_sale(started + budget).await?;
+        let mut spikes = self.options.spikes();
+        spikes.extend(results.iter().flat_map(|run| self.map_checks(run)));
         self.run_sales(spikes, text!("progress-spike")).await?;
         self.deployment.reroute(legs.first() == Some(&true)).await
     }
 
-    async fn run_leg(&self, leg: &mut Leg) -> Result<(), LabError> {
+    /// Returns the sales on both sides of the map's boundaries, apart from those of the spike.
+    fn map_checks(&self, results: &Run) -> Vec<Trial> {
+        let mut sales = self.options.spikes();
+        let spikes = sales.len();
+        for (design, demand) in follow_up::boundaries(results) {
+            if !sales
+                .iter()
+                .any(|it| it.way() == design.trial.way() && it.demand() == Some(demand))
+            {
+                sales.push(self.options.map_check(&design.trial, demand));
+            }
+        }
+        sales
+            .into_iter()
+            .skip(spikes)
+            .take(self.options.map_checks_max())
+            .collect()
+    }
+
+    /// Returns the rates so far, unless no later trial depends on this leg.
+    async fn run_leg(&self, leg: &Leg) -> Result<Option<Run>, LabError> {
         let plan = &self.options.plan;
         let share = if plan.capacity_blocks > 0 {
             THROUGHPUT_SHARE_WITH_LATENCY
@@ -97,11 +114,17 @@ impl Comparison<'_> {
             };
             self.unless_interrupted(throughput.run(leg, share)).await?;
             self.unless_interrupted(self.run_refusals(leg)).await?;
-            if !leg.is_brief && !self.options.favours_outages() {
-                self.run_saturation(leg).await?;
-            }
         } else {
             self.run_sell_outs(leg, share).await?;
+        }
+
+        let saturates = plan.has_slices() && !leg.is_brief && !self.options.favours_outages();
+        let is_ranked = saturates || plan.capacity_blocks > 0;
+        let results = is_ranked
+            .then(|| run::load_in_progress(self.out))
+            .transpose()?;
+        if let Some(results) = results.as_ref().filter(|_| saturates) {
+            self.run_saturation(leg, results).await?;
         }
 
         let flows = leg.select(self.options.flows());
@@ -113,10 +136,13 @@ impl Comparison<'_> {
             self.unless_interrupted(flow::run(&self.deployment, local, flows, self.out))
                 .await?;
         }
-        self.run_latency(leg).await
+        if let Some(results) = &results {
+            self.run_latency(leg, results).await?;
+        }
+        Ok(results)
     }
 
-    async fn run_sell_outs(&self, leg: &mut Leg, share: f64) -> Result<(), LabError> {
+    async fn run_sell_outs(&self, leg: &Leg, share: f64) -> Result<(), LabError> {
         let blocks: Vec<_> = (0..self.options.plan.sell_out_blocks())
             .map(|block| leg.select(self.options.sell_outs(block)))
             .collect();
@@ -146,7 +172,6 @@ impl Comparison<'_> {
                 .await?;
             result?;
 
-            records.iter().for_each(|record| leg.standings.note(record));
             if started.elapsed() > leg.time_left(share) {
                 break;
             }
@@ -155,7 +180,7 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    async fn run_refusals(&self, leg: &mut Leg) -> Result<(), LabError> {
+    async fn run_refusals(&self, leg: &Leg) -> Result<(), LabError> {
         if leg.select(self.options.refusal_slices(0)).is_empty() {
             return Ok(());
         }
@@ -169,9 +194,7 @@ impl Comparison<'_> {
             for slice in self.options.refusal_slices(block) {
                 records.push(refusals::run(&self.deployment, slice, plan.stock).await?);
             }
-            records
-                .iter()
-                .for_each(|record| leg.boundaries.note(record));
+
             write_block(&records, self.out, &format!("refusal-{block:03}"))?;
             progress.advance();
             if self.options.is_budget_named && leg.time_left(1.0).is_zero() {
@@ -183,21 +206,28 @@ impl Comparison<'_> {
     }
 
     /// A run with too few blocks for a ranking has no finalists.
-    async fn run_saturation(&self, leg: &Leg) -> Result<(), LabError> {
+    async fn run_saturation(&self, leg: &Leg, results: &Run) -> Result<(), LabError> {
         let plan = &self.options.plan;
         if usize::from(plan.blocks) < RANKED_BLOCKS_MIN || self.options.sets(Parameter::Crowd) {
             return Ok(());
         }
-        let contenders = match plan.profile {
-            Profile::Quick => leg.standings.finalists(),
-            Profile::Standard | Profile::Thorough => leg.standings.unsaturated(),
-        };
+        let finalists = leg.contenders(follow_up::finalists(results));
+        let mut contenders = finalists.clone();
+        if plan.profile != Profile::Quick {
+            let mut others = leg.contenders(follow_up::batched(results));
+            others.retain(|it| {
+                finalists
+                    .iter()
+                    .all(|finalist| finalist.trial.name() != it.trial.name())
+            });
+            contenders.extend(others);
+        }
         let progress = leg.progress(text!("progress-saturation"), contenders.len());
         // The finalists come first, and only a time budget that was named can skip them.
         let required = if self.options.is_budget_named {
             0
         } else {
-            leg.standings.finalists().len()
+            finalists.len()
         };
 
         for (index, contender) in contenders.iter().enumerate() {
@@ -221,9 +251,9 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    async fn run_latency(&self, leg: &Leg) -> Result<(), LabError> {
+    async fn run_latency(&self, leg: &Leg, results: &Run) -> Result<(), LabError> {
         let blocks = self.options.plan.capacity_blocks;
-        let finalists = leg.standings.finalists();
+        let finalists = leg.contenders(follow_up::finalists(results));
         let is_too_late = self.options.is_budget_named && leg.time_left(1.0).is_zero();
         if blocks == 0 || finalists.is_empty() || is_too_late {
             return Ok(());
@@ -263,13 +293,12 @@ impl Comparison<'_> {
 
     /// Runs each candidate once, and then repeats an undecided pair until `deadline`.
     async fn run_own_sale(&mut self, deadline: Instant) -> Result<(), LabError> {
-        let Some(sale) = &self.options.own_sale else {
+        if self.options.own_sale.is_none() {
             return Ok(());
-        };
-        let results = self
-            .run_sales(self.options.own_sales(), text!("progress-own-sale"))
+        }
+        self.run_sales(self.options.own_sales(), text!("progress-own-sale"))
             .await?;
-        let mut pair = repetition::undecided(results, sale);
+        let mut pair = follow_up::undecided(&run::load_in_progress(self.out)?);
         for block in (1..OWN_SALE_BLOCKS).take_while(|_| Instant::now() < deadline) {
             pair.reverse();
             for trial in &mut pair {
@@ -284,14 +313,9 @@ impl Comparison<'_> {
 
     /// Runs sales with a fixed number of buyers, each on empty tables and warm services, and with the
     /// limits that it would have in production. They have the latency of the last leg.
-    async fn run_sales(
-        &mut self,
-        trials: Vec<Trial>,
-        stage: Text,
-    ) -> Result<Vec<Served>, LabError> {
-        let mut results = Vec::new();
+    async fn run_sales(&mut self, trials: Vec<Trial>, stage: Text) -> Result<(), LabError> {
         if trials.is_empty() {
-            return Ok(results);
+            return Ok(());
         }
         let progress = Progress::start(stage, trials.len());
         self.deployment.count_statements(Counting::On).await?;
@@ -304,12 +328,6 @@ impl Comparison<'_> {
                 self.deployment.sell(trial).await
             });
             let record = selling.await?;
-            if let Some(p99_s) = record.measure(own_sale::served_p99_s) {
-                results.push(Served {
-                    trial: record.trial.clone(),
-                    p99_s,
-                });
-            }
             let name = match record.trial.block {
                 0 => format!("sale-{index:03}"),
                 block => format!("sale-repeat-{block}-{index}"),
@@ -319,7 +337,7 @@ impl Comparison<'_> {
         }
         self.deployment.set_limits(Limits::Off);
         progress.finish();
-        Ok(results)
+        Ok(())
     }
 
     /// Reads the final state of `records`, and writes their journals.

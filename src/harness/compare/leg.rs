@@ -6,11 +6,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::boundaries::Boundaries;
-use super::finalists::Standings;
-use crate::harness::bench::plan::Trial;
+use crate::harness::bench::plan::{Trial, UNLIMITED_STOCK};
 use crate::harness::bench::progress::Progress;
 use crate::harness::lab::LabError;
+use crate::harness::run::Row;
 use crate::harness::text::{Text, text};
 
 /// The trials with added latency, or those without.
@@ -22,13 +21,45 @@ pub(super) struct Leg {
     pub suffix: &'static str,
     pub started: Instant,
     pub budget: Duration,
-    pub standings: Standings,
-    pub boundaries: Boundaries,
+}
+
+/// A configuration under one condition, from whose rate a longer measurement starts.
+#[derive(Clone)]
+pub(super) struct Contender {
+    pub trial: Trial,
+    /// Acceptances per second with async booking, or else orders per second.
+    pub rate: f64,
 }
 
 impl Leg {
+    /// Returns those of `rows` that this leg has measured.
+    pub(super) fn contenders(&self, rows: Vec<&Row>) -> Vec<Contender> {
+        let contender = |row: &Row| {
+            Some(Contender {
+                trial: Trial {
+                    stock: UNLIMITED_STOCK,
+                    ..row.trial.clone()
+                },
+                // An open loop has no throughput, so its arrival rate is all that is known.
+                rate: row
+                    .intake()
+                    .map(|it| it.value)
+                    .or(row.trial.rate)
+                    .filter(|rate| *rate > 0.0)?,
+            })
+        };
+        rows.into_iter()
+            .filter(|row| self.contains(&row.trial))
+            .filter_map(contender)
+            .collect()
+    }
+
+    fn contains(&self, trial: &Trial) -> bool {
+        (trial.rtt_ms > 0.0) == self.has_latency
+    }
+
     pub(super) fn select(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
-        trials.retain(|trial| (trial.rtt_ms > 0.0) == self.has_latency);
+        trials.retain(|trial| self.contains(trial));
         trials
     }
 

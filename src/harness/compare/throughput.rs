@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::deployment::{Deployment, journal_file};
-use super::finalists::Standings;
 use super::leg::Leg;
 use super::slice;
 use crate::domain::strategy::StrategyKind;
@@ -35,7 +34,7 @@ pub(super) struct Throughput<'a> {
 
 impl Throughput<'_> {
     /// Runs blocks until `share` of the leg's time is spent.
-    pub(super) async fn run(&self, leg: &mut Leg, share: f64) -> Result<(), LabError> {
+    pub(super) async fn run(&self, leg: &Leg, share: f64) -> Result<(), LabError> {
         let options = self.options;
         let blocks = if leg.is_brief {
             RANKED_BLOCKS_MIN as u16
@@ -47,7 +46,6 @@ impl Throughput<'_> {
         } else {
             RANKED_BLOCKS_MIN as u16
         };
-        leg.standings = Standings::default();
         let warm_ups = leg.select(options.warm_up_slices());
 
         let mut first_slices = HashMap::new();
@@ -72,7 +70,7 @@ impl Throughput<'_> {
     /// `first_slices` has the time that the first slice of each row took.
     async fn run_block(
         &self,
-        leg: &mut Leg,
+        leg: &Leg,
         block: u16,
         first_slices: &mut HashMap<String, Duration>,
     ) -> Result<(), LabError> {
@@ -87,10 +85,6 @@ impl Throughput<'_> {
             let (record, took) = self.measure(trial, &name, index).await?;
             let trial = &record.trial;
             first_slices.entry(trial.name()).or_insert(took);
-            leg.boundaries.note(&record);
-            if !options.plan.repeats_async(trial.booking, trial.batch_max) {
-                leg.standings.note(&record);
-            }
 
             // The longer delay follows immediately, so that both meet the machine in the same state.
             let delayed = fitting.iter().find(|it| it.way() == trial.way());

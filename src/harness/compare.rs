@@ -5,18 +5,15 @@
 //! reader's own sale follow. Faults and expiry trials come last, which is how a report knows that a
 //! run is complete. Within a stage, all strategies share the same service processes.
 
-mod boundaries;
 mod deployment;
 mod expiry;
 mod external;
-mod finalists;
 mod flow;
 mod latency;
 mod leg;
 mod pause;
 mod probe;
 mod refusals;
-mod repetition;
 mod saturation;
 mod slice;
 mod stages;
@@ -46,7 +43,6 @@ use crate::harness::bench::run_directory::{
 use crate::harness::lab::LabError;
 use crate::harness::text::text;
 
-pub(crate) use self::pause::PAUSE_UNDER_LOAD;
 pub use crate::harness::bench::run_directory::{begin, describe};
 pub use crate::harness::bench::testbed::replace_ip;
 

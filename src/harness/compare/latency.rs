@@ -1,7 +1,7 @@
 //! Finds a configuration's capacity with a ramp, then measures latency at a fraction of it.
 
 use super::deployment::Deployment;
-use super::finalists::Contender;
+use super::leg::Contender;
 use super::slice;
 use crate::harness::bench::metrics::{self, TYPICAL_LOAD_PERCENT};
 use crate::harness::bench::plan::{Arrivals, Trial, UNLIMITED_STOCK};
@@ -30,7 +30,7 @@ pub(super) async fn ramp(
             arrivals: Arrivals::Stairs,
             stock: UNLIMITED_STOCK,
             lasts_ms: Some(RAMP_MAX_MS),
-            rate: Some(contender.rate() * fraction),
+            rate: Some(contender.rate * fraction),
             ..contender.trial.clone()
         };
         let record = deployment.sell(ramp).await?;
