@@ -222,6 +222,19 @@ pub async fn main() -> ExitCode {
 }
 
 impl Command {
+    /// Returns whether the command connects only to databases that are set aside for it.
+    fn has_own_database(&self) -> bool {
+        match self {
+            Self::Compare(_)
+            | Self::Faults { .. }
+            | Self::Incident { .. }
+            | Self::Verify { .. }
+            | Self::Demo(_) => true,
+            Self::Audit { plan, .. } => plan.target.is_empty(),
+            _ => false,
+        }
+    }
+
     /// Applies the options that hold for the whole process.
     fn apply_settings(&self) -> Result<(), String> {
         let (servers, options) = match self {
@@ -255,6 +268,9 @@ impl Command {
 }
 
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
+    if command.has_own_database() {
+        crate::harness::program::restart_without_pgoptions()?;
+    }
     let _log_guard = match &command {
         Command::Serve(options) | Command::Worker(options) => {
             Some(logging::start_buffered(options.config.log_format))

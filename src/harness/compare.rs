@@ -38,9 +38,11 @@ use crate::harness::bench::plan::{CompareOptions, Database, Plan, Servers, Targe
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::remote::Remote;
 use crate::harness::bench::run_directory::{
-    Environment, REQUIREMENTS_FILE, RUNNING_FIELD, planned_scenarios, record_in, write_plan,
+    Environment, REQUIREMENTS_FILE, RUNNING_FIELD, planned_scenarios, record_in,
+    record_interference, write_plan,
 };
-use crate::harness::lab::LabError;
+use crate::harness::lab::usage::Usage;
+use crate::harness::lab::{self, LabError};
 use crate::harness::text::text;
 
 pub use crate::harness::bench::run_directory::{begin, describe};
@@ -71,6 +73,8 @@ pub(crate) async fn compare_with(
         deployment,
         interrupt,
     };
+    // Servers that the lab did not start would count as other processes.
+    let usage = Usage::start().filter(|_| options.plan.servers == Servers::Lab);
     let measured = comparison.measure().await;
     if let Some(remote) = comparison.deployment.testbed.services.remote() {
         match (measured, remote.close_all().await) {
@@ -81,8 +85,17 @@ pub(crate) async fn compare_with(
         }
         return Ok(write_plan(out, &options.to_json())?);
     }
+    // A full disk explains any other failure.
+    let lab = comparison.deployment.local.as_ref().map(|local| &local.lab);
+    let ensure_space = || lab.map_or(Ok(()), |lab| lab::ensure_space(&lab.dir));
+    ensure_space()?;
     measured?;
-    unless_interrupted(interrupt, run_last_stage(&comparison, faults)).await
+    if let Some(interference) = usage.and_then(Usage::finish) {
+        record_interference(out, &interference)?;
+    }
+    let finished = unless_interrupted(interrupt, run_last_stage(&comparison, faults)).await;
+    ensure_space()?;
+    finished
 }
 
 /// Starts as much of `requested` as can run here, and returns the options of that part.

@@ -14,6 +14,7 @@
 //! | `port`, `version` | Replace the ports that are taken, and recognize servers that are too old |
 //! | `platform` | All code that is specific to Linux |
 
+mod directory;
 pub mod distance;
 mod mysql;
 mod node;
@@ -23,6 +24,7 @@ pub(crate) mod port;
 pub mod process;
 pub mod proxy;
 mod shell;
+pub(crate) mod usage;
 pub(crate) mod version;
 
 /// The earlier name of [`proxy`].
@@ -42,6 +44,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
 
+pub(crate) use self::directory::{ensure_space, named_directory};
 use self::distance::{CONNECT_TRIES, Distance};
 pub use self::node::Node;
 pub(crate) use self::node::READY_TIMEOUT;
@@ -134,7 +137,7 @@ impl LabError {
 
 impl Lab {
     /// Reserves an unused subnet by creating a temporary directory named after it. That is in
-    /// `TMPDIR`, or else in `/tmp`, or in `/var/tmp` if `/tmp` is in memory.
+    /// `TMPDIR` if the servers can use it, or else in `/tmp`, or in `/var/tmp` if `/tmp` is in memory.
     ///
     /// # Errors
     ///
@@ -173,6 +176,7 @@ impl Lab {
 
     fn under(parent: &Path) -> io::Result<Self> {
         platform::ensure_supported()?;
+        ensure_space(parent)?;
 
         let mut tries = 0;
         let (network, dir) = loop {
@@ -191,6 +195,8 @@ impl Lab {
                 }
             }
         };
+
+        directory::share(&dir)?;
 
         let mut reaper = Command::new("bash");
         reaper.args(["-c", REAPER]).arg(&dir).current_dir("/");
@@ -237,6 +243,8 @@ impl Lab {
         let library = dir.join("clock.so");
         let code = include_bytes!(concat!(env!("OUT_DIR"), "/clock.so"));
         std::fs::write(&library, code)?;
+        directory::share(&dir)?;
+        directory::share(&library)?;
         Ok(("LD_PRELOAD", library.display().to_string()))
     }
 
@@ -342,12 +350,6 @@ impl Lab {
         }
         Ok(nodes)
     }
-}
-
-/// Returns the directory that `TMPDIR` names.
-pub(crate) fn named_directory() -> Option<PathBuf> {
-    let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
-    dir.map(PathBuf::from)
 }
 
 /// Joins addresses with spaces, for the scripts of a [`ServerKind`].

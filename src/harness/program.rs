@@ -16,3 +16,21 @@ pub(super) fn path() -> Option<PathBuf> {
         .ok()
         .filter(|path| IS_REGISTERED.load(Ordering::Relaxed) || path.ends_with("flashlock"))
 }
+
+/// Replaces this process with one that lacks `PGOPTIONS`, if that is set.
+///
+/// sqlx applies the variable to every connection, but it describes the user's database and not the
+/// lab's. A process with several threads cannot safely remove it from its own environment.
+pub(crate) fn restart_without_pgoptions() -> std::io::Result<()> {
+    use std::os::unix::process::CommandExt;
+
+    const VARIABLE: &str = "PGOPTIONS";
+    if std::env::var_os(VARIABLE).is_none() {
+        return Ok(());
+    }
+    let mut command = std::process::Command::new(std::env::current_exe()?);
+    Err(command
+        .args(std::env::args_os().skip(1))
+        .env_remove(VARIABLE)
+        .exec())
+}

@@ -52,7 +52,7 @@ pub(crate) struct AuditPlan {
     pub(super) time_max_s: u64,
     /// Base URLs of a running deployment of the shop, which flashlock then does not start
     #[arg(long, value_name = "URL,…", value_delimiter = ',', value_parser = parse_url)]
-    pub(super) target: Vec<String>,
+    pub(crate) target: Vec<String>,
     /// Confirm that the deployment in --target may receive real orders, and that its stock may change
     #[arg(long, requires = "target")]
     pub(super) create_real_orders: bool,

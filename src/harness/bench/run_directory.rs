@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::harness::bench::journal;
 use crate::harness::bench::plan::Product;
+use crate::harness::lab::usage::Interference;
 use crate::harness::lab::{LabError, Node};
 use crate::harness::server::mariadb::MARIADB;
 use crate::harness::server::mysql::MYSQL;
@@ -39,6 +40,9 @@ pub(crate) const BY_TMPDIR: &str = "TMPDIR";
 /// The fields of the section `machine` that are set if the open file limit restricted the load.
 pub(crate) const OPEN_FILES_FIELD: &str = "open_files";
 pub(crate) const CONNECTIONS_FIELD: &str = "connections_max";
+/// The fields of the section `machine` that hold the [`Interference`] with a comparison.
+pub(crate) const OTHER_PROCESSES_FIELD: &str = "other_processes_percent";
+pub(crate) const STEAL_FIELD: &str = "steal_percent";
 /// The field of a server's section that says whether its connections were encrypted: `on` or `off`.
 pub(crate) const TLS_FIELD: &str = "tls";
 /// The copy of the file that `--requirements` named.
@@ -135,6 +139,16 @@ pub(crate) async fn describe_with(
     }
     let environment = serde_json::to_vec_pretty(&environment).map_err(io::Error::other)?;
     Ok(std::fs::write(out.join("environment.json"), environment)?)
+}
+
+/// Adds `interference` to the `environment.json` in `out`.
+pub(crate) fn record_interference(out: &Path, interference: &Interference) -> io::Result<()> {
+    let file = out.join("environment.json");
+    let mut environment: serde_json::Value = serde_json::from_slice(&std::fs::read(&file)?)?;
+    let machine = &mut environment["machine"];
+    machine[OTHER_PROCESSES_FIELD] = interference.other_processes_percent.to_string().into();
+    machine[STEAL_FIELD] = interference.steal_percent.to_string().into();
+    std::fs::write(file, serde_json::to_vec_pretty(&environment)?)
 }
 
 /// Returns the section of `environment.json` that describes a server. That of a database is named

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::directory;
 use super::process::Process;
 use super::{DATABASE, LabError, Variable, mysql, platform, shell, version};
 use crate::harness::server::postgres::POSTGRES;
@@ -275,6 +276,13 @@ impl Node {
             message += &format!(" {outdated}");
         }
         let log = self.log();
+        // A server may have removed its files again, or have had no room for its log.
+        let is_full = ["No space left on device", "out of disk space"]
+            .iter()
+            .any(|it| log.contains(it));
+        if is_full || directory::ensure_space(&self.dir).is_err() {
+            message = format!("{}.", directory::disk_full(&self.dir));
+        }
         let lines: Vec<_> = log.lines().collect();
         let end = lines[lines.len().saturating_sub(LOG_LINES_MAX)..].join("\n");
         self.failed("startup", format!("{message}\nIts log ends:\n{end}"))

@@ -11,3 +11,13 @@ mod unsupported;
 pub(super) use self::linux::*;
 #[cfg(not(target_os = "linux"))]
 pub(super) use self::unsupported::*;
+
+/// Clock ticks since boot, on the cores that this process may use.
+#[derive(Default)]
+pub(crate) struct Ticks {
+    pub total: u64,
+    pub busy: u64,
+    pub steal: u64,
+    /// The part of `busy` that this process and its descendants have used, including those that exited.
+    pub own: u64,
+}

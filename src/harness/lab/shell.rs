@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::Variable;
+use super::{Variable, directory};
 use crate::harness::program;
 use crate::harness::server::mysql::{self, MYSQL};
 use crate::harness::server::{ServerKind, named};
@@ -32,6 +32,7 @@ pub(super) fn prepare_server(
     let mut launcher = vec![ENV];
     if let Some(user) = kind.user.filter(|_| rustix::process::geteuid().is_root()) {
         std::os::unix::fs::chown(dir, Some(NOBODY), Some(NOBODY))?;
+        directory::share(&dir.join("conf"))?;
         launcher = vec![
             "setpriv",
             "--regid=nogroup",
@@ -54,6 +55,8 @@ pub(super) fn prepare_server(
 pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]) -> Command {
     // Unlike the databases' clients, this one reads no variable. A later `-p` overrides the port.
     let mut prelude = r#"redis-cli() { command redis-cli -p $REDIS_PORT "$@"; }"#.to_string();
+    // A server that runs as `nobody` must be able to read what root writes for it.
+    prelude += "; ((EUID)) || umask 022";
     let mut programs = Vec::new();
     for (index, server) in named::chosen().iter().enumerate() {
         prelude += &format!("; hash -p \"$SERVER_{index}\" {}", server.replaces);

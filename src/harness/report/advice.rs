@@ -5,8 +5,8 @@ use serde_json::{Value as Json, json};
 use super::Presentation;
 use super::export::{self, terminal};
 use super::section::{
-    demand_label, description, fit_cell, java_reference, machine_limits, no_choice, servers_cell,
-    setup, shortlist,
+    busy_machine, demand_label, description, fit_cell, java_reference, machine_limits, no_choice,
+    servers_cell, setup, shortlist,
 };
 use crate::harness::advise::{
     Basis, Candidate, Ranking, SaleRequirements, Speed, advise_on_sale, assumption, best_first,
@@ -139,6 +139,7 @@ fn provenance(run: &Run, ranking: &Ranking) -> Text {
     .concat();
     facts.extend(setup::machine(run, &conditions));
     let mut sentences = Vec::from_iter(run.is_built_in().then(|| text!("advice-built-in")));
+    sentences.extend(busy_machine(run));
     sentences.push(text!("advice-setup", facts = Text::List(facts)));
     Text::Sentences(sentences)
 }

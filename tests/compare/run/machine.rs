@@ -207,3 +207,69 @@ fn mariadb_needs_no_client_and_a_version_check_retries_a_snapshot_conflict() {
         assert_eq!(figures[failure]["value"], 0.0, "{figures}");
     }
 }
+
+#[test]
+fn the_users_umask_tmpdir_and_pgoptions_do_not_reach_the_servers() {
+    let with_umask = r#"umask 077; exec "$0" "$@""#;
+    let machine = Machine::new(&["PGOPTIONS=-c search_path=myapp", "sh", "-c", with_umask]);
+    // This scenario also loads the clock library into the database.
+    machine.run("faults clock_step.db-unique-insert.fence --out run", 0);
+
+    for (variable, mode, is_ignored) in [
+        ("TMPDIR=my files", 0o755, true),
+        ("TMPDIR=private", 0o700, geteuid().is_root()),
+    ] {
+        let machine = Machine::new(&[variable]);
+        let dir = machine
+            .dir
+            .path()
+            .join(variable.trim_start_matches("TMPDIR="));
+        fs::create_dir(&dir).unwrap();
+        fs::set_permissions(dir, Permissions::from_mode(mode)).unwrap();
+        let output = machine.run("lab --only postgres -- true", 0);
+        assert_eq!(output.contains("not in TMPDIR"), is_ignored, "{output}");
+    }
+}
+
+#[test]
+fn a_full_disk_is_named() {
+    // The first is full from the start, and the second fills while the server initializes.
+    for size in ["SIZE=1m", "SIZE=20m"] {
+        let mut launcher = vec![size, "TMPDIR=small", "unshare", "--mount"];
+        if !geteuid().is_root() {
+            launcher.extend(["--map-current-user", "--keep-caps"]);
+        }
+        launcher.extend([
+            "sh",
+            "-c",
+            r#"mkdir small && mount -t tmpfs -o size=$SIZE tmpfs small && exec "$0" "$@""#,
+        ]);
+        let output = Machine::new(&launcher).run("lab --only postgres -- true", 2);
+        assert!(output.contains("is full; free some space"), "{output}");
+    }
+}
+
+#[test]
+fn a_run_says_first_that_another_process_took_its_processor() {
+    // The loop is a sibling of the comparison, on the only core that both may use.
+    let beside_a_loop = r#"core=$(taskset -cp $$ | grep -o '[0-9]*$')
+        timeout 120 taskset -c $core sh -c 'while :; do :; done' >/dev/null 2>&1 &
+        taskset -c $core "$0" "$@"; status=$?; kill $!; exit $status"#;
+    let machine = Machine::new(&["sh", "-c", beside_a_loop]);
+    let output = machine.run(
+        &format!("{SMALL} --database sqlite --strategies db-conditional-update"),
+        0,
+    );
+    assert!(
+        output.starts_with("Warning: this machine was busy"),
+        "{output}"
+    );
+
+    let mut environment = machine.report()["environment"].take();
+    environment["machine"]["other_processes_percent"] = "3".into();
+    environment["machine"]["steal_percent"] = "2".into();
+    let run = machine.dir.path().join("run");
+    fs::write(run.join("environment.json"), environment.to_string()).unwrap();
+    let output = finish(Command::new(BINARY).arg("report").arg(run)).output;
+    assert!(output.starts_with("flashlock compare"), "{output}");
+}

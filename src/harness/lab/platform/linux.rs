@@ -8,6 +8,7 @@ use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 
 pub(crate) use self::timer::Timer;
+use super::Ticks;
 
 const TMPFS_MAGIC: i128 = 0x0102_1994;
 
@@ -76,6 +77,43 @@ pub(crate) fn cpu_time_ns(pid: u32) -> u64 {
         .filter_map(|thread| fs::read_to_string(thread.path().join("schedstat")).ok())
         .filter_map(|schedstat| schedstat.split(' ').next()?.parse::<u64>().ok())
         .sum()
+}
+
+pub(crate) fn ticks() -> Option<Ticks> {
+    let own = process_tree(std::process::id())
+        .into_iter()
+        .filter_map(Stat::read);
+    let mut ticks = Ticks {
+        own: own.map(|it| it.ticks).sum(),
+        ..Ticks::default()
+    };
+
+    let allowed = rustix::thread::sched_getaffinity(None).ok()?;
+    for line in fs::read_to_string("/proc/stat").ok()?.lines() {
+        // The line of the sum has no number after `cpu`, and so yields no fields.
+        let fields = line.strip_prefix("cpu").unwrap_or_default().split(' ');
+        let fields: Vec<u64> = fields.map_while(|it| it.parse().ok()).collect();
+        if let [
+            core,
+            user,
+            nice,
+            system,
+            idle,
+            iowait,
+            irq,
+            softirq,
+            steal,
+            ..,
+        ] = fields[..]
+            && allowed.is_set(core as usize)
+        {
+            let busy = user + nice + system + irq + softirq;
+            ticks.busy += busy;
+            ticks.steal += steal;
+            ticks.total += busy + idle + iowait + steal;
+        }
+    }
+    Some(ticks)
 }
 
 /// Returns whether the process owns a socket that listens on exactly `address`.
@@ -169,6 +207,8 @@ struct Stat {
     state: char,
     parent: u32,
     group: u32,
+    /// The processor time of the process, and of the children that it has waited for.
+    ticks: u64,
 }
 
 impl Stat {
@@ -181,6 +221,8 @@ impl Stat {
             state: fields.next()?.parse().ok()?,
             parent: fields.next()?.parse().ok()?,
             group: fields.next()?.parse().ok()?,
+            // These are utime, stime, cutime and cstime.
+            ticks: fields.skip(8).take(4).flat_map(str::parse::<u64>).sum(),
         })
     }
 }

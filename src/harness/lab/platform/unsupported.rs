@@ -57,3 +57,7 @@ impl Timer {
         Ok(())
     }
 }
+
+pub(crate) fn ticks() -> Option<super::Ticks> {
+    None
+}

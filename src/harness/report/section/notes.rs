@@ -6,10 +6,22 @@ use crate::domain::strategy::Server;
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::run_directory::{
     BY_TMPDIR, CONNECTIONS_FIELD, FAILED_SECTION, IN_MEMORY_FIELD, OPEN_FILES_FIELD,
-    OUTDATED_SECTION,
+    OTHER_PROCESSES_FIELD, OUTDATED_SECTION, STEAL_FIELD,
 };
 use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
+
+/// Losing this much of the processor uses up half of the queueing model's margin.
+const INTERFERENCE_PERCENT_MAX: f64 = 15.0;
+
+/// Warns if the run had so little of the processor that its answer could be wrong.
+pub(in crate::harness::report) fn busy_machine(run: &Run) -> Option<Text> {
+    let percent = |name| run.machine_fact(name)?.parse::<f64>().ok();
+    let others = percent(OTHER_PROCESSES_FIELD)?;
+    let steal = percent(STEAL_FIELD)?;
+    (others + steal > INTERFERENCE_PERCENT_MAX)
+        .then(|| text!("summary-busy-machine", others = others, steal = steal))
+}
 
 /// Says how far to trust the run. The section on the method has the rest.
 pub(super) fn notes(run: &Run) -> Vec<Text> {

@@ -20,6 +20,9 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
     } else {
         of_comparison(run, cells)
     };
+    if let Some(warning) = notes::busy_machine(run) {
+        summary.setup = Text::Sentences(vec![warning, summary.setup]);
+    }
     if run.is_partial() {
         summary.conclusions[0] = Conclusion::new(
             text!("summary-partial"),

@@ -101,6 +101,7 @@ summary-failed-server = Skipped { $server }, because { $error }
 summary-inconclusive = Inconclusive: some results are missing, so only the other designs are ranked.
 summary-tmpdir-in-memory = TMPDIR names a directory in memory, so the servers' commits were not durable, and faster than on a disk. Unset TMPDIR, or point it to a disk.
 summary-no-disk = Neither /tmp nor /var/tmp is a writable disk, so the servers' commits were in memory, and not durable. Point TMPDIR to a disk.
+summary-busy-machine = Warning: this machine was busy, so the rates may be too low and the advice wrong. Other processes took { $others }% of the processor, and steal time { $steal }%. Repeat the run on an idle machine.
 summary-open-files = The limit of { $files } open files restricted the load to { $connections } concurrent requests. Raise the hard limit (ulimit -Hn) to measure more.
 summary-gate-not-recorded = Trials whose gate is not recorded, because an earlier release wrote them: { $count }. Their S2 checks only the database.
 summary-client-bound = The load generator limited these results, so the service can do better: { $rows }.

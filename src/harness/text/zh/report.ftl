@@ -101,6 +101,7 @@ summary-failed-server = { $server } 未能启动，已跳过：{ $error }
 summary-inconclusive = 无法判定：部分结果缺失，因此只对其余方案排名。
 summary-tmpdir-in-memory = TMPDIR 指向内存中的目录，因此服务器的提交并不持久，也比写磁盘快。请取消 TMPDIR，或将其指向磁盘。
 summary-no-disk = /tmp 和 /var/tmp 都不是可写的磁盘，因此服务器的提交只在内存中，并不持久。请将 TMPDIR 指向磁盘。
+summary-busy-machine = 警告：本机当时很忙，速率可能偏低，建议可能有误。其他进程占用了 { $others }% 的处理器，窃取时间（steal time）占 { $steal }%。请在空闲的机器上重新运行。
 summary-open-files = 打开文件数上限为 { $files }，因此负载最多只有 { $connections } 个并发请求。提高硬限制（ulimit -Hn）可测量更高的负载。
 summary-gate-not-recorded = 有 { $count } 项试验由旧版本写入，未记录 Redis 预扣；其 S2 仅检查数据库。
 summary-client-bound = 以下结果受压测客户端限制，服务的实际能力更高：{ $rows }。

@@ -1,0 +1,75 @@
+//! Whether the servers can keep their files in a directory.
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use crate::service::logging::print_notice;
+
+/// With less space, PostgreSQL cannot add a segment to its log.
+const FREE_BYTES_MIN: u64 = 16 << 20;
+const SEARCHABLE_BY_OTHERS: u32 = 0o001;
+
+/// Returns the directory that `TMPDIR` names, unless the servers could not use it.
+pub(crate) fn named_directory() -> Option<PathBuf> {
+    static NAMED: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
+        let named = PathBuf::from(std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty())?);
+        let dir = named.canonicalize().unwrap_or(named);
+        let Some(reason) = obstacle(&dir) else {
+            return Some(dir);
+        };
+        print_notice(format_args!(
+            "The servers' files are not in TMPDIR, {}, because {reason}.",
+            dir.display()
+        ));
+        None
+    });
+    NAMED.clone()
+}
+
+fn obstacle(dir: &Path) -> Option<&'static str> {
+    // Neither `LD_PRELOAD` nor the servers' own scripts can quote a path.
+    let is_plain = |c: char| c.is_alphanumeric() || "/._-+@".contains(c);
+    if !dir.to_string_lossy().chars().all(is_plain) {
+        return Some("its path has a space or a special character");
+    }
+    let is_private = |dir: &Path| {
+        fs::metadata(dir).is_ok_and(|it| it.permissions().mode() & SEARCHABLE_BY_OTHERS == 0)
+    };
+    (is_root() && dir.ancestors().any(is_private))
+        .then_some("the databases run as the user nobody, who cannot enter it")
+}
+
+fn is_root() -> bool {
+    rustix::process::geteuid().is_root()
+}
+
+/// Lets the servers that root starts as `nobody` read `path`, whatever the umask.
+pub(super) fn share(path: &Path) -> io::Result<()> {
+    if !is_root() {
+        return Ok(());
+    }
+    let mode = if path.is_dir() { 0o755 } else { 0o644 };
+    fs::set_permissions(path, Permissions::from_mode(mode))
+}
+
+/// Fails if the disk of `dir` is full. The servers would report that only in their logs.
+pub(crate) fn ensure_space(dir: &Path) -> io::Result<()> {
+    match rustix::fs::statvfs(dir) {
+        // A file system without a limit reports no blocks.
+        Ok(stat) if stat.f_blocks > 0 && stat.f_bavail * stat.f_frsize < FREE_BYTES_MIN => {
+            Err(disk_full(dir))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn disk_full(dir: &Path) -> io::Error {
+    let message = format!(
+        "the disk of {} is full; free some space, or point TMPDIR to another disk",
+        dir.display()
+    );
+    io::Error::new(io::ErrorKind::StorageFull, message)
+}

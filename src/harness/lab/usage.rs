@@ -1,0 +1,32 @@
+//! Measures how much of the processor this program and its servers could not use.
+
+use super::platform::{self, Ticks};
+
+/// The start of a measurement.
+pub(crate) struct Usage(Ticks);
+
+/// Shares of the time of the cores that this process may use.
+pub(crate) struct Interference {
+    pub other_processes_percent: u64,
+    /// The time that the hypervisor gave to other virtual machines.
+    pub steal_percent: u64,
+}
+
+impl Usage {
+    /// Returns `None` if the system does not tell.
+    pub(crate) fn start() -> Option<Self> {
+        platform::ticks().map(Self)
+    }
+
+    pub(crate) fn finish(self) -> Option<Interference> {
+        let end = platform::ticks()?;
+        let elapsed = |count: fn(&Ticks) -> u64| count(&end).saturating_sub(count(&self.0));
+        let percent = |ticks: u64| (100 * ticks).checked_div(elapsed(|it| it.total));
+        Some(Interference {
+            other_processes_percent: percent(
+                elapsed(|it| it.busy).saturating_sub(elapsed(|it| it.own)),
+            )?,
+            steal_percent: percent(elapsed(|it| it.steal))?,
+        })
+    }
+}
