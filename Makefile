@@ -210,7 +210,7 @@ test-installer:
 	bash tests/installer.sh
 
 lint-shell:
-	shellcheck --external-sources benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh
+	shellcheck --external-sources benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
 
 test-units:
 	$(TESTS) --lib
@@ -267,7 +267,8 @@ SPRING_MAVEN := mvn --quiet --batch-mode --file examples/shops/spring
 lint-java:
 	@for name in $(JAVA_ADAPTERS); do examples/adapters/build.sh $$name >/dev/null || \
 		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
-	@examples/shops/java/build.sh >/dev/null || { [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide the Java shop"; }
+	@if examples/shops/java/build.sh >/dev/null; then bash tests/service/java_shop/build.sh; \
+		else [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide the Java shop"; fi
 	@if $(SPRING_MAVEN) dependency:resolve compiler:help resources:help; then $(SPRING_MAVEN) compile; \
 		else echo 'SKIPPED: Maven cannot provide the Spring Boot shop'; fi
 	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)

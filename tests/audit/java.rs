@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use super::audit;
 
-pub const DESIGNS: [&str; 13] = [
+pub const DESIGNS: [&str; 14] = [
     "update-first",
     "update-last",
     "for-update",
@@ -16,6 +16,7 @@ pub const DESIGNS: [&str; 13] = [
     "read-first",
     "lua-gate",
     "one-request",
+    "batch",
     "read-buckets",
     "flag-buckets",
     "lua-buckets",

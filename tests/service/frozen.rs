@@ -213,8 +213,8 @@ async fn assert_the_java_shop_resumes(kind: &'static ServerKind) {
         join_all((0..designs.len() * BUYERS).map(buy)).await
     };
 
-    // The Redis lock admits only one of its buyers.
-    let waiters = (designs.len() - 1) * BUYERS + 1;
+    // The Redis lock and the batch each use one connection.
+    let waiters = (designs.len() - 2) * BUYERS + 2;
     let tables = ["products", "buckets"];
     freeze_while_waiting(&database, tables, &shops[0].process, buy_all(0), waiters).await;
     timeout(STALL_MAX, buy_all(1)).await.expect(kind.name);

@@ -1,4 +1,4 @@
-//! Runs processes of the Java reference shop.
+//! Runs processes of the Java reference shop, and its tests in Java.
 
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
@@ -41,6 +41,10 @@ impl Database {
         database
     }
 
+    fn jdbc_url(&self) -> String {
+        format!("jdbc:mysql://{}/shop?user=root", self.node.ip)
+    }
+
     /// Returns a new connection that has executed `sql`.
     pub async fn session(&self, sql: &str) -> AnyConnection {
         let mut connection = AnyConnection::connect(&self.url).await.unwrap();
@@ -73,10 +77,7 @@ impl JavaShop {
         command
             .env("DESIGN", designs.join(","))
             .env("PORT", ports.join(","))
-            .env(
-                "JDBC_URL",
-                format!("jdbc:mysql://{}/shop?user=root", database.node.ip),
-            )
+            .env("JDBC_URL", database.jdbc_url())
             .envs(env.iter().cloned())
             .stderr(Stdio::null());
         let shop = Self {
@@ -121,5 +122,41 @@ impl JavaShop {
     /// Repeats a purchase until it is decided.
     pub async fn buy(&self, design: usize, product: i64, user: usize) -> Answer {
         final_answer(async |_| self.click(design, product, user).await).await
+    }
+}
+
+mod alone {
+    use flashlock::server::{mariadb::MARIADB, mysql::MYSQL};
+
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs Maven and MySQL"]
+    async fn batches_pass_their_tests() {
+        build_shop();
+        let build = Command::new("bash")
+            .arg("tests/service/java_shop/build.sh")
+            .status();
+        assert!(build.unwrap().success());
+
+        for (kind, options) in [
+            (&MYSQL, ""),
+            (&MARIADB, ""),
+            (&MARIADB, "&sessionVariables=innodb_snapshot_isolation=ON"),
+        ] {
+            let database = Database::with_java_schema(kind).await;
+            let output = Command::new("java")
+                .current_dir("target/shops/java")
+                .args(["-cp", "tests:classes:lib/*", "BatchesTest"])
+                .arg(database.jdbc_url() + options)
+                .output()
+                .unwrap();
+            assert!(
+                output.status.success(),
+                "{}{options}: {}",
+                kind.name,
+                String::from_utf8_lossy(&output.stderr)
+            );
+        }
     }
 }

@@ -83,7 +83,8 @@ final class Database {
                 || isConflict(failure);
     }
 
-    private static boolean isConflict(SQLException failure) {
+    /** Returns whether the server rolled a transaction back because of another one. */
+    static boolean isConflict(SQLException failure) {
         return failure.getErrorCode() == ER_LOCK_DEADLOCK || failure.getErrorCode() == ER_CHECKREAD;
     }
 

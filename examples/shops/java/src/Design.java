@@ -1,3 +1,4 @@
+import java.util.EnumSet;
 import java.util.LinkedHashMap;
 import java.util.Locale;
 import java.util.Map;
@@ -7,24 +8,23 @@ record Design(Front front, Deduction deduction) {
     /** Each has a method in {@link Fronts}. */
     enum Front { NONE, READ, FLAG, LUA }
 
-    /** Each has a method in {@link Designs}. The last two have no choice of front. */
-    enum Deduction { UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, REDIS_LOCK, LUA, ONE_REQUEST }
+    /** Each has a method in {@link Designs}, or else is {@link Batches}. The last three have no choice of front. */
+    enum Deduction { UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, REDIS_LOCK, LUA, ONE_REQUEST, BATCH }
 
     /** Parses DEDUCTION, FRONT-DEDUCTION, or a design's own name. */
     static Design parse(String name) {
         Map<String, Design> designs = new LinkedHashMap<>();
         for (Front front : Front.values()) {
             String prefix = front == Front.NONE ? "" : nameOf(front) + "-";
-            for (Deduction deduction : Deduction.values()) {
-                if (deduction != Deduction.LUA && deduction != Deduction.ONE_REQUEST) {
-                    designs.put(prefix + nameOf(deduction), new Design(front, deduction));
-                }
+            for (Deduction deduction : EnumSet.range(Deduction.UPDATE_FIRST, Deduction.REDIS_LOCK)) {
+                designs.put(prefix + nameOf(deduction), new Design(front, deduction));
             }
         }
         designs.put("read-first", new Design(Front.READ, Deduction.UPDATE_LAST));
         designs.put("lua-gate", new Design(Front.LUA, Deduction.UPDATE_LAST));
         designs.put("lua", new Design(Front.LUA, Deduction.LUA));
         designs.put("one-request", new Design(Front.NONE, Deduction.ONE_REQUEST));
+        designs.put("batch", new Design(Front.NONE, Deduction.BATCH));
 
         if (!designs.containsKey(name)) {
             throw new IllegalArgumentException("DESIGN must be one of " + designs.keySet());

@@ -18,6 +18,7 @@ final class Shop {
     private final SoldOutFlags flags;
     private final Fronts fronts;
     private final Designs designs;
+    private final Batches batches;
 
     /** {@code redis} is null if the design does not need it. */
     Shop(Design design, Database db, RedissonClient redis) {
@@ -27,11 +28,16 @@ final class Shop {
         flags = new SoldOutFlags(db, design.stockQuery());
         fronts = new Fronts(db, design.stockQuery(), flags, redisStock);
         designs = new Designs(db, redis);
+        batches = new Batches(db);
     }
 
     /** Sells one unit, or returns the user's live order if there is one. */
     Purchase buy(long product, long user) throws SQLException {
         Order order = Order.create(product, user);
+        if (design.deduction() == Design.Deduction.BATCH) {
+            return deduct(order); // A batch refuses its losers and finds earlier orders by itself.
+        }
+
         Purchase purchase;
         try {
             purchase = switch (design.front()) {
@@ -57,6 +63,7 @@ final class Shop {
             case REDIS_LOCK -> designs.redisLock(order);
             case LUA -> designs.lua(order);
             case ONE_REQUEST -> designs.oneRequest(order);
+            case BATCH -> batches.buy(order);
         });
     }
 
