@@ -1,4 +1,4 @@
-//! Runs two sales on the Java reference shop, and ranks the designs by how long their winners and
+//! Runs whole sales on the Java reference shop, and ranks the designs by how long their winners and
 //! losers wait.
 
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use super::load::{self, Load};
 use super::open_loop::Spike;
 use super::{Outcome, Row, median};
 
-const DESIGNS: [&str; 6] = [
+const DESIGNS: [&str; 7] = [
+    "batch",
     "buckets",
     "read-first",
     "lua-gate",
@@ -23,13 +24,15 @@ const DESIGNS: [&str; 6] = [
     "flag-buckets",
     "lua-buckets",
 ];
-const SALES: [Sale; 2] = [
+const SALES: [Sale; 4] = [
     // The losers are the limit, so the front decides.
     Sale {
         stock: 100,
         buyers_per_s: 3000,
         quick: &["lua-gate", "flag-buckets", "lua-buckets"],
         slow: &["buckets"],
+        designs: &DESIGNS,
+        lead_min: CLEAR_LEAD,
     },
     // The winners are a limit too, so a design needs both a front and buckets.
     Sale {
@@ -37,15 +40,32 @@ const SALES: [Sale; 2] = [
         buyers_per_s: 2000,
         quick: &["flag-buckets", "lua-buckets"],
         slow: &["buckets", "read-first", "lua-gate"],
+        designs: &DESIGNS,
+        lead_min: CLEAR_LEAD,
+    },
+    BATCH_AGAINST_BUCKETS,
+    Sale {
+        stock: 5000,
+        ..BATCH_AGAINST_BUCKETS
     },
 ];
+const BATCH_AGAINST_BUCKETS: Sale = Sale {
+    stock: 1000,
+    buyers_per_s: 3000,
+    quick: &["batch"],
+    slow: &["flag-buckets"],
+    designs: &["batch", "flag-buckets"],
+    lead_min: 10.0,
+};
+/// This is above 1, so that two designs at the time limit confirm no order.
+const CLEAR_LEAD: f64 = 1.1;
 const DELAY_MS: f64 = 1.0;
 const ARRIVALS_S: u64 = 5;
 /// Buyers give up this long after the sale's start, and count as losers with this latency.
 const LIMIT: Duration = Duration::from_secs(10);
 const WARM_UP: Duration = Duration::from_secs(45);
 /// A round is skipped if the sales would then take longer than this.
-const TIME_MAX: Duration = Duration::from_secs(175);
+const TIME_MAX: Duration = Duration::from_secs(260);
 
 #[derive(PartialEq)]
 struct Sale {
@@ -54,6 +74,10 @@ struct Sale {
     /// The designs whose buyers should wait less than those of every design in `slow`.
     quick: &'static [&'static str],
     slow: &'static [&'static str],
+    /// The designs that run the sale.
+    designs: &'static [&'static str],
+    /// The target for the ratio of the waits of `slow` to those of `quick`.
+    lead_min: f64,
 }
 
 /// The result of one sale.
@@ -97,7 +121,8 @@ pub async fn check(servers: &Servers, rounds: usize) -> Outcome<Vec<Row>> {
 
     let mut all = Vec::new();
     for sale in &SALES {
-        for (design, shop) in DESIGNS.into_iter().zip(&shops) {
+        let started = DESIGNS.into_iter().zip(&shops);
+        for (design, shop) in started.filter(|(it, _)| sale.designs.contains(it)) {
             all.push(Series {
                 sale,
                 design,
@@ -184,8 +209,7 @@ fn report(sale: &Sale, ranked: &[Series<'_>]) -> Row {
         sale.slow.join(", "),
         sale.quick.join(", ")
     );
-    // The target is above 1, so that two designs at the time limit confirm no order.
-    Row::at_least(name, vec![slow_ms / quick_ms], 1.1)
+    Row::at_least(name, vec![slow_ms / quick_ms], sale.lead_min)
 }
 
 async fn sell(servers: &Servers, shop: &Shop<'_>, sale: &Sale) -> Outcome<Sample> {
