@@ -1,7 +1,7 @@
 //! Chooses the trials of each stage of a comparison from its options.
 
 use super::CompareOptions;
-use crate::domain::activity::Guard;
+use crate::domain::activity::{Booking, Guard};
 use crate::harness::bench::plan::{
     CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Product, Servers, Trial,
 };
@@ -76,6 +76,14 @@ impl CompareOptions {
                 && !self.plan.is_secondary(trial)
                 && trial.varied.is_some() == self.adds_cross_zone_rows()
         });
+        // A strategy's batch sizes share one rate of refusals, so they can take turns.
+        if self.is_selective() && block > 0 {
+            let sizes = &self.plan.batch_max;
+            let turn = sizes[usize::from(block) % sizes.len()];
+            slices.retain(|it| {
+                it.is_ordinary() || it.booking == Booking::Async || it.batch_max == turn
+            });
+        }
         self.plan.slices(slices, block)
     }
 
