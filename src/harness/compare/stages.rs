@@ -211,10 +211,7 @@ impl Comparison<'_> {
         if usize::from(plan.blocks) < RANKED_BLOCKS_MIN || self.options.sets(Parameter::Crowd) {
             return Ok(());
         }
-        let mut finalists = follow_up::finalists(results);
-        // More clients cannot raise the rate of orders that take turns on one row.
-        finalists.retain(|row| !(self.options.is_selective() && row.is_serial()));
-        let finalists = leg.contenders(finalists);
+        let finalists = leg.contenders(follow_up::finalists(results));
         let mut contenders = finalists.clone();
         if plan.profile != Profile::Quick {
             let mut others = leg.contenders(follow_up::batched(results));

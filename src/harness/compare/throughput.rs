@@ -25,8 +25,6 @@ const BLOCKS_PER_RESET: u16 = 25;
 const LONG_SLICE: Duration = Duration::from_millis(600);
 /// Shorter slices are noisy and cheap, so a quick run gives them more than the minimum of blocks.
 const SHORT_SLICE: Duration = Duration::from_millis(250);
-/// The blocks of a leg that the summary is not about. Fewer would give no confidence interval.
-const BRIEF_BLOCKS: u16 = 2;
 
 pub(super) struct Throughput<'a> {
     pub options: &'a CompareOptions,
@@ -80,7 +78,7 @@ impl Throughput<'_> {
         let fitting = leg.select(options.fitting_slices(block));
         for (index, trial) in leg.select(options.slices(block)).into_iter().enumerate() {
             let first = first_slices.get(&trial.name()).copied().unwrap_or_default();
-            if self.has_enough(leg, &trial, first) {
+            if self.has_enough(&trial, first) {
                 continue;
             }
             let name = format!("slice-{block:03}{}", leg.suffix);
@@ -98,15 +96,11 @@ impl Throughput<'_> {
         Ok(())
     }
 
-    fn has_enough(&self, leg: &Leg, trial: &Trial, first_slice: Duration) -> bool {
+    fn has_enough(&self, trial: &Trial, first_slice: Duration) -> bool {
         let is_far_behind =
             trial.deduction() == Some(Deduction::Version) && first_slice > LONG_SLICE;
         let is_precise = usize::from(trial.block) >= RANKED_BLOCKS_MIN && first_slice > SHORT_SLICE;
-        // The first strategy has the A/A run, which needs every block.
-        let is_baseline =
-            trial.kind() == self.options.plan.subjects()[0] && trial.variant.is_none();
-        let is_sampled = leg.is_brief && trial.block >= BRIEF_BLOCKS && !is_baseline;
-        self.options.is_selective() && (is_far_behind || is_precise || is_sampled)
+        self.options.is_selective() && (is_far_behind || is_precise)
     }
 
     fn fits_slope(&self, trial: &Trial, first_slice: Duration) -> bool {
