@@ -186,38 +186,6 @@ async fn etcd_cluster() {
     loses_a_member(&backend::ETCD_CLUSTER).await;
 }
 
-/// A restarted etcd keeps its users but invalidates their auth tokens.
-#[cfg(feature = "lock-etcd")]
-#[tokio::test]
-async fn etcd_client_authenticates_again_after_restart() {
-    use etcd_client::{Client, ConnectOptions};
-
-    let lab = Lab::new().unwrap();
-    let nodes = lab.start(backend::ETCD.server.unwrap(), &[]).await.unwrap();
-    let mut etcd = Client::connect([nodes[0].url()], None).await.unwrap();
-    etcd.user_add("root", "secret", None).await.unwrap();
-    etcd.user_grant_role("root", "root").await.unwrap();
-    etcd.auth_enable().await.unwrap();
-    let user = ConnectOptions::new().with_user("root", "secret");
-    let client = LockClient::new(Etcd::new(&[nodes[0].url()], "locks/", user));
-    client
-        .acquire(&name())
-        .await
-        .unwrap()
-        .release()
-        .await
-        .unwrap();
-    nodes[0].restart().await.unwrap();
-    let again = async {
-        while client.acquire(&name()).await.is_err() {
-            sleep(Duration::from_millis(100)).await;
-        }
-    };
-    timeout(SOON, again)
-        .await
-        .expect("the client should authenticate again");
-}
-
 /// Retries until a master grants the lock, and asserts that the outage is never reported as `Busy`.
 async fn acquired(client: &LockClient, name: &LockName) -> LockGuard {
     loop {
@@ -356,5 +324,42 @@ async fn redis_cluster_that_changes() {
             refusals < 1000,
             "the client retried without backoff: {refusals} error replies"
         );
+    }
+}
+
+/// On a busy machine, etcd can take longer to hash a password than the client waits for any call.
+#[cfg(feature = "lock-etcd")]
+mod alone {
+    use super::*;
+
+    /// A restarted etcd keeps its users but invalidates their auth tokens.
+    #[tokio::test]
+    async fn etcd_client_authenticates_again_after_restart() {
+        use etcd_client::{Client, ConnectOptions};
+
+        let lab = Lab::new().unwrap();
+        let nodes = lab.start(backend::ETCD.server.unwrap(), &[]).await.unwrap();
+        let mut etcd = Client::connect([nodes[0].url()], None).await.unwrap();
+        etcd.user_add("root", "secret", None).await.unwrap();
+        etcd.user_grant_role("root", "root").await.unwrap();
+        etcd.auth_enable().await.unwrap();
+        let user = ConnectOptions::new().with_user("root", "secret");
+        let client = LockClient::new(Etcd::new(&[nodes[0].url()], "locks/", user));
+        client
+            .acquire(&name())
+            .await
+            .unwrap()
+            .release()
+            .await
+            .unwrap();
+        nodes[0].restart().await.unwrap();
+        let again = async {
+            while client.acquire(&name()).await.is_err() {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        timeout(SOON, again)
+            .await
+            .expect("the client should authenticate again");
     }
 }
