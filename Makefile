@@ -30,7 +30,7 @@ help:
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, round-trips, generator, designs, refuse, book, mysql, tls, grow, locks, backlog, console, shop, ordinary, java-spike or one-request)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, round-trips, generator, designs, refuse, book, mysql, tls, grow, locks, backlog, console, shop, ordinary, java-spike, java-map or one-request)'
 	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'
@@ -186,15 +186,21 @@ test test-quick soak: export RUST_TEST_THREADS ?= 6
 TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk '$$1 > 2^32 { print "/dev/shm"; exit }')
 IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
 TESTS = $(IN_MEMORY) $(CARGO) test --locked --config 'target."cfg(unix)".runner="$(CURDIR)/.ci/test-runner"'
+LINTERS := lint-python lint-js lint-java lint-go lint-shell
 
 # `#[ignore]` selects the tier: this runs the tests that are not ignored. See tests/all.rs.
-test: test-deps
-	@# The linters run, and the browser is installed, while the compiler runs.
-	$(MAKE) browser openapi-linters shop-drivers lint-python lint-js lint-java lint-go lint-shell test-installer & \
-		others=$$!; $(MAKE) build && wait $$others
+test:
+	@mkdir -p target && : >target/test-phases.txt && .ci/phase build
+	@# The servers and the browser are installed, and the linters run, while the compiler runs.
+	{ $(MAKE) test-deps && $(MAKE) browser openapi-linters shop-drivers $(LINTERS) test-installer; } & \
+		others=$$!; $(MAKE) build; built=$$?; wait $$others && exit $$built
+	@.ci/phase concurrent-tests
 	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
+	@.ci/phase tests-alone
 	$(TESTS) --test all -- --test-threads 1 ::alone::
+	@.ci/phase units-and-browser
 	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
+	@.ci/phase
 	@echo 'The slowest tests of target/test-times.txt, in seconds:'; sort -rn target/test-times.txt | sed -n 1,10p
 
 .PHONY: test-deps test-units openapi-linters shop-drivers
@@ -210,7 +216,7 @@ test-installer:
 	bash tests/installer.sh
 
 lint-shell:
-	shellcheck --external-sources benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
+	shellcheck --external-sources .ci/phase benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
 
 test-units:
 	$(TESTS) --lib
