@@ -23,6 +23,8 @@ mod generator;
 mod grow;
 #[path = "speed/http.rs"]
 mod http;
+#[path = "speed/java_map.rs"]
+mod java_map;
 #[path = "speed/java_shop.rs"]
 mod java_shop;
 #[path = "speed/java_spike.rs"]
@@ -60,6 +62,7 @@ mod tls;
 
 use std::error::Error;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
 use serde::Serialize;
@@ -90,6 +93,7 @@ enum Benchmark {
     Shop,
     Ordinary,
     JavaSpike,
+    JavaMap,
     OneRequest,
 }
 
@@ -116,6 +120,9 @@ struct Options {
     /// Number of orders in the large database of `grow`
     #[arg(long, default_value_t = 1_000_000)]
     orders: u32,
+    /// The report.json whose map `java-map` runs
+    #[arg(long)]
+    report: Option<PathBuf>,
     /// Passed by `cargo bench` and ignored
     #[arg(long, hide = true)]
     bench: bool,
@@ -166,6 +173,7 @@ async fn main() -> Outcome<()> {
             Benchmark::Shop => shop::shop(rounds(5)).await?,
             Benchmark::Ordinary => ordinary::ordinary(rounds(3)).await?,
             Benchmark::JavaSpike => ordinary::spike_only(rounds(3)).await?,
+            Benchmark::JavaMap => java_map::check(options.report.as_deref()).await?,
             Benchmark::OneRequest => one_request::one_request(rounds(5)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });

@@ -59,7 +59,7 @@ const BATCH_AGAINST_BUCKETS: Sale = Sale {
 };
 /// This is above 1, so that two designs at the time limit confirm no order.
 const CLEAR_LEAD: f64 = 1.1;
-const DELAY_MS: f64 = 1.0;
+pub const DELAY_MS: f64 = 1.0;
 const ARRIVALS_S: u64 = 5;
 /// Buyers give up this long after the sale's start, and count as losers with this latency.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -81,14 +81,20 @@ struct Sale {
 }
 
 /// The result of one sale.
-struct Sample {
+pub struct Sample {
     winners: usize,
     winner_p99_ms: f64,
     loser_p99_ms: f64,
-    gave_up: u32,
+    pub gave_up: u32,
     statements_per_buyer: f64,
     compilation_s: f64,
     elapsed: Duration,
+}
+
+impl Sample {
+    pub fn longer_p99_ms(&self) -> f64 {
+        self.winner_p99_ms.max(self.loser_p99_ms)
+    }
 }
 
 /// The repetitions of one sale with one design.
@@ -105,7 +111,7 @@ impl Series<'_> {
     }
 
     fn longer_p99_ms(&self) -> f64 {
-        self.median_of(|it| it.winner_p99_ms.max(it.loser_p99_ms))
+        self.median_of(Sample::longer_p99_ms)
     }
 
     /// A sale in which buyers gave up is not repeated, because it takes twice as long.
@@ -136,7 +142,13 @@ pub async fn check(servers: &Servers, rounds: usize) -> Outcome<Vec<Row>> {
     for _ in 0..rounds {
         all.shuffle(&mut rand::rng());
         for series in all.iter_mut().filter(|it| it.is_open()) {
-            let sample = sell(servers, series.shop, series.sale).await?;
+            let sample = sell(
+                servers,
+                series.shop,
+                series.sale.stock,
+                series.sale.buyers_per_s,
+            )
+            .await?;
             series.samples.push(sample);
         }
 
@@ -152,7 +164,7 @@ pub async fn check(servers: &Servers, rounds: usize) -> Outcome<Vec<Row>> {
 }
 
 /// Makes the JVM compile each design's paths for winners, for the sell-out and for losers.
-async fn warm(shops: &mut [Shop<'_>]) -> Outcome<()> {
+pub async fn warm(shops: &mut [Shop<'_>]) -> Outcome<()> {
     let sell_out = Load {
         connections: 64,
         ..WARM_UP_TURN
@@ -212,9 +224,14 @@ fn report(sale: &Sale, ranked: &[Series<'_>]) -> Row {
     Row::at_least(name, vec![slow_ms / quick_ms], sale.lead_min)
 }
 
-async fn sell(servers: &Servers, shop: &Shop<'_>, sale: &Sale) -> Outcome<Sample> {
-    let buyers = sale.buyers_per_s * ARRIVALS_S;
-    let product = shop.create_product(sale.stock).await?;
+pub async fn sell(
+    servers: &Servers,
+    shop: &Shop<'_>,
+    stock: u64,
+    buyers_per_s: u64,
+) -> Outcome<Sample> {
+    let buyers = buyers_per_s * ARRIVALS_S;
+    let product = shop.create_product(stock).await?;
 
     let statements = servers.statements().await?;
     let compiled_s = shop.compilation_s()?;
@@ -236,7 +253,7 @@ async fn sell(servers: &Servers, shop: &Shop<'_>, sale: &Sale) -> Outcome<Sample
 
     let winners = observed.winners_s.len();
     let gave_up = observed.buyers_who_gave_up;
-    let stock = sale.stock as usize;
+    let stock = stock as usize;
     if winners > stock || (winners < stock && gave_up == 0) {
         return Err(format!("the shop sold {winners} of {stock} units").into());
     }

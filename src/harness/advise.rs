@@ -28,7 +28,7 @@ use serde::Serialize;
 use strum::IntoEnumIterator;
 
 pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Speed, flag_caveat};
-pub(crate) use self::map::{Check, Effort, MapCell, map};
+pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, mixed_map};
 pub(crate) use self::own_sale::plan_own_sale;
 pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
 pub use self::requirements::{Loss, Requirements};
@@ -130,7 +130,7 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
 
 /// Returns the published run that is most like the reader's deployment.
 pub(crate) fn built_in_run(requirements: &SaleRequirements) -> io::Result<Run> {
-    // Only the replicated run has the outages, and it has no ordinary transactions.
+    // Only the replicated run has the outages, which ordinary transactions do not meet.
     let needs_outages = requirements.failover && !requirements.is_ordinary();
     let wants_replicas = requirements.replicated.unwrap_or(needs_outages);
     let family = requirements.database.unwrap_or_default().family();
@@ -177,11 +177,23 @@ pub(crate) fn assumption(run: &Run, requirements: &SaleRequirements) -> Option<T
         _ if run.is_remote() => None,
         None => Some(text!("assumption-default")),
         Some(Transactions::Flashlock) => None,
-        Some(Transactions::Ordinary) => Some(text!(
-            "assumption-ordinary",
-            count = u64::from(requirements.extra_statements)
-        )),
+        Some(Transactions::Ordinary) => {
+            let mut sentences = vec![text!(
+                "assumption-ordinary",
+                count = u64::from(requirements.extra_statements)
+            )];
+            if requirements.batching != Some(false) && !has_ordinary_batch(run) {
+                sentences.push(text!("assumption-no-batch"));
+            }
+            Some(Text::Sentences(sentences))
+        }
     }
+}
+
+fn has_ordinary_batch(run: &Run) -> bool {
+    run.choices()
+        .chain(run.ordinary())
+        .any(|row| row.trial.is_ordinary_batch())
 }
 
 /// Returns each change to one requirement that gives another first choice, with that choice.
@@ -195,7 +207,7 @@ pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text
     Variation::iter()
         .filter(|variation| variation.is_measured(run))
         .filter_map(|variation| {
-            let best = first(&variation.apply(requirements.clone()));
+            let best = first(&variation.apply(run, requirements.clone()));
             let is_changed = best != recommended;
             let best = best.map_or(text!("advice-nothing"), |(_, label)| label);
             is_changed.then(|| text!("labelled", label = variation.label(), content = best))
@@ -237,13 +249,13 @@ impl Variation {
     fn is_measured(self, run: &Run) -> bool {
         match self {
             Self::Sustained | Self::LessStock | Self::MoreStock => !run.is_own_sale(),
-            Self::AllowBatching => run.choices().any(Row::is_batched),
+            Self::AllowBatching => run.choices().chain(run.ordinary()).any(Row::is_batched),
             Self::ForbidBatching => run.choices().any(|row| !row.is_batched()),
             _ => true,
         }
     }
 
-    fn apply(self, mut requirements: SaleRequirements) -> SaleRequirements {
+    fn apply(self, run: &Run, mut requirements: SaleRequirements) -> SaleRequirements {
         match self {
             Self::Sustained => return requirements.sustained().unwrap_or(requirements),
             Self::LessStock => requirements.stock /= 10.0,
@@ -260,7 +272,9 @@ impl Variation {
             }
             Self::AllowBatching => {
                 requirements.batching = Some(true);
-                requirements.transactions = None;
+                requirements
+                    .transactions
+                    .take_if(|_| !has_ordinary_batch(run));
             }
             Self::ForbidBatching => requirements.batching = Some(false),
         }

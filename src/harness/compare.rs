@@ -105,7 +105,7 @@ async fn start(
 ) -> Result<(CompareOptions, Deployment), LabError> {
     requested.separate_replicas();
     open_files::raise_limit();
-    open_files::fit(&mut requested.plan)?;
+    open_files::fit(&mut requested)?;
     if let Some(target) = requested.target.clone() {
         select_offered(&mut requested, &target).await?;
         let deployment = deploy(&requested, out, Environment::new()).await?;

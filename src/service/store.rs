@@ -76,6 +76,7 @@ pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
 pub use payment::{PaymentOutcome, Refund};
 use pool::Pool;
 pub use pool::STATEMENT_MAX;
+pub(crate) use script::Literal;
 pub(crate) use settings::READER_VERSION;
 pub(crate) use stock::StockWrite;
 pub use stock::{Fence, Stock, Units};

@@ -163,6 +163,7 @@ async fn assert_the_twin_resumes(kind: &'static ServerKind) {
         Variant::Version,
         Variant::FlagBuckets,
         Variant::RedisLock,
+        Variant::Batch,
     ] {
         activities.push(create_activity(&shop, design).await);
     }
@@ -177,8 +178,8 @@ async fn assert_the_twin_resumes(kind: &'static ServerKind) {
         join_all((0..activities.len() * BUYERS).map(buy)).await
     };
 
-    // The Redis lock admits only one of its buyers.
-    let waiters = (activities.len() - 1) * BUYERS + 1;
+    // The Redis lock and the batch each use one connection.
+    let waiters = (activities.len() - 2) * BUYERS + 2;
     let victim = &shop.services[0].process;
     let tables = ["activity_sku", "stock_bucket"];
     freeze_while_waiting(&database, tables, victim, buy_all(0), waiters).await;

@@ -3,6 +3,7 @@
 use flashlock::bench::plan::Variant;
 use flashlock::lab::{self, Lab};
 use flashlock::server::redis::REDIS;
+use futures::future::join_all;
 use serde_json::json;
 
 use super::shop::{Shop, eventually};
@@ -76,4 +77,41 @@ async fn postgres_compiles_no_statement_of_an_ordinary_transaction() {
             .await,
         1
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn batches_of_two_processes_sell_each_unit_once_whatever_the_users_are_called() {
+    const STOCK: usize = 30;
+    for (database, extra) in [("postgres", 0), ("mariadb", 3)] {
+        let shop = Shop::open(database, 2, &format!("--ordinary-statements {extra}")).await;
+        let id = format!(
+            "00000000-0000-4000-8000-f1a5410c{:02x}00",
+            Variant::Batch as u8
+        );
+        let activity = shop
+            .create(
+                "db-conditional-update",
+                &[("tea", STOCK as _)],
+                json!({"id": id}),
+            )
+            .await;
+        let name = |user: usize| format!(r"o'{user}\'); -- ? 茶");
+        let buy = async |process, user| shop.buy(process, &activity, &name(user), "1", "tea").await;
+
+        // The retry of this order meets a duplicate key, which must not fail its batch.
+        let cancelled = buy(0, 7).await.id();
+        assert_eq!(shop.cancel(0, &cancelled, &name(7)).await.status, 200);
+
+        let triple_click = async |user| join_all([0, 0, 1].map(|process| buy(process, user))).await;
+        let mut winners = 0;
+        for (user, clicks) in join_all((0..50).map(triple_click)).await.iter().enumerate() {
+            if clicks.iter().any(|it| it.status != 409) && user != 7 {
+                winners += 1;
+                let replayed = buy(1, user).await.id();
+                assert!(clicks.iter().all(|it| it.id() == replayed), "{clicks:?}");
+            }
+        }
+        assert_eq!(winners, STOCK, "{database}");
+        assert_eq!(shop.live_orders(&activity).await, STOCK as i64);
+    }
 }

@@ -1,7 +1,7 @@
 //! Chooses the later trials of a comparison, by ranking its results so far as its report will.
 
 use super::candidate::{Candidate, Fit};
-use super::map::{Effort, MapCell, map, sale};
+use super::map::{Effort, map, sale};
 use super::ranking::{Field, Ranking, best_first};
 use super::requirements::{Loss, SaleRequirements};
 use crate::harness::bench::plan::Trial;
@@ -66,8 +66,8 @@ fn safe_strategies(run: &Run, demand: Demand, condition: Condition) -> Vec<&Row>
         .collect()
 }
 
-/// Returns two sales around a boundary of the map that the losers set, and two around one that the
-/// winners set. Each pair has the design of its smaller cell.
+/// Returns the sales that check the map along its first row and its second column, from the most
+/// important: the largest cell that each line names, that of each simpler design, and the cell beyond.
 pub(crate) fn boundaries(run: &Run) -> Vec<(&Row, Demand)> {
     let mut cells = map(run);
     cells.retain(|cell| cell.demand.buyers_per_s <= BUYERS_PER_S_MAX);
@@ -80,29 +80,29 @@ pub(crate) fn boundaries(run: &Run) -> Vec<(&Row, Demand)> {
         .filter(|it| it.demand.buyers_per_s == MAP_RATES[1])
         .collect();
 
-    let mut sales = Vec::new();
+    let mut largest = Vec::new();
+    let mut simpler = Vec::new();
+    let mut beyond = Vec::new();
     for line in [more_buyers, more_units] {
-        if let Some(pair) = line
-            .windows(2)
-            .rfind(|pair| is_boundary(run, pair[0], pair[1].demand))
-        {
-            sales.extend(pair.iter().map(|cell| (pair[0].design, cell.demand)));
+        let held = line
+            .iter()
+            .take_while(|it| {
+                it.assessment.fit == Fit::Holds && Effort::of(it.design) != Effort::Queue
+            })
+            .count();
+        let mut ends = line[..held]
+            .chunk_by(|a, b| a.design.name == b.design.name)
+            .filter_map(|cells| cells.last())
+            .map(|cell| (cell.design, cell.demand));
+        if let Some((design, demand)) = ends.next_back() {
+            largest.push((design, demand));
+            simpler.extend(ends.rev());
+            beyond.extend(line.get(held).map(|next| (design, next.demand)));
         }
     }
-    sales
-}
-
-/// The map is mostly about ordinary transactions, so only their boundaries count.
-fn is_boundary(run: &Run, cell: &MapCell, next: Demand) -> bool {
-    let beyond = Candidate {
-        run,
-        row: cell.design,
-        requirements: &sale(next),
-        condition: run.headline_condition(),
-    };
-    cell.design.trial.is_ordinary()
-        && cell.assessment.fit == Fit::Holds
-        && beyond.assess().fit != Fit::Holds
+    // The two lines share a cell.
+    simpler.dedup_by_key(|(_, demand)| *demand);
+    [largest, simpler, beyond].concat()
 }
 
 /// Returns the best two candidates of a reader's own sale, if noise could decide between them.

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::candidate::{Assessment, Candidate, Fit};
 use super::ranking::{Field, Ranking, best_first};
-use super::requirements::{Loss, SaleRequirements};
+use super::requirements::{Loss, SaleRequirements, Transactions};
 use crate::domain::activity::Booking;
 use crate::harness::bench::queueing::{Demand, MAP_RATES, MAP_UNITS, PROMPT_S};
 use crate::harness::run::{Row, Run};
@@ -34,7 +34,7 @@ pub(super) fn sale(demand: Demand) -> SaleRequirements {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Effort {
-    /// An ordinary transaction or, if the run has none, an unbatched strategy.
+    /// Each order has a transaction of its own.
     Transaction,
     Batching,
     Queue,
@@ -75,49 +75,71 @@ impl Check<'_> {
     }
 }
 
-/// Returns the cells row by row, under the summary's condition. There are none if the run has no safe
-/// design with a throughput.
+/// Returns the summary's map: that of the reader's own code or, if the run has none, that of the service.
 pub(crate) fn map(run: &Run) -> Vec<MapCell<'_>> {
-    let designs = designs(run);
+    let cells = map_of(run, Transactions::Ordinary);
+    if cells.is_empty() {
+        return map_of(run, Transactions::Flashlock);
+    }
+    cells
+}
+
+/// Returns the cells for one kind of code row by row, under the summary's condition. There are none if
+/// the run has no such safe design with a throughput.
+pub(crate) fn map_of(run: &Run, transactions: Transactions) -> Vec<MapCell<'_>> {
+    let designs = match transactions {
+        Transactions::Ordinary => safe(run, Field::Ordinary, Loss::Nothing),
+        Transactions::Flashlock => {
+            with_batched_strategies(run, safe(run, Field::Unbatched, Loss::Nothing))
+        }
+    };
+    cells(run, &designs)
+}
+
+/// Returns the released JSON field `map`, in which the service's batching and its queue follow the
+/// designs with one order per transaction.
+pub(crate) fn mixed_map(run: &Run) -> Vec<MapCell<'_>> {
+    let mut unbatched = safe(run, Field::Ordinary, Loss::Nothing);
+    unbatched.retain(|row| !row.is_batched());
+    if unbatched.is_empty() {
+        return map_of(run, Transactions::Flashlock);
+    }
+    cells(run, &with_batched_strategies(run, unbatched))
+}
+
+fn cells<'a>(run: &'a Run, designs: &[&'a Row]) -> Vec<MapCell<'a>> {
     SALES
         .iter()
-        .filter_map(|sale| cell(run, &designs, sale))
+        .filter(|_| run.is_ranked())
+        .filter_map(|sale| cell(run, designs, sale))
         .collect()
 }
 
-fn designs(run: &Run) -> Vec<&Row> {
-    let safe = |field, tolerated_loss| -> Vec<&Row> {
-        let requirements = SaleRequirements {
-            tolerated_loss,
-            ..SaleRequirements::default()
-        };
-        let ranked = Ranking::of(run, &requirements, field, run.headline_condition()).ranked;
-        let rows = run.choices().chain(run.ordinary());
-        rows.filter(|row| {
-            ranked
-                .iter()
-                .any(|it| it.row.name == row.name && it.speed().is_some())
-        })
-        .collect()
+/// Returns the safe configurations of `field` that have a throughput.
+fn safe(run: &Run, field: Field, tolerated_loss: Loss) -> Vec<&Row> {
+    let requirements = SaleRequirements {
+        tolerated_loss,
+        ..SaleRequirements::default()
     };
-    if !run.is_ranked() {
-        return Vec::new();
-    }
-    let mut designs = safe(Field::Ordinary, Loss::Nothing);
-    if designs.is_empty() {
-        designs = safe(Field::Unbatched, Loss::Nothing);
-    }
-    designs.extend(
-        safe(Field::Batched, Loss::Nothing)
+    let ranked = Ranking::of(run, &requirements, field, run.headline_condition()).ranked;
+    let rows = run.choices().chain(run.ordinary());
+    rows.filter(|row| {
+        ranked
+            .iter()
+            .any(|it| it.row.name == row.name && it.speed().is_some())
+    })
+    .collect()
+}
+
+fn with_batched_strategies<'a>(run: &'a Run, mut designs: Vec<&'a Row>) -> Vec<&'a Row> {
+    let batched = |effort, loss| {
+        safe(run, Field::Batched, loss)
             .into_iter()
-            .filter(|row| Effort::of(row) == Effort::Batching),
-    );
+            .filter(move |row| Effort::of(row) == effort)
+    };
+    designs.extend(batched(Effort::Batching, Loss::Nothing));
     if !designs.is_empty() {
-        designs.extend(
-            safe(Field::Batched, Loss::Second)
-                .into_iter()
-                .filter(|row| Effort::of(row) == Effort::Queue),
-        );
+        designs.extend(batched(Effort::Queue, Loss::Second));
     }
     let is_needless = |row: &Row| designs.iter().any(|other| supersedes(run, other, row));
     designs
@@ -155,8 +177,9 @@ fn cell<'a>(
     };
     let ranked = best_first(designs.iter().map(candidate).collect());
     let holding = ranked.iter().filter(|it| it.assess().fit == Fit::Holds);
+    // The ranking alone orders the ordinary transactions.
     let best = holding
-        .min_by_key(|it| Effort::of(it.row))
+        .min_by_key(|it| (!it.row.trial.is_ordinary()).then(|| Effort::of(it.row)))
         .or_else(|| ranked.iter().min_by_key(|it| it.assess().fit))?;
 
     let checks = ranked.iter().filter_map(|it| {

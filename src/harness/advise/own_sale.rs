@@ -19,11 +19,12 @@ use crate::harness::run::{Run, file_error};
 const BUYERS_MAX: u32 = 1_000_000;
 const STOCK_MAX: f64 = 1_000_000.0;
 /// The safe designs that could win. The others hold the same row for longer than the first does.
-const ORDINARY_CANDIDATES: [Variant; 8] = [
+const ORDINARY_CANDIDATES: [Variant; 9] = [
     Variant::UpdateFirst,
     Variant::UpdateLast,
     Variant::Buckets,
     Variant::ReadFirst,
+    Variant::Batch,
     Variant::ReadBuckets,
     Variant::FlagBuckets,
     Variant::LuaGate,
@@ -110,6 +111,9 @@ fn choose_ordinary(
         options
             .ordinary
             .retain(|design| !design.needs_redis() || requirements.operates("redis"));
+        options
+            .ordinary
+            .retain(|design| *design != Variant::Batch || requirements.batching != Some(false));
         options.is_ordinary_named = requirements.is_ordinary();
     }
     if options.ordinary.is_empty() == requirements.is_ordinary() {

@@ -196,8 +196,6 @@ impl SaleRequirements {
             ))
         } else if self.extra_statements > 0 && !self.is_ordinary() {
             Err(r#"extra_statements needs transactions = "ordinary""#.to_string())
-        } else if self.batching == Some(true) && self.is_ordinary() {
-            Err("batching cannot be true: an ordinary transaction has one order".to_string())
         } else {
             Ok(())
         }
@@ -396,7 +394,6 @@ mod tests {
             "servers = ['mysql', 'postgres']",
             "transactions = 'fast'",
             "extra_statements = 2",
-            "batching = true\ntransactions = 'ordinary'",
             "stock = -1",
             "rtt_ms = nan",
             "processes = 9",

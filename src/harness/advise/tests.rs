@@ -227,10 +227,10 @@ fn noisy_refusals_cannot_put_a_slower_strategy_on_the_map() {
 }
 
 #[test]
-fn the_checks_lie_on_both_sides_of_two_boundaries_of_the_map() {
+fn the_checks_start_with_the_largest_cells_that_the_map_names() {
     let rows = [
         (Variant::ReadFirst, 400.0, 5000.0),
-        (Variant::FlagBuckets, 1700.0, 20_000.0),
+        (Variant::Batch, 1700.0, 20_000.0),
     ]
     .map(|(design, orders, refusals)| {
         row(
@@ -246,10 +246,10 @@ fn the_checks_lie_on_both_sides_of_two_boundaries_of_the_map() {
     assert_eq!(
         checks,
         [
+            "batch, 100 at 10000",
+            "batch, 1000 at 3000",
             "read-first, 100 at 3000",
-            "read-first, 100 at 10000",
-            "flag-buckets, 1000 at 3000",
-            "flag-buckets, 3000 at 3000"
+            "batch, 3000 at 3000"
         ]
     );
 }
@@ -273,5 +273,91 @@ fn only_a_result_within_the_noise_is_repeated() {
             .filter_map(|it| it.variant)
             .collect();
         assert_eq!(chosen, repeated, "{waits:?}");
+    }
+}
+
+/// Returns a run with two service processes, in which `batch` is the fastest design.
+fn run_with_batch() -> Run {
+    let rows = [
+        (Variant::ReadFirst, 400.0, 5000.0),
+        (Variant::Batch, 5000.0, 20_000.0),
+        (Variant::Buckets, 1500.0, 20_000.0),
+        (Variant::FlagUpdateLast, 400.0, 20_000.0),
+        (Variant::LuaBuckets, 1500.0, 20_000.0),
+    ]
+    .map(|(design, orders, refusals)| {
+        let mut row = row(
+            design,
+            &[("selling_rate_per_s", orders), ("refusals_per_s", refusals)],
+        );
+        row["trial"]["rtt_ms"] = 1.into();
+        row
+    });
+    let mut run = run_of(&rows);
+    run.plan["rtt_ms"] = 1.into();
+    for row in &mut run.loads {
+        row.processes = 2;
+    }
+    run
+}
+
+#[test]
+fn batching_ranks_after_a_read_and_before_buckets_flags_and_lua() {
+    let run = run_with_batch();
+    let small = requirements(10.0, 100.0);
+    let ranked = Ranking::new(&run, &small).ranked;
+    assert_eq!(
+        Vec::from_iter(ranked.iter().map(|it| it.row.name.as_str())),
+        [
+            "read-first",
+            "batch",
+            "flag-update-last",
+            "buckets",
+            "lua-buckets"
+        ]
+    );
+
+    for (batching, expected) in [
+        (None, "batch"),
+        (Some(true), "batch"),
+        (Some(false), "buckets"),
+    ] {
+        let sale = SaleRequirements {
+            batching,
+            ..requirements(1000.0, 1000.0)
+        };
+        assert_eq!(choice(&run, &sale).unwrap(), expected);
+    }
+}
+
+#[test]
+fn only_the_summarys_map_names_the_ordinary_batch() {
+    let run = run_with_batch();
+    let design = |cells: Vec<MapCell>| {
+        let cell = cells.iter().find(|it| it.demand.units == 1000.0).unwrap();
+        cell.design.name.clone()
+    };
+    assert_eq!(design(map(&run)), "batch");
+    assert_eq!(design(mixed_map(&run)), "buckets");
+}
+
+#[test]
+fn a_batch_pays_for_the_extra_statements_of_each_order() {
+    let run = run_with_batch();
+    // Five statements take 5.5 ms, and each process has one queue.
+    for (processes, expected) in [(1, 140.0..182.0), (2, 280.0..364.0)] {
+        let sale = SaleRequirements {
+            extra_statements: 5,
+            processes: Some(processes),
+            ..requirements(5000.0, 1000.0)
+        };
+        let ranking = Ranking::new(&run, &sale);
+        let batch = ranking
+            .eligible()
+            .find(|it| it.row.name == "batch")
+            .unwrap();
+        let rate = batch.speed().unwrap().rates.orders.per_s;
+        assert!(expected.contains(&rate), "{rate}");
+        assert_eq!(batch.assess().fit, Fit::Fails);
     }
 }

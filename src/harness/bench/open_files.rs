@@ -4,7 +4,7 @@ use std::io;
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::harness::bench::plan::{Parameter, Plan};
+use crate::harness::bench::plan::{CompareOptions, Parameter};
 use crate::harness::bench::run_directory::{CONNECTIONS_FIELD, OPEN_FILES_FIELD};
 use crate::harness::server::Facts;
 use crate::service::http::ConnectionLimit;
@@ -48,8 +48,10 @@ pub(super) fn restricts_load() -> bool {
     requests_max() < CONNECTIONS_MAX
 }
 
-/// Lowers the clients of `plan` to the limit. Fails if that would change the values of a sweep.
-pub(crate) fn fit(plan: &mut Plan) -> io::Result<()> {
+/// Lowers the clients of `options` to the limit. Fails if that would change the values of a sweep.
+pub(crate) fn fit(options: &mut CompareOptions) -> io::Result<()> {
+    options.clients_max = u16::try_from(connections_max()).unwrap_or(u16::MAX);
+    let plan = &mut options.plan;
     let clients_max = u16::try_from(requests_max()).unwrap_or(u16::MAX);
     plan.crowd = plan.crowd.min(clients_max);
 

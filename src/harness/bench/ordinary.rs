@@ -6,6 +6,7 @@
 //! They run inside the service processes of a comparison and use its tables, so that
 //! they meet the same load and the same checks.
 
+mod batches;
 mod buyer_set;
 mod deduction;
 mod flag;
@@ -19,6 +20,8 @@ use async_trait::async_trait;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
+use self::batches::Batches;
+pub(crate) use self::batches::EXTRA_STATEMENTS_TIME;
 pub(super) use self::buyer_set::write_stock_back;
 pub(crate) use self::flag::FLAG_LIFETIME;
 use self::flag::Flags;
@@ -43,17 +46,20 @@ pub(crate) struct Ordinary {
     threads: Semaphore,
     pool: Arc<Pool>,
     flags: Flags,
+    batches: Arc<Batches>,
     extra_statements: u8,
 }
 
 type Booked = Result<Outcome, Refusal>;
 
 impl Ordinary {
-    /// Each transaction runs `extra_statements` before its inserts.
+    /// Each order runs `extra_statements` before its inserts.
     pub(crate) fn new(database_url: &str, extra_statements: u8) -> std::io::Result<Self> {
+        let pool = Pool::start(database_url)?;
         Ok(Self {
             threads: Semaphore::new(THREADS),
-            pool: Pool::start(database_url)?,
+            batches: Batches::new(Arc::clone(&pool), extra_statements),
+            pool,
             flags: Flags::default(),
             extra_statements,
         })
@@ -105,7 +111,7 @@ impl Substitute for Ordinary {
                 buyer_set::remove(servers.redis(StrategyKind::RedisLua)?, order).await?;
             }
             Some(Front::Flag) => self.flags.clear(order.activity_id, &order.lines[0].sku),
-            Some(Front::None | Front::Read) | None => {}
+            Some(Front::None | Front::Read | Front::SharedRead) | None => {}
         }
         Ok(())
     }
@@ -117,7 +123,7 @@ struct Purchase<'a> {
     shop: &'a Ordinary,
     servers: &'a Servers,
     activity: &'a Activity,
-    order: &'a NewOrder,
+    order: &'a Arc<NewOrder>,
 }
 
 impl Purchase<'_> {

@@ -72,9 +72,10 @@ fn plan(slice: Trial, stock: u32) -> Trial {
         duration += FLAG_LIFETIME;
         units = stock.min(FLAG_STOCK_MAX);
     }
-    let clients = if slice
-        .front()
-        .is_some_and(|it| it.facts().losers_need_connection)
+    let clients = if slice.is_ordinary_batch()
+        || slice
+            .front()
+            .is_some_and(|it| it.facts().losers_need_connection)
     {
         slice.crowd
     } else {

@@ -78,7 +78,7 @@ impl Comparison<'_> {
         self.deployment.reroute(legs.first() == Some(&true)).await
     }
 
-    /// Returns the sales on both sides of the map's boundaries, apart from those of the spike.
+    /// Returns the sales at the map's boundaries, apart from those of the spike.
     fn map_checks(&self, results: &Run) -> Vec<Trial> {
         let mut sales = self.options.spikes();
         let spikes = sales.len();

@@ -26,7 +26,7 @@ pub(super) use self::explanation::{description, java_reference};
 pub(super) use self::notes::{busy_machine, machine_limits, unrecorded_gates};
 pub(super) use self::own_sale::{demand_label, fit_cell, no_choice};
 pub(super) use self::safety::finding_cell;
-use crate::harness::advise::{self, Field, MapCell};
+use crate::harness::advise::{self, Field};
 pub(super) use crate::harness::document::shell_word;
 use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::Run;
@@ -58,7 +58,7 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
         chapter(
             "performance",
             text!("chapter-performance"),
-            performance_sections(run, &map),
+            performance_sections(run),
         ),
         chapter("designs", text!("chapter-designs"), designs::sections(run)),
         chapter(
@@ -85,7 +85,7 @@ fn chapter(anchor: &'static str, title: Text, sections: Vec<Section>) -> Chapter
     }
 }
 
-fn performance_sections(run: &Run, map: &[MapCell]) -> Vec<Section> {
+fn performance_sections(run: &Run) -> Vec<Section> {
     if run.is_own_sale() {
         return own_sale::details(run).into_iter().collect();
     }
@@ -95,7 +95,7 @@ fn performance_sections(run: &Run, map: &[MapCell]) -> Vec<Section> {
         ordinary::section(run),
         ordinary::designs(run),
         performance::database_cost(run),
-        spike::checks(map),
+        spike::checks(run),
         spike::section(run),
         sweep::section(run),
         latency::saturation(run),

@@ -169,11 +169,18 @@ impl Run {
                 .row
                 .throughput()
                 .filter(|_| !saturation.is_lower_bound),
-            None => capacity().or(row
-                .throughput()
-                .filter(|_| row.is_serial() || fills_pools(row))),
+            None => capacity().or(row.throughput().filter(|_| self.has_enough_clients(row))),
         };
         ceiling.map(|it| it.value)
+    }
+
+    /// Returns whether more clients could not raise the rate of orders.
+    fn has_enough_clients(&self, row: &Row) -> bool {
+        if row.trial.is_ordinary_batch() {
+            // Larger batches gain nothing once each order has round trips of its own.
+            return self.extra_statements() > 0 && fills_pools(row);
+        }
+        row.is_serial() || fills_pools(row)
     }
 
     /// A refusal joins no batch, so the rows of all batch sizes measure the same rate.

@@ -283,7 +283,9 @@ impl Row {
     /// batches whatever `batch_max` is.
     pub(crate) fn is_batched(&self) -> bool {
         let has_queue = self.slices > 0 || self.trial.workload().is_own_sale();
-        self.trial.batch_max > 1 || (self.trial.booking == Booking::Async && has_queue)
+        self.trial.batch_max > 1
+            || self.trial.is_ordinary_batch()
+            || (self.trial.booking == Booking::Async && has_queue)
     }
 
     /// Returns the highest sustainable orders per second, if this row is a capacity ramp.

@@ -61,7 +61,7 @@ pub(super) enum Stop {
 
 /// Text as an SQL literal. If it has anything but letters, digits and [`PLAIN_PUNCTUATION`], it is
 /// written in hexadecimal, which needs no escaping but doubles its size.
-pub(super) struct Literal<T>(pub T);
+pub(crate) struct Literal<T>(pub T);
 
 impl Script {
     /// Appends exactly one statement, in which all text from outside the program must be a

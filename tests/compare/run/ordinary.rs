@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{Finished, ON_DISK, finish, flashlock, report_json};
 
 const ALL: &str = "update-first,update-last,for-update,version,buckets,redis-lock,lua,read-first,lua-gate,\
-    read-buckets,flag-buckets,lua-buckets,flag-update-last,read-version,lua-for-update";
+    read-buckets,flag-buckets,lua-buckets,flag-update-last,read-version,lua-for-update,batch";
 
 pub(super) fn compare(options: &str, out: &Path) -> String {
     let mut arguments = vec!["compare", "--out", out.to_str().unwrap()];
@@ -136,6 +136,7 @@ fn a_readers_own_sale_runs_with_ordinary_transactions() {
     let sales: Vec<_> = rows.iter().filter(|it| it["name"] != "no-lock").collect();
     let names: Vec<_> = sales.iter().map(|row| &row["name"]).collect();
     let designs = [
+        "batch",
         "lua-gate",
         "read-first",
         "update-first",

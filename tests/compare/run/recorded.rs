@@ -82,11 +82,10 @@ fn a_safe_row_is_ok_and_has_no_failure_text() {
 }
 
 #[test]
-fn the_java_method_for_a_fenced_lock_is_said_to_have_no_token() {
+fn the_advice_for_the_service_points_to_no_java_method() {
     let output = Recorded::new().command(&["advise", "--run"]).output;
-    let advice = output.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(advice.contains("See Designs.redisLock() in"), "{output}");
-    assert!(advice.contains("instead of a fencing token"), "{output}");
+    assert!(output.contains("redis-set-nx"), "{output}");
+    assert!(!output.contains("Designs."), "{output}");
 }
 
 #[test]

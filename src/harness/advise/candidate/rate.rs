@@ -1,7 +1,7 @@
 //! Adapts the rates that a run measured to the reader's delay and transaction.
 
 use super::Candidate;
-use crate::harness::bench::ordinary::CONNECTIONS_MAX;
+use crate::harness::bench::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
 use crate::harness::bench::plan::{Contention, Front, Product};
 use crate::harness::run::{Rate, Rates, format_number};
 use crate::harness::text::{Text, text};
@@ -10,6 +10,8 @@ use crate::harness::text::{Text, text};
 const ORDER_ROUND_TRIPS: f64 = 4.0;
 /// The round trips in which `update-last` refuses a loser, with no extra statement.
 const LOSER_ROUND_TRIPS: f64 = 6.0;
+/// The round trips that the orders of a batch share: two for its read, and four for its transaction.
+const BATCH_ROUND_TRIPS: f64 = 6.0;
 /// Orders that pick among 16 buckets at random collide, but keep at least this many of them busy.
 const BUSY_BUCKETS_MIN: f64 = 6.0;
 /// The time of a simple statement on loopback.
@@ -182,12 +184,38 @@ impl Candidate<'_> {
             // The statements run before the row is locked, but they occupy a connection.
             Contention::Commit => ms.max((round_trips + extra) * self.statement_ms() / connections),
             Contention::Spread => ms * (1.0 + extra / (round_trips - 1.0)),
+            Contention::Batch => ms + self.batched_statements_ms(extra),
         });
+        if contention == Contention::Batch {
+            // Each process that the reader adds has a queue of its own.
+            let processes = self
+                .requirements
+                .processes
+                .map_or(self.measured().processes, usize::from);
+            let ceiling = 1e3 * self.queues(processes) / (extra * self.statement_ms());
+            rates.orders.ceiling = ceiling.max(rates.orders.per_s);
+        }
         if let (Front::None, Contention::Commit, Some(refusals)) =
             (design.front, contention, &mut rates.refusals)
         {
             refusals.per_s /= 1.0 + extra / LOSER_ROUND_TRIPS;
         }
+    }
+
+    /// Returns the time per order that `extra` statements add to batches. They also make each
+    /// transaction smaller, because its duration is bounded.
+    fn batched_statements_ms(&self, extra: f64) -> f64 {
+        let own_ms = extra * self.statement_ms();
+        let orders = (EXTRA_STATEMENTS_TIME.as_secs_f64() * 1e3 / own_ms).max(1.0);
+        let shared_ms = BATCH_ROUND_TRIPS * self.statement_ms() / orders;
+        let wanted = self.requirements.processes.map_or(usize::MAX, usize::from);
+        (own_ms + shared_ms) / self.queues(self.measured().processes.min(wanted))
+    }
+
+    /// Returns how many batches run concurrently.
+    fn queues(&self, processes: usize) -> f64 {
+        (processes.max(1) * usize::from(self.measured().trial.skus).clamp(1, CONNECTIONS_MAX))
+            as f64
     }
 
     /// The result is only a lower bound if orders can share or overlap the work.

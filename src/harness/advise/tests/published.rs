@@ -99,7 +99,8 @@ fn an_easier_sale_or_a_faster_network_never_loses_a_tick() {
 fn the_design_of_each_cell_gets_a_tick_at_the_rate_of_the_summary() {
     for name in COMPARISONS {
         let run = published(name);
-        let mut cells = map(&run);
+        let mut cells = map_of(&run, Transactions::Ordinary);
+        cells.extend(map_of(&run, Transactions::Flashlock));
         cells.retain(|cell| cell.assessment.fit == Fit::Holds);
         assert!(!cells.is_empty(), "{name}");
         for MapCell { demand, design, .. } in cells {
@@ -260,4 +261,20 @@ fn a_lua_gate_is_simpler_than_a_redis_lock() {
     );
     let rank = |name| ticked.iter().position(|it| it == name).unwrap();
     assert!(rank("ordinary lua-gate") < rank("ordinary redis-lock"));
+}
+
+#[test]
+fn a_map_is_about_one_kind_of_code() {
+    for name in COMPARISONS {
+        let run = published(name);
+        let has_ordinary = run.ordinary().next().is_some();
+        let cells = map(&run);
+        assert!(!cells.is_empty(), "{name}");
+        assert!(
+            cells
+                .iter()
+                .all(|it| it.design.trial.is_ordinary() == has_ordinary),
+            "{name}"
+        );
+    }
 }

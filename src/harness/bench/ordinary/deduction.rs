@@ -25,6 +25,7 @@ impl Purchase<'_> {
             Deduction::UpdateLast => self.update_last().await,
             Deduction::ForUpdate => self.for_update().await,
             Deduction::Version => self.version().await,
+            Deduction::Batch => self.shop.batches.buy(self.activity, self.order).await,
             Deduction::Buckets => self.buckets().await,
             Deduction::RedisLock => self.redis_lock().await,
             Deduction::InsertOnly => self.insert_and_commit(self.begin().await?).await,
@@ -124,9 +125,7 @@ impl Purchase<'_> {
     }
 
     async fn insert(&self, tx: &mut Transaction<'_>) -> Booked {
-        for _ in 0..self.shop.extra_statements {
-            tx.send("SELECT 1").await?;
-        }
+        tx.send_extra_statements(self.shop.extra_statements).await?;
         tx.insert_order_and_event().await
     }
 

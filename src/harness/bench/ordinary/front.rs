@@ -12,6 +12,8 @@ impl Purchase<'_> {
         match front {
             Front::None => Box::pin(self.deduct_and_confirm()).await,
             Front::Read => Box::pin(self.read()).await,
+            // The batch reads for all of its buyers.
+            Front::SharedRead => Box::pin(self.deduct()).await,
             Front::Flag => self.flag().await,
             Front::Lua => self.lua().await,
         }

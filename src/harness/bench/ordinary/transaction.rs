@@ -1,5 +1,7 @@
 //! The statements of a purchase, on one connection of the pool.
 
+mod batch;
+
 use std::collections::HashMap;
 
 use jiff::{SignedDuration, Timestamp};
@@ -13,11 +15,9 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderState};
 use crate::service::store::{EventRow, Statement, text};
 
-const INSERT_ORDER: &str = "INSERT INTO orders \
-    (id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at) \
-    VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
-const INSERT_EVENT: &str =
-    "INSERT INTO outbox (id, order_id, payload, next_at) VALUES (?, ?, ?, ?)";
+const ORDER_COLUMNS: &str =
+    "(id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)";
+const EVENT_COLUMNS: &str = "(id, order_id, payload, next_at)";
 /// The range and the order make PostgreSQL use the unique key. On the empty tables of a comparison, it
 /// would plan an equality with another index, and then scan all orders of the activity for each buyer.
 const FIND_ORDER: &str = "SELECT id FROM orders WHERE activity_id = ? AND live_key BETWEEN ? AND ? \
@@ -27,6 +27,7 @@ const FIND_ORDER: &str = "SELECT id FROM orders WHERE activity_id = ? AND live_k
 pub(super) type Winners = HashMap<String, String>;
 
 /// The result of a purchase in the database.
+#[derive(Debug)]
 pub(super) enum Outcome {
     Created(Order),
     /// The order exists, or its user has another.
@@ -59,7 +60,14 @@ impl<'a> Transaction<'a> {
         })
     }
 
-    pub(super) async fn send(&mut self, sql: &'static str) -> Result<(), Refusal> {
+    pub(super) async fn send_extra_statements(&mut self, count: u8) -> Result<(), Refusal> {
+        for _ in 0..count {
+            self.send("SELECT 1").await?;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, sql: &'static str) -> Result<(), Refusal> {
         in_time(sqlx::raw_sql(sql).execute(&mut self.connection)).await?;
         Ok(())
     }
@@ -140,20 +148,26 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    pub(super) async fn insert_order_and_event(&mut self) -> Result<Outcome, Refusal> {
+    /// Returns `order` as it is inserted now.
+    fn pending(&self, order: &NewOrder) -> Result<Order, Refusal> {
         let now = Timestamp::now().as_millisecond();
         let created_at = Timestamp::from_millisecond(now).map_err(|_range| Refusal::Internal)?;
-        let deadline = created_at + SignedDuration::from_secs(self.activity.pay_window_s);
-        let order = Order {
-            pay_deadline: Some(deadline),
-            ..self
-                .order
-                .into_order(OrderState::PendingPayment, created_at)
-        };
+        Ok(Order {
+            pay_deadline: Some(created_at + SignedDuration::from_secs(self.activity.pay_window_s)),
+            ..order.into_order(OrderState::PendingPayment, created_at)
+        })
+    }
+
+    pub(super) async fn insert_order_and_event(&mut self) -> Result<Outcome, Refusal> {
+        let order = self.pending(self.order)?;
+        let now = order.created_at.as_millisecond();
+        let deadline = order.pay_deadline.unwrap_or_default();
 
         let dialect = self.pool.dialect;
         let insert = dialect
-            .sql(INSERT_ORDER)
+            .sql(&format!(
+                "INSERT INTO orders {ORDER_COLUMNS} VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)"
+            ))
             .bind(order.id.purchase.to_string())
             .bind(order.activity_id.to_string())
             .bind(order.user_id.to_string())
@@ -172,7 +186,9 @@ impl<'a> Transaction<'a> {
 
         let event = EventRow::new(&order, None);
         let insert = dialect
-            .sql(INSERT_EVENT)
+            .sql(&format!(
+                "INSERT INTO outbox {EVENT_COLUMNS} VALUES (?, ?, ?, ?)"
+            ))
             .bind(event.id.to_string())
             .bind(order.id.to_string())
             .bind(event.payload)
@@ -182,15 +198,21 @@ impl<'a> Transaction<'a> {
     }
 
     /// Commits a created order, and otherwise rolls back.
-    pub(super) async fn finish(mut self, outcome: Outcome) -> Result<Outcome, Refusal> {
+    pub(super) async fn finish(self, outcome: Outcome) -> Result<Outcome, Refusal> {
         if matches!(outcome, Outcome::Created(_)) {
-            let committed = self.send(self.pool.boundaries().commit).await;
-            committed.map_err(|_failure| Refusal::OutcomeUnknown)?;
-            self.pool.put(self.connection);
+            self.commit().await?;
         } else {
             self.roll_back().await?;
         }
         Ok(outcome)
+    }
+
+    /// Commits, and returns the connection to the pool.
+    pub(super) async fn commit(mut self) -> Result<(), Refusal> {
+        let committed = self.send(self.pool.boundaries().commit).await;
+        committed.map_err(|_failure| Refusal::OutcomeUnknown)?;
+        self.pool.put(self.connection);
+        Ok(())
     }
 
     /// Rolls back, and returns the connection to the pool.

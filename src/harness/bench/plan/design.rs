@@ -16,6 +16,8 @@ pub(crate) struct Design {
 pub(crate) enum Front {
     None,
     Read,
+    /// One read for all buyers of a [`Deduction::Batch`].
+    SharedRead,
     Flag,
     Lua,
 }
@@ -27,6 +29,8 @@ pub(crate) enum Deduction {
     UpdateLast,
     ForUpdate,
     Version,
+    /// The waiting buyers of a product share one transaction.
+    Batch,
     Buckets,
     RedisLock,
     /// The front has deducted the unit in Redis, so the database only inserts the order.
@@ -40,6 +44,8 @@ pub(crate) enum Contention {
     Commit,
     /// Orders run concurrently, on several rows or on none.
     Spread,
+    /// The orders of a process and product take turns on one connection, and share their commit.
+    Batch,
 }
 
 pub(crate) struct FrontFacts {
@@ -50,7 +56,7 @@ pub(crate) struct FrontFacts {
 }
 
 pub(crate) struct DeductionFacts {
-    /// Its method in the Java shop's `Designs`.
+    /// Its class and method in the Java shop.
     pub java_method: &'static str,
     /// The strategy in its journals, which only lays out the stock and handles cancellations.
     pub stored_as: StrategyKind,
@@ -76,10 +82,11 @@ impl Front {
     #[rustfmt::skip]
     pub(crate) fn facts(self) -> FrontFacts {
         let (java_method, losers_need_connection, needs_redis) = match self {
-            Self::None => (None,         true,  false),
-            Self::Read => (Some("read"), true,  false),
-            Self::Flag => (Some("flag"), false, false),
-            Self::Lua  => (Some("lua"),  false, true),
+            Self::None       => (None,         true,  false),
+            Self::Read       => (Some("read"), true,  false),
+            Self::SharedRead => (None,         false, false),
+            Self::Flag       => (Some("flag"), false, false),
+            Self::Lua        => (Some("lua"),  false, true),
         };
         FrontFacts { java_method, losers_need_connection, needs_redis }
     }
@@ -88,15 +95,16 @@ impl Front {
 impl Deduction {
     #[rustfmt::skip]
     pub(crate) fn facts(self) -> DeductionFacts {
-        use Contention::{Commit, Spread, Whole};
+        use Contention::{Batch, Commit, Spread, Whole};
         let (java_method, stored_as, ranks_as, contention, is_fifo) = match self {
-            Self::UpdateFirst => ("updateFirst", DbConditionalUpdate, DbConditionalUpdate, Whole,  true),
-            Self::UpdateLast  => ("updateLast",  DbConditionalUpdate, DbConditionalUpdate, Commit, true),
-            Self::ForUpdate   => ("forUpdate",   DbForUpdate,         DbForUpdate,         Whole,  true),
-            Self::Version     => ("version",     DbVersion,           DbVersion,           Whole,  false),
-            Self::Buckets     => ("buckets",     DbBuckets,           DbBuckets,           Spread, false),
-            Self::RedisLock   => ("redisLock",   DbConditionalUpdate, RedisSetNx,          Whole,  false),
-            Self::InsertOnly  => ("lua",         DbConditionalUpdate, DbConditionalUpdate, Spread, true),
+            Self::UpdateFirst => ("Designs.updateFirst", DbConditionalUpdate, DbConditionalUpdate, Whole,  true),
+            Self::UpdateLast  => ("Designs.updateLast",  DbConditionalUpdate, DbConditionalUpdate, Commit, true),
+            Self::ForUpdate   => ("Designs.forUpdate",   DbForUpdate,         DbForUpdate,         Whole,  true),
+            Self::Version     => ("Designs.version",     DbVersion,           DbVersion,           Whole,  false),
+            Self::Batch       => ("Batches.buy",         DbConditionalUpdate, DbConditionalUpdate, Batch,  true),
+            Self::Buckets     => ("Designs.buckets",     DbBuckets,           DbBuckets,           Spread, false),
+            Self::RedisLock   => ("Designs.redisLock",   DbConditionalUpdate, RedisSetNx,          Whole,  false),
+            Self::InsertOnly  => ("Designs.lua",         DbConditionalUpdate, DbConditionalUpdate, Spread, true),
         };
         DeductionFacts { java_method, stored_as, ranks_as, contention, is_fifo }
     }

@@ -9,7 +9,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use serde_json::{Value as Json, json};
 
-use super::ordinary::{NONE, OrdinaryOptions};
+use super::ordinary::{NONE, OrdinaryOptions, REPLICATED};
 use super::{
     CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Plan, Product, Profile, Servers, Target,
     TargetOptions, Variant,
@@ -50,6 +50,8 @@ pub(crate) struct CompareOptions {
     /// Whether `--ordinary` was given. The default yields to the servers that the run has.
     pub is_ordinary_named: bool,
     pub extra_statements: u8,
+    /// The most clients that the run may choose by itself, given the limit of open files.
+    pub clients_max: u16,
     pub own_sale: Option<OwnSale>,
     pub target: Option<Target>,
 }
@@ -77,6 +79,7 @@ impl CompareOptions {
             ordinary: Vec::new(),
             is_ordinary_named: false,
             extra_statements: 0,
+            clients_max: u16::MAX,
             own_sale: None,
             target: None,
         }
@@ -256,10 +259,14 @@ impl FromArgMatches for CompareOptions {
         let mut names = matches.get_raw(DATABASE_ARGUMENT).into_iter().flatten();
         let named = names.find_map(|name| Product::from_str(name.to_str()?, false).ok());
         let ordinary = OrdinaryOptions::from_arg_matches(matches)?;
-        let is_whole = defaults.plan.strategies.is_empty()
-            && defaults.plan.rate.is_none()
-            && !defaults.favours_outages();
-        let all = || Variant::default_ordinary().filter(|_| is_whole).collect();
+        let is_whole = defaults.plan.strategies.is_empty() && defaults.plan.rate.is_none();
+        let has_time_for =
+            |design: &Variant| !defaults.favours_outages() || REPLICATED.contains(design);
+        let all = || {
+            Variant::default_ordinary()
+                .filter(|design| is_whole && has_time_for(design))
+                .collect()
+        };
         let mut options = Self {
             product: named.unwrap_or(defaults.product),
             is_product_named: is_named(DATABASE_ARGUMENT),
@@ -372,17 +379,17 @@ mod tests {
     fn ordinary_transactions_run_unless_the_options_narrow_the_run() {
         let names: Vec<_> = Variant::ordinary().map(|it| it.to_string()).collect();
         for (arguments, count) in [
-            ("", 12),
-            ("--database mysql --vary skus=1,4", 12),
+            ("", 13),
+            ("--database mysql --vary skus=1,4", 13),
             ("--strategies etcd", 0),
             (
                 &format!("--strategies etcd --ordinary {}", names.join(",")),
-                25,
+                26,
             ),
             ("--ordinary none", 0),
-            ("--replicated", 0),
+            ("--replicated", 4),
             ("--replicated --ordinary update-last", 1),
-            ("--replicated --profile standard", 12),
+            ("--replicated --profile standard", 13),
             ("--rate 100", 0),
             ("--database sqlite", 0),
             ("--target http://127.0.0.1:1", 0),
@@ -390,6 +397,20 @@ mod tests {
             let options = options(arguments);
             options.validate().unwrap();
             assert_eq!(options.ordinary.len(), count, "{arguments}");
+        }
+    }
+
+    #[test]
+    fn a_batch_has_more_clients_than_the_processes_have_threads() {
+        for (arguments, clients) in [
+            ("", &[256][..]),
+            ("--processes 3", &[384]),
+            ("--vary crowd=8", &[8, 256]),
+        ] {
+            let mut slices = options(arguments).slices(0);
+            slices.retain(|it| it.is_ordinary_batch() && it.rtt_ms == 0.0);
+            slices.sort_by_key(|it| it.crowd);
+            assert_eq!(Vec::from_iter(slices.iter().map(|it| it.crowd)), clients);
         }
     }
 

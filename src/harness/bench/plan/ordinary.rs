@@ -8,14 +8,21 @@ use crate::domain::activity::Guard;
 /// The value of `--ordinary` that selects no design.
 pub(super) const NONE: &str = "none";
 pub(crate) const EXTRA_STATEMENTS_MAX: u8 = 50;
+/// The designs of a quick replicated run: `batch`, and those that are simpler.
+pub(super) const REPLICATED: [Variant; 4] = [
+    Variant::UpdateFirst,
+    Variant::UpdateLast,
+    Variant::ReadFirst,
+    Variant::Batch,
+];
 
 #[derive(clap::Args)]
 pub(super) struct OrdinaryOptions {
     /// Designs to measure as ordinary transactions, which send one statement per round trip. A
-    /// deduction can follow a front, as in flag-buckets (default: twelve designs, unless --strategies or --rate is given)
+    /// deduction can follow a front, as in flag-buckets (default: 13 designs, or 4 in a quick replicated run, unless --strategies or --rate is given)
     #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = names())]
     pub ordinary: Vec<String>,
-    /// Number of statements that an ordinary transaction runs in addition, just before its inserts
+    /// Number of statements that an ordinary transaction runs in addition for each order, just before its inserts
     #[arg(long, value_name = "N", default_value_t = 0)]
     #[arg(value_parser = clap::value_parser!(u8).range(..=i64::from(EXTRA_STATEMENTS_MAX)))]
     pub extra_statements: u8,

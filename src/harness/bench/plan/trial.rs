@@ -163,7 +163,11 @@ impl Trial {
 
     /// Returns whether orders share transactions. The queue batches whatever `batch_max` is.
     pub(crate) fn is_batched(&self) -> bool {
-        self.batch_max > 1 || self.booking == Booking::Async
+        self.batch_max > 1 || self.booking == Booking::Async || self.is_ordinary_batch()
+    }
+
+    pub(crate) fn is_ordinary_batch(&self) -> bool {
+        self.variant == Some(Variant::Batch)
     }
 
     /// Returns the name of the strategy, with that of the variant.

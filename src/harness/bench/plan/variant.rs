@@ -88,6 +88,8 @@ pub enum Variant {
     LuaBuckets,
     /// [`Self::RedisLock`] behind a Lua script.
     LuaRedisLock,
+    /// The buyers who wait for a product share one read, and the winners one [`Self::UpdateLast`].
+    Batch,
 }
 
 struct Facts {
@@ -146,6 +148,7 @@ impl Variant {
             Self::LuaVersion => ordinary(Front::Lua, Deduction::Version),
             Self::LuaBuckets => ordinary(Front::Lua, Deduction::Buckets),
             Self::LuaRedisLock => ordinary(Front::Lua, Deduction::RedisLock),
+            Self::Batch => ordinary(Front::SharedRead, Deduction::Batch),
             Self::Lua => ordinary(Front::Lua, Deduction::InsertOnly),
         }
     }
@@ -185,6 +188,7 @@ impl Variant {
             Self::ReadBuckets,
             Self::FlagBuckets,
             Self::LuaBuckets,
+            Self::Batch,
         ]
         .into_iter()
     }

@@ -2,7 +2,9 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::harness::advise::{Assessment, Effort, MapCell, map, released};
+use crate::harness::advise::{
+    Assessment, Effort, MapCell, Transactions, map_of, mixed_map, released,
+};
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::metrics::outage;
 use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, Row, Run};
@@ -34,7 +36,8 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         "results": results,
         "ordinary": ordinary,
         "spike": run.spikes(),
-        "map": map(run).iter().map(map_cell).collect::<Json>(),
+        "map": mixed_map(run).iter().map(map_cell).collect::<Json>(),
+        "ordinary_map": map_of(run, Transactions::Ordinary).iter().map(map_cell).collect::<Json>(),
         "map_checks": run.map_checks(),
         "loads": loads,
         "curves": curves,

@@ -1,21 +1,11 @@
 //! What each design does, and where the Java reference shop has its code.
 
-use crate::domain::activity::Guard;
-use crate::domain::strategy::StrategyKind;
 use crate::harness::advise::Effort;
 use crate::harness::bench::plan::{Deduction, Front, Trial};
 use crate::harness::run::Row;
 use crate::harness::text::{Text, by_id, text};
 
 pub(super) const JAVA_DIRECTORY: &str = "examples/shops/java/src";
-/// The strategies that have a counterpart in the Java shop, when they are not batched.
-const SIMILAR_JAVA_METHODS: [(StrategyKind, &str); 5] = [
-    (StrategyKind::DbConditionalUpdate, "oneRequest"),
-    (StrategyKind::DbForUpdate, "forUpdate"),
-    (StrategyKind::DbVersion, "version"),
-    (StrategyKind::DbBuckets, "buckets"),
-    (StrategyKind::RedisSetNx, "redisLock"),
-];
 
 /// Says what the design of `row` does, for a reader who does not know its name.
 pub(in crate::harness::report) fn description(row: &Row) -> Text {
@@ -32,34 +22,26 @@ pub(in crate::harness::report) fn description(row: &Row) -> Text {
 /// Says where the Java reference shop has the design of `row`, if it does.
 pub(in crate::harness::report) fn java_reference(row: &Row) -> Option<Text> {
     let method = java_methods(&row.trial)?;
-    Some(if row.trial.has_guard(Guard::Fence) {
-        text!(
-            "ordinary-java-unfenced",
-            method = method,
-            file = JAVA_DIRECTORY
-        )
-    } else {
-        text!("ordinary-java", method = method, file = JAVA_DIRECTORY)
-    })
+    Some(text!(
+        "ordinary-java",
+        method = method,
+        file = JAVA_DIRECTORY
+    ))
 }
 
+/// The service's strategies have none, because the shop sends other statements than they do.
 pub(super) fn java_methods(trial: &Trial) -> Option<String> {
-    if let Some(design) = trial.design() {
-        let front = design
-            .front
-            .facts()
-            .java_method
-            .map(|it| format!("Fronts.{it}() + "));
-        let deduction = design.deduction.facts().java_method;
-        return Some(format!(
-            "{}Designs.{deduction}()",
-            front.unwrap_or_default()
-        ));
-    }
-    let (_, method) = SIMILAR_JAVA_METHODS
-        .iter()
-        .find(|(kind, _)| *kind == trial.kind())?;
-    (!trial.is_batched()).then(|| format!("Designs.{method}()"))
+    let design = trial.design()?;
+    let front = design
+        .front
+        .facts()
+        .java_method
+        .map(|it| format!("Fronts.{it}() + "));
+    Some(format!(
+        "{}{}()",
+        front.unwrap_or_default(),
+        design.deduction.facts().java_method
+    ))
 }
 
 /// Says what an ordinary transaction does, in one sentence.
@@ -69,6 +51,7 @@ fn ordinary_description(trial: &Trial) -> Option<Text> {
         Deduction::UpdateLast => text!("deduction-update-last"),
         Deduction::ForUpdate => text!("deduction-for-update"),
         Deduction::Version => text!("deduction-version"),
+        Deduction::Batch => text!("deduction-batch"),
         Deduction::Buckets => text!("deduction-buckets"),
         Deduction::RedisLock => text!("deduction-redis-lock"),
         Deduction::InsertOnly => text!("deduction-insert-only"),
@@ -76,6 +59,7 @@ fn ordinary_description(trial: &Trial) -> Option<Text> {
     Some(match trial.front()? {
         Front::None => text!("front-none", deduction = deduction),
         Front::Read => text!("front-read", deduction = deduction),
+        Front::SharedRead => text!("front-shared-read", deduction = deduction),
         Front::Flag => text!("front-flag", deduction = deduction),
         Front::Lua => text!("front-lua", deduction = deduction),
     })

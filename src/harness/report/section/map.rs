@@ -4,7 +4,7 @@ use super::distinct;
 use super::explanation::{description, java_reference};
 use super::rates::titled;
 use crate::domain::strategy::StrategyKind;
-use crate::harness::advise::{Check, Effort, Fit, MapCell, flag_caveat};
+use crate::harness::advise::{Check, Effort, Fit, MapCell, Transactions, flag_caveat, map_of};
 use crate::harness::bench::plan::Front;
 use crate::harness::bench::queueing::{
     ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE,
@@ -15,6 +15,12 @@ use crate::harness::text::{Text, by_id, text};
 
 pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
     let mut reasons = vec![text!("map-rule", arrivals = ARRIVALS_S, limit = PROMPT_S)];
+    let is_ordinary = cells.iter().all(|cell| cell.design.trial.is_ordinary());
+    reasons.push(if is_ordinary {
+        text!("map-ordinary")
+    } else {
+        text!("map-service")
+    });
     if cells.iter().any(|cell| cell.assessment.ignores_losers) {
         reasons.push(text!("map-losers-unknown"));
     }
@@ -24,7 +30,12 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
         .filter(|cell| cell.assessment.fit == Fit::Holds)
         .map(|cell| cell.design)
         .collect();
-    holding.sort_by_key(|row| (Effort::of(row), row.trial.complexity()));
+    holding.sort_by_key(|row| {
+        (
+            (!is_ordinary).then(|| Effort::of(row)),
+            row.trial.complexity(),
+        )
+    });
     let mut notes = distinct(holding.iter().map(|row| explain_design(run, row)));
     notes.extend(
         distinct(cells.iter().filter_map(|cell| gap(cell.assessment.fit)))
@@ -32,12 +43,38 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
             .map(|(label, content)| text!("labelled", label = label, content = content)),
     );
     notes.push(method(cells));
+    if is_ordinary {
+        notes.extend(service_reach(run));
+    }
 
     Conclusion {
         tables: vec![table(run, cells)],
         notes,
         ..Conclusion::new(text!("map-question"), reasons)
     }
+}
+
+/// Names the largest sales that the service holds without its queue, which is less durable.
+fn service_reach(run: &Run) -> Option<Text> {
+    let held: Vec<_> = map_of(run, Transactions::Flashlock)
+        .iter()
+        .filter(|cell| {
+            cell.assessment.fit == Fit::Holds && Effort::of(cell.design) != Effort::Queue
+        })
+        .map(|cell| cell.demand)
+        .collect();
+    let largest = held.iter().rev().filter(|sale| {
+        held.iter()
+            .all(|other| other == *sale || !sale.is_within(*other))
+    });
+    let sales = largest.map(|sale| {
+        text!(
+            "map-service-sale",
+            units = format_number(sale.units),
+            rate = format_number(sale.buyers_per_s)
+        )
+    });
+    (!held.is_empty()).then(|| text!("map-service-reach", sales = Text::Clauses(sales.collect())))
 }
 
 fn table(run: &Run, cells: &[MapCell]) -> Table {
@@ -90,6 +127,7 @@ pub(super) fn wait(sale: &Row) -> Text {
 fn name(design: &Row) -> Text {
     match Effort::of(design) {
         Effort::Transaction => design.design_label(),
+        Effort::Batching if design.trial.is_ordinary() => design.design_label(),
         Effort::Batching if design.kind() == StrategyKind::DbConditionalUpdate => {
             text!("map-batching")
         }
@@ -111,8 +149,8 @@ fn gap(fit: Fit) -> Option<(Text, Text)> {
 /// Says what a design does, what to beware of, and where its code is.
 fn explain_design(run: &Run, row: &Row) -> Text {
     let mut sentences = vec![description(row)];
-    if row.is_batched() {
-        sentences.push(text!("map-service", row = row.short_label()));
+    if row.is_batched() && !row.trial.is_ordinary() {
+        sentences.push(text!("map-strategy", row = row.short_label()));
     }
     sentences.extend((row.trial.front() == Some(Front::Flag)).then(flag_caveat));
     if !row.trial.is_ordinary() {

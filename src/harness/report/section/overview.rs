@@ -36,6 +36,7 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
     notes.push(text!("summary-columns"));
     notes.extend(worst_stall(run));
     notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
+    notes.extend(ordinary::batch_note(run));
     notes.extend(ordinary::lua_note(run));
     Conclusion {
         tables,

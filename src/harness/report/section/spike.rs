@@ -2,7 +2,7 @@
 
 use super::map::wait;
 use super::own_sale::{demand_label, load_label, sale_table};
-use crate::harness::advise::MapCell;
+use crate::harness::advise::{Transactions, map_of};
 use crate::harness::bench::queueing::Waits;
 use crate::harness::bench::spike::SPIKE_LIMIT;
 use crate::harness::document::{Cell, Section, Status, Table};
@@ -10,9 +10,11 @@ use crate::harness::run::Run;
 use crate::harness::text::text;
 
 /// Compares each real sale with the model's prediction.
-pub(super) fn checks(map: &[MapCell]) -> Option<Section> {
+pub(super) fn checks(run: &Run) -> Option<Section> {
+    run.spikes().first().or(run.map_checks().first())?;
+    let maps = [Transactions::Ordinary, Transactions::Flashlock].map(|it| map_of(run, it));
     let mut rows = Vec::new();
-    for cell in map {
+    for cell in maps.iter().flatten() {
         for check in &cell.checks {
             let result = match (check.contradicts(), check.has_held) {
                 (false, _) => Cell::status(Status::Good, text!("checks-confirmed")),

@@ -1,6 +1,6 @@
 //! Chooses the trials of each stage of a comparison from its options.
 
-use super::CompareOptions;
+use super::{CompareOptions, PROCESSES};
 use crate::domain::activity::{Booking, Guard};
 use crate::harness::bench::plan::{
     CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Product, Servers, Trial,
@@ -9,6 +9,8 @@ use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 
 /// The stock of the control that accompanies a reader's own sale.
 const CONTROL_STOCK: u32 = 100;
+/// A batch has at most the clients of its process. This many times `--crowd` fill its request threads.
+const BATCH_CROWDS_PER_PROCESS: usize = 2;
 
 impl CompareOptions {
     /// Returns the trials of the plan, followed by the ordinary transactions.
@@ -17,7 +19,26 @@ impl CompareOptions {
         for design in &self.ordinary {
             trials.extend(self.plan.ordinary_trials(*design, block));
         }
+        for trial in trials.iter_mut().filter(|it| it.is_ordinary_batch()) {
+            trial.crowd = self.batch_clients(trial);
+        }
         trials
+    }
+
+    /// A sweep over the clients keeps its values.
+    fn batch_clients(&self, trial: &Trial) -> u16 {
+        if trial.varied.is_some() && self.sets(Parameter::Crowd) {
+            return trial.crowd;
+        }
+        let processes = trial
+            .processes
+            .or(self.conditions.processes)
+            .map_or(PROCESSES, usize::from);
+        let clients = usize::from(trial.crowd) * processes * BATCH_CROWDS_PER_PROCESS;
+        u16::try_from(clients)
+            .unwrap_or(u16::MAX)
+            .min(self.clients_max)
+            .max(trial.crowd)
     }
 
     /// Returns the sell-out trials of a block. A reader's own sale has only the control.
