@@ -71,13 +71,14 @@ impl Store {
         let select = self.dialect.sql(&format!(
             "SELECT s.sku, total, {AVAILABLE} AS available, \
              COALESCE(units, 0) AS held, COALESCE(live_orders, 0) AS live_orders, \
-             (SELECT COUNT(*) FROM correction c WHERE c.activity_id = s.activity_id \
-             AND c.sku = s.sku AND kind = 'stock') AS corrections \
+             COALESCE(corrections, 0) AS corrections \
              FROM activity_sku s LEFT JOIN (SELECT sku, CAST(SUM(quantity) AS {{bigint}}) AS units, \
              COUNT(*) AS live_orders FROM {lines} WHERE activity_id = ? GROUP BY sku) held \
-             ON held.sku = s.sku WHERE s.activity_id = ? ORDER BY s.sku",
+             ON held.sku = s.sku LEFT JOIN (SELECT sku, COUNT(*) AS corrections FROM correction \
+             WHERE activity_id = ? AND kind = 'stock' GROUP BY sku) corrected \
+             ON corrected.sku = s.sku WHERE s.activity_id = ? ORDER BY s.sku",
         ));
-        let select = select.bind(activity.to_string()).bind(activity.to_string());
+        let select = (0..3).fold(select, |select, _| select.bind(activity.to_string()));
         let rows = scan.rows(select).await?;
         rows.iter().map(decode_book).collect()
     }

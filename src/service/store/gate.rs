@@ -67,17 +67,19 @@ impl Store {
         holds: &[Uuid],
     ) -> Result<BTreeMap<Uuid, GateSource>, Refusal> {
         let ids = self.dialect.json_table("item text");
+        // The additions have rows of their own, because a subquery would read them once for each SKU.
         let select = self.dialect.sql(&format!(
-            "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, \
-             (SELECT CAST(COALESCE(SUM(became - was), 0) AS {{bigint}}) FROM correction c \
-             WHERE c.activity_id = s.activity_id AND c.sku = s.sku AND kind = 'added') AS added, NULL AS id, \
-             NULL AS user_id, NULL AS state, NULL AS reason, NULL AS cart FROM activity_sku s WHERE activity_id IN \
+            "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, 0 AS added, NULL AS id, \
+             NULL AS user_id, NULL AS state, NULL AS reason, NULL AS cart FROM activity_sku WHERE activity_id IN \
              (SELECT item FROM {ids}) UNION ALL SELECT activity_id, 0, NULL, 0, 0, 0, id, user_id, \
              state, reason, cart FROM orders WHERE id IN (SELECT item FROM {ids}) UNION ALL SELECT \
              activity_id, 0, NULL, 0, 0, 0, id, user_id, state, reason, cart FROM (SELECT activity_id, id, \
              user_id, state, reason, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) AND \
              closed_at > (SELECT {{now}}) - {RECENT_MS} ORDER BY closed_at DESC LIMIT \
-             {RECENT_MAX}) AS recent"
+             {RECENT_MAX}) AS recent UNION ALL SELECT activity_id, 0, sku, 0, 0, \
+             CAST(SUM(became - was) AS {{bigint}}), NULL, NULL, NULL, NULL, NULL FROM correction \
+             WHERE activity_id IN (SELECT item FROM {ids}) AND kind = 'added' \
+             GROUP BY activity_id, sku HAVING SUM(became - was) <> 0"
         ));
         let items = |ids: &[Uuid]| {
             json!(ids.iter().map(|id| json!({"item": id})).collect::<Vec<_>>()).to_string()
@@ -85,11 +87,21 @@ impl Store {
         let select = select
             .bind(items(activities))
             .bind(items(holds))
+            .bind(items(activities))
             .bind(items(activities));
         let rows = self.rows(select).await?;
         // UNION ALL does not guarantee that the stock comes first.
         let (stock, orders): (Vec<_>, Vec<_>) =
             rows.into_iter().partition(|row| text(row, "sku").is_ok());
+
+        let (additions, stock): (Vec<_>, Vec<_>) = self
+            .decode_readable(&STOCK, &stock)
+            .into_iter()
+            .partition(|row| row.added != 0);
+        let additions: BTreeMap<_, _> = additions
+            .iter()
+            .map(|row| ((row.activity, &row.sku), row.added))
+            .collect();
 
         let mut sources = BTreeMap::new();
         for StockRow {
@@ -98,8 +110,8 @@ impl Store {
             sells,
             sku,
             available,
-            added,
-        } in self.decode_readable(&STOCK, &stock)
+            ..
+        } in stock
         {
             let view = GateView {
                 now,
@@ -111,7 +123,8 @@ impl Store {
                 view,
                 added: BTreeMap::new(),
             });
-            source.added.insert(sku.clone(), added);
+            let added = additions.get(&(activity, &sku)).copied();
+            source.added.insert(sku.clone(), added.unwrap_or(0));
             source.view.available.insert(sku, available);
         }
         for order in self.decode_readable(&ORDER, &orders) {
@@ -126,6 +139,7 @@ impl Store {
     }
 }
 
+/// The stock of a SKU or, if `added` is not zero, only the sum of its additions.
 struct StockRow {
     activity: Uuid,
     now: Timestamp,
