@@ -54,6 +54,8 @@ mod alone {
                 })
                 .await;
                 assert_eq!(blocked("= 'relation'").await, connections, "{route}");
+                // The list must not wait until the reports time out, which would fail them below.
+                assert_eq!(shop.get(0, "/v1/activities").await.status, 200);
                 drop(locked);
             };
             let (reports, (), ()) = futures::join!(reports, purchases, observer);

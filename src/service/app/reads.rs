@@ -96,14 +96,14 @@ impl Reads {
             .unwrap_or(Err(Refusal::Busy))?
     }
 
-    /// Lists activities in descending order of id. Lists are not coalesced, so they count as reports.
+    /// Lists activities in descending order of id.
     pub(crate) async fn activities(
         &self,
         phase: Option<Phase>,
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<ActivitySnapshot>, Refusal> {
-        let store = self.store.for_reports();
+        let store = self.store.for_lists();
         with_stock(&store, store.activities_in(phase, after, limit).await?).await
     }
 }

@@ -1,4 +1,4 @@
-//! Limits the connections that one activity's writes, or reports, can occupy.
+//! Limits the connections that one activity's writes, reports or lists can occupy.
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -19,6 +19,13 @@ pub(crate) enum Workload {
     Payment(Uuid),
 }
 
+/// A kind of read that concurrent requests do not share, and whose connections are therefore limited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reader {
+    Report,
+    List,
+}
+
 /// Lets any one workload occupy half of the pool, and each further workload one more connection.
 pub(super) fn bulkhead(pool_size: u32) -> Bulkhead<Workload> {
     Bulkhead::new((pool_size as usize / 2).saturating_sub(1), 1)
@@ -30,21 +37,41 @@ pub(super) fn report_permits(pool_size: u32) -> Semaphore {
     Semaphore::new((pool_size as usize / 4).max(1))
 }
 
+/// Gives lists of activities a sixteenth of the pool, and any of the [`report_permits`] that are free.
+/// Storefronts request them, so they must not wait for a report.
+pub(super) fn list_permits(pool_size: u32) -> Semaphore {
+    Semaphore::new((pool_size as usize / 16).max(1))
+}
+
 impl Store {
     /// Returns a handle whose reads wait for one of the [`report_permits`].
     pub(crate) fn for_reports(&self) -> Self {
         Self {
-            is_for_reports: true,
+            reader: Some(Reader::Report),
+            ..self.clone()
+        }
+    }
+
+    /// Like [`Self::for_reports`], but the handle may also use the [`list_permits`].
+    pub(crate) fn for_lists(&self) -> Self {
+        Self {
+            reader: Some(Reader::List),
             ..self.clone()
         }
     }
 
     /// Waits until this handle may take another connection for a read.
     pub(super) async fn read_permit(&self) -> Result<Option<SemaphorePermit<'_>>, Refusal> {
-        if !self.is_for_reports {
+        let Some(reader) = self.reader else {
             return Ok(None);
-        }
-        let permit = timeout(STATEMENT_MAX, self.reports.acquire()).await;
+        };
+        let either = async {
+            tokio::select! {
+                permit = self.reports.acquire() => permit,
+                permit = self.lists.acquire(), if reader == Reader::List => permit,
+            }
+        };
+        let permit = timeout(STATEMENT_MAX, either).await;
         Ok(permit.map_err(|_elapsed| Refusal::Busy)?.ok())
     }
 
