@@ -10,7 +10,9 @@ use tempfile::TempDir;
 use crate::docs::{files, read};
 
 /// The tests that depend on MariaDB itself.
-const MARIADB_ONLY: [&str; 6] = [
+const MARIADB_ONLY: [&str; 7] = [
+    // This reads its statistics of tables.
+    "service::job_cost::",
     // These restore its dumps.
     "service::legacy::",
     "service::upgrade::",
