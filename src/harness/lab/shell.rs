@@ -57,10 +57,17 @@ pub(super) fn bash(launcher: &[&str], script: &str, dir: &Path, env: &[Variable]
     let mut prelude = r#"redis-cli() { command redis-cli -p $REDIS_PORT "$@"; }"#.to_string();
     // A server that runs as `nobody` must be able to read what root writes for it.
     prelude += "; ((EUID)) || umask 022";
+    let servers = named::chosen()
+        .iter()
+        .map(|it| (it.replaces, it.path.clone()));
+    let clients = ["psql", "createdb"]
+        .into_iter()
+        .filter(|client| script.contains(client))
+        .filter_map(|client| Some((client, named::unwrapped(client)?)));
     let mut programs = Vec::new();
-    for (index, server) in named::chosen().iter().enumerate() {
-        prelude += &format!("; hash -p \"$SERVER_{index}\" {}", server.replaces);
-        programs.push((format!("SERVER_{index}"), &server.path));
+    for (index, (name, path)) in servers.chain(clients).enumerate() {
+        prelude += &format!("; hash -p \"$PROGRAM_{index}\" {name}");
+        programs.push((format!("PROGRAM_{index}"), path));
     }
 
     let mut bash = Command::new(launcher[0]);

@@ -113,6 +113,14 @@ pub(crate) fn find(program: &str) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
+/// Returns the newest version of a PostgreSQL client, if the lab would otherwise start it through Debian's
+/// Perl wrapper. That takes several times as long as the client itself.
+pub(crate) fn unwrapped(client: &str) -> Option<PathBuf> {
+    let is_wrapped = find(client)?.canonicalize().ok()?.ends_with("pg_wrapper");
+    let mut versions = postgres_directories().map(|dir| dir.join(client));
+    versions.find(|path| is_wrapped && path.is_file())
+}
+
 /// Returns the directories of Debian's PostgreSQL servers, newest first.
 fn postgres_directories() -> impl Iterator<Item = PathBuf> {
     let entries = Path::new("/usr/lib/postgresql").read_dir();
