@@ -17,6 +17,9 @@ pub(crate) const UNLIMITED_STOCK: u32 = 1_000_000;
 /// How long the clients of a slice start new purchases. Short slices keep a block short, so that
 /// all its configurations meet the machine in a similar state.
 const SLICE_MS: u64 = 100;
+/// An ordinary batch of 100 orders takes about 50 ms, and the first of a slice has only one. In the
+/// usual slice, that would understate its rate by a quarter.
+const BATCH_SLICE_MS: u64 = 400;
 /// A secondary configuration runs in one of this many blocks.
 const SECONDARY_EVERY: u16 = 10;
 /// With at least this many blocks, half of them are enough for the slowest configurations.
@@ -133,7 +136,11 @@ impl Plan {
         for trial in &mut trials {
             trial.block = block;
             trial.stock = UNLIMITED_STOCK;
-            trial.lasts_ms = Some(SLICE_MS);
+            trial.lasts_ms = Some(if trial.is_ordinary_batch() {
+                BATCH_SLICE_MS
+            } else {
+                SLICE_MS
+            });
         }
         trials.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));
         trials
