@@ -291,6 +291,7 @@ fn run_with_batch() -> Run {
             &[("selling_rate_per_s", orders), ("refusals_per_s", refusals)],
         );
         row["trial"]["rtt_ms"] = 1.into();
+        row["figures"]["round_trip_ms"] = json!({"value": 1.6});
         row
     });
     let mut run = run_of(&rows);
@@ -344,8 +345,8 @@ fn only_the_summarys_map_names_the_ordinary_batch() {
 #[test]
 fn a_batch_pays_for_the_extra_statements_of_each_order() {
     let run = run_with_batch();
-    // Five statements take 5.5 ms, and each process has one queue.
-    for (processes, expected) in [(1, 140.0..182.0), (2, 280.0..364.0)] {
+    // Each process has one queue. With this round trip, two booked 187 orders/s on MySQL.
+    for (processes, expected) in [(1, 85.0..105.0), (2, 170.0..210.0)] {
         let sale = SaleRequirements {
             extra_statements: 5,
             processes: Some(processes),

@@ -1,6 +1,7 @@
 //! Adapts the rates that a run measured to the reader's delay and transaction.
 
 use super::Candidate;
+use crate::harness::bench::metrics::ROUND_TRIP;
 use crate::harness::bench::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
 use crate::harness::bench::plan::{Contention, Front, Product};
 use crate::harness::run::{Rate, Rates, format_number};
@@ -205,9 +206,17 @@ impl Candidate<'_> {
     /// Returns the time per order that `extra` statements add to batches. They also make each
     /// transaction smaller, because its duration is bounded.
     fn batched_statements_ms(&self, extra: f64) -> f64 {
-        let own_ms = extra * self.statement_ms();
+        // Nothing overlaps these statements, so the whole measured round trip counts.
+        let condition = self.run.headline_condition();
+        let round_trip_ms = self
+            .run
+            .at(self.row, condition)
+            .and_then(|it| it.figure(ROUND_TRIP.name));
+        let overhead_ms = round_trip_ms.unwrap_or_default() - self.run.added_rtt_ms(condition);
+        let statement_ms = self.rtt_ms() + overhead_ms.max(STATEMENT_MS);
+        let own_ms = extra * statement_ms;
         let orders = (EXTRA_STATEMENTS_TIME.as_secs_f64() * 1e3 / own_ms).max(1.0);
-        let shared_ms = BATCH_ROUND_TRIPS * self.statement_ms() / orders;
+        let shared_ms = BATCH_ROUND_TRIPS * statement_ms / orders;
         let wanted = self.requirements.processes.map_or(usize::MAX, usize::from);
         (own_ms + shared_ms) / self.queues(self.measured().processes.min(wanted))
     }

@@ -118,7 +118,12 @@ impl Candidate<'_> {
         let has_unsold_units = assessment
             .sale
             .is_some_and(|sale| sell_out_s(sale).is_none());
-        Some(if has_unsold_units || !waits.are_losers_the_limit() {
+        let are_winners_the_limit = has_unsold_units || !waits.are_losers_the_limit();
+        let has_own_statements =
+            self.row.trial.is_ordinary_batch() && self.requirements.extra_statements > 0;
+        Some(if are_winners_the_limit && has_own_statements {
+            text!("reason-batch-limit")
+        } else if are_winners_the_limit {
             text!("reason-winners-limit")
         } else if self.row.trial.front() == Some(Front::Flag) {
             text!("reason-flag-limit")

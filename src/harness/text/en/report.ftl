@@ -398,6 +398,7 @@ reason-harder-sale = It held a real sale that was at least as hard: { $row }.
 reason-marginal = That is too close to call; flashlock compare --requirements measures it.
 reason-losers-unknown = This run did not measure its refusals under these conditions, so it could not judge the losers.
 reason-winners-limit = The winners are the limit, and more processes would write the same stock.
+reason-batch-limit = The extra statements are the limit, because a batch runs them one after another. Send each once per batch instead.
 reason-losers-limit = The losers are the limit, and more processes would share the server that refuses them.
 reason-flag-limit = The losers are the limit. Each process refuses them from memory, so more machines would help.
 reason-flag = For up to { $seconds } s after a cancellation, the flag can refuse the returned unit, or a retry of its new buyer, or replay the cancelled order.

@@ -398,6 +398,7 @@ reason-harder-sale = 它承受住了一场难度不低于此的真实销售：{ 
 reason-marginal = 这一结果处于临界，可用 flashlock compare --requirements 实测。
 reason-losers-unknown = 本次运行未在这些条件下测量其拒绝速率，因此无法评判未抢到者。
 reason-winners-limit = 瓶颈在于抢到者；增加进程也只是写同一份库存。
+reason-batch-limit = 瓶颈是额外的语句，因为批次只能逐条执行它们。请改为每批各发送一次。
 reason-losers-limit = 瓶颈在于未抢到者；增加进程也仍共用同一台负责拒绝的服务器。
 reason-flag-limit = 瓶颈在于未抢到者。各进程在内存中即可拒绝，因此增加机器会有帮助。
 reason-flag = 订单取消后最多 { $seconds } 秒内，该标记可能误拒退回的库存或其新买家的重试，也可能仍返回已取消的订单。
