@@ -253,7 +253,7 @@ pub async fn sell(
 
     let winners = observed.winners_s.len();
     let gave_up = observed.buyers_who_gave_up;
-    let stock = stock as usize;
+    let stock = stock.min(buyers) as usize;
     if winners > stock || (winners < stock && gave_up == 0) {
         return Err(format!("the shop sold {winners} of {stock} units").into());
     }
