@@ -152,19 +152,11 @@ async fn assert_the_readme_resumes(kind: &'static ServerKind, heading: &str) {
     timeout(STALL_MAX, sale).await.expect(heading);
 }
 
-async fn assert_the_twin_resumes(kind: &'static ServerKind) {
+async fn assert_the_twin_resumes(kind: &'static ServerKind, designs: &[Variant]) {
     let database = Database::start(kind).await;
     let shop = open_twin(&database).await;
     let mut activities = Vec::new();
-    for design in [
-        Variant::UpdateFirst,
-        Variant::LuaGate,
-        Variant::ReadForUpdate,
-        Variant::Version,
-        Variant::FlagBuckets,
-        Variant::RedisLock,
-        Variant::Batch,
-    ] {
+    for &design in designs {
         activities.push(create_activity(&shop, design).await);
     }
     let buy_all = async |process| {
@@ -178,8 +170,8 @@ async fn assert_the_twin_resumes(kind: &'static ServerKind) {
         join_all((0..activities.len() * BUYERS).map(buy)).await
     };
 
-    // The Redis lock and the batch each use one connection.
-    let waiters = (activities.len() - 2) * BUYERS + 2;
+    // The last design, a Redis lock or a batch, uses only one connection.
+    let waiters = (activities.len() - 1) * BUYERS + 1;
     let victim = &shop.services[0].process;
     let tables = ["activity_sku", "stock_bucket"];
     freeze_while_waiting(&database, tables, victim, buy_all(0), waiters).await;
@@ -242,7 +234,19 @@ mod alone {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn every_deduction_of_the_twin_sells_again_after_a_process_freezes() {
-        join_all([&POSTGRES, &MARIADB].map(assert_the_twin_resumes)).await;
+        // These fill the pool, so the batch runs afterwards.
+        let unbatched = [
+            Variant::UpdateFirst,
+            Variant::LuaGate,
+            Variant::ReadForUpdate,
+            Variant::Version,
+            Variant::FlagBuckets,
+            Variant::RedisLock,
+        ];
+        for designs in [&unbatched[..], &[Variant::Batch]] {
+            join_all([&POSTGRES, &MARIADB].map(|kind| assert_the_twin_resumes(kind, designs)))
+                .await;
+        }
     }
 
     #[tokio::test(flavor = "multi_thread")]
