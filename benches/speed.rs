@@ -41,6 +41,8 @@ mod mysql;
 mod one_request;
 #[path = "speed/open_loop.rs"]
 mod open_loop;
+#[path = "speed/opening.rs"]
+mod opening;
 #[path = "speed/ordinary.rs"]
 mod ordinary;
 #[path = "speed/overload.rs"]
@@ -79,6 +81,7 @@ pub type Outcome<T> = Result<T, Box<dyn Error>>;
 enum Benchmark {
     Flow,
     Overload,
+    Opening,
     RoundTrips,
     Generator,
     Designs,
@@ -108,6 +111,8 @@ struct Options {
     rows: Vec<flow::Work>,
     #[command(flatten)]
     overload: overload::OverloadOptions,
+    #[command(flatten)]
+    opening: opening::OpeningOptions,
     /// Databases of `round-trips`, separated by commas
     #[arg(long, value_delimiter = ',', default_values = ["postgres", "mariadb"])]
     #[arg(value_parser = ["postgres", "mariadb", "mysql"])]
@@ -158,6 +163,9 @@ async fn main() -> Outcome<()> {
         rows.extend(match benchmark {
             Benchmark::Flow => flow::flow(&options.rows, rounds(3)).await?,
             Benchmark::Overload => overload::overload(&options.overload, rounds(3)).await?,
+            Benchmark::Opening => {
+                opening::opening(&options.opening, &options.overload.binary, rounds(5)).await?
+            }
             Benchmark::RoundTrips => {
                 round_trips::round_trips(&options.databases, rounds(5)).await?
             }

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 /// Two full pools fit into 20,000 file descriptors.
-const CONNECTIONS_MAX: usize = 9_000;
+pub const CONNECTIONS_MAX: usize = 9_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connections to one server. A request that finds none idle opens another.
@@ -40,10 +40,14 @@ pub struct Response {
 
 impl Pool {
     pub fn new(server: SocketAddr) -> Self {
+        Self::with_size(server, CONNECTIONS_MAX)
+    }
+
+    pub fn with_size(server: SocketAddr, connections_max: usize) -> Self {
         Self {
             server,
             idle: Mutex::default(),
-            permits: Semaphore::new(CONNECTIONS_MAX),
+            permits: Semaphore::new(connections_max),
         }
     }
 

@@ -9,7 +9,7 @@ use rand::seq::SliceRandom;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::http::Pool;
+use super::http::{CONNECTIONS_MAX, Pool};
 use super::java_shop::{Servers, Shop, WARM_UP_TURN, purchase};
 use super::load::{self, Load};
 use super::open_loop::Spike;
@@ -238,6 +238,7 @@ pub async fn sell(
     let started = Instant::now();
     let spike = Spike {
         servers: vec![shop.address],
+        connections_max: CONNECTIONS_MAX,
         purchases: Arc::new(move |user| purchase(product, user)),
         buyers: buyers.try_into()?,
         duration: Duration::from_secs(ARRIVALS_S),

@@ -19,6 +19,8 @@ const DOUBLE_CLICK_EVERY: u32 = 20;
 
 pub struct Spike {
     pub servers: Vec<SocketAddr>,
+    /// The most connections to each server.
+    pub connections_max: usize,
     /// Builds the request of each buyer from the buyer's number.
     pub purchases: Requests,
     pub buyers: u32,
@@ -60,8 +62,9 @@ impl Spike {
     /// Runs until every buyer has a final response or has given up.
     pub async fn send(self) -> io::Result<Observations> {
         on_own_thread(async move || {
+            let pool = |server| Pool::with_size(server, self.connections_max);
             let run = Rc::new(Run {
-                pools: self.servers.iter().copied().map(Pool::new).collect(),
+                pools: self.servers.iter().copied().map(pool).collect(),
                 spike: self,
                 started: Instant::now(),
                 observations: RefCell::default(),

@@ -4,7 +4,7 @@
 #[path = "overload/bystanders.rs"]
 mod bystanders;
 #[path = "overload/deployment.rs"]
-mod deployment;
+pub mod deployment;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +15,12 @@ use serde_json::json;
 use tokio::sync::watch;
 
 use self::deployment::{CpuSeconds, Deployment, purchase};
+use super::http::CONNECTIONS_MAX;
 use super::open_loop::{Exchange, Observations, Spike, on_own_thread};
 use super::sale::CURRENT;
 use super::{Outcome, Row};
 
-const AMPLE_STOCK: u32 = 100_000_000;
+pub const AMPLE_STOCK: u32 = 100_000_000;
 /// How long the last buyers, and each bystander, wait for a final response.
 const PATIENCE: Duration = Duration::from_secs(60);
 const WITHOUT_GATE: &str = "db-conditional-update";
@@ -32,9 +33,9 @@ pub struct OverloadOptions {
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_values_t = Case::value_variants().to_vec())]
     sales: Vec<Case>,
-    /// The absolute path of the binary that `overload` measures [default: this checkout's]
+    /// The absolute path of the binary that `overload` and `opening` measure [default: this checkout's]
     #[arg(long, default_value = CURRENT, hide_default_value = true)]
-    binary: String,
+    pub binary: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -214,6 +215,7 @@ impl Sale {
         let target = activity.clone();
         let spike = Spike {
             servers: deployment.addresses(),
+            connections_max: CONNECTIONS_MAX,
             purchases: Arc::new(move |_| purchase(&target)),
             buyers: self.buyers,
             duration: self.duration,
