@@ -5,6 +5,7 @@ mod backlog;
 mod batch;
 mod booking;
 mod booking_queue;
+mod caller;
 mod change;
 mod close;
 mod consumer;

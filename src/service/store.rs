@@ -15,6 +15,7 @@ mod cluster;
 mod column;
 mod connector;
 mod correction;
+mod deadline;
 mod dialect;
 mod error;
 mod event;
@@ -41,6 +42,7 @@ mod unreadable;
 mod url_file;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures::FutureExt;
 use sqlx::any::AnyRow;
@@ -97,6 +99,9 @@ pub struct Store {
     reader: Option<isolation::Reader>,
     bulkhead: Arc<Bulkhead<Workload>>,
     workload: Option<Workload>,
+    /// The time by which a write must begin.
+    deadline: Option<Instant>,
+    holds_lock: bool,
     /// Whether this handle books orders after `closes_at`.
     ignores_closing_time: bool,
     unreadable: Arc<Reports>,
@@ -148,6 +153,8 @@ impl Store {
             reader: None,
             bulkhead: Arc::new(isolation::bulkhead(connections_max)),
             workload: None,
+            deadline: None,
+            holds_lock: false,
             ignores_closing_time: false,
             unreadable: Arc::default(),
             stores_unicode,

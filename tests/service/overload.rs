@@ -1,6 +1,7 @@
 //! An overloaded sale refuses early, keeps its gate, and answers its losers without the lock.
 
 mod callers;
+mod deadline;
 
 use futures::future::join_all;
 use serde_json::json;

@@ -86,11 +86,11 @@ impl GateClient {
     }
 
     /// Tries to reserve the order's units. Returns `None` while the gate is unavailable.
-    pub async fn admit(&self, order: &Arc<NewOrder>) -> Option<Admission> {
+    pub async fn admit(&self, order: &Arc<NewOrder>, deadline: Instant) -> Option<Admission> {
         if self.breaker.is_open() {
             return None;
         }
-        match self.admissions.submit(Arc::clone(order)).await {
+        match self.admissions.submit_by(Arc::clone(order), deadline).await {
             Ok(admission) => admission,
             // Overload in this process says nothing about Redis.
             Err(Refusal::Busy) => Some(Admission::Full),

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::time::timeout_at;
 use uuid::Uuid;
 
 pub(super) use self::split::run_in_parts;
@@ -18,9 +19,7 @@ use crate::domain::error::Refusal;
 
 /// Callers receive `Busy` when this many items are queued.
 pub(super) const QUEUE_MAX: usize = 10_000;
-/// They also receive it if their item has been queued for longer when its turn comes. Otherwise, an
-/// overloaded sale would book orders long after their buyers had timed out, retried and been told
-/// "sold out".
+/// They also receive it if an item without a deadline has been queued for longer when its turn comes.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 /// A batch that times out after this long may be too large for the statement timeout, which is
 /// longer than the database's lock timeout. Later batches are then smaller, and grow again while
@@ -35,7 +34,9 @@ pub struct Batcher<T, R> {
 
 struct Request<T, R> {
     item: T,
-    queued_at: Instant,
+    deadline: Instant,
+    /// The worker takes the item by sending on this, and the caller withdraws it by closing it.
+    taken: Option<oneshot::Sender<()>>,
     reply: oneshot::Sender<Result<R, Refusal>>,
 }
 
@@ -90,20 +91,42 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     /// Queues an item and waits for its result. If this is cancelled before its batch starts, the
     /// item is dropped.
     pub async fn submit(&self, item: T) -> Result<R, Refusal> {
-        let (reply, result) = oneshot::channel();
-        let queued_at = Instant::now();
-        if self
-            .queue
-            .try_send(Request {
-                item,
-                queued_at,
-                reply,
-            })
-            .is_err()
-        {
-            return Err(Refusal::Busy);
-        }
+        let result = self.enqueue(item, Instant::now() + WAIT_MAX, None)?;
         result.await.unwrap_or(Err(Refusal::OutcomeUnknown))
+    }
+
+    /// Like [`Self::submit`], but returns `Busy` at `deadline` unless the item's batch has started.
+    pub async fn submit_by(&self, item: T, deadline: Instant) -> Result<R, Refusal> {
+        let (take, mut taken) = oneshot::channel();
+        let mut result = self.enqueue(item, deadline, Some(take))?;
+        let result = match timeout_at(deadline.into(), &mut result).await {
+            Ok(result) => result,
+            Err(_elapsed) => {
+                taken.close();
+                taken.try_recv().map_err(|_withdrawn| Refusal::Busy)?;
+                result.await
+            }
+        };
+        result.unwrap_or(Err(Refusal::OutcomeUnknown))
+    }
+
+    fn enqueue(
+        &self,
+        item: T,
+        deadline: Instant,
+        taken: Option<oneshot::Sender<()>>,
+    ) -> Result<oneshot::Receiver<Result<R, Refusal>>, Refusal> {
+        let (reply, result) = oneshot::channel();
+        let request = Request {
+            item,
+            deadline,
+            taken,
+            reply,
+        };
+        self.queue
+            .try_send(request)
+            .map_err(|_full| Refusal::Busy)?;
+        Ok(result)
     }
 }
 
@@ -141,7 +164,9 @@ impl<K: Eq + Hash, B> Batchers<K, B> {
 /// Removes the items whose callers have left, and refuses those that have waited too long.
 fn shed<T, R>(batch: &mut Vec<Request<T, R>>, now: Instant) {
     let is_stale = |request: &mut Request<T, R>| {
-        request.reply.is_closed() || now.duration_since(request.queued_at) > WAIT_MAX
+        request.reply.is_closed()
+            || now > request.deadline
+            || request.taken.take().is_some_and(|it| it.send(()).is_err())
     };
     for request in batch.extract_if(.., is_stale) {
         let _caller_left = request.reply.send(Err(Refusal::Busy));
@@ -201,11 +226,12 @@ mod tests {
             .into_iter()
             .map(|item| {
                 let (reply, result) = oneshot::channel::<Result<u64, Refusal>>();
-                let queued_at = start + Duration::from_secs(item);
+                let deadline = start + WAIT_MAX + Duration::from_secs(item);
                 (
                     Request {
                         item,
-                        queued_at,
+                        deadline,
+                        taken: None,
                         reply,
                     },
                     result,
@@ -219,6 +245,26 @@ mod tests {
             [2]
         );
         assert!(matches!(results[0].try_recv(), Ok(Err(Refusal::Busy))));
+    }
+
+    #[tokio::test]
+    async fn a_deadline_withdraws_only_an_item_whose_batch_has_not_started() {
+        let resume = Arc::new(tokio::sync::Notify::new());
+        let resumed = Arc::clone(&resume);
+        let batcher = Batcher::new("test", 1, 1, move |items: Vec<u32>| {
+            Arc::clone(&resumed).notified_owned().map(|()| Ok(items))
+        });
+        let deadline = Instant::now() + Duration::from_secs(1);
+        let results = futures::join!(
+            batcher.submit_by(1, deadline),
+            batcher
+                .submit_by(2, deadline)
+                .inspect(|_| resume.notify_one()),
+        );
+        assert!(
+            matches!(results, (Ok(1), Err(Refusal::Busy))),
+            "{results:?}"
+        );
     }
 
     #[tokio::test]

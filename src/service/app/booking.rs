@@ -1,6 +1,7 @@
 //! Writes an order to the database, and then settles its reservation in Redis.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::open_sale::OpenSale;
 use crate::domain::activity::Booking;
@@ -8,7 +9,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::service::gate::Gate;
 
-/// How often a purchase is attempted while it loses races against others.
+/// How often a purchase is attempted while its write fails with a conflict.
 pub(super) const ATTEMPTS_MAX: u32 = 5;
 
 /// The result of a successful purchase.
@@ -25,7 +26,9 @@ pub enum Outcome {
 /// What is known about a purchase's reservation in Redis.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Reservation {
-    /// Redis has made one for a sync booking.
+    /// Redis has made one for this request's sync booking.
+    New { requested_at: Instant },
+    /// Redis has made one for an earlier request.
     Held,
     /// Like `Held`, but its request has ended without booking it.
     Abandoned,
@@ -57,11 +60,19 @@ impl OpenSale {
         &self,
         order: Arc<NewOrder>,
         reservation: Reservation,
+        deadline: Instant,
     ) -> Result<Outcome, Refusal> {
-        let result = self.write_with_retries(&order).await;
+        let result = self.write_with_retries(&order, deadline).await;
         let Some(gate) = self.gate() else {
             return result;
         };
+
+        // Otherwise, the job would book the purchase long after its deadline.
+        if let (Reservation::New { requested_at }, Err(Refusal::Busy)) = (reservation, &result)
+            && gate.withdraw(&order, requested_at).await
+        {
+            return result;
+        }
 
         let settlement = match reservation {
             // The database keeps refusing the order, which would otherwise keep its units for ever.
@@ -70,7 +81,9 @@ impl OpenSale {
             {
                 Settlement::Release(NewOrder::clone(&order))
             }
-            Reservation::Held | Reservation::Abandoned => settle_held(&order, &result),
+            Reservation::New { .. } | Reservation::Held | Reservation::Abandoned => {
+                settle_held(&order, &result)
+            }
             Reservation::Unconfirmed => settle_unconfirmed(&order, &result, self.activity.booking),
         };
         match settlement {
@@ -88,13 +101,29 @@ impl OpenSale {
         result
     }
 
-    async fn write_with_retries(&self, order: &Arc<NewOrder>) -> Result<Outcome, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
-            if let Some(booked) = self.bookings(order).submit(Arc::clone(order)).await? {
+    async fn write_with_retries(
+        &self,
+        order: &Arc<NewOrder>,
+        deadline: Instant,
+    ) -> Result<Outcome, Refusal> {
+        let units_left = || self.precheck.last_read().units_left(order);
+        let mut attempts = 0;
+        while attempts < ATTEMPTS_MAX {
+            let before = units_left();
+            if let Some(booked) = self
+                .bookings(order)
+                .submit(Arc::clone(order), deadline)
+                .await?
+            {
                 return Ok(Outcome::Booked(booked));
             }
             if let Some(original) = self.precheck.check(order).await? {
                 return Ok(Outcome::Replayed(original));
+            }
+            // A batch that asks for all of the last units loses to every smaller one. Its answer is
+            // near while others sell, so only the deadline limits those attempts.
+            if units_left() >= before {
+                attempts += 1;
             }
         }
         Err(Refusal::Conflict)

@@ -1,8 +1,8 @@
 //! Admission control for bookings: the purchases that can be booked in time wait in order of
 //! arrival, and the others are refused before they have any effect.
 //!
-//! A purchase needs a slot to reserve units and to join a batch. There are as many slots as there
-//! were bookings in the last second, so a reservation is booked long before it counts as abandoned.
+//! A purchase needs a slot to reserve units and to join a batch. The slots hold only a
+//! fraction of a second of bookings, so that their purchases meet their deadlines.
 
 mod state;
 
@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 pub(super) use self::state::Outlook;
 use self::state::{Place, State};
@@ -22,21 +22,21 @@ use crate::domain::order::{NewOrder, Order};
 /// The purchases of one process that contend for the same stock.
 #[derive(Debug)]
 pub(super) struct BookingQueue {
-    batcher: Batcher<Arc<NewOrder>, Option<Order>>,
+    batcher: Batcher<Purchase, Option<Order>>,
     state: Mutex<State<oneshot::Sender<Slot>>>,
 }
 
-/// A purchase's place in the queue.
-#[derive(Debug)]
-pub(super) enum Ticket {
-    Ready(Slot),
-    Waiting(Waiter, oneshot::Receiver<Slot>),
+/// An item of a batch.
+#[derive(Debug, Clone)]
+pub(super) struct Purchase {
+    pub order: Arc<NewOrder>,
+    /// The time by which its transaction must begin.
+    pub deadline: Instant,
 }
 
-/// Identifies a purchase that had to wait for its slot.
-#[derive(Debug, Clone)]
-pub(super) struct Waiter {
-    queue: Arc<BookingQueue>,
+/// A place in the queue. Dropping it leaves the queue.
+struct Waiter<'a> {
+    queue: &'a BookingQueue,
     number: u64,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Slot(Arc<BookingQueue>);
 impl BookingQueue {
     /// `slots_min` purchases must be enough to keep `batcher` busy.
     pub fn new(
-        batcher: Batcher<Arc<NewOrder>, Option<Order>>,
+        batcher: Batcher<Purchase, Option<Order>>,
         slots_min: usize,
         wait_max: Duration,
     ) -> Self {
@@ -57,26 +57,42 @@ impl BookingQueue {
         }
     }
 
-    /// Queues a purchase, or returns `Busy` if its turn would come too late.
-    pub fn join(self: Arc<Self>) -> Result<Ticket, Refusal> {
-        let (grant, slot) = oneshot::channel();
-        let place = lock(&self.state).join(grant, Instant::now());
-        match place {
-            Place::Slot => Ok(Ticket::Ready(Slot(self))),
-            Place::Waiting(number) => Ok(Ticket::Waiting(
-                Waiter {
-                    queue: self,
-                    number,
-                },
-                slot,
-            )),
-            Place::Refused => Err(Refusal::Busy),
-        }
+    /// Waits for a slot, or returns `Busy` if the turn of a purchase that `arrived` then would come
+    /// too late. Cancel safe.
+    pub async fn slot(self: Arc<Self>, arrived: Instant) -> Result<Slot, Refusal> {
+        let (grant, mut granted) = oneshot::channel();
+        let place = lock(&self.state).join(grant, arrived, Instant::now());
+        let _waiter = match place {
+            Place::Slot => return Ok(Slot(self)),
+            Place::Waiting(number) => Waiter {
+                queue: &self,
+                number,
+            },
+            Place::Refused => return Err(Refusal::Busy),
+        };
+
+        let latest = arrived + lock(&self.state).wait_max();
+        let slot = match timeout_at(latest.into(), &mut granted).await {
+            Ok(slot) => slot.ok(),
+            Err(_elapsed) => {
+                // This makes the queue count the timeout, even while bookings are stalled.
+                self.grant_free_slots();
+                granted.try_recv().ok()
+            }
+        };
+        slot.ok_or(Refusal::Busy)
     }
 
     /// Writes an order in the next batch. `None` means that it was left out; a pre-check tells why.
-    pub async fn submit(&self, order: Arc<NewOrder>) -> Result<Option<Order>, Refusal> {
-        let booked = self.batcher.submit(order).await?;
+    pub async fn submit(
+        &self,
+        order: Arc<NewOrder>,
+        deadline: Instant,
+    ) -> Result<Option<Order>, Refusal> {
+        let booked = self
+            .batcher
+            .submit_by(Purchase { order, deadline }, deadline)
+            .await?;
         if booked.is_some() {
             lock(&self.state).record_booking(Instant::now());
         }
@@ -105,39 +121,9 @@ impl BookingQueue {
     }
 }
 
-impl Waiter {
-    pub fn is_waiting(&self) -> bool {
-        lock(&self.queue.state).is_waiting(self.number)
-    }
-
-    /// Makes the purchase fail with `Busy`, unless it has received its slot.
-    pub fn leave(&self) {
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
         lock(&self.queue.state).leave(self.number);
-    }
-}
-
-impl Ticket {
-    pub fn waiter(&self) -> Option<Waiter> {
-        match self {
-            Self::Ready(_) => None,
-            Self::Waiting(waiter, _) => Some(waiter.clone()),
-        }
-    }
-
-    /// Waits for a slot. Returns `Busy` if the queue turns out to move too slowly.
-    pub async fn slot(self) -> Result<Slot, Refusal> {
-        let (queue, mut grant) = match self {
-            Self::Ready(slot) => return Ok(slot),
-            Self::Waiting(waiter, grant) => (waiter.queue, grant),
-        };
-        let wait_max = lock(&queue.state).wait_max();
-        loop {
-            match timeout(wait_max, &mut grant).await {
-                Ok(slot) => return slot.map_err(|_refused| Refusal::Busy),
-                // Nothing else applies the deadlines while bookings are stalled.
-                Err(_elapsed) => queue.grant_free_slots(),
-            }
-        }
     }
 }
 

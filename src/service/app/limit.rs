@@ -1,56 +1,128 @@
 //! The per-process limit on an activity's concurrent purchases.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use crate::domain::error::Refusal;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout_at};
+
+use super::lock;
 use crate::service::store::Stock;
 
 /// Purchases that may be in flight for each unit of the activity's total stock.
-const IN_FLIGHT_PER_UNIT: u64 = 2;
+const IN_FLIGHT_PER_UNIT: usize = 2;
+/// The shortest `Retry-After`. A buyer whose answer is nearer than that is better off waiting.
+const RETRY_MIN: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Limits {
-    in_flight: AtomicU64,
-    in_flight_max: AtomicU64,
+    room: Arc<Semaphore>,
+    state: Mutex<State>,
 }
 
-/// Counts one purchase as in flight until it is dropped. A finished purchase holds nothing, so the
-/// limit cannot keep buyers from units that have been returned.
-#[derive(Debug)]
-pub struct InFlight(Arc<Limits>);
+#[derive(Debug, Default)]
+struct State {
+    quota: usize,
+    /// When the limit was reached. This is reset once half of the room is free again.
+    full_since: Option<Instant>,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            room: Arc::new(Semaphore::new(0)),
+            state: Mutex::default(),
+        }
+    }
+}
 
 impl Limits {
-    /// Admits a purchase that is about to compete for stock. `wait_s` is called only for a refusal.
-    pub fn enter(self: &Arc<Self>, wait_s: impl FnOnce() -> u64) -> Result<InFlight, Refusal> {
-        let quota = self.in_flight_max.load(Ordering::Relaxed);
-        let others = self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let in_flight = InFlight(Arc::clone(self));
-        if others >= quota {
-            return Err(Refusal::Limited {
-                limit: "activity",
-                quota,
-                wait_s: wait_s(),
-            });
+    /// Admits a purchase that is about to compete for stock. A finished purchase holds nothing, so
+    /// the limit cannot keep buyers from units that have been returned.
+    ///
+    /// Without room, a purchase waits only in the first second of an overload, which a quick sale
+    /// does not outlast, and in the last second before the expected sell-out.
+    pub async fn enter(
+        &self,
+        sells_out_in: impl FnOnce() -> Duration,
+    ) -> Option<OwnedSemaphorePermit> {
+        if let Ok(permit) = Arc::clone(&self.room).try_acquire_owned() {
+            let mut state = lock(&self.state);
+            if self.room.available_permits() >= state.quota / 2 {
+                state.full_since = None;
+            }
+            return Some(permit);
         }
-        Ok(in_flight)
+
+        let now = Instant::now();
+        let full_since = *lock(&self.state).full_since.get_or_insert(now);
+        if now - full_since >= RETRY_MIN && sells_out_in() >= RETRY_MIN {
+            return None;
+        }
+        let room = Arc::clone(&self.room).acquire_owned();
+        timeout_at(now + RETRY_MIN, room).await.ok()?.ok()
+    }
+
+    pub fn quota(&self) -> u64 {
+        lock(&self.state).quota as u64
     }
 
     /// Sizes the concurrency limit for the current total stock. The first pre-check does so before
-    /// any purchase enters.
+    /// any purchase enters. Room that is in use is removed by a later call.
     pub fn resize(&self, stock: &Stock) {
-        let units: u64 = stock
-            .skus
-            .values()
-            .map(|units| units.total.unsigned_abs())
-            .sum();
-        self.in_flight_max
-            .store(IN_FLIGHT_PER_UNIT * units, Ordering::Relaxed);
+        let totals = stock.skus.values().map(|units| units.total.unsigned_abs());
+        let units = usize::try_from(totals.sum::<u64>()).unwrap_or(usize::MAX);
+        self.set_quota(
+            units
+                .saturating_mul(IN_FLIGHT_PER_UNIT)
+                .min(Semaphore::MAX_PERMITS),
+        );
+    }
+
+    fn set_quota(&self, quota: usize) {
+        let mut state = lock(&self.state);
+        if quota >= state.quota {
+            self.room.add_permits(quota - state.quota);
+            state.quota = quota;
+        } else {
+            state.quota -= self.room.forget_permits(state.quota - quota);
+        }
     }
 }
 
-impl Drop for InFlight {
-    fn drop(&mut self) {
-        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_buyer_waits_for_room_only_while_the_answer_may_be_near() {
+        let limits = Limits::default();
+        limits.set_quota(2);
+        let enter = |sells_out_in| limits.enter(move || sells_out_in).now_or_never();
+        let fill = || [(); 2].map(|()| enter(Duration::MAX).flatten().unwrap());
+        let waits = |sells_out_in| enter(sells_out_in).is_none();
+
+        let held = fill();
+        assert!(waits(Duration::MAX));
+        lock(&limits.state).full_since = Some(Instant::now() - RETRY_MIN);
+        assert!(!waits(Duration::MAX));
+        assert!(waits(RETRY_MIN / 2));
+
+        drop(held);
+        let _held = fill();
+        assert!(waits(Duration::MAX));
+    }
+
+    #[tokio::test]
+    async fn the_limit_shrinks_once_its_room_is_free() {
+        let limits = Limits::default();
+        limits.set_quota(4);
+        let held = limits.room.try_acquire_many(3).unwrap();
+        limits.set_quota(2);
+        drop(held);
+        limits.set_quota(2);
+        assert_eq!((limits.quota(), limits.room.available_permits()), (2, 2));
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::admission::GateClient;
 use super::backlog::Backlog;
 use super::batch::{Batcher, Batchers};
-use super::booking_queue::BookingQueue;
+use super::booking_queue::{BookingQueue, Purchase};
 use super::limit::Limits;
 use super::payments::Deductions;
 use super::precheck::{LastRead, Precheck};
@@ -86,7 +86,7 @@ impl OpenSale {
             store: store.clone(),
             strategy: activity.strategy.open(servers)?,
             last_read: Arc::clone(precheck.last_read()),
-            queue_wait: Duration::from_millis(options.queue_wait_ms),
+            queue_wait: options.queue_wait(),
             gate_client: gate_client.clone(),
         });
         let bookings = match activity.lock_scope() {
@@ -194,7 +194,7 @@ impl StockWriter {
             "booking",
             self.batch_size(),
             self.workers(),
-            move |orders| Arc::clone(&self).book_batch(orders),
+            move |purchases| Arc::clone(&self).book_batch(purchases),
         );
         BookingQueue::new(batcher, slots_min, wait_max)
     }
@@ -228,13 +228,17 @@ impl StockWriter {
         Ok(decided)
     }
 
-    async fn book_batch(self: Arc<Self>, orders: Vec<Arc<NewOrder>>) -> Applied {
+    async fn book_batch(self: Arc<Self>, purchases: Vec<Purchase>) -> Applied {
+        let deadline = purchases.iter().map(|purchase| purchase.deadline).min();
+        let orders = Vec::from_iter(purchases.into_iter().map(|purchase| purchase.order));
         // After the sell-out, queued purchases share a fresh pre-check instead of each taking the lock.
         if orders.iter().all(|order| self.last_read.rules_out(order)) {
             return Ok(vec![None; orders.len()]);
         }
 
-        let booked = match self.apply(&Change::Book(&orders)).await {
+        let store = self.store.with_deadline(deadline);
+        let change = Change::Book(&orders);
+        let booked = match self.strategy.apply(&store, &self.activity, &change).await {
             // These refusals do not apply to replays in the batch, so each purchase is checked on
             // its own.
             Err(Refusal::Conflict | Refusal::ActivityPaused) => vec![None; orders.len()],

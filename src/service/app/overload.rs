@@ -1,27 +1,38 @@
-//! Serves the callers of an overloaded sale: it notices those who have gone, gives winners their
+//! Serves the callers of an overloaded sale: it makes them wait for their turn, gives winners their
 //! orders, and tells the others when to retry.
 
 use std::future::pending;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
 use jiff::Timestamp;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::sleep;
 
 use super::App;
 use super::booking::Outcome;
-use super::booking_queue::{Outlook, Waiter};
+use super::booking_queue::{Outlook, Slot};
+use super::caller::Caller;
 use super::open_sale::OpenSale;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
 
-/// A sale in which a purchase waits this long for its slot is overloaded.
-const LONG_WAIT: Duration = Duration::from_secs(1);
-/// A caller who closes the connection this early may only have finished sending.
-const HALF_CLOSE_TIME: Duration = Duration::from_millis(100);
+/// A purchase that has waited this long is worth the read that shows whether it is a replay.
+const REPLAY_LOOKUP_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns a future that completes when the caller has closed its side of the connection.
-pub(crate) type Disconnect = fn() -> BoxFuture<'static, ()>;
+/// What a purchase holds while it competes for stock.
+#[derive(Debug, Default)]
+pub(super) struct Turn {
+    room: Option<OwnedSemaphorePermit>,
+    slot: Option<Slot>,
+}
+
+impl Turn {
+    pub fn pass_on(&mut self) {
+        self.slot = None;
+        self.room = None;
+    }
+}
 
 impl App {
     /// Returns the seconds after which a refused purchase should be retried, if it should. They end
@@ -53,27 +64,41 @@ impl OpenSale {
         })
     }
 
-    /// Takes a purchase out of the queue once its caller has gone, or once it proves to be a replay.
-    /// This has no effect on a purchase that has received its slot.
-    pub(super) async fn watch(&self, waiter: Waiter, order: &NewOrder, disconnect: Disconnect) {
-        let arrived = Instant::now();
-        let abandoned = async {
-            disconnect().await;
-            if arrived.elapsed() < HALF_CLOSE_TIME {
-                sleep_until(arrived + LONG_WAIT).await;
-            }
-        };
+    /// Waits for room under the concurrency limit, and then for a slot. Cancel safe.
+    pub(super) async fn wait_for_turn(
+        self: Arc<Self>,
+        order: Arc<NewOrder>,
+        arrived: Instant,
+    ) -> Result<Turn, Refusal> {
+        let mut turn = Turn::default();
+        if self.activity.limits {
+            let sells_out_in = || self.precheck.last_read().sells_out_in(&order, 0.0);
+            let room = self.limits.enter(sells_out_in).await;
+            turn.room = Some(room.ok_or_else(|| Refusal::Limited {
+                limit: "activity",
+                quota: self.limits.quota(),
+                wait_s: self.schedule_retry(&order),
+            })?);
+        }
+        // With async booking, the purchase waits in Redis instead.
+        if !self.is_async() {
+            turn.slot = Some(self.bookings(&order).slot(arrived).await?);
+        }
+        Ok(turn)
+    }
+
+    /// Completes once the caller of a purchase gives up, or once it proves to be a replay.
+    pub(super) async fn has_no_reason_to_wait(&self, order: &NewOrder, caller: &Caller) {
         let replayed = async {
-            sleep(LONG_WAIT).await;
-            if !waiter.is_waiting() || self.precheck.replays.original(order).await.is_none() {
+            sleep(REPLAY_LOOKUP_DELAY).await;
+            if self.precheck.replays.original(order).await.is_none() {
                 pending::<()>().await;
             }
         };
         tokio::select! {
-            () = abandoned => {}
+            () = caller.gives_up() => {}
             () = replayed => {}
         }
-        waiter.leave();
     }
 
     /// Responds to a purchase for which there was no room. A replay needs none.

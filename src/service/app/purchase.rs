@@ -6,36 +6,37 @@
 //! | Parse the request, and derive the order id from activity, user and key | `http`. A valid purchase skips the router (`http/shortcut.rs`), except with `--base-path` | 400 |
 //! | Validate the cart, and apply the user's rate limit | `app/purchase.rs` | 400, 429 |
 //! | Pre-check with one database read that concurrent requests share. It is skipped for a second after finding stock | `app/precheck.rs` | 200 for a replay, 409, 410, 422, 503 if paused |
-//! | Apply the SKUs' rate limits and the activity's concurrency limit | `app/rate_limit.rs`, `app/limit.rs` | 429 |
+//! | Apply the SKUs' rate limits, and wait briefly for room under the activity's concurrency limit | `app/rate_limit.rs`, `app/limit.rs` | 429 |
 //! | Wait for a slot, unless the sale is overloaded or the caller has gone | `app/booking_queue.rs`, `app/overload.rs` | 503, or 200 for a replay |
 //! | Reserve units in Redis, if the activity has a gate | `app/admission.rs` | 202 with `booking: async` |
-//! | Join the next batch of up to `batch_max` purchases | `app/batch.rs` | 503 after 5 s without a batch |
+//! | Join the next batch of up to `batch_max` purchases | `app/batch.rs` |  |
 //! | *Book* the batch: read, check, write orders and stock, commit | `strategy/` | 201 |
 //! | If the order was left out, pre-check and retry. Then settle the reservation | `app/booking.rs` | As for the pre-check |
+//!
+//! Until its transaction begins, a purchase receives 503 at its deadline (`app/caller.rs`).
 
 use std::fmt::Debug;
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::task::Poll;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use tokio::time::timeout;
+use futures::future::{abortable, ready};
 
 use super::App;
 use super::booking::{Outcome, Reservation};
-use super::booking_queue::Ticket;
+use super::caller::{Caller, Disconnect};
 use super::open_sale::OpenSale;
-use super::overload::Disconnect;
+use super::overload::Turn;
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
 use crate::service::gate::Admission;
 use crate::service::request_log::in_current_request;
 use crate::service::strategy::check_control;
-
-/// After this time the buyer receives `outcome-unknown`, while the purchase continues.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Decides the purchases of a service. It is chosen once, at startup.
 #[async_trait]
@@ -45,7 +46,7 @@ pub(super) trait Handler: Debug + Send + Sync {
         app: &App,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
-        disconnect: Disconnect,
+        caller: &Caller,
     ) -> Result<Outcome, Refusal>;
 }
 
@@ -60,34 +61,26 @@ impl Handler for Checkout {
         app: &App,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
-        disconnect: Disconnect,
+        caller: &Caller,
     ) -> Result<Outcome, Refusal> {
         if sale.activity.is_control() {
             check_control(&app.servers)?;
         }
         check_cart(&sale.activity, &order)?;
-        sale.rate_limiter.check_user(&order.user).await?;
-
-        // The pre-check also refuses an id that the database cannot store, before Redis could
-        // accept it. It keeps replays and refusals from using up a SKU's rate limit, too.
-        let can_skip = sale.precheck.can_skip(&order)
-            && (sale.is_async() || !sale.rate_limiter.limits_skus())
-            && app.store.can_encode(order.user.as_ref());
-        if !can_skip && let Some(original) = sale.precheck.check_on_arrival(&order).await? {
+        if let Some(original) = caller.wait_for(pin!(sale.screen(&order))).await? {
             return Ok(Outcome::Replayed(original));
         }
-        sale.rate_limiter.check_skus(&order.lines).await?;
 
         // Boxing this keeps the future of a loser small.
-        Box::pin(async {
-            match app.queue_purchase(&sale, &order, disconnect).await {
+        let queued = Box::pin(async {
+            match app.queue_purchase(&sale, &order, caller).await {
                 Err(refusal @ (Refusal::Busy | Refusal::Limited { .. })) => {
                     sale.shed(&order, refusal).await
                 }
                 result => result,
             }
-        })
-        .await
+        });
+        caller.wait_for_outcome(queued).await
     }
 }
 
@@ -101,21 +94,28 @@ impl App {
     }
 
     /// Does the same as [`Self::purchase`], for a caller that keeps the order. After `disconnect`, a
-    /// purchase that still waits for its slot fails with `Busy`.
+    /// purchase that has no slot yet fails with `Busy`.
     pub(crate) async fn purchase_shared(
         &self,
         order: Arc<NewOrder>,
         disconnect: Disconnect,
     ) -> Result<Outcome, Refusal> {
-        let mut sale = self.sale(order.id.activity).await?;
-        let mut result = self.buy_in_time(&sale, &order, disconnect).await;
+        let caller = Caller::arriving(self.queue_options.queue_wait(), disconnect);
+        let id = order.id.activity;
+        let buy = |sale| self.handler.buy(self, sale, Arc::clone(&order), &caller);
+
+        let mut sale = caller.wait_for(pin!(self.sale(id))).await?;
+        let mut result = buy(Arc::clone(&sale)).await;
         if matches!(result, Err(Refusal::Busy)) && sale.precheck.is_outdated() {
             // A concurrent purchase may have loaded it again already.
-            if self.sale(order.id.activity).await?.precheck.is_outdated() {
-                self.evict_sale(order.id.activity);
+            if self
+                .cached_sale(id)
+                .is_some_and(|it| it.precheck.is_outdated())
+            {
+                self.evict_sale(id);
             }
-            sale = self.sale(order.id.activity).await?;
-            result = Box::pin(self.buy_in_time(&sale, &order, disconnect)).await;
+            sale = caller.wait_for(pin!(self.sale(id))).await?;
+            result = buy(Arc::clone(&sale)).await;
         }
 
         let outcome = match &result {
@@ -132,45 +132,41 @@ impl App {
         result
     }
 
-    async fn buy_in_time(
-        &self,
-        sale: &Arc<OpenSale>,
-        order: &Arc<NewOrder>,
-        disconnect: Disconnect,
-    ) -> Result<Outcome, Refusal> {
-        let purchase = self
-            .handler
-            .buy(self, Arc::clone(sale), Arc::clone(order), disconnect);
-        timeout(RESPONSE_TIMEOUT, purchase)
-            .await
-            .unwrap_or(Err(Refusal::OutcomeUnknown))
-    }
-
     /// Queues a purchase, unless the sale is overloaded. It runs in a task of its own, because once it
     /// has a slot, it may reserve units and must finish.
     async fn queue_purchase(
         &self,
         sale: &Arc<OpenSale>,
         order: &Arc<NewOrder>,
-        disconnect: Disconnect,
+        caller: &Caller,
     ) -> Result<Outcome, Refusal> {
-        let enter = || sale.limits.enter(|| sale.schedule_retry(order));
-        let in_flight = sale.activity.limits.then(enter).transpose()?;
-        // With async booking, the purchase waits in Redis instead.
-        let join = || sale.bookings(order).join();
-        let ticket = (!sale.is_async()).then(join).transpose()?;
-        let waiter = ticket.as_ref().and_then(Ticket::waiter);
+        // The first poll takes a place in order of arrival, and spares a refused purchase its task.
+        let mut waiting = Arc::clone(sale)
+            .wait_for_turn(Arc::clone(order), caller.arrived)
+            .boxed();
+        if let Poll::Ready(turn) = futures::poll!(&mut waiting) {
+            waiting = ready(Ok(turn?)).boxed();
+        }
+        let (waiting, leave) = abortable(waiting);
 
-        let purchase = Arc::clone(sale).buy(Arc::clone(order), ticket);
-        let mut task = self
-            .tasks
-            .spawn(in_current_request(purchase.inspect(|_| drop(in_flight))));
-        let result = match waiter {
-            None => task.await,
-            Some(waiter) => tokio::select! {
-                result = &mut task => result,
-                () = sale.watch(waiter, order, disconnect) => task.await,
-            },
+        let purchase = {
+            let sale = Arc::clone(sale);
+            let order = Arc::clone(order);
+            let deadline = caller.deadline;
+            async move {
+                let turn = waiting.await.unwrap_or(Err(Refusal::Busy))?;
+                // Boxing this keeps a waiting purchase small.
+                Box::pin(sale.buy(order, turn, deadline)).await
+            }
+        };
+        let mut task = self.tasks.spawn(in_current_request(purchase));
+        let result = tokio::select! {
+            biased;
+            result = &mut task => result,
+            () = sale.has_no_reason_to_wait(order, caller) => {
+                leave.abort();
+                task.await
+            }
         };
         if let Ok(Ok(Outcome::Accepted(_))) = result {
             self.wake_consumer(sale);
@@ -200,51 +196,77 @@ pub(super) fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Re
 }
 
 impl OpenSale {
+    /// Applies the rate limits and the pre-check. Returns the original order for a replay.
+    async fn screen(&self, order: &Arc<NewOrder>) -> Result<Option<Order>, Refusal> {
+        self.rate_limiter.check_user(&order.user).await?;
+
+        // The pre-check also refuses an id that the database cannot store, before Redis could
+        // accept it. It keeps replays and refusals from using up a SKU's rate limit, too.
+        let can_skip = self.precheck.can_skip(order)
+            && (self.is_async() || !self.rate_limiter.limits_skus())
+            && self.store.can_encode(order.user.as_ref());
+        if !can_skip && let Some(original) = self.precheck.check_on_arrival(order).await? {
+            return Ok(Some(original));
+        }
+        self.rate_limiter.check_skus(&order.lines).await?;
+        Ok(None)
+    }
+
     async fn buy(
-        self: Arc<Self>,
+        &self,
         order: Arc<NewOrder>,
-        ticket: Option<Ticket>,
+        mut turn: Turn,
+        deadline: Instant,
     ) -> Result<Outcome, Refusal> {
-        let mut slot = None;
-        if let Some(ticket) = ticket {
-            slot = Some(ticket.slot().await?);
-            // A purchase that has lost while it waited passes its slot on, so that the whole queue
-            // shares a few reads.
-            if self.precheck.last_read().rules_out(&order) {
-                slot = None;
-                if let Some(original) = self.precheck.check_on_arrival(&order).await? {
-                    return Ok(Outcome::Replayed(original));
-                }
+        // A purchase that has lost while it waited passes its turn on, so that the whole queue
+        // shares a few reads.
+        if !self.is_async() && self.precheck.last_read().rules_out(&order) {
+            turn.pass_on();
+            if let Some(original) = self.precheck.check_on_arrival(&order).await? {
+                return Ok(Outcome::Replayed(original));
             }
         }
+        // Boxing this keeps the future of a loser small.
+        Box::pin(self.reserve_and_book(order, turn, deadline)).await
+    }
 
+    async fn reserve_and_book(
+        &self,
+        order: Arc<NewOrder>,
+        mut turn: Turn,
+        deadline: Instant,
+    ) -> Result<Outcome, Refusal> {
         let Some(gate) = &self.gate_client else {
-            return self.bypass_gate(order).await;
+            return self.bypass_gate(order, deadline).await;
         };
-        let Some(admission) = gate.admit(&order).await else {
-            return self.fall_back(order).await;
+        let requested_at = Instant::now();
+        let Some(admission) = gate.admit(&order, deadline).await else {
+            return self.fall_back(order, deadline).await;
         };
 
         if matches!(admission, Admission::SoldOut(_)) {
-            drop(slot);
+            turn.pass_on();
         }
         match admission {
             Admission::Admitted if self.is_async() => {
                 let accepted = order.into_order(OrderState::Accepted, jiff::Timestamp::now());
                 self.accept(&order, accepted).await
             }
-            Admission::Admitted => self.book(order, Reservation::Held).await,
+            Admission::Admitted => {
+                self.book(order, Reservation::New { requested_at }, deadline)
+                    .await
+            }
             // Redis is about to promise these units, so a bypass would get accepted orders rejected.
             Admission::Unknown if self.is_async() => self.replay_or(&order, Refusal::Busy).await,
-            Admission::Unknown => self.fall_back(order).await,
+            Admission::Unknown => self.fall_back(order, deadline).await,
             Admission::Full => Err(Refusal::Busy),
-            Admission::Replay => self.replay(order).await,
+            Admission::Replay => self.replay(order, deadline).await,
             Admission::Buyer(purchase) => {
                 let earlier = OrderId {
                     purchase,
                     ..order.id
                 };
-                self.buy_again(order, earlier).await
+                self.buy_again(order, earlier, deadline).await
             }
             // Redis may have lost the original of a replay, so the database is consulted first.
             Admission::SoldOut(sku) => match self.precheck.check(&order).await? {
@@ -271,31 +293,39 @@ impl OpenSale {
     }
 
     /// Handles a purchase that the gate could not decide.
-    async fn fall_back(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+    async fn fall_back(&self, order: Arc<NewOrder>, deadline: Instant) -> Result<Outcome, Refusal> {
         metrics::counter!("flashlock_gate_fallbacks_total").increment(1);
-        self.bypass_gate(order).await
+        self.bypass_gate(order, deadline).await
     }
 
     /// Buys without a reservation, unless that could take units that are promised to others.
-    async fn bypass_gate(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+    async fn bypass_gate(
+        &self,
+        order: Arc<NewOrder>,
+        deadline: Instant,
+    ) -> Result<Outcome, Refusal> {
         match &self.gate_client {
             Some(gate) if gate.has_backlog().await? => {
                 // The purchase itself may be in the backlog, so its outcome is unknown.
                 self.replay_or(&order, Refusal::OutcomeUnknown).await
             }
-            _ => self.book_unless_cancelled(order).await,
+            _ => self.book_unless_cancelled(order, deadline).await,
         }
     }
 
     /// Books a purchase without a reservation. Only async booking leaves tombstones, which the
     /// booking itself would not notice.
-    async fn book_unless_cancelled(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+    async fn book_unless_cancelled(
+        &self,
+        order: Arc<NewOrder>,
+        deadline: Instant,
+    ) -> Result<Outcome, Refusal> {
         let tombstone = match self.backlog() {
             Some(backlog) => backlog.tombstone(order.id).await,
             None => Ok(None),
         };
         match tombstone {
-            Ok(None) => self.book(order, Reservation::Unconfirmed).await,
+            Ok(None) => self.book(order, Reservation::Unconfirmed, deadline).await,
             Ok(Some(original)) if original.lines == order.lines => Ok(Outcome::Replayed(original)),
             Ok(Some(_)) => Err(Refusal::IdempotencyKeyReused),
             // Redis may have queued the purchase without confirming it.
@@ -311,23 +341,28 @@ impl OpenSale {
 
     /// Handles a purchase that Redis has seen before. Redis is read before the database, so that an
     /// order which moves from one to the other is not missed.
-    async fn replay(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+    async fn replay(&self, order: Arc<NewOrder>, deadline: Instant) -> Result<Outcome, Refusal> {
         match self.accepted(order.id).await {
             Ok(Some(original)) if original.lines != order.lines => {
                 Err(Refusal::IdempotencyKeyReused)
             }
             Ok(Some(original)) if self.is_async() => self.accept(&order, original).await,
-            Ok(Some(_)) => self.book(order, Reservation::Held).await,
-            Ok(None) => self.buy_from_database(order).await,
+            Ok(Some(_)) => self.book(order, Reservation::Held, deadline).await,
+            Ok(None) => self.buy_from_database(order, deadline).await,
             Err(_) => Err(Refusal::OutcomeUnknown),
         }
     }
 
     /// Handles a purchase by a user for whom Redis has recorded a different, `earlier` one.
-    async fn buy_again(&self, order: Arc<NewOrder>, earlier: OrderId) -> Result<Outcome, Refusal> {
+    async fn buy_again(
+        &self,
+        order: Arc<NewOrder>,
+        earlier: OrderId,
+        deadline: Instant,
+    ) -> Result<Outcome, Refusal> {
         let is_reserved = self.accepted(earlier).await?.is_some();
         let Some(backlog) = self.backlog() else {
-            return self.buy_from_database(order).await;
+            return self.buy_from_database(order, deadline).await;
         };
         if !is_reserved {
             if let Some(original) = self.precheck.check(&order).await? {
@@ -355,14 +390,18 @@ impl OpenSale {
         }
     }
 
-    async fn buy_from_database(&self, order: Arc<NewOrder>) -> Result<Outcome, Refusal> {
+    async fn buy_from_database(
+        &self,
+        order: Arc<NewOrder>,
+        deadline: Instant,
+    ) -> Result<Outcome, Refusal> {
         match self.precheck.check(&order).await? {
             Some(original) => Ok(Outcome::Replayed(original)),
-            None => self.bypass_gate(order).await,
+            None => self.bypass_gate(order, deadline).await,
         }
     }
 
-    fn is_async(&self) -> bool {
+    pub(super) fn is_async(&self) -> bool {
         self.activity.booking == Booking::Async
     }
 }

@@ -1,5 +1,7 @@
 //! The options of the queues in which purchases wait.
 
+use std::time::Duration;
+
 use super::batch::WAIT_MAX;
 
 const WAIT_MAX_MS: u64 = WAIT_MAX.as_millis() as u64;
@@ -32,5 +34,11 @@ impl Default for QueueOptions {
             backlog_max: 1_000_000,
             queue_replicas: 0,
         }
+    }
+}
+
+impl QueueOptions {
+    pub(super) fn queue_wait(&self) -> Duration {
+        Duration::from_millis(self.queue_wait_ms)
     }
 }

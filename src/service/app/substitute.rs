@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::FutureExt;
 
 use super::App;
 use super::booking::Outcome;
+use super::caller::Caller;
 use super::open_sale::OpenSale;
-use super::overload::Disconnect;
 use super::purchase::{Checkout, Handler, check_cart};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
@@ -21,10 +22,10 @@ impl Handler for Arc<dyn Substitute> {
         app: &App,
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
-        disconnect: Disconnect,
+        caller: &Caller,
     ) -> Result<Outcome, Refusal> {
         if !self.replaces(sale.activity.id) {
-            return Checkout.buy(app, sale, order, disconnect).await;
+            return Checkout.buy(app, sale, order, caller).await;
         }
         check_cart(&sale.activity, &order)?;
 
@@ -39,6 +40,7 @@ impl Handler for Arc<dyn Substitute> {
             let original = sale.precheck.check(&order).await?;
             original.map(Outcome::Replayed).ok_or(Refusal::Conflict)
         });
-        purchase.await.unwrap_or(Err(Refusal::OutcomeUnknown))
+        let outcome = purchase.map(|joined| joined.unwrap_or(Err(Refusal::OutcomeUnknown)));
+        caller.wait_for_outcome(outcome).await
     }
 }

@@ -37,7 +37,7 @@ use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
 use crate::service::store::{GateSource, GateView, READER_VERSION, Store};
 
 /// An older reservation is abandoned: its process has died, or never received the reply from Redis.
-const ORPHAN_AGE_MS: i64 = 3000;
+pub(super) const ORPHAN_AGE_MS: i64 = 3000;
 /// The lease on reconciling a shard is slightly shorter than the job's interval.
 const LEASE_MS: u64 = 900;
 

@@ -1,9 +1,11 @@
 //! Calls `lua/restock.lua`, which releases reservations and corrects stock counts.
 
 use std::sync::LazyLock;
+use std::time::Instant;
 
 use redis::{RedisResult, Script};
 
+use super::reconcile::ORPHAN_AGE_MS;
 use super::{Gate, field, log_failure};
 use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
@@ -57,6 +59,17 @@ impl Gate {
                 return log_failure(&error);
             }
         }
+    }
+
+    /// Releases a reservation that was requested at `requested_at`, unless a job may already be
+    /// booking it as abandoned. Returns whether it is certain that no job will book it.
+    pub(crate) async fn withdraw(&self, order: &NewOrder, requested_at: Instant) -> bool {
+        let is_recent = || (requested_at.elapsed().as_millis() as i64) < ORPHAN_AGE_MS;
+        if !is_recent() {
+            return false;
+        }
+        let released = self.restock(&[], std::slice::from_ref(order)).await;
+        released.inspect_err(log_failure).is_ok() && is_recent()
     }
 
     /// Applies `updates` and releases `ended` atomically. A new count must already include the

@@ -41,6 +41,7 @@ impl Store {
 
         let _permit = self.workload_permit().await?;
         let mut connection = self.pool.get().await?;
+        self.check_deadline()?;
         if stock.asked_at.elapsed() > TRANSACTION_MAX {
             return Err(Refusal::Busy);
         }

@@ -90,7 +90,11 @@ impl Store {
         let Some(workload) = self.workload else {
             return Ok(None);
         };
-        let permit = timeout(CONNECTION_WAIT, self.bulkhead.acquire(workload)).await;
+        let permit = timeout(
+            self.limit_wait(CONNECTION_WAIT),
+            self.bulkhead.acquire(workload),
+        )
+        .await;
         permit
             .map_err(|_elapsed| Refusal::Busy)?
             .map(Some)

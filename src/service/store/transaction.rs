@@ -79,7 +79,9 @@ impl Store {
             .pool
             .get_after(|connection| connection.begin(begin).boxed())
             .await?;
-        Ok(self.transaction(begun, connection, permit))
+        let tx = self.transaction(begun, connection, permit);
+        self.check_deadline()?;
+        Ok(tx)
     }
 
     /// Does what [`Self::begin`] does, but leaves `BEGIN` to a [script](Tx::script), which must be the
@@ -95,6 +97,7 @@ impl Store {
             tx.start_request()?.begin("BEGIN").await?;
             tx.is_in_doubt = false;
         }
+        self.check_deadline()?;
         Ok(tx)
     }
 
@@ -128,7 +131,7 @@ impl Tx {
             let script = self.script();
             return Ok(self.run_script(script, &[], Commit::Auto).await?);
         }
-        self.check_deadline()?;
+        self.check_age()?;
         self.start_request()?.end(COMMIT).await.map_err(of_commit)?;
         self.end().await;
         Ok(())
@@ -159,7 +162,7 @@ impl Tx {
         let mut booked = self.scripted_orders.clone().unwrap_or_default();
         booked.extend(orders);
         if commit == Commit::Auto {
-            self.check_deadline()?;
+            self.check_age()?;
             push_verified_commit(&mut script, &booked);
         }
         if script.len() == 0 {
@@ -201,7 +204,7 @@ impl Tx {
         self.connection.as_mut().ok_or(Refusal::Internal)
     }
 
-    fn check_deadline(&self) -> Result<(), Refusal> {
+    fn check_age(&self) -> Result<(), Refusal> {
         if self.begun.elapsed() > TRANSACTION_MAX {
             return Err(Refusal::Busy);
         }

@@ -14,6 +14,7 @@ pub mod plant {
     pub use super::seeded_bug::{PLANTED, SeededBug as Plant};
 }
 
+use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,13 +24,15 @@ use metrics::{counter, histogram};
 use tokio::time::{sleep, timeout_at};
 
 use super::{Applied, Strategy};
-use crate::domain::activity::{Activity, Guard, LockScope};
+use crate::domain::activity::{Activity, Guard, LockScope, LockTerms};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::service::store::{FencedRows, StockRead, StockWrite, Store};
 
 /// The pause before the database is queried again about an unconfirmed commit.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// A deadline shortens the wait for a lock to no less than this, which every adapter supports.
+const WAIT_MIN: Duration = Duration::from_millis(100);
 
 /// The strategy that sells under the lock `L`.
 #[derive(Debug)]
@@ -76,6 +79,8 @@ pub trait Held: Send + Sync {
 impl<L: Lock> Strategy for Locked<L> {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         store.check_writable()?;
+        let activity = &*with_limited_wait(activity, store);
+        let store = &store.under_lock();
         if activity.lock_scope() == LockScope::Sku {
             return per_sku::apply(&self.0, store, activity, change).await;
         }
@@ -97,6 +102,17 @@ impl<L: Lock> Strategy for Locked<L> {
         lock.release().await;
         result
     }
+}
+
+/// Returns the activity with a wait for its lock that ends by the deadline of `store`.
+fn with_limited_wait<'a>(activity: &'a Activity, store: &Store) -> Cow<'a, Activity> {
+    let mut activity = Cow::Borrowed(activity);
+    let terms = activity.lock.unwrap_or_default();
+    let wait_ms = store.limit_wait(terms.wait()).max(WAIT_MIN).as_millis() as i64;
+    if wait_ms < terms.wait_ms {
+        activity.to_mut().lock = Some(LockTerms { wait_ms, ..terms });
+    }
+    activity
 }
 
 async fn read(store: &Store, activity: &Activity, lock: &dyn Held) -> Result<StockRead, Refusal> {

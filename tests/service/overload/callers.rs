@@ -168,7 +168,8 @@ mod alone {
         for (options, base_path) in [("", ""), ("--base-path /shop", "/shop")] {
             let mut shop = slow_shop("").await;
             let activity = &unbatched_sale(&shop, 1000).await;
-            shop.start_service(&[("OPTIONS", options.into())]).await;
+            shop.start_service(&[("OPTIONS", format!("--queue-wait-ms 1000 {options}"))])
+                .await;
             shop.services.reverse();
             let half_close = async |n| {
                 let mut stream = send(&shop, base_path, activity, &format!("u{n}")).await;

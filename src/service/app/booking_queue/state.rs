@@ -14,6 +14,9 @@ use crate::service::app::batch::{QUEUE_MAX, WAIT_MAX};
 /// The rate is the number of bookings within this time. A window without any is a stall, which says
 /// nothing about the rate at which the sale will resume.
 const WINDOW: Duration = Duration::from_secs(1);
+/// There is one slot for this many bookings in a window. A purchase that receives its slot at the last
+/// moment then needs half of the time that is left until its deadline.
+const BOOKINGS_PER_SLOT: usize = 4;
 /// The share of the longest wait that the waiting work may fill. The margin lets the rate fall
 /// without failing the purchases that have already waited.
 const WAITING_SHARE: f64 = 0.8;
@@ -88,7 +91,7 @@ impl<W> State<W> {
     }
 
     /// Places a new purchase. The waiter is kept only if it has to wait.
-    pub fn join(&mut self, waiter: W, now: Instant) -> Place {
+    pub fn join(&mut self, waiter: W, arrived: Instant, now: Instant) -> Place {
         self.advance_to(now);
         if self.waiting.is_empty() && self.has_free_slot() {
             self.slots_taken += 1;
@@ -106,12 +109,8 @@ impl<W> State<W> {
             return Place::Refused;
         }
         self.last_number += 1;
-        self.waiting.insert(self.last_number, (waiter, now));
+        self.waiting.insert(self.last_number, (waiter, arrived));
         Place::Waiting(self.last_number)
-    }
-
-    pub fn is_waiting(&self, number: u64) -> bool {
-        self.waiting.contains_key(&number)
     }
 
     /// Refuses a waiter, unless it has had its turn.
@@ -186,7 +185,8 @@ impl<W> State<W> {
     }
 
     fn has_free_slot(&self) -> bool {
-        self.slots_taken < self.bookings.len().clamp(self.slots_min, QUEUE_MAX / 2)
+        self.slots_taken
+            < (self.bookings.len() / BOOKINGS_PER_SLOT).clamp(self.slots_min, QUEUE_MAX / 2)
     }
 
     /// Until the rate is known, only the queue's size and the longest wait refuse anybody. During the

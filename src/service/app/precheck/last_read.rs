@@ -47,6 +47,19 @@ impl LastRead {
             .is_some_and(|reads| unavailable_sku(purchase, &reads.latest).is_some())
     }
 
+    /// Returns the units that were left of the purchase's SKUs together.
+    pub fn units_left(&self, purchase: &NewOrder) -> Option<i64> {
+        let reads = lock(&self.0);
+        let stock = &reads.as_ref()?.latest;
+        Some(
+            purchase
+                .lines
+                .iter()
+                .map(|line| stock.left_of(&line.sku))
+                .sum(),
+        )
+    }
+
     pub(super) fn age(&self) -> Duration {
         lock(&self.0)
             .as_ref()

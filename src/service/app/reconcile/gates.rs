@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -12,6 +13,7 @@ use uuid::Uuid;
 use super::{CONCURRENCY, GATE_JOB};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
+use crate::service::app::batch::WAIT_MAX;
 use crate::service::app::booking::Reservation;
 use crate::service::app::consumer::BATCH_SIZE;
 use crate::service::app::open_sale::OpenSale;
@@ -141,7 +143,8 @@ async fn book_orphans(sale: Arc<OpenSale>, gate: Gate, orphans: Vec<NewOrder>) {
     };
     let orphans = orphans.into_iter().map(Arc::new);
     if sale.backlog().is_none() {
-        join_all(orphans.map(|order| sale.book(order, Reservation::Abandoned))).await;
+        let deadline = Instant::now() + WAIT_MAX;
+        join_all(orphans.map(|order| sale.book(order, Reservation::Abandoned, deadline))).await;
         return;
     }
 

@@ -141,7 +141,7 @@ impl Simulation<'_> {
             id: self.last_id,
             buyer,
         };
-        let place = match self.state.join(request, self.now()) {
+        let place = match self.state.join(request, self.now(), self.now()) {
             Place::Refused => return self.refuse(buyer),
             Place::Waiting(number) => Some(number),
             Place::Slot => None,

@@ -39,7 +39,7 @@ impl Sale {
 
     fn arrive(&mut self) -> Place {
         self.arrivals += 1;
-        let place = self.state.join(self.arrivals, self.now);
+        let place = self.state.join(self.arrivals, self.now, self.now);
         if place == Place::Slot {
             self.admitted.push(self.arrivals);
         }
@@ -96,7 +96,7 @@ fn a_slow_start_refuses_nobody() {
 fn a_moderate_overload_is_shed_after_the_warm_up() {
     let mut sale = Sale::after_a_burst(1000);
     sale.book(250);
-    assert_eq!(sale.state.waiting.len(), 650);
+    assert_eq!(sale.state.waiting.len(), 725);
     sale.book(51);
     assert_eq!(sale.state.waiting.len(), 399);
 }
@@ -107,7 +107,7 @@ fn the_tail_of_a_hopeless_burst_is_refused_during_the_warm_up() {
     sale.book(201);
     assert!(sale.state.waiting.len() <= 1350);
     sale.book(1000);
-    assert_eq!(sale.admitted, Vec::from_iter(1..=599));
+    assert_eq!(sale.admitted, Vec::from_iter(1..=524));
 }
 
 #[test]
@@ -165,11 +165,19 @@ fn the_queue_shrinks_with_a_lasting_slowdown_but_not_with_a_dip() {
 fn waiters_outlast_a_short_stall_but_not_their_deadline() {
     let mut sale = Sale::after_a_burst(400);
     sale.book(100);
-    for (stall_s, waiting) in [(2, 200), (2, 0)] {
+    for (stall_s, waiting) in [(2, 275), (2, 0)] {
         sale.now += Duration::from_secs(stall_s);
         assert_eq!(sale.state.next_in_line(sale.now), None);
         assert_eq!(sale.state.waiting.len(), waiting);
     }
+}
+
+#[test]
+fn the_wait_counts_from_the_arrival_of_the_purchase() {
+    let mut sale = Sale::after_a_burst(10);
+    sale.state.join(11, sale.now, sale.now + WAIT_MAX / 2);
+    sale.state.release();
+    assert_eq!(sale.state.next_in_line(sale.now + WAIT_MAX), None);
 }
 
 #[test]
