@@ -27,8 +27,13 @@ import (
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
+	// By default, Go opens a connection for each waiting buyer and keeps only two, which slows the first second of a sale.
+	pool := http.DefaultTransport.(*http.Transport).Clone()
+	pool.MaxConnsPerHost = 256
+	pool.MaxIdleConnsPerHost = pool.MaxConnsPerHost
+	pool.MaxIdleConns = pool.MaxConnsPerHost
 	// The service responds to a purchase within 10 s. For a shorter timeout, lower its --queue-wait-ms.
-	transport := api.WithHTTPClient(&http.Client{Timeout: 12 * time.Second})
+	transport := api.WithHTTPClient(&http.Client{Transport: pool, Timeout: 12 * time.Second})
 	client := must(api.NewClientWithResponses(os.Args[1], transport, api.WithRequestEditorFn(authorize)))
 	events := receiveEvents(must(url.Parse(os.Args[2])).Host)
 

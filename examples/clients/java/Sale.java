@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import org.openapitools.client.ApiClient;
 import org.openapitools.client.ApiException;
@@ -28,6 +29,10 @@ import org.openapitools.client.model.*;
 public final class Sale {
     private static final int ATTEMPTS_MAX = 30;
     private static final ApiClient CLIENT = new ApiClient();
+    /** The JDK's client opens a connection for each concurrent request, which slows the first second of a sale. */
+    private static final Semaphore PURCHASE_CONNECTIONS = new Semaphore(256, true);
+    /** Each API object has its own connections, so all purchases share this one. */
+    private static CallerApi caller;
 
     public static void main(String[] args) throws Exception {
         String token = System.getenv("FLASHLOCK_OPERATOR_TOKEN");
@@ -35,6 +40,7 @@ public final class Sale {
         // The service responds to a purchase within 10 s. For a shorter timeout, lower its --queue-wait-ms.
         CLIENT.setReadTimeout(Duration.ofSeconds(12));
         CLIENT.setRequestInterceptor(request -> request.header("Authorization", "Bearer " + token));
+        caller = new CallerApi(CLIENT);
         BlockingQueue<OrderEvent> events = new LinkedBlockingQueue<>();
         HttpServer receiver = receiveEvents(URI.create(args[1]), events);
         try {
@@ -58,7 +64,7 @@ public final class Sale {
         System.out.println("queued: " + queued.getStatus());
         for (int poll = 0; poll < ATTEMPTS_MAX && queued.getStatus() == OrderState.ACCEPTED; poll++) {
             Thread.sleep(200);
-            queued = new CallerApi(CLIENT).readOrder(queued.getId(), "bob");
+            queued = caller.readOrder(queued.getId(), "bob");
         }
         System.out.println("polled: " + queued.getStatus());
 
@@ -77,13 +83,22 @@ public final class Sale {
         return new OperatorApi(CLIENT).createActivity(settings).getId();
     }
 
+    private static Order purchase(UUID activity, String key, PurchaseRequest cart) throws Exception {
+        PURCHASE_CONNECTIONS.acquire();
+        try {
+            return caller.purchase(activity, key, cart);
+        } finally {
+            PURCHASE_CONNECTIONS.release();
+        }
+    }
+
     /** Repeats the request with the same idempotency key until it is decided. */
     private static Order buy(UUID activity, String user) throws Exception {
         PurchaseRequest cart = new PurchaseRequest().userId(user).addLinesItem(new Line().sku("tea").quantity(1L));
         String key = UUID.randomUUID().toString();
         for (int attempt = 1; ; attempt++) {
             try {
-                return new CallerApi(CLIENT).purchase(activity, key, cart);
+                return purchase(activity, key, cart);
             } catch (ApiException error) {
                 boolean isUndecided = error.getCode() == 0 || error.getCode() >= 500
                         || error.getCode() == 408 || error.getCode() == 429;
