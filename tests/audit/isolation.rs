@@ -11,7 +11,17 @@ fn a_job_that_restocks_cancelled_orders_passes() {
 #[test]
 fn the_expiry_of_the_first_orders_is_no_finding() {
     let user = ("{{user}}", "{{trial_index}}:{{user}}");
-    audit_variant("expires-old-orders", &[user], "--only sequence", 0).assert_findings(&[]);
+    let run = audit_variant("expires-old-orders", &[user], "--strict --only sequence", 0);
+    run.assert_findings(&[]);
+    run.assert_prints("a trial could not be judged");
+}
+
+#[test]
+fn a_job_that_books_payments_passes_and_is_named_as_untested() {
+    let patient = ("recover_s = 3", "recover_s = 60");
+    let run = audit_variant("payment-job", &[patient], "--only sequence", 0);
+    run.assert_findings(&[]);
+    run.assert_prints("A background job that no trial held or failed");
 }
 
 #[test]

@@ -181,6 +181,23 @@ def restock_cancelled():
 
 DESIGNS["restock-job"] = Design(cancel=no_restock, job=restock_cancelled)
 
+
+def mark_paid(order):
+    with transaction() as tx:
+        if not tx.write("UPDATE orders SET state = 'paid' WHERE id = %s AND state = 'pending'", order):
+            raise Refused("not pending")
+
+
+def book_payments():
+    with transaction() as tx:
+        tx.write(
+            "WITH due AS (UPDATE orders SET state = 'booked' WHERE state = 'paid' RETURNING id)"
+            " INSERT INTO payment SELECT id FROM due"
+        )
+
+
+DESIGNS["payment-job"] = Design(pay=mark_paid, job=book_payments)
+
 memory = set()
 
 

@@ -278,6 +278,7 @@ impl Deployment {
     /// Kills `processes` if they are running, and waits until they are ready again. A start that hangs
     /// is repeated once, because it would use up the time of all remaining trials.
     pub(super) async fn restart(&self, processes: &[usize]) -> Result<(), String> {
+        let _cause = self.traffic.cause();
         let limit = (self.start_time * HUNG_AFTER_STARTS).max(HUNG_AFTER_MIN);
         if let Ok(result) = timeout(limit, self.restart_once(processes)).await {
             return result;

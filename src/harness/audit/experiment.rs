@@ -66,7 +66,7 @@ const REPEAT: Definition = Definition {
 const FAILURE: Definition = Definition {
     kind: Kind::Failure,
     flows: ALL_FLOWS,
-    // A purchase and its retry must leave a unit, so that no refusal explains a counter that is too low.
+    // After a purchase, a late buyer in each process can show that it still sells.
     stock: 3,
     weight: 2.0,
     ..PAIR

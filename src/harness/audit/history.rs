@@ -14,7 +14,9 @@ pub(super) use self::file::Writer;
 use super::trial::{Experiment, Flow, Position, Trial};
 
 /// The format of new histories. Those of 1bc9cdd have no number, and lack the fields with defaults.
-pub(super) const FORMAT: u32 = 4;
+pub(super) const FORMAT: u32 = 5;
+/// The last format whose audits waited for the counter only if a unit was to spare, and only before late buyers.
+pub(super) const FORMAT_2AE70DC: u32 = 4;
 /// The last format whose commands have no [`Access`], and whose faults met a stock of two.
 pub(super) const FORMAT_2451D25: u32 = 3;
 
@@ -22,6 +24,10 @@ pub(super) const FORMAT_2451D25: u32 = 3;
 pub(super) struct History {
     pub header: Header,
     pub observations: Vec<Observation>,
+    /// The runs that something else has spoiled, which their doubt names. Their trials ran again.
+    pub spoiled: Vec<Observation>,
+    /// The commands that the shop has sent without a request, and that are no position of any trial.
+    pub background: Vec<String>,
     /// Whether the run ended by itself, which includes reaching its time limit.
     pub is_finished: bool,
     pub damaged_lines: usize,
@@ -345,6 +351,8 @@ impl History {
         Self {
             header,
             observations: Vec::new(),
+            spoiled: Vec::new(),
+            background: Vec::new(),
             is_finished: false,
             damaged_lines: 0,
         }

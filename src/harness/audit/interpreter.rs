@@ -29,6 +29,7 @@ use super::trial::{Position, Trial};
 
 /// The pause before late buyers try again for a unit that nobody could buy.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
+const CHANGED_ORDERS: &str = "a job changed orders from before the trial";
 
 /// The limits of one run.
 #[derive(Clone, Copy)]
@@ -65,6 +66,8 @@ struct Run<'a> {
     pace: Pace,
     /// The buyers of a walk. `None` is the operator's place.
     walkers: RefCell<BTreeMap<Option<usize>, Walker<'a>>>,
+    /// Whether the reset has succeeded.
+    has_started: Cell<bool>,
     /// Whether the rest of the script is skipped.
     has_ended: Cell<bool>,
     observation: RefCell<Observation>,
@@ -100,6 +103,7 @@ pub(super) async fn run(
         behavior: &header.behavior,
         pace,
         walkers: RefCell::default(),
+        has_started: Cell::default(),
         has_ended: Cell::default(),
         observation: RefCell::new(Observation::new(trial.clone())),
         actors: RefCell::default(),
@@ -141,11 +145,18 @@ pub(super) async fn run(
     run.observation.borrow_mut().doubt =
         doubt.or(has_timed_out.then(|| "a request timed out".to_string()));
 
-    let is_suspect = run.observation.borrow().doubt.is_some()
-        || !invariant::violations(header, &run.observation.borrow()).is_empty();
-    let is_spoiled = is_suspect && testbed.drop_outdated_checkpoint().await;
+    let is_suspect = testbed.has_earlier_orders()
+        && (run.observation.borrow().doubt.is_some()
+            || !invariant::violations(header, &run.observation.borrow()).is_empty());
+    let have_rows_changed = is_suspect && testbed.have_earlier_rows_changed().await;
     let checked = timeout_at(pace.deadline, run.check_shop()).await;
-    if is_spoiled {
+    if have_rows_changed || (is_suspect && run.lacks_earlier_orders(began.elapsed()).await) {
+        let mut spoiled = run.observation.borrow().clone();
+        let doubts = spoiled.doubt.iter().map(String::as_str);
+        spoiled.doubt = Some(Vec::from_iter([CHANGED_ORDERS].into_iter().chain(doubts)).join("; "));
+        testbed.spoiled_run.replace(Some(spoiled));
+        // The job would change them again after each reset.
+        testbed.drop_earlier_orders();
         return Box::pin(self::run(testbed, header, trial, pace)).await;
     }
 
@@ -172,6 +183,7 @@ impl Run<'_> {
             Checkpoint::Warm
         };
         self.testbed.reset_to(checkpoint, trial.stock()).await?;
+        self.has_started.set(true);
         self.observation.borrow_mut().broken_before = self.testbed.broken_before();
         for operation in trial
             .script()

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use self::ledger::Ledger;
 use super::history::{
-    Answer, Books, Entry, EventKind, FORMAT_2451D25, Header, Observation, ReplyKind,
+    Answer, Books, Entry, EventKind, FORMAT_2AE70DC, FORMAT_2451D25, Header, Observation, ReplyKind,
 };
 use super::trial::{Experiment, Flow, MoveKind, Trial, Variant};
 
@@ -137,6 +137,17 @@ pub(super) fn violations(header: &Header, observation: &Observation) -> Vec<Viol
     symptoms.into_iter().map(classify).collect()
 }
 
+/// Returns what is wrong with the last books that a run has read, even if they may not be final.
+pub(super) fn of_books(header: &Header, observation: &Observation) -> Option<Symptom> {
+    if observation.trial.walk.is_some() {
+        return of_walk(header, observation);
+    }
+    let books = &observation.final_books.or(observation.books)?;
+    of_stock(observation, books)
+        .or(of_counter(header, observation, books))
+        .or(of_payments(observation, books))
+}
+
 /// Returns what is wrong with the books after the last entry of a walk, or with the result of its race.
 pub(super) fn of_walk(header: &Header, observation: &Observation) -> Option<Symptom> {
     if let Some(mismatch) = Ledger::of(header, observation).mismatch {
@@ -249,21 +260,38 @@ pub(super) fn of_stock(observation: &Observation, books: &Books) -> Option<Sympt
 /// Returns whether the books before the late buyers lack a change that a job may still make.
 pub(super) fn is_incomplete(observation: &Observation, books: &Books) -> bool {
     of_stock(observation, books) == Some(Symptom::MissingOrder)
+        || of_payments(observation, books).is_some()
         || lacks_unit(observation, books)
         || lacks_cancellation(observation, books)
 }
 
 /// A correct counter may fall with each refusal, so one at or below zero shows a loss only if the stock
-/// was ample for all buyers.
+/// was enough for all buyers.
 fn lacks_unit(observation: &Observation, books: &Books) -> bool {
+    let is_enough = demand(observation) <= observation.stock;
+    books.left.is_some_and(|left| {
+        (left > 0 || is_enough) && books.taken() + left.max(0) < observation.stock
+    })
+}
+
+/// Returns the units that the purchases before the late buyers have requested.
+fn demand(observation: &Observation) -> i64 {
     let purchases = observation
         .attempts
         .iter()
         .filter(|it| !it.is_late && it.flow == Flow::Purchase);
-    let is_ample = purchases.count() as i64 * observation.trial.units() < observation.stock;
-    books.left.is_some_and(|left| {
-        (left > 0 || is_ample) && books.taken() + left.max(0) < observation.stock
-    })
+    purchases.count() as i64 * observation.trial.units()
+}
+
+/// Like [`lacks_unit`], at the end of the one experiment that leaves its stock unsold.
+pub(super) fn lacks_unsold_unit(observation: &Observation, books: &Books) -> bool {
+    let have_all_won = observation
+        .attempts
+        .iter()
+        .all(|it| it.answer == Answer::Succeeded);
+    observation.trial.experiment == Experiment::CriticalSection
+        && have_all_won
+        && lacks_unit(observation, books)
 }
 
 fn lacks_cancellation(observation: &Observation, books: &Books) -> bool {
@@ -283,12 +311,20 @@ fn lacks_cancellation(observation: &Observation, books: &Books) -> bool {
 /// Finds a unit that the counter has lost, although late buyers could still buy it. Audits of 1bc9cdd
 /// did not wait for the counter to settle, so their histories are not checked for this.
 fn of_counter(header: &Header, observation: &Observation, last: &Books) -> Option<Symptom> {
+    if header.format > FORMAT_2AE70DC && lacks_unsold_unit(observation, last) {
+        return Some(Symptom::LostUnit);
+    }
     let has_waited = header.format > 0 && observation.attempts.iter().any(|it| it.is_late);
     let early = observation.books?;
     let stays_short = last.taken() + last.left? < observation.stock;
     let is_lasting = if header.format <= FORMAT_2451D25 {
         // These audits waited only for a positive counter.
         stays_short && early.left? > 0
+    } else if header.format == FORMAT_2AE70DC
+        && demand(observation) == observation.stock
+        && early.left? <= 0
+    {
+        stays_short
     } else {
         // A counter that stops at zero adds up again once everything is sold. So does one that is repaired
         // late, which only a promise rules out.

@@ -9,7 +9,7 @@ use super::buyer::Buyer;
 use super::cache::Key;
 use super::experiment::Kind;
 use super::file::step::{self, Step};
-use super::history::{Answer, Behavior, Effect, Lane, Role, Site};
+use super::history::{Answer, Behavior, Books, Effect, Lane, Role, Site};
 use super::testbed::{Checkpoint, Testbed};
 use super::trial::{Experiment, Flow, Line};
 
@@ -138,7 +138,7 @@ async fn refusal_at_checkout(testbed: &Testbed) -> Result<(), String> {
 async fn warm_up(testbed: &Testbed, flows: &[Flow], behavior: &mut Behavior) -> Result<(), String> {
     testbed.reset(WARM_UP_STOCK).await?;
     for &flow in flows {
-        let sold = testbed.books().await?.sold;
+        let before = testbed.books().await?;
         let started = Instant::now();
         let mut buyer = Buyer::rival(testbed, Lane::B as usize).await?;
         buyer.complete().await?;
@@ -158,16 +158,24 @@ async fn warm_up(testbed: &Testbed, flows: &[Flow], behavior: &mut Behavior) -> 
                     .to_string(),
             );
         }
-        testbed.wait_for_books(|books| books.sold > sold).await?;
+        // Work that is pending in the snapshot would be done again in each trial.
+        let is_booked = |books: &Books| {
+            books.sold > before.sold && (books.left.is_none() || books.left < before.left)
+        };
+        testbed.wait_for_books(is_booked).await?;
         let ordered = Instant::now();
         if flow != Flow::Purchase {
             buyer.begin(flow);
             buyer.complete().await?;
         }
-        // Work that is pending in the snapshot would be done again in each trial.
+        if flow == Flow::Pay && before.payments.is_some() {
+            testbed
+                .wait_for_books(|books| books.payments > before.payments)
+                .await?;
+        }
         if flow == Flow::Cancel {
             behavior.restocks = testbed
-                .wait_for_restock(WARM_UP_STOCK - sold, ordered)
+                .wait_for_restock(WARM_UP_STOCK - before.sold, ordered)
                 .await?;
         }
         testbed.wait_for_quiet().await;

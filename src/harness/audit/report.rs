@@ -1,5 +1,6 @@
 //! The report of `flashlock audit`.
 
+mod gaps;
 mod label;
 mod summary;
 mod timeline;

@@ -1,6 +1,7 @@
 //! The verdicts of a stored audit, which are also the contents of its `report.json`.
 
 mod estimate;
+pub(super) mod unjudged;
 pub(super) mod walk;
 
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use self::unjudged::Unjudged;
 use self::walk::{Coverage, Sequence};
 use super::critical_section::{self, CriticalSection};
 use super::finding::{self, Finding};
@@ -35,6 +37,13 @@ pub(crate) struct Audit {
     pub(super) is_finished: bool,
     pub(super) findings: Vec<FindingResult>,
     pub(super) experiments: Vec<ExperimentResult>,
+    pub(super) unjudged: Vec<Unjudged>,
+    pub(super) negative_counter: Option<i64>,
+    /// The commands that the shop sends without a request, and that no trial has held or failed.
+    pub(super) background: Vec<String>,
+    /// Whether the consumer of a purchase was seen to receive its message, but not to acknowledge it.
+    #[serde(skip)]
+    pub(super) lacks_acknowledgement: bool,
     pub(super) critical_section: Option<CriticalSection>,
     pub(super) walk: Option<Coverage>,
     #[serde(skip)]
@@ -172,12 +181,14 @@ impl Audit {
                     .sites
                     .values()
                     .any(|it| has_undelivered_message(it)));
+        let unjudged = Unjudged::all(history);
         let outcome = if has(Outcome::Violated) {
             Outcome::Violated
         } else if has(Outcome::Unknown)
             || !is_whole
             || !has_tested
-            || (header.is_strict && has_waiting_messages)
+            || (header.is_strict
+                && (has_waiting_messages || unjudged.iter().any(|it| it.is_unbalanced)))
         {
             Outcome::Unknown
         } else {
@@ -198,6 +209,11 @@ impl Audit {
             is_finished: history.is_finished,
             findings,
             experiments,
+            unjudged,
+            negative_counter: unjudged::negative_counter(history),
+            background: history.background.clone(),
+            lacks_acknowledgement: purchase.iter().any(|it| it.role == Role::Deliver)
+                && !header.behavior.acknowledges(),
             critical_section: critical_section::of(history),
             walk: Coverage::new(history),
             takes_stock_at_payment: header.stock_taken == Some(StockTaken::Payment),

@@ -60,7 +60,7 @@ pub(super) async fn run(
         runner.store(observation)?;
     }
     if planned == 0 {
-        return runner.writer.finish();
+        return runner.finish();
     }
 
     let progress = Progress::start(text!("progress-trials"), planned);
@@ -81,12 +81,24 @@ pub(super) async fn run(
         progress.advance_within(runner.remaining(), 0);
     }
     progress.finish();
-    runner.writer.finish()
+    runner.finish()
 }
 
 impl Runner<'_> {
     fn remaining(&self) -> Duration {
         self.pace.deadline.saturating_duration_since(Instant::now())
+    }
+
+    fn finish(self) -> io::Result<()> {
+        let planned = self.writer.history.header.planned.iter();
+        let held =
+            BTreeSet::from_iter(planned.filter_map(|it| it.position.as_ref()?.command.as_ref()));
+        let mut background = self.testbed.traffic.background();
+        background.retain(|it| !held.contains(&it.shape));
+        let texts = background
+            .iter()
+            .map(|it| self.testbed.secrets.mask(&it.text));
+        self.writer.finish(texts.collect())
     }
 
     fn can_continue(&self) -> bool {
@@ -177,6 +189,9 @@ impl Runner<'_> {
 
     /// Masks and stores a run. Only a trial with a violation keeps its commands, which can be thousands.
     fn store(&mut self, mut observation: Observation) -> io::Result<()> {
+        if let Some(spoiled) = self.testbed.spoiled_run.take() {
+            self.writer.add_spoiled(spoiled)?;
+        }
         observation.ended_s = self.started.elapsed().as_secs_f64();
         if invariant::violations(&self.writer.history.header, &observation).is_empty() {
             observation.events.retain(|event| event.command().is_none());

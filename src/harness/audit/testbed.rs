@@ -23,7 +23,7 @@ use super::deployment::Deployment;
 use super::file::ShopFile;
 use super::file::step::{Action, Query};
 use super::file::template::ENV_PREFIX;
-use super::history::KeptMessages;
+use super::history::{KeptMessages, Observation};
 use super::logs::Logs;
 use super::secrets::Secrets;
 use super::statement::shorten;
@@ -57,6 +57,8 @@ pub(super) struct Testbed {
     /// The process that has refused a purchase which had to succeed.
     pub refusing_process: Cell<Option<usize>>,
     pub kept_messages: RefCell<Option<KeptMessages>>,
+    /// The run in which a job has changed the orders of the first purchases, until it is stored.
+    pub spoiled_run: RefCell<Option<Observation>>,
     /// The time that requests have waited for the shop's rate limit.
     pub throttled: Cell<Duration>,
     /// The database sessions that wait for a lock while the shop is idle.
@@ -166,6 +168,7 @@ impl Testbed {
             sold_out: RefCell::default(),
             refusing_process: Cell::default(),
             kept_messages: RefCell::default(),
+            spoiled_run: RefCell::default(),
             restored: Cell::default(),
             latest_checkpoint: Cell::new(Checkpoint::Warm),
             throttled: Cell::default(),

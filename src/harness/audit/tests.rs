@@ -60,6 +60,8 @@ fn audit(observations: Vec<Observation>, configure: fn(&mut Header)) -> Audit {
     header.experiments.dedup();
     configure(&mut header);
     Audit::new(&History {
+        spoiled: Vec::new(),
+        background: Vec::new(),
         header,
         observations,
         is_finished: true,

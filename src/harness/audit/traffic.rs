@@ -1,5 +1,6 @@
 //! Records the commands of the shop's processes, and tells when they have finished their work.
 
+mod background;
 mod breakpoint;
 mod consumers;
 mod observer;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use self::background::Background;
 use self::breakpoint::Breakpoint;
 pub(super) use self::breakpoint::Hold;
 use self::consumers::Consumers;
@@ -65,6 +67,7 @@ struct State {
     transactions: HashMap<u64, Transaction>,
     vocabulary: Vocabulary,
     consumers: Consumers,
+    background: Background,
     has_consumer: bool,
     breakpoint: Option<Breakpoint>,
 }
@@ -88,6 +91,7 @@ impl Traffic {
             transactions: HashMap::new(),
             vocabulary: Vocabulary::default(),
             consumers: Consumers::default(),
+            background: Background::default(),
             has_consumer: false,
             breakpoint: None,
         })))
@@ -232,6 +236,7 @@ impl State {
         round_trips: u32,
     ) -> Option<u32> {
         self.vocabulary.apply(statement);
+        self.note_if_background(statement);
         let is_idle = self.vocabulary.idle_shapes.contains(&statement.shape);
         self.transactions
             .entry(connection)

@@ -19,6 +19,8 @@ const FILE: &str = "history.ndjson";
 enum Line {
     Header(Box<Header>),
     Trial(Box<Observation>),
+    Spoiled(Box<Observation>),
+    Background(Vec<String>),
     End,
 }
 
@@ -50,6 +52,8 @@ impl History {
         for line in lines.values() {
             match line {
                 Ok(Line::Trial(observation)) => history.observations.push(*observation),
+                Ok(Line::Spoiled(observation)) => history.spoiled.push(*observation),
+                Ok(Line::Background(commands)) => history.background = commands,
                 Ok(Line::End) => history.is_finished = true,
                 Ok(Line::Header(_)) | Err(Damaged) => history.damaged_lines += 1,
             }
@@ -75,7 +79,20 @@ impl Writer {
         Ok(())
     }
 
-    pub(in crate::harness::audit) fn finish(mut self) -> io::Result<()> {
+    /// Stores a run without its timeline, which no report shows.
+    pub(in crate::harness::audit) fn add_spoiled(
+        &mut self,
+        mut observation: Observation,
+    ) -> io::Result<()> {
+        observation.events.clear();
+        observation.repetition = None;
+        self.write(&Line::Spoiled(Box::new(observation)))
+    }
+
+    pub(in crate::harness::audit) fn finish(mut self, background: Vec<String>) -> io::Result<()> {
+        if !background.is_empty() {
+            self.write(&Line::Background(background))?;
+        }
         self.write(&Line::End)
     }
 

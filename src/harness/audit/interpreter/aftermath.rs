@@ -116,7 +116,9 @@ impl Run<'_> {
         match invariant::of_stock(&observation, books) {
             _ if self.is_stuck() => true,
             None | Some(Symptom::Stranded) => {
-                invariant::of_payments(&observation, books).is_none() || !self.behavior.has_consumer
+                let is_complete = invariant::of_payments(&observation, books).is_none()
+                    && !invariant::lacks_unsold_unit(&observation, books);
+                is_complete || recovering_since.elapsed() > self.testbed.patience() + RETRY_DELAY
             }
             Some(Symptom::Oversold) => !self.behavior.is_queued,
             Some(Symptom::MissingOrder) => {

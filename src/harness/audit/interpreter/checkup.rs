@@ -1,7 +1,12 @@
 //! Ends a trial with a working shop, so that the next one is not blamed for its fault.
 
+use std::time::Duration;
+
+use tokio::time::timeout_at;
+
 use super::Run;
-use crate::harness::audit::history::Answer;
+use crate::harness::audit::history::{Answer, Role};
+use crate::harness::audit::invariant::Symptom;
 use crate::harness::audit::trial::Flow;
 use crate::harness::audit::{health, invariant};
 
@@ -18,6 +23,27 @@ impl Run<'_> {
             health::repair(self.testbed, self.behavior).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether the orders that this trial misses can be earlier ones, which a job has ended. If
+    /// the books do not show that, the shop is watched without buyers for the trial's `duration`.
+    pub(super) async fn lacks_earlier_orders(&self, duration: Duration) -> bool {
+        let observation = self.observation.borrow().clone();
+        let mut readings = observation.books.iter().chain(&observation.final_books);
+        if readings.any(|books| books.sold < 0) {
+            return true;
+        }
+
+        let may_be_explained = !self.has_started.get()
+            || invariant::of_books(self.header, &observation) == Some(Symptom::MissingOrder);
+        let has_jobs = self
+            .testbed
+            .traffic
+            .background()
+            .iter()
+            .any(|it| it.touches_books || it.role == Role::Redis);
+        let watch = self.testbed.do_earlier_orders_end(duration);
+        may_be_explained && has_jobs && timeout_at(self.pace.deadline, watch).await == Ok(true)
     }
 
     async fn lasting_problem(&self) -> Option<String> {

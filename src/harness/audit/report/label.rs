@@ -67,6 +67,9 @@ pub(super) fn verdict(audit: &Audit, result: &ExperimentResult) -> Text {
             Experiment::SecondOrder => text!("audit-needs-promise"),
             Experiment::SecondTab => text!("audit-needs-cart"),
             Experiment::Lease => text!("audit-needs-lease"),
+            Experiment::Redelivery if audit.lacks_acknowledgement => {
+                text!("audit-needs-acknowledgement")
+            }
             Experiment::Redelivery | Experiment::Restart => text!("audit-needs-queue"),
             name if name.kind() == Kind::Pair && audit.takes_stock_at_payment => {
                 text!("audit-raced-as-actions")

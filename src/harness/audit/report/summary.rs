@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{course, label, replay_command, walk};
+use super::{course, gaps, label, replay_command, walk};
 use crate::harness::audit::critical_section::CriticalSection;
 use crate::harness::audit::invariant::Severity;
 use crate::harness::audit::results::{Audit, ExperimentResult, Verdict};
@@ -15,6 +15,14 @@ use crate::harness::text::{Text, text};
 /// The summary explains the first finding, gives the remedy of these many, and only names the others.
 const REMEDIES_MAX: usize = 3;
 const HEADLINES_MAX: usize = 6;
+/// The verdicts of the experiments that apply, with the most serious first.
+const VERDICTS: [Verdict; 5] = [
+    Verdict::Defect,
+    Verdict::Inconclusive,
+    Verdict::Limit,
+    Verdict::Warning,
+    Verdict::Pass,
+];
 
 pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
     let total =
@@ -36,7 +44,19 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
         seconds = format!("{:.0}", audit.seconds)
     );
 
-    let mut notes = verdicts(audit);
+    let mut notes = verdicts(audit, &VERDICTS);
+    // A run with a defect needs its screen for the findings. The report's table has every experiment.
+    if audit.outcome != Outcome::Violated {
+        let uncovered = [
+            verdicts(audit, &[Verdict::NotApplicable]),
+            gaps::unexercised(audit),
+        ]
+        .concat();
+        notes.extend((!uncovered.is_empty()).then(|| text!("audit-not-covered")));
+        notes.extend(uncovered);
+    } else {
+        notes.extend(gaps::unjudged(audit));
+    }
     let untested = total(|it| it.untested);
     notes.extend((untested > 0).then(|| text!("audit-untested", count = untested)));
     notes.extend(audit.walk.iter().flat_map(walk::notes));
@@ -70,8 +90,14 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
 fn conclusions(audit: &Audit) -> Vec<Conclusion> {
     let mut conclusions = match audit.outcome {
         Outcome::Violated => Vec::new(),
-        Outcome::Held => vec![Conclusion::new(passing_headline(audit), Vec::new())],
-        _ => vec![Conclusion::new(text!("audit-inconclusive"), Vec::new())],
+        Outcome::Held => vec![Conclusion::new(
+            passing_headline(audit),
+            gaps::unjudged(audit),
+        )],
+        _ => vec![Conclusion::new(
+            text!("audit-inconclusive"),
+            gaps::unjudged(audit),
+        )],
     };
     for (index, finding) in audit.findings.iter().enumerate().take(HEADLINES_MAX) {
         let reasons = match index {
@@ -131,6 +157,7 @@ fn passing_headline(audit: &Audit) -> Text {
             .then(|| text!("audit-untested-actions", names = Text::List(untested))),
     );
     reservations.extend(unraced(audit));
+    reservations.extend((!audit.unjudged.is_empty()).then(|| text!("audit-has-unjudged")));
     let has_untested_queue = audit.has_untested_messages
         || !audit.silent_queues.is_empty()
         || audit.kept_messages.is_some();
@@ -205,26 +232,10 @@ fn finding_names(audit: &Audit) -> impl Iterator<Item = Text> {
 }
 
 /// Returns one line for each verdict, with the experiments that have it.
-fn verdicts(audit: &Audit) -> Vec<Text> {
-    let order = [
-        Verdict::Defect,
-        Verdict::Inconclusive,
-        Verdict::Limit,
-        Verdict::Warning,
-        Verdict::Pass,
-        Verdict::NotApplicable,
-    ];
+fn verdicts(audit: &Audit, order: &[Verdict]) -> Vec<Text> {
     let mut groups: Vec<(&str, Text, Vec<Text>)> = Vec::new();
-    for verdict in order {
+    for &verdict in order {
         for result in audit.experiments.iter().filter(|it| it.verdict == verdict) {
-            // Most files have no use for these.
-            let is_optional = matches!(
-                result.name,
-                Experiment::SecondOrder | Experiment::SecondTab | Experiment::Actions
-            );
-            if is_optional && verdict == Verdict::NotApplicable {
-                continue;
-            }
             let mut words = label::verdict(audit, result);
             let mut name = label::experiment(result.name);
             if result.is_partial_pass() {

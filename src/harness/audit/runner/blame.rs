@@ -88,6 +88,9 @@ impl Runner<'_> {
         let has_oversold = self.symptoms(&first).any(|it| it == Symptom::Oversold);
         if has_oversold || !(first.follows_faults && self.blame.is_late_effect[&symptom]) {
             self.store(first)?;
+        } else if invariant::of_books(&self.writer.history.header, &first).is_some() {
+            first.doubt = Some("an earlier fault had broken the shop".to_string());
+            self.writer.add_spoiled(first)?;
         }
         Ok(second)
     }

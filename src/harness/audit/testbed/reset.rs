@@ -77,25 +77,42 @@ impl Testbed {
         self.open_books(stock).await
     }
 
-    /// Returns whether a job has changed the orders of the first purchases during this trial, as when they
-    /// expire. It would do so after each reset, so all later trials start without those orders.
-    pub(in crate::harness::audit) async fn drop_outdated_checkpoint(&self) -> bool {
-        let snapshots = self.snapshots.lock().await;
-        let (Some(Checkpoint::Warm), Some(database)) = (self.restored.take(), &self.database)
-        else {
+    /// Returns whether the current trial has started with the orders of the first purchases.
+    pub(in crate::harness::audit) fn has_earlier_orders(&self) -> bool {
+        self.restored.get() == Some(Checkpoint::Warm)
+    }
+
+    /// Makes all later trials start without those orders.
+    pub(in crate::harness::audit) fn drop_earlier_orders(&self) {
+        self.restored.take();
+        self.latest_checkpoint.set(Checkpoint::Unused);
+    }
+
+    /// Returns whether a row of those orders has changed during the current trial.
+    pub(in crate::harness::audit) async fn have_earlier_rows_changed(&self) -> bool {
+        let Some(database) = &self.database else {
             return false;
         };
+        let snapshots = self.snapshots.lock().await;
         let [(unused, _), (warm, _)] =
             [Checkpoint::Unused, Checkpoint::Warm].map(|it| &snapshots[&it]);
         let names = self.traffic.vocabulary(|it| it.order_names());
-        let is_outdated = warm
-            .has_changed_rows(database, &names, unused, WARM_ORDERS_MIN)
+        warm.has_changed_rows(database, &names, unused, WARM_ORDERS_MIN)
             .await
-            == Ok(true);
-        if is_outdated {
-            self.latest_checkpoint.set(Checkpoint::Unused);
+            == Ok(true)
+    }
+
+    /// Restores those orders, and returns whether one of them leaves the books within `limit` although
+    /// nobody buys. This does not depend on how the shop records the end of an order.
+    pub(in crate::harness::audit) async fn do_earlier_orders_end(&self, limit: Duration) -> bool {
+        // The job can also run during a reset, which then fails.
+        for _ in 0..ROUNDS_MAX {
+            if self.reset(1).await.is_ok() {
+                let books = self.wait_for_books_until(Instant::now() + limit, |it| it.sold < 0);
+                return books.await.is_ok_and(|it| it.sold < 0);
+            }
         }
-        is_outdated
+        false
     }
 
     /// Notes the messages that stay unacknowledged after the undisturbed flows that began at `since`.

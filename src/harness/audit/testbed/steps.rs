@@ -48,6 +48,7 @@ impl Testbed {
             .request()
             .ok_or_else(|| located("expected an HTTP step".to_string()))?;
         let started = Instant::now();
+        let _cause = self.traffic.cause();
         let mut backoff = FIRST_BACKOFF;
         loop {
             let exchange = self
@@ -201,6 +202,7 @@ impl Testbed {
         variables: &Variables,
         database: Option<&Database>,
     ) -> Result<Output, String> {
+        let _cause = matches!(action, Action::Shell(_)).then(|| self.traffic.cause());
         match (action, database, self.cache(), &self.deployment) {
             (Action::Sql(text), Some(database), ..) => {
                 let sql = quoting::sql(text, variables, database.product)?;

@@ -36,12 +36,20 @@ struct Case {
     stock: i64,
     stock_taken: Option<StockTaken>,
     walk: String,
+    /// The books of an earlier run, in which a job changed other orders or a request timed out.
+    spoiled: Option<String>,
+    timed_out: Option<String>,
+    background: Vec<String>,
+    not_applicable: Vec<Experiment>,
+    /// The outcome under `--strict`.
+    strict: Option<String>,
 }
 
 impl Case {
     fn audit(&self) -> Audit {
         let mut header = Header {
             format: FORMAT,
+            is_strict: self.strict.is_some(),
             promises: self.promises,
             stock_taken: self.stock_taken,
             ..Header::default()
@@ -55,11 +63,26 @@ impl Case {
             None => self.walk(),
         };
         header.experiments = vec![observation.trial.experiment];
+        header.experiments.extend(&self.not_applicable);
         header.planned = vec![observation.trial.clone()];
         // The checks may rely only on what a history stores.
-        let stored = serde_json::from_value(serde_json::to_value(observation).unwrap()).unwrap();
+        let stored: Observation =
+            serde_json::from_value(serde_json::to_value(observation).unwrap()).unwrap();
+        let earlier = |books: &Option<String>, doubt: &str| {
+            Vec::from_iter(books.as_deref().map(|books| Observation {
+                final_books: Some(notation::books(books)),
+                doubt: Some(doubt.to_string()),
+                ..stored.clone()
+            }))
+        };
         Audit::new(&History {
-            observations: vec![stored; 2],
+            observations: [
+                earlier(&self.timed_out, "a request timed out"),
+                vec![stored.clone(); 2],
+            ]
+            .concat(),
+            spoiled: earlier(&self.spoiled, "a job changed orders"),
+            background: self.background.clone(),
             is_finished: true,
             ..History::new(header)
         })
@@ -166,8 +189,12 @@ fn assert_expected_findings(file: &str) {
                 .join(" ")
         }));
         let summary = super::coverage::summary(&audit);
-        if findings != case.findings || !summary.contains(&case.shows) {
-            wrong.push(format!("{name}: {findings:?}\n{summary}"));
+        let outcome = format!("{:?}", audit.outcome);
+        if findings != case.findings
+            || case.strict.is_some_and(|it| it != outcome)
+            || !summary.contains(&case.shows)
+        {
+            wrong.push(format!("{name}: {outcome}, {findings:?}\n{summary}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
@@ -181,6 +208,11 @@ fn each_timeline_has_its_findings() {
 #[test]
 fn each_walk_has_its_findings() {
     assert_expected_findings(WALKS);
+}
+
+#[test]
+fn nothing_that_was_seen_or_skipped_is_hidden() {
+    assert_expected_findings(include_str!("gaps.toml"));
 }
 
 #[test]
