@@ -1,8 +1,8 @@
 //! Admission control for bookings: the purchases that can be booked in time wait in order of
 //! arrival, and the others are refused before they have any effect.
 //!
-//! A purchase needs a slot to reserve units and to join a batch. The slots hold only a
-//! fraction of a second of bookings, so that their purchases meet their deadlines.
+//! A purchase needs a slot to reserve units and to join a batch. The slots hold at most one second
+//! of bookings, so a reservation is booked long before it counts as abandoned.
 
 mod state;
 

@@ -14,11 +14,8 @@ use crate::service::app::batch::{QUEUE_MAX, WAIT_MAX};
 /// The rate is the number of bookings within this time. A window without any is a stall, which says
 /// nothing about the rate at which the sale will resume.
 const WINDOW: Duration = Duration::from_secs(1);
-/// There is one slot for this many bookings in a window. A purchase that receives its slot at the last
-/// moment then needs half of the time that is left until its deadline.
-const BOOKINGS_PER_SLOT: usize = 4;
-/// The share of the longest wait that the waiting work may fill. The margin lets the rate fall
-/// without failing the purchases that have already waited.
+/// The share of the longest wait that the waiting work may fill. The slots hold the rest, so that
+/// a full queue is booked before its deadlines.
 const WAITING_SHARE: f64 = 0.8;
 /// A spike books slowly for this long, while its connections are opened. Refusals at that rate would
 /// take the processor from a sale that is about to keep up, and their retries would keep it slow.
@@ -185,8 +182,9 @@ impl<W> State<W> {
     }
 
     fn has_free_slot(&self) -> bool {
-        self.slots_taken
-            < (self.bookings.len() / BOOKINGS_PER_SLOT).clamp(self.slots_min, QUEUE_MAX / 2)
+        let windows = (1.0 - WAITING_SHARE) * self.wait_max.div_duration_f64(WINDOW);
+        let slots = (self.bookings.len() as f64 * windows).round() as usize;
+        self.slots_taken < slots.clamp(self.slots_min, QUEUE_MAX / 2)
     }
 
     /// Until the rate is known, only the queue's size and the longest wait refuse anybody. During the

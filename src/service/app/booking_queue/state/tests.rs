@@ -96,7 +96,7 @@ fn a_slow_start_refuses_nobody() {
 fn a_moderate_overload_is_shed_after_the_warm_up() {
     let mut sale = Sale::after_a_burst(1000);
     sale.book(250);
-    assert_eq!(sale.state.waiting.len(), 725);
+    assert_eq!(sale.state.waiting.len(), 650);
     sale.book(51);
     assert_eq!(sale.state.waiting.len(), 399);
 }
@@ -107,7 +107,7 @@ fn the_tail_of_a_hopeless_burst_is_refused_during_the_warm_up() {
     sale.book(201);
     assert!(sale.state.waiting.len() <= 1350);
     sale.book(1000);
-    assert_eq!(sale.admitted, Vec::from_iter(1..=524));
+    assert_eq!(sale.admitted, Vec::from_iter(1..=599));
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn the_queue_shrinks_with_a_lasting_slowdown_but_not_with_a_dip() {
 fn waiters_outlast_a_short_stall_but_not_their_deadline() {
     let mut sale = Sale::after_a_burst(400);
     sale.book(100);
-    for (stall_s, waiting) in [(2, 275), (2, 0)] {
+    for (stall_s, waiting) in [(2, 200), (2, 0)] {
         sale.now += Duration::from_secs(stall_s);
         assert_eq!(sale.state.next_in_line(sale.now), None);
         assert_eq!(sale.state.waiting.len(), waiting);
