@@ -76,8 +76,10 @@ mod alone {
         ] {
             let shop = &Shop::open(database, 2, "--without-jobs").await;
             let activity = &shop
-                .create(strategy, &[("C#", 1)], json!({"booking": booking}))
+                .create(strategy, &[("C#", 2)], json!({"booking": booking}))
                 .await;
+            // While additions keep a new shard from loading its script, purchases bypass the gate.
+            assert!(shop.buy(0, activity, "first", "1", "C#").await.status < 300);
             join_all((0..8).map(async |client| {
                 for round in 0..10 {
                     let key = &format!("{client}-{round}");
