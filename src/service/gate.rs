@@ -50,6 +50,8 @@ pub use self::{
     reconcile_shard as heal_share, shard as share,
 };
 
+/// An older reservation is abandoned: its process has died, or never received the reply from Redis.
+const ORPHAN_AGE_MS: i64 = 3000;
 /// The most reservations that an activity may have, apart from those that wait in its queue.
 /// Reconciliation reads them all.
 pub const HOLDS_MAX: i64 = 4_000;

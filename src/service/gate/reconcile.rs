@@ -30,14 +30,12 @@ use uuid::Uuid;
 
 use super::restock::{self, CountUpdate, NewCount, UpdateResult};
 use super::snapshot::{self, Contents, Hold, Snapshot};
-use super::{Gate, Queue, Totals, is_out_of_memory, key};
+use super::{Gate, ORPHAN_AGE_MS, Queue, Totals, is_out_of_memory, key};
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
 use crate::service::store::{GateSource, GateView, READER_VERSION, Store};
 
-/// An older reservation is abandoned: its process has died, or never received the reply from Redis.
-pub(super) const ORPHAN_AGE_MS: i64 = 3000;
 /// The lease on reconciling a shard is slightly shorter than the job's interval.
 const LEASE_MS: u64 = 900;
 

@@ -5,8 +5,7 @@ use std::time::Instant;
 
 use redis::{RedisResult, Script};
 
-use super::reconcile::ORPHAN_AGE_MS;
-use super::{Gate, field, log_failure};
+use super::{Gate, ORPHAN_AGE_MS, field, log_failure};
 use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
 
