@@ -45,7 +45,6 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
     );
 
     let mut notes = verdicts(audit, &VERDICTS);
-    // A run with a defect needs its screen for the findings. The report's table has every experiment.
     if audit.outcome != Outcome::Violated {
         let uncovered = [
             verdicts(audit, &[Verdict::NotApplicable]),
@@ -55,6 +54,7 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
         notes.extend((!uncovered.is_empty()).then(|| text!("audit-not-covered")));
         notes.extend(uncovered);
     } else {
+        notes.extend(verdicts(audit, &[Verdict::NotApplicable]));
         notes.extend(gaps::unjudged(audit));
     }
     let untested = total(|it| it.untested);
@@ -236,6 +236,17 @@ fn verdicts(audit: &Audit, order: &[Verdict]) -> Vec<Text> {
     let mut groups: Vec<(&str, Text, Vec<Text>)> = Vec::new();
     for &verdict in order {
         for result in audit.experiments.iter().filter(|it| it.verdict == verdict) {
+            // A failed run needs its screen for the findings, and most files have no use for these.
+            let is_optional = matches!(
+                result.name,
+                Experiment::SecondOrder | Experiment::SecondTab | Experiment::Actions
+            );
+            if is_optional
+                && verdict == Verdict::NotApplicable
+                && audit.outcome == Outcome::Violated
+            {
+                continue;
+            }
             let mut words = label::verdict(audit, result);
             let mut name = label::experiment(result.name);
             if result.is_partial_pass() {
