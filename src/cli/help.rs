@@ -11,7 +11,7 @@ Examples:
 
 pub(super) const COMPARE: &str = "\
 Examples:
-  flashlock compare                               # about 6 minutes
+  flashlock compare                               # 7 to 9 minutes
   flashlock compare --database mysql --rtt-ms 2   # your database and your network
   flashlock compare --replicated                  # with replicas, and through failures
   flashlock compare --requirements sale.toml      # your own sale

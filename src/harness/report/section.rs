@@ -1,5 +1,6 @@
 //! Selects and orders the sections of a report.
 
+mod answer;
 mod decision;
 mod designs;
 mod explanation;
@@ -90,8 +91,8 @@ fn performance_sections(run: &Run) -> Vec<Section> {
         return own_sale::details(run).into_iter().collect();
     }
     let sections = [
-        overview::chart(run, Field::Unbatched),
-        overview::chart(run, Field::Batched),
+        overview::chart(run, Field::Batched)
+            .filter(|_| overview::main_field(run) != Field::Batched),
         ordinary::section(run),
         ordinary::designs(run),
         performance::database_cost(run),

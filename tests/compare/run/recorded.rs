@@ -400,6 +400,10 @@ fn a_chart_states_its_conditions_and_the_rate_of_its_table() {
     let report = run.json();
     for chart in run.charts() {
         assert!(chart.contains("PostgreSQL"), "{chart}");
+        assert!(
+            !chart.contains("var(") && chart.contains("fill: #9dbbe0"),
+            "{chart}"
+        );
     }
 
     let rate = report["results"][1]["figures"]["selling_rate_per_s"]["value"]

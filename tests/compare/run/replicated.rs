@@ -77,8 +77,6 @@ fn a_replicated_run_waits_for_its_standby_and_measures_every_outage() {
         "synchronous standby",
         "measured commit",
         "% failed",
-        "✗ stalled holder",
-        "✓ no (faults run: 5)",
         "✗ oversold ✓ safe",
         "lock.ttl_ms, 10 s",
         "holder killed holder frozen node killed node frozen",
@@ -86,6 +84,11 @@ fn a_replicated_run_waits_for_its_standby_and_measures_every_outage() {
         "down-after-milliseconds, 5 s",
     ] {
         assert!(output.contains(part), "{part}: {output}");
+    }
+    assert!(!output.contains("not run"), "{output}");
+    let markdown = fs::read_to_string(out.path().join("report.md")).unwrap();
+    for part in ["✗ stalled holder", "✓ no (faults run: 5)"] {
+        assert!(markdown.contains(part), "{part}: {markdown}");
     }
     for file in ["charts/node-loss.svg", "charts/node-freeze.svg"] {
         let chart = fs::read_to_string(out.path().join(file)).unwrap();

@@ -254,6 +254,45 @@ impl Report {
 }
 
 #[test]
+fn the_report_opens_with_a_conclusion_that_follows_its_figures_and_then_a_chart() {
+    for (lock_ms, headline, ratio) in [
+        (20.0, "You do not need a lock", "4.0 times"),
+        (2.5, "A lock was faster", "0.5 times"),
+    ] {
+        let dir = ten_blocks(5.0, 1);
+        for (lock, ms) in [("etcd", lock_ms), ("redis-set-nx", 40.0)] {
+            Sale::sold_out(lock)
+                .with_guard("fence")
+                .with_ms_per_order(ms)
+                .write_ten_blocks(dir.path());
+        }
+        let markdown = Report::new(dir.path(), Language::En).markdown;
+        let mut rest = markdown.as_str();
+        for part in [
+            headline,
+            ratio,
+            "etcd was the fastest",
+            "charts/throughput.svg",
+            "| Distributed lock",
+            "| redis-set-nx",
+            "| Alternative",
+            "| db-conditional-update",
+            "unprotected control",
+        ] {
+            rest = rest
+                .split_once(part)
+                .unwrap_or_else(|| panic!("{part}: {markdown}"))
+                .1;
+        }
+    }
+    let markdown = Report::new(ten_blocks(5.0, 1).path(), Language::En).markdown;
+    assert!(
+        markdown.contains("does not show whether to use a lock"),
+        "{markdown}"
+    );
+}
+
+#[test]
 fn a_run_is_valid_only_if_the_control_oversells_in_every_trial() {
     let safe = Sale::sold_out("db-version");
     let control = Sale::oversold("no-lock");

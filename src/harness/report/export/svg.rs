@@ -12,6 +12,7 @@ use crate::harness::document::{Chart, Plot};
 use crate::harness::text::{Language, Text};
 use crate::service::console::CHART_STYLE;
 
+const DARK_THEME: &str = "@media screen and (prefers-color-scheme: dark)";
 const LINE_HEIGHT: f64 = 18.0;
 /// SVG cannot wrap text, so lines are broken for the mean character width of a wide font.
 const CHARACTER_WIDTH: f64 = 7.2;
@@ -32,7 +33,40 @@ pub(in crate::harness::report) fn inline(chart: &Chart, language: Language) -> S
 
 /// Renders a chart as a self-contained file.
 pub(in crate::harness::report) fn file(chart: &Chart, language: Language) -> String {
-    render(chart, &format!("<style>{CHART_STYLE}</style>\n"), language)
+    let background = "<rect class='page' width='100%' height='100%'/>";
+    render(
+        chart,
+        &format!("<style>\n{}</style>\n{background}\n", plain_style()),
+        language,
+    )
+}
+
+/// Returns [`CHART_STYLE`] without its variables, which librsvg and word processors do not resolve.
+fn plain_style() -> String {
+    let (light, dark) = CHART_STYLE
+        .split_once(DARK_THEME)
+        .unwrap_or((CHART_STYLE, ""));
+    let rules = || {
+        CHART_STYLE
+            .split_inclusive('\n')
+            .filter(|line| line.starts_with(".chart"))
+    };
+    let themed = rules().filter(|rule| rule.contains("var("));
+    format!(
+        "{}{DARK_THEME} {{\n{}}}\n",
+        resolve(rules().collect(), light),
+        resolve(themed.collect(), dark)
+    )
+}
+
+/// Replaces each variable in `rules` with the value that `theme` declares.
+fn resolve(rules: String, theme: &str) -> String {
+    let variables = theme
+        .lines()
+        .filter_map(|line| line.trim().strip_suffix(';')?.split_once(": "));
+    variables.fold(rules, |rules, (name, value)| {
+        rules.replace(&format!("var({name})"), value)
+    })
 }
 
 fn render(chart: &Chart, style: &str, language: Language) -> String {

@@ -1,6 +1,6 @@
 //! Renders the summary and the full tables for the terminal.
 
-use comfy_table::ContentArrangement;
+use comfy_table::{ColumnConstraint, ContentArrangement};
 
 use crate::harness::document::{Cell, Document, Section, Summary, Table};
 use crate::harness::text::{Language, Text, text};
@@ -8,6 +8,7 @@ use crate::harness::text::{Language, Text, text};
 /// A `comfy_table` preset whose only border is a rule under the headings.
 const BORDERS: &str = "     ──            ";
 const WIDTH: u16 = 100;
+const NAME_WIDTH_MAX: usize = 24;
 const FULL_TABLE_WIDTH: u16 = 160;
 /// A table with more data columns is split, so that names and numbers do not wrap.
 const COLUMNS_MAX: usize = 5;
@@ -43,7 +44,7 @@ fn summary_with_rows(summary: &Summary, shown: &[usize], language: Language) -> 
                 output += &table_part(headings, rows, columns, WIDTH, language);
             }
         }
-        if !conclusion.tables.is_empty() {
+        if !conclusion.tables.is_empty() || conclusion.chart.is_some() {
             output.push('\n');
         }
         for note in &conclusion.notes {
@@ -166,6 +167,14 @@ fn table_part(
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 1));
+    }
+    // A name such as db-conditional-update would otherwise be broken to make room for sentences.
+    let is_name = |row: &Vec<Cell>| {
+        let label = row[0].render(language);
+        label.len() <= NAME_WIDTH_MAX && !label.contains(' ')
+    };
+    if let Some(labels) = table.column_mut(0).filter(|_| rows.iter().all(is_name)) {
+        labels.set_constraint(ColumnConstraint::ContentWidth);
     }
     format!("\n{}\n", table.trim_fmt())
 }

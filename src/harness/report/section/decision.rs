@@ -30,7 +30,8 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
         return Vec::new();
     }
     let conditions = setup::statement(run, &[run.headline_condition()]);
-    let note = [vec![conditions], notes(run, &rows)].concat();
+    let mut note = vec![conditions, outage::note(run, &rows), text!("decision-note")];
+    note.extend(other_condition(run));
     let mut sections = vec![Section::new(
         Text::EMPTY,
         Text::Sentences(note),
@@ -41,12 +42,28 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
     sections
 }
 
-/// Returns the table for the summary, if the run has measured the outages.
+/// Returns what the summary's other tables lack, for the strategies whose outages the run has measured.
 pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
-    let rows = strategies(run);
+    let mut rows = strategies(run);
+    rows.retain(|row| outage::is_measured(run, row));
+    let headings = [text!("decision-servers")]
+        .into_iter()
+        .chain(outage::headings());
+    let cells = rows.iter().map(|row| {
+        let names = [
+            Cell::text(row.trial.strategy.as_str()),
+            Cell::Text(servers(run, row)),
+        ];
+        names.into_iter().chain(outage::cells(run, row)).collect()
+    });
     (run.is_replicated() && !rows.is_empty()).then(|| Conclusion {
-        tables: vec![table(run, &rows)],
-        notes: [notes(run, &rows), outage::settings(run, &rows)].concat(),
+        tables: vec![Table::new(headings, cells)],
+        notes: [
+            vec![outage::note(run, &rows)],
+            Vec::from_iter(other_condition(run)),
+            outage::settings(run, &rows),
+        ]
+        .concat(),
         ..Conclusion::new(text!("decision-question"), Vec::new())
     })
 }
@@ -115,20 +132,15 @@ fn servers(run: &Run, row: &Row) -> Text {
     }
 }
 
-fn notes(run: &Run, rows: &[&Row]) -> Vec<Text> {
-    let mut notes = vec![outage::note(run, rows), text!("decision-note")];
-
-    // A sweep does not repeat the faults, and earlier releases ran them without the default delay.
+/// A sweep does not repeat the faults, and earlier releases ran them without the default delay.
+fn other_condition(run: &Run) -> Option<Text> {
     let condition = run.headline_condition();
     let differs =
         |fault: &Row| condition.0.is_some() && condition.rtt_ms() != Some(fault.trial.rtt_ms);
-    if run.faults.iter().any(differs) {
-        notes.push(text!(
-            "decision-other-condition",
-            condition = condition.label()
-        ));
-    }
-    notes
+    run.faults
+        .iter()
+        .any(differs)
+        .then(|| text!("decision-other-condition", condition = condition.label()))
 }
 
 /// Lists what follows from each strategy's design, and is not measured.

@@ -1,4 +1,4 @@
-//! The summary's second question, "What should I build?".
+//! The summary's map, which answers "What should I build?".
 
 use super::distinct;
 use super::explanation::{description, java_reference};
@@ -52,6 +52,43 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
         notes,
         ..Conclusion::new(text!("map-question"), reasons)
     }
+}
+
+/// Recommends the design that the map names most often.
+pub(super) fn advice(cells: &[MapCell]) -> Text {
+    let held = || {
+        cells
+            .iter()
+            .filter(|cell| cell.assessment.fit == Fit::Holds)
+    };
+    let count = |design: &Row| {
+        held()
+            .filter(|cell| cell.design.name == design.name)
+            .count()
+    };
+    // Of equal cells, this finds the last one, which has the most units.
+    let Some(largest) = held().max_by_key(|cell| count(cell.design)) else {
+        return text!("answer-nothing-holds");
+    };
+
+    let design = largest.design;
+    let mut sentences = vec![
+        if design.trial.is_ordinary() {
+            text!("answer-build", design = name(design))
+        } else {
+            text!("answer-use", design = name(design))
+        },
+        description(design),
+        text!(
+            "answer-reach",
+            count = count(design),
+            total = held().count(),
+            units = format_number(largest.demand.units),
+            rate = format_number(largest.demand.buyers_per_s)
+        ),
+    ];
+    sentences.extend(java_reference(design));
+    Text::Sentences(sentences)
 }
 
 /// Names the largest sales that the service holds without its queue, which is less durable.

@@ -1,4 +1,4 @@
-//! The summary's first question, "How do the strategies compare?", and the charts of their throughput.
+//! The summary's tables of the strategies, and the charts of their throughput.
 
 use std::cmp::Reverse;
 
@@ -24,8 +24,10 @@ struct Entry<'a> {
 
 pub(super) fn conclusion(run: &Run) -> Conclusion {
     let entries = entries(run);
+    let (locks, alternatives): (Vec<_>, Vec<_>) = entries.iter().partition(|it| it.is_lock());
     let tables = vec![
-        table(run, &entries),
+        table(run, text!("summary-locks"), &locks),
+        table(run, text!("summary-alternatives"), &alternatives),
         sweep_table(run, &entries),
         ordinary::table(run),
     ];
@@ -48,8 +50,8 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
     }
 }
 
-/// Lists every strategy under the summary's condition. Columns that the run did not measure are omitted.
-fn table(run: &Run, entries: &[Entry]) -> Table {
+/// Lists strategies under the summary's condition. Columns that the run did not measure are omitted.
+fn table(run: &Run, title: Text, entries: &[&Entry]) -> Table {
     let condition = run.headline_condition();
     let is_open_loop = run.plan["rate"].is_number();
     let unit = if is_open_loop {
@@ -85,7 +87,7 @@ fn table(run: &Run, entries: &[Entry]) -> Table {
         cells
     });
     let mut table = Table::new(headings, rows);
-    table.headings[0] = titled(run, text!("summary-strategies"));
+    table.headings[0] = titled(run, title);
     table
 }
 
@@ -115,19 +117,36 @@ fn sweep_table(run: &Run, entries: &[Entry]) -> Table {
     table
 }
 
+/// Returns the transactions by which the summary compares the strategies.
+pub(super) fn main_field(run: &Run) -> Field {
+    if measurements(run, Field::Unbatched).is_empty() {
+        Field::Batched
+    } else {
+        Field::Unbatched
+    }
+}
+
+/// Returns the unbatched or the batched rows that the summary's tables show.
+pub(super) fn measurements(run: &Run, field: Field) -> Vec<&Row> {
+    let entries = entries(run).into_iter();
+    entries
+        .filter_map(|entry| entry.row(field, run.headline_condition()))
+        .collect()
+}
+
 /// Charts the unbatched or the batched strategies.
 pub(super) fn chart(run: &Run, field: Field) -> Option<Section> {
-    let entries = entries(run);
-    let rows = entries
-        .iter()
-        .filter_map(|entry| entry.row(field, run.headline_condition()));
-    let bars = bars(run, rows, |row| row.with_booking(row.strategy_label()))?;
+    let rows = measurements(run, field);
+    let bars = bars(run, rows.iter().copied(), |row| {
+        row.with_booking(row.strategy_label())
+    })?;
     let (id, transactions) = if field == Field::Batched {
         ("batched", text!("map-batching-note"))
     } else {
         ("throughput", text!("map-unbatched-note"))
     };
     let mut caption = vec![transactions];
+    caption.extend(setup::async_exception(rows.into_iter()));
     caption.extend(
         run.choices()
             .any(|row| row.has_guard(Guard::Fence))
@@ -173,6 +192,10 @@ fn entries(run: &Run) -> Vec<Entry<'_>> {
 }
 
 impl<'a> Entry<'a> {
+    fn is_lock(&self) -> bool {
+        self.rows[0].kind().has_lock() && !self.rows[0].is_control()
+    }
+
     /// Returns the unbatched or the batched measurement under `condition`. The control has none,
     /// because most of its orders are invalid.
     fn row(&self, field: Field, condition: Condition) -> Option<&'a Row> {
@@ -227,5 +250,8 @@ fn field_label(field: Field) -> Text {
 }
 
 fn label(row: &Row) -> Text {
+    if row.is_control() {
+        return text!("summary-control", name = row.trial.qualified_strategy());
+    }
     row.with_booking(row.trial.qualified_strategy().into())
 }

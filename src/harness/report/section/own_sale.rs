@@ -270,16 +270,16 @@ fn chart(run: &Run) -> Option<Chart> {
             marks: Vec::new(),
         })
         .collect();
+    let facts = vec![
+        header(run, &SaleRequirements::of(run)),
+        Text::List(setup::machine(run, &[Condition::BASE])),
+    ];
+    let mut caption = vec![text!("decision-condition", facts = Text::Clauses(facts))];
+    caption.extend(setup::async_exception(run.choices()));
     (!series.is_empty()).then(|| Chart {
         id: "sales".to_string(),
         title: text!("sales-title"),
-        caption: text!(
-            "decision-condition",
-            facts = Text::Clauses(vec![
-                header(run, &SaleRequirements::of(run)),
-                Text::List(setup::machine(run, &[Condition::BASE]))
-            ])
-        ),
+        caption: Text::Sentences(caption),
         plot: Plot::Lines(LineChart {
             x_label: text!("throughput-x-axis"),
             y_label: text!("throughput-y-axis"),

@@ -1,5 +1,6 @@
 //! The line above every summary, which states the conditions of all numbers below it.
 
+use crate::domain::activity::Booking;
 use crate::harness::bench::metrics::{COMMIT, ROUND_TRIP};
 use crate::harness::bench::plan::{Parameter, Product};
 use crate::harness::bench::run_directory::{FSYNC_FIELD, TLS_FIELD};
@@ -35,6 +36,12 @@ pub(super) fn statement(run: &Run, conditions: &[Condition]) -> Text {
 pub(super) fn statement_with_load(run: &Run, conditions: &[Condition], load: Vec<Text>) -> Text {
     let facts = [deployment(run, conditions), load, machine(run, conditions)];
     text!("decision-condition", facts = Text::List(facts.concat()))
+}
+
+/// Says that a chart's transactions are not those of its async `rows`, if it has any.
+pub(super) fn async_exception<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Option<Text> {
+    rows.any(|row| row.trial.booking == Booking::Async)
+        .then(|| text!("chart-async"))
 }
 
 /// Names the database or the target, and the conditions that differ from a bare loopback.

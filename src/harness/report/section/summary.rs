@@ -1,7 +1,7 @@
 //! The first screen of a report on a comparison or a fault run.
 
 use super::decision::{self, shortlist};
-use super::{faults, map, notes, overview, own_sale, setup};
+use super::{answer, faults, map, notes, overview, own_sale, setup};
 use crate::harness::advise::{Field, MapCell, Ranking, SaleRequirements, missing_replication};
 use crate::harness::bench::check::Verdict;
 use crate::harness::document::{Conclusion, Summary};
@@ -50,8 +50,8 @@ fn of_faults(run: &Run) -> Summary {
     }
 }
 
-/// Answers how the strategies compare, and what to build. A run that cannot answer the second
-/// question says so first. A replicated run ends with the decision table.
+/// Opens with the answer and its chart, or with the reason why the run has none. The tables behind it
+/// follow, and a replicated run ends with its outages.
 fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
     let comparison = overview::conclusion(run);
     let mut conclusions = if cells.is_empty() {
@@ -65,8 +65,13 @@ fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
             comparison,
         ]
     } else {
-        vec![comparison, map::conclusion(run, cells)]
+        vec![
+            answer::conclusion(run, cells),
+            comparison,
+            map::conclusion(run, cells),
+        ]
     };
+    conclusions[0].chart = overview::chart(run, overview::main_field(run)).and_then(|it| it.chart);
     conclusions.extend(decision::conclusion(run));
     Summary {
         setup: setup::header(run),

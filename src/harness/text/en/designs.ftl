@@ -1,9 +1,9 @@
-chapter-designs = Designs
-designs-title = What each design gains or costs
-designs-note = Each design ran under the same load as its baseline. Ratios are paired by block, with 95% confidence intervals.
+chapter-designs = Variants
+designs-title = What each variant gains or costs
+designs-note = Each variant ran under the same load as its baseline. Ratios are paired by block, with 95% confidence intervals.
 designs-baseline = Baseline
 designs-without = { $metric }, baseline
-designs-with = { $metric }, design
+designs-with = { $metric }, variant
 designs-purpose = When to use it
 
 design-buckets = Use db-buckets for one hot SKU whose orders cannot be batched.

@@ -1,9 +1,9 @@
-chapter-designs = 可选设计
-designs-title = 各设计的收益与代价
-designs-note = 每种设计与其基线承受相同的负载。比值按区组配对，并给出 95% 置信区间。
+chapter-designs = 变体
+designs-title = 各变体的收益与代价
+designs-note = 每种变体与其基线承受相同的负载。比值按区组配对，并给出 95% 置信区间。
 designs-baseline = 基线
 designs-without = { $metric }（基线）
-designs-with = { $metric }（该设计）
+designs-with = { $metric }（该变体）
 designs-purpose = 适用场景
 
 design-buckets = 单个热点 SKU 且订单无法批量提交时，可使用 db-buckets。

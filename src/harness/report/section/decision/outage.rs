@@ -64,6 +64,12 @@ fn confirmed<'a>(run: &'a Run, rows: &[&Row], fault: &Fault) -> Vec<&'a Row> {
     scenarios.filter(|it| it.is_fault_confirmed()).collect()
 }
 
+pub(super) fn is_measured(run: &Run, row: &Row) -> bool {
+    columns()
+        .iter()
+        .any(|column| scenario(run, row, column.fault).is_some())
+}
+
 pub(super) fn headings() -> [Text; 4] {
     columns().map(|column| Text::list([text!("decision-outage"), column.label]))
 }
