@@ -34,7 +34,7 @@ help:
 	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'
-	@echo 'make test      Run the linters and every test that needs only servers from Debian, as CI does (an hour cold)'
+	@echo 'make test      Run the linters and every test that needs only servers from Debian, as CI does (60 to 80 minutes cold)'
 	@echo 'make test-topologies'
 	@echo '               Run the tests that need Maven, Go, conda-forge or the last release: MySQL, Kafka, k6, Compose,'
 	@echo '               generated clients and the rolling upgrade (about an hour after the builds)'
@@ -216,7 +216,7 @@ test-installer:
 	bash tests/installer.sh
 
 lint-shell:
-	shellcheck --external-sources .ci/phase benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
+	shellcheck --external-sources .ci/phase .ci/prepare .ci/release benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
 
 test-units:
 	$(TESTS) --lib
