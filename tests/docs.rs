@@ -219,3 +219,31 @@ fn alerts_fire_when_they_should() {
         );
     }
 }
+
+pub const BATCH_QUOTATION: &str = "\n-- Batches.java";
+
+#[test]
+fn the_readmes_quote_the_statements_of_the_java_batch() {
+    let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+    let source = words(&read("examples/shops/java/src/Batches.java"))
+        .replace("\" + \"", "")
+        .replace("\" + repeat(\"", "")
+        .replace("\", batch.size()) + \"", ", …")
+        .replace("\", orders.size()),", ", …\"");
+    for page in ["README.md", "README.zh.md"].map(read) {
+        let block = page[page.find(BATCH_QUOTATION).unwrap()..]
+            .split("```")
+            .next()
+            .unwrap();
+        let code: String = block
+            .lines()
+            .map(|line| line.split("--").next().unwrap())
+            .collect();
+        let mut statements = Vec::from_iter(code.split_terminator(';').map(words));
+        statements.retain(|it| it != "BEGIN" && it != "COMMIT");
+        assert_eq!(statements.len(), 4);
+        for statement in statements {
+            assert!(source.contains(&format!("\"{statement}\"")), "{statement}");
+        }
+    }
+}

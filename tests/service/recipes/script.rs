@@ -28,10 +28,12 @@ pub struct Execution {
     values: HashMap<String, i64>,
 }
 
-/// Returns all SQL blocks of `page`, so that a new one cannot go untested.
+/// Returns all SQL blocks of `page`, so that a new one cannot go untested. The quotation of
+/// the Java shop is checked against its source instead.
 pub fn scripts<const N: usize>(page: &str) -> [Script; N] {
     let blocks = page.split("```sql").skip(1);
     let scripts: Vec<_> = blocks
+        .filter(|rest| !rest.starts_with(crate::docs::BATCH_QUOTATION))
         .map(|rest| Script::parse(rest.split_once("```").unwrap().0))
         .collect();
     scripts.try_into().expect("the expected number of blocks")
