@@ -83,8 +83,7 @@ pub struct App {
     stalls: stalls::Stalls,
     /// The reason why each failing gate could not be reconciled.
     gate_alarms: Mutex<BTreeMap<Uuid, String>>,
-    /// The activities that the expiry job skips after a failure, and until when.
-    expiry_backoff: Mutex<BTreeMap<Uuid, Instant>>,
+    failed_expiries: Mutex<BTreeMap<Uuid, close::FailedExpiry>>,
     audits: Mutex<HashMap<Uuid, reconcile::AuditState>>,
     oversell_sums: oversell::Sums,
     /// Counts the runs of the gate reconciliation job.
@@ -122,7 +121,7 @@ impl App {
             is_draining: AtomicBool::new(false),
             stalls: stalls::Stalls::default(),
             gate_alarms: Mutex::default(),
-            expiry_backoff: Mutex::default(),
+            failed_expiries: Mutex::default(),
             audits: Mutex::default(),
             oversell_sums: oversell::Sums::default(),
             gate_runs: AtomicUsize::default(),

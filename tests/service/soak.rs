@@ -31,8 +31,7 @@ const JOBS: [&str; 5] = [
     "gate reconciliation",
     "event delivery",
 ];
-/// A job that has not succeeded for this long must have an alarm. One failure that is not retried
-/// holds back the time of the last success for 40 s.
+/// A job that has not succeeded for this long must have an alarm.
 const SILENCE_MAX_S: f64 = 50.0;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -165,6 +165,45 @@ async fn jobs_that_lose_their_servers_are_named_and_the_others_are_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_expiry_alarm_clears_when_another_process_closes_the_orders() {
+    let lab = Lab::of_process();
+    let redis = lab.start(&REDIS, &[]).await.unwrap();
+    let mut shop = Shop::open_on("postgres", 1, "", &[lab::option(&redis)]).await;
+    for _ in 0..3 {
+        let activity = shop.create("redis-set-nx", &[("tea", 9)], json!({})).await;
+        shop.buy(0, &activity, "ann", "1", "tea").await.id();
+    }
+    redis[0].process.kill();
+    let expire_now = "UPDATE orders SET pay_deadline = 0, due_at = 0 WHERE due_at IS NOT NULL";
+    let has_alarm = async |shop: &Shop| shop.alarms(0).await.contains("order expiry");
+    eventually("the alarm", async || {
+        shop.execute(expire_now).await;
+        has_alarm(&shop).await
+    })
+    .await;
+
+    let other_redis = lab.shared(&REDIS).await.unwrap();
+    shop.start_service(&[lab::option(&other_redis)]).await;
+    eventually("the other process closes the orders", async || {
+        shop.execute(expire_now).await;
+        shop.number("SELECT COUNT(*) FROM orders WHERE state = 'CLOSED'")
+            .await
+            == 3
+    })
+    .await;
+
+    // Without an attempt, a failure would be forgotten only after 40 s.
+    let closed_at = jiff::Timestamp::now().as_second() as f64;
+    let series = r#"flashlock_job_last_success_timestamp_seconds{name="order expiry"}"#;
+    eventually("a success", async || {
+        shop.metric(0, series).await >= closed_at
+    })
+    .await;
+    assert!(shop.metric(0, series).await < closed_at + 30.0);
+    assert!(!has_alarm(&shop).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_delivery_alarm_clears_when_another_process_empties_the_outbox() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

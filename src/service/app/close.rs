@@ -27,6 +27,14 @@ const SKU_CONCURRENCY: usize = 8;
 const BATCH_WAIT: Duration = Duration::from_secs(3);
 const CANCEL_ATTEMPTS: u32 = 3;
 
+/// The last batch of an activity's overdue orders, if this process could not close it.
+#[derive(Debug)]
+pub(super) struct FailedExpiry {
+    orders: Vec<OrderId>,
+    /// The job skips the activity until then.
+    retry_at: Instant,
+}
+
 impl App {
     /// Cancels an unpaid order and returns its units. Cancelling a closed order has no effect. An
     /// accepted order that the database keeps refusing is rejected instead.
@@ -105,26 +113,64 @@ impl App {
             }
         })
         .await;
+        if !has_more {
+            self.forget_resolved_failures().await?;
+        }
         Ok(has_more)
     }
 
     /// Closes one activity's overdue orders. After a failure its further batches are skipped for a
     /// while, so that a blocked activity with a large backlog does not delay the others.
     async fn expire(&self, activity: Uuid, orders: Vec<Order>) -> Result<(), Refusal> {
+        let ids = orders.iter().map(|order| order.id).collect();
         let closing = self.close_orders(activity, orders, CloseReason::Timeout);
         let result = timeout(BATCH_WAIT, closing)
             .await
             .unwrap_or(Err(Refusal::OutcomeUnknown));
-        if !matches!(result, Ok(()) | Err(Refusal::Conflict)) {
-            lock(&self.expiry_backoff).insert(activity, Instant::now() + BATCH_WAIT);
-        }
+
+        let backoff = match result {
+            Ok(()) => {
+                lock(&self.failed_expiries).remove(&activity);
+                return Ok(());
+            }
+            Err(Refusal::Conflict) => Duration::ZERO,
+            Err(_) => BATCH_WAIT,
+        };
+        let failure = FailedExpiry {
+            orders: ids,
+            retry_at: Instant::now() + backoff,
+        };
+        lock(&self.failed_expiries).insert(activity, failure);
         result
     }
 
     fn activities_in_backoff(&self) -> Vec<Uuid> {
-        let mut backoff = lock(&self.expiry_backoff);
-        backoff.retain(|_, until| Instant::now() < *until);
-        backoff.keys().copied().collect()
+        lock(&self.failed_expiries)
+            .iter()
+            .filter(|(_, failure)| Instant::now() < failure.retry_at)
+            .map(|(activity, _)| *activity)
+            .collect()
+    }
+
+    /// Stops reporting a failed batch once none of its orders awaits payment. Another process can
+    /// close them, and this one may then have no later attempt that would clear the failure.
+    async fn forget_resolved_failures(&self) -> Result<(), Refusal> {
+        let failures: Vec<(Uuid, Vec<OrderId>)> = lock(&self.failed_expiries)
+            .iter()
+            .filter(|(_, failure)| Instant::now() >= failure.retry_at)
+            .map(|(activity, failure)| (*activity, failure.orders.clone()))
+            .collect();
+        for (activity, ids) in failures {
+            let orders = self.store.booked_orders(&ids).await?;
+            if orders
+                .iter()
+                .all(|order| order.status != OrderState::PendingPayment)
+            {
+                lock(&self.failed_expiries).remove(&activity);
+                self.stalls.forget(Work::For(JOB, activity));
+            }
+        }
+        Ok(())
     }
 
     /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
