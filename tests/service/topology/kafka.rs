@@ -73,9 +73,23 @@ impl Broker {
         self.tool("TopicCommand", &arguments).await;
     }
 
+    async fn record_count(&self, topic: &str) -> usize {
+        let offsets = self
+            .tool("GetOffsetShell", &format!("--topic {topic}"))
+            .await;
+        let end_offset = |line: &str| {
+            let (_partition, offset) = line.strip_prefix(topic)?.rsplit_once(':')?;
+            offset.parse::<usize>().ok()
+        };
+        offsets.lines().filter_map(end_offset).sum()
+    }
+
+    /// Reads up to the topic's end. A silence does not mark the end, because a consumer can take
+    /// long to join its group.
     async fn read(&self, topic: &str) -> Vec<Record> {
+        let count = self.record_count(topic).await;
         let arguments = format!(
-            "--topic {topic} --from-beginning --timeout-ms 12000 --property print.partition=true \
+            "--topic {topic} --from-beginning --max-messages {count} --property print.partition=true \
              --property print.headers=true --property print.key=true \
              --consumer-property enable.auto.commit=false"
         );
