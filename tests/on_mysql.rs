@@ -70,13 +70,34 @@ mod alone {
 
         let programs = mysql_as_mariadb();
         let path = std::env::var("PATH").unwrap();
-        let status = Command::new(std::env::current_exe().unwrap())
-            .env("PATH", format!("{}:{path}", programs.path().display()))
-            .arg("locks::mariadb")
+        let tests = || {
+            let mut command = Command::new(std::env::current_exe().unwrap());
+            command.env("PATH", format!("{}:{path}", programs.path().display()));
+            command
+        };
+        let list = tests()
+            .args(["--list", "locks::mariadb"])
             .args(modules_that_use_mariadb())
             .args(MARIADB_ONLY.iter().flat_map(|&tests| ["--skip", tests]))
-            .status()
+            .output()
             .unwrap();
-        assert!(status.success(), "the failures on MySQL are listed above");
+        let list = String::from_utf8(list.stdout).unwrap();
+        let (alone, concurrent): (Vec<_>, Vec<_>) = list
+            .lines()
+            .filter_map(|line| line.strip_suffix(": test"))
+            .partition(|name| name.contains("::alone::"));
+        assert!(!alone.is_empty() && !concurrent.is_empty(), "{list}");
+
+        let statuses = [
+            tests().arg("--exact").args(concurrent).status(),
+            tests()
+                .args(["--exact", "--test-threads=1"])
+                .args(alone)
+                .status(),
+        ];
+        assert!(
+            statuses.into_iter().all(|status| status.unwrap().success()),
+            "the failures on MySQL are listed above"
+        );
     }
 }

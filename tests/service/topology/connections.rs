@@ -11,49 +11,6 @@ use crate::service::link::{Break, Link};
 use crate::service::shop::{Shop, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn buyers_wait_for_a_connection_of_a_limited_role() {
-    for (kind, user, limit, scheme) in [
-        (
-            &POSTGRES,
-            "PostgreSQL role",
-            "ALTER ROLE shop CONNECTION LIMIT 12",
-            "postgres",
-        ),
-        (
-            &MARIADB,
-            "MariaDB and MySQL user",
-            "ALTER USER shop WITH MAX_USER_CONNECTIONS 12",
-            "mysql",
-        ),
-    ] {
-        let node = start(kind).await;
-        assert_run(&format!("migrate --database-url {}", node.url()), 0, &[]).await;
-        sql(&node, &format!("{}{limit}", documented(user))).await;
-        let url = format!("{scheme}://shop:{SECRET}@{}/flashlock", node.ip);
-        assert_run(
-            &format!("doctor --database-url {url}"),
-            0,
-            &["it allows 12 connections, and one"],
-        )
-        .await;
-
-        let shop = &Shop::open_on("", 2, "", &[(DATABASE_URL, url)]).await;
-        let create = async |_| {
-            shop.create("db-for-update", &[("tea", 50)], json!({"batch_max": 1}))
-                .await
-        };
-        let activities = &join_all((0..4).map(create)).await;
-        let click = async |n: usize| {
-            shop.click(n, &activities[n / 2 % 4], &format!("u{n}"), "1", "tea")
-                .await
-        };
-        let mut responses = join_all((0..200).map(click)).await;
-        responses.retain(|response| response.status != 201);
-        assert_eq!(responses.len(), 0, "{scheme}: {:?}", responses.first());
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_was_closed_while_idle_fails_no_request() {
     for kind in [&POSTGRES, &MARIADB] {
         let nodes = start_all(kind).await;
@@ -118,4 +75,52 @@ async fn writes_are_refused_and_reads_continue_while_a_synchronous_standby_is_do
 
     require("").await;
     assert_eq!(shop.buy(0, activity, "late", "1", "tea").await.status, 201);
+}
+
+mod alone {
+    use super::*;
+
+    /// Every purchase of the burst must begin before its deadline.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn buyers_wait_for_a_connection_of_a_limited_role() {
+        for (kind, user, limit, scheme) in [
+            (
+                &POSTGRES,
+                "PostgreSQL role",
+                "ALTER ROLE shop CONNECTION LIMIT 12",
+                "postgres",
+            ),
+            (
+                &MARIADB,
+                "MariaDB and MySQL user",
+                "ALTER USER shop WITH MAX_USER_CONNECTIONS 12",
+                "mysql",
+            ),
+        ] {
+            let node = start(kind).await;
+            assert_run(&format!("migrate --database-url {}", node.url()), 0, &[]).await;
+            sql(&node, &format!("{}{limit}", documented(user))).await;
+            let url = format!("{scheme}://shop:{SECRET}@{}/flashlock", node.ip);
+            assert_run(
+                &format!("doctor --database-url {url}"),
+                0,
+                &["it allows 12 connections, and one"],
+            )
+            .await;
+
+            let shop = &Shop::open_on("", 2, "", &[(DATABASE_URL, url)]).await;
+            let create = async |_| {
+                shop.create("db-for-update", &[("tea", 50)], json!({"batch_max": 1}))
+                    .await
+            };
+            let activities = &join_all((0..4).map(create)).await;
+            let click = async |n: usize| {
+                shop.click(n, &activities[n / 2 % 4], &format!("u{n}"), "1", "tea")
+                    .await
+            };
+            let mut responses = join_all((0..200).map(click)).await;
+            responses.retain(|response| response.status != 201);
+            assert_eq!(responses.len(), 0, "{scheme}: {:?}", responses.first());
+        }
+    }
 }
