@@ -13,7 +13,7 @@ use crate::domain::error::Refusal;
 
 /// The deadline is this much later than the end of the wait in the queue. Under overload, every
 /// purchase leaves the queue at the last moment, and would otherwise expire before its transaction.
-const START_TIME: Duration = Duration::from_millis(500);
+pub(super) const START_TIME: Duration = Duration::from_millis(500);
 /// A caller who closes the connection this early may only have finished sending.
 const HALF_CLOSE_TIME: Duration = Duration::from_millis(100);
 /// After this time the buyer receives `outcome-unknown`, while the purchase continues.

@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::service::app::batch::{QUEUE_MAX, WAIT_MAX};
+use crate::service::app::caller::START_TIME;
 
 /// The rate is the number of bookings within this time. A window without any is a stall, which says
 /// nothing about the rate at which the sale will resume.
@@ -90,7 +91,7 @@ impl<W> State<W> {
     /// Places a new purchase. The waiter is kept only if it has to wait.
     pub fn join(&mut self, waiter: W, arrived: Instant, now: Instant) -> Place {
         self.advance_to(now);
-        if self.waiting.is_empty() && self.has_free_slot() {
+        if self.waiting.is_empty() && self.has_free_slot(now - arrived) {
             self.slots_taken += 1;
             return Place::Slot;
         }
@@ -118,7 +119,8 @@ impl<W> State<W> {
     /// Takes a free slot for the oldest waiter.
     pub fn next_in_line(&mut self, now: Instant) -> Option<W> {
         self.advance_to(now);
-        if !self.has_free_slot() {
+        let oldest = self.waiting.values().next();
+        if !self.has_free_slot(oldest.map_or(Duration::ZERO, |(_, arrived)| now - *arrived)) {
             return None;
         }
         let Some((_, (waiter, _))) = self.waiting.pop_first() else {
@@ -181,8 +183,16 @@ impl<W> State<W> {
         }
     }
 
-    fn has_free_slot(&self) -> bool {
-        let windows = (1.0 - WAITING_SHARE) * self.wait_max.div_duration_f64(WINDOW);
+    /// A purchase that has `waited` long takes a slot only if it would meet its deadline at two thirds
+    /// of the rate. Otherwise it would reserve units just to return them, and because it never timed
+    /// out as a waiter, the queue would stay too long.
+    fn has_free_slot(&self, waited: Duration) -> bool {
+        let time_left = (self.wait_max + START_TIME).saturating_sub(waited);
+        let work = self
+            .wait_max
+            .mul_f64(1.0 - WAITING_SHARE)
+            .min(time_left * 2 / 3);
+        let windows = work.div_duration_f64(WINDOW);
         let slots = (self.bookings.len() as f64 * windows).round() as usize;
         self.slots_taken < slots.clamp(self.slots_min, QUEUE_MAX / 2)
     }

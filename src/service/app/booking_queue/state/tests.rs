@@ -107,7 +107,8 @@ fn the_tail_of_a_hopeless_burst_is_refused_during_the_warm_up() {
     sale.book(201);
     assert!(sale.state.waiting.len() <= 1350);
     sale.book(1000);
-    assert_eq!(sale.admitted, Vec::from_iter(1..=599));
+    // Only 550 can begin by their deadline.
+    assert_eq!(sale.admitted, Vec::from_iter(1..=533));
 }
 
 #[test]
@@ -158,6 +159,25 @@ fn the_queue_shrinks_with_a_lasting_slowdown_but_not_with_a_dip() {
             while sale.arrive() != Place::Refused {}
         }
         assert_eq!(sale.state.waiting.len(), waiting);
+    }
+}
+
+#[test]
+fn after_a_slowdown_a_purchase_with_a_slot_still_meets_its_deadline() {
+    for slower_ms in [1, 2, 3, 5] {
+        let mut sale = Sale::saturated();
+        let mut arrivals = BTreeMap::new();
+        for _ in 0..2000 {
+            let next = sale.admitted[sale.admitted.len() - sale.state.slots_taken];
+            if let Some(arrived) = arrivals.get(&next) {
+                assert!(sale.now - *arrived < WAIT_MAX + START_TIME, "{slower_ms}");
+            }
+            sale.now += Duration::from_millis(slower_ms);
+            sale.book(1);
+            while sale.arrive() != Place::Refused {
+                arrivals.insert(sale.arrivals, sale.now);
+            }
+        }
     }
 }
 
