@@ -13,6 +13,8 @@ use crate::service::store::Stock;
 const IN_FLIGHT_PER_UNIT: usize = 2;
 /// The shortest `Retry-After`. A buyer whose answer is nearer than that is better off waiting.
 const RETRY_MIN: Duration = Duration::from_secs(1);
+/// The rate that is assumed in the first second of an overload, when none has been measured yet.
+const EARLY_TRANSACTIONS_PER_S: f64 = 400.0;
 
 #[derive(Debug)]
 pub struct Limits {
@@ -40,11 +42,12 @@ impl Limits {
     /// Admits a purchase that is about to compete for stock. A finished purchase holds nothing, so
     /// the limit cannot keep buyers from units that have been returned.
     ///
-    /// Without room, a purchase waits only in the first second of an overload, which a quick sale
-    /// does not outlast, and in the last second before the expected sell-out.
+    /// Without room, a purchase waits only if the sell-out is expected before its retry, because each
+    /// waiter makes the caller open another connection. `sells_out_in` receives the lowest rate of
+    /// transactions to assume.
     pub async fn enter(
         &self,
-        sells_out_in: impl FnOnce() -> Duration,
+        sells_out_in: impl FnOnce(f64) -> Duration,
     ) -> Option<OwnedSemaphorePermit> {
         if let Ok(permit) = Arc::clone(&self.room).try_acquire_owned() {
             let mut state = lock(&self.state);
@@ -56,7 +59,13 @@ impl Limits {
 
         let now = Instant::now();
         let full_since = *lock(&self.state).full_since.get_or_insert(now);
-        if now - full_since >= RETRY_MIN && sells_out_in() >= RETRY_MIN {
+        let is_early = now - full_since < RETRY_MIN;
+        let assumed_rate = if is_early {
+            EARLY_TRANSACTIONS_PER_S
+        } else {
+            0.0
+        };
+        if sells_out_in(assumed_rate) >= RETRY_MIN {
             return None;
         }
         let room = Arc::clone(&self.room).acquire_owned();
@@ -100,19 +109,22 @@ mod tests {
     async fn a_buyer_waits_for_room_only_while_the_answer_may_be_near() {
         let limits = Limits::default();
         limits.set_quota(2);
-        let enter = |sells_out_in| limits.enter(move || sells_out_in).now_or_never();
-        let fill = || [(); 2].map(|()| enter(Duration::MAX).flatten().unwrap());
-        let waits = |sells_out_in| enter(sells_out_in).is_none();
+        // The sale is measured at 100 transactions per second.
+        let enter = |units: f64| {
+            let sells_out_in = move |rate: f64| Duration::from_secs_f64(units / rate.max(100.0));
+            limits.enter(sells_out_in).now_or_never()
+        };
+        let fill = || [(); 2].map(|()| enter(1000.0).flatten().unwrap());
+        let waits = || [50.0, 300.0, 1000.0].map(|units| enter(units).is_none());
 
         let held = fill();
-        assert!(waits(Duration::MAX));
+        assert_eq!(waits(), [true, true, false]);
         lock(&limits.state).full_since = Some(Instant::now() - RETRY_MIN);
-        assert!(!waits(Duration::MAX));
-        assert!(waits(RETRY_MIN / 2));
+        assert_eq!(waits(), [true, false, false]);
 
         drop(held);
         let _held = fill();
-        assert!(waits(Duration::MAX));
+        assert_eq!(waits(), [true, true, false]);
     }
 
     #[tokio::test]

@@ -72,7 +72,11 @@ impl OpenSale {
     ) -> Result<Turn, Refusal> {
         let mut turn = Turn::default();
         if self.activity.limits {
-            let sells_out_in = || self.precheck.last_read().sells_out_in(&order, 0.0);
+            let sells_out_in = |transactions_per_s| {
+                let units_per_s =
+                    transactions_per_s * (self.activity.batch_max * order.units()) as f64;
+                self.precheck.last_read().sells_out_in(&order, units_per_s)
+            };
             let room = self.limits.enter(sells_out_in).await;
             turn.room = Some(room.ok_or_else(|| Refusal::Limited {
                 limit: "activity",
