@@ -3,6 +3,7 @@
 //! checks the other.
 
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -39,7 +40,7 @@ pub struct Exchange {
     pub status: u16,
 }
 
-/// What the buyers' first clicks received. Second clicks only add load.
+/// What the buyers received. The requests and times are those of their first clicks.
 #[derive(Default)]
 pub struct Observations {
     /// The requests, in order of their responses.
@@ -49,6 +50,23 @@ pub struct Observations {
     pub winners_s: Vec<f64>,
     /// A buyer who gave up counts as a loser who waited for the spike's whole limit.
     pub losers_s: Vec<f64>,
+    /// When each loser sent the request that was refused for good.
+    lost_at: HashMap<u32, Instant>,
+    /// When each successful second click received its order.
+    second_click_won_at: HashMap<u32, Instant>,
+}
+
+impl Observations {
+    /// Counts the losers whose second click bought a unit that a gate had reserved and returned.
+    /// It leaves out a buyer who was refused after the order, because that request was a replay.
+    pub fn won_by_second_click(&self) -> u64 {
+        let winners = self.second_click_won_at.iter().filter(|&(buyer, won_at)| {
+            self.lost_at
+                .get(buyer)
+                .is_some_and(|lost_at| lost_at < won_at)
+        });
+        winners.count() as u64
+    }
 }
 
 struct Run {
@@ -89,10 +107,7 @@ impl Run {
             let request = (self.spike.purchases)(number.into());
             buyers.spawn_local(Rc::clone(&self).buy(number, request.clone(), arrival));
             if number.is_multiple_of(DOUBLE_CLICK_EVERY) {
-                let run = Rc::clone(&self);
-                second_clicks.spawn_local(async move {
-                    final_response(run.pool(number), &request, |_| {}).await
-                });
+                second_clicks.spawn_local(Rc::clone(&self).click_again(number, request));
             }
             arrival += mean_gap.mul_f64(-(1.0 - rand::random::<f64>()).ln());
         }
@@ -120,7 +135,10 @@ impl Run {
                 observations.winners_s.push(waited_s);
                 self.spike.latest_order.send_replace(location);
             }
-            Some(Response { status: 409, .. }) => observations.losers_s.push(waited_s),
+            Some(response @ Response { status: 409, .. }) => {
+                observations.losers_s.push(waited_s);
+                observations.lost_at.insert(number, response.requested_at);
+            }
             Some(response) => return Err(unexpected(&response)),
             None => {
                 observations.buyers_who_gave_up += 1;
@@ -128,6 +146,16 @@ impl Run {
             }
         }
         Ok(())
+    }
+
+    async fn click_again(self: Rc<Self>, number: u32, request: String) {
+        let response = final_response(self.pool(number), &request, |_| {}).await;
+        if response.is_ok_and(|response| response.status < 300) {
+            let mut observations = self.observations.borrow_mut();
+            observations
+                .second_click_won_at
+                .insert(number, Instant::now());
+        }
     }
 
     fn record(&self, response: &Response) {

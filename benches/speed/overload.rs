@@ -284,7 +284,7 @@ impl Measurement {
 
     /// Fails if a unit was oversold, a confirmed order is missing, or a loser has an order.
     fn check(&self, sold: u64) -> Outcome<()> {
-        let confirmed = self.orders().count() as u64;
+        let confirmed = self.orders().count() as u64 + self.observed.won_by_second_click();
         let possible = confirmed + u64::from(self.observed.buyers_who_gave_up);
         if !(confirmed..=possible.min(self.sale.units.into())).contains(&sold) {
             return Err(format!("{sold} units are sold, and {confirmed} were confirmed").into());
