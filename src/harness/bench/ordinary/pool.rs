@@ -40,9 +40,12 @@ pub(super) struct Boundaries {
 ///
 /// A plan from when the tables were nearly empty would scan the stock of every trial. The penalty
 /// cost of a disabled scan would in turn trigger JIT compilation for every order.
+///
+/// After an `ANALYZE`, a new sale seems to have no orders. If sorting were allowed, the lookup of a
+/// buyer's order could then use the wrong index, and read all orders of the sale.
 const POSTGRES: Boundaries = Boundaries {
-    start: "BEGIN; SET enable_seqscan = off; SET jit = off; SET lock_timeout = '3s'; \
-        SET idle_in_transaction_session_timeout = '12s'; COMMIT AND CHAIN",
+    start: "BEGIN; SET enable_seqscan = off; SET enable_sort = off; SET jit = off; \
+        SET lock_timeout = '3s'; SET idle_in_transaction_session_timeout = '12s'; COMMIT AND CHAIN",
     commit: "COMMIT AND CHAIN",
     rollback: "ROLLBACK AND CHAIN",
 };
