@@ -237,3 +237,35 @@ impl<'a> Transaction<'a> {
             .bind(self.order.lines[0].sku.to_string())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use sqlx::AssertSqlSafe;
+
+    use super::*;
+    use crate::harness::lab::Lab;
+    use crate::harness::server::postgres::POSTGRES;
+    use crate::service::store::Store;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_sale_that_the_statistics_do_not_know_still_uses_the_unique_key() {
+        let nodes = Lab::of_process().shared(&POSTGRES).await.unwrap();
+        let url = nodes[0].create_database("statistics").await.unwrap();
+        Store::open(&url, 2).await.unwrap();
+        let pool = Pool::start(&url).unwrap();
+        let (mut connection, _permit) = pool.take().await.unwrap();
+
+        let explain = format!(
+            "INSERT INTO orders {ORDER_COLUMNS} \
+             SELECT n, md5('old'), n, n, 'PAID', '[]', n / 20, 0, 0 FROM generate_series(1, 20000) n; \
+             ANALYZE orders; EXPLAIN {}",
+            FIND_ORDER.replace('?', "'new'")
+        );
+        let rows = sqlx::raw_sql(AssertSqlSafe(explain))
+            .fetch_all(&mut connection)
+            .await
+            .unwrap();
+        let plan: String = rows.iter().map(|row| row.get::<String, _>(0)).collect();
+        assert!(plan.contains("orders_activity_id_live_key_key"), "{plan}");
+    }
+}
