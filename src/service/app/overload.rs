@@ -91,11 +91,17 @@ impl OpenSale {
         Ok(turn)
     }
 
-    /// Completes once the caller of a purchase gives up, or once it proves to be a replay.
-    pub(super) async fn has_no_reason_to_wait(&self, order: &NewOrder, caller: &Caller) {
+    /// Completes once the caller of a purchase gives up, or once it proves to be a replay. A purchase
+    /// that `has_its_turn` is not looked up, because its booking finds the original.
+    pub(super) async fn has_no_reason_to_wait(
+        &self,
+        order: &NewOrder,
+        caller: &Caller,
+        has_its_turn: impl Fn() -> bool,
+    ) {
         let replayed = async {
             sleep(REPLAY_LOOKUP_DELAY).await;
-            if self.precheck.replays.original(order).await.is_none() {
+            if has_its_turn() || self.precheck.replays.original(order).await.is_none() {
                 pending::<()>().await;
             }
         };

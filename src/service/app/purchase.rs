@@ -24,7 +24,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use futures::future::{abortable, ready};
+use tokio::sync::oneshot;
 
 use super::App;
 use super::booking::{Outcome, Reservation};
@@ -144,28 +144,35 @@ impl App {
         let mut waiting = Arc::clone(sale)
             .wait_for_turn(Arc::clone(order), caller.arrived)
             .boxed();
-        if let Poll::Ready(turn) = futures::poll!(&mut waiting) {
-            waiting = ready(Ok(turn?)).boxed();
-        }
-        let (waiting, leave) = abortable(waiting);
-
-        let purchase = {
+        let buy = {
             let sale = Arc::clone(sale);
             let order = Arc::clone(order);
             let deadline = caller.deadline;
-            async move {
-                let turn = waiting.await.unwrap_or(Err(Refusal::Busy))?;
-                // Boxing this keeps a waiting purchase small.
-                Box::pin(sale.buy(order, turn, deadline)).await
-            }
+            move |turn| async move { sale.buy(order, turn, deadline).await }
         };
-        let mut task = self.tasks.spawn(in_current_request(purchase));
-        let result = tokio::select! {
-            biased;
-            result = &mut task => result,
-            () = sale.has_no_reason_to_wait(order, caller) => {
-                leave.abort();
-                task.await
+
+        let result = if let Poll::Ready(turn) = futures::poll!(&mut waiting) {
+            drop(waiting);
+            self.tasks.spawn(in_current_request(buy(turn?))).await
+        } else {
+            // The channel is open for as long as the purchase waits.
+            let (leave, left) = oneshot::channel();
+            let mut task = self.tasks.spawn(in_current_request(async move {
+                let turn = tokio::select! {
+                    biased;
+                    Ok(()) = left => Err(Refusal::Busy),
+                    turn = waiting => turn,
+                };
+                // Boxing this keeps a waiting purchase small.
+                Box::pin(buy(turn?)).await
+            }));
+            tokio::select! {
+                biased;
+                result = &mut task => result,
+                () = sale.has_no_reason_to_wait(order, caller, || leave.is_closed()) => {
+                    let _has_its_turn = leave.send(());
+                    task.await
+                }
             }
         };
         if let Ok(Ok(Outcome::Accepted(_))) = result {

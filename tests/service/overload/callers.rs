@@ -163,6 +163,29 @@ mod alone {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn only_purchases_that_wait_for_a_slot_are_looked_up_as_replays() {
+        const WAITERS: usize = 5;
+        let shop = &Shop::open("postgres", 1, "").await;
+        let activity = &unbatched_sale(shop, 1000).await;
+        let mut locked = shop.pool.begin().await.unwrap();
+        sqlx::query("SELECT 1 FROM activity_sku FOR UPDATE")
+            .execute(&mut *locked)
+            .await
+            .unwrap();
+
+        let lookups = || shop.metric(0, r#"flashlock_batch_orders_sum{queue="replay"}"#);
+        let buy = async |n| shop.click(0, activity, &format!("u{n}"), "1", "tea").await;
+        futures::join!(join_all((0..SLOTS + WAITERS).map(buy)), async {
+            eventually("the waiters are looked up", async || {
+                lookups().await >= WAITERS as f64
+            })
+            .await;
+            drop(locked);
+        });
+        assert_eq!(lookups().await as usize, WAITERS);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn a_caller_that_half_closes_is_served_or_under_overload_refused() {
         // A base path takes purchases through the router.
         for (options, base_path) in [("", ""), ("--base-path /shop", "/shop")] {
