@@ -28,6 +28,7 @@ mod life;
 mod limit;
 mod link;
 mod logging;
+mod lookup_cost;
 mod migration;
 mod operations;
 mod ordinary;

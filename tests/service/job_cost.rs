@@ -43,7 +43,7 @@ async fn sale_with_history(shop: &Shop, skus: usize) -> String {
 }
 
 /// The service must have stopped, because PostgreSQL may count a session's reads only at its end.
-async fn rows_read(shop: &Shop, database: &str, table: &str) -> i64 {
+pub(super) async fn rows_read(shop: &Shop, database: &str, table: &str) -> i64 {
     if database == "mariadb" {
         shop.execute("SET GLOBAL userstat = 1").await;
         return shop.number(&format!(

@@ -1,9 +1,10 @@
 //! Reads orders.
 
+mod existing;
+
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::fmt::Display;
-use std::sync::Arc;
 
 use jiff::Timestamp;
 use sqlx::Row;
@@ -12,13 +13,10 @@ use uuid::Uuid;
 
 use super::claim::{ClaimOrder, Queue};
 use super::settings::READER_VERSION;
-use super::tag::FIND_ORDERS;
-use super::{
-    Decoder, Statement, Store, bind_all, json, parse, placeholders, text, time, time_or_null,
-};
+use super::{Decoder, Statement, Store, json, parse, text, time, time_or_null};
 use crate::domain::activity::UserId;
 use crate::domain::error::Refusal;
-use crate::domain::order::{NewOrder, Order, OrderId};
+use crate::domain::order::{Order, OrderId};
 
 const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder {
     table: "orders",
@@ -43,35 +41,6 @@ pub enum OrdersOf<'a> {
 }
 
 impl Store {
-    /// Returns the orders that have the same id as one of the purchases, and their users' live
-    /// orders.
-    pub async fn orders_of(
-        &self,
-        activity: Uuid,
-        new: &[Arc<NewOrder>],
-    ) -> Result<Vec<Order>, Refusal> {
-        if new.is_empty() {
-            return Ok(Vec::new());
-        }
-        let marks = placeholders(new.len());
-        let select = self.dialect.sql(&format!(
-            "{FIND_ORDERS} SELECT {COLUMNS} FROM orders WHERE id IN ({marks}) \
-             UNION ALL SELECT {COLUMNS} FROM orders WHERE activity_id = ? AND live_key IN ({marks}) \
-             UNION ALL SELECT {COLUMNS} FROM order_tombstone WHERE id IN ({marks})"
-        ));
-        let purchases: Vec<&Uuid> = new.iter().map(|order| &order.id.purchase).collect();
-        let users: Vec<&UserId> = new.iter().map(|order| &order.user).collect();
-        let select = bind_all(
-            bind_all(select, &purchases).bind(activity.to_string()),
-            &users,
-        );
-        self.rows(bind_all(select, &purchases))
-            .await?
-            .iter()
-            .map(|row| self.decode(&ORDER, row))
-            .collect()
-    }
-
     /// Returns the order, if it is in the database.
     pub async fn order(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
         self.orders_by_id(&[id])
