@@ -4,7 +4,7 @@
 CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
-RELEASED ?= 2ae70dc
+RELEASED ?= a672d4f
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql
