@@ -112,6 +112,7 @@ missing() {
         missing_for rabbitmq
         [ -e "$root"/usr/lib/galera/libgalera_smm.so ] || echo galera-4
         has git || echo git
+        has javac || echo default-jdk-headless
         has openssl || echo openssl
         has shellcheck || echo shellcheck
         has npm || echo nodejs npm

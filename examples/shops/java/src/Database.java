@@ -58,6 +58,10 @@ final class Database {
         pool = new HikariDataSource(config);
     }
 
+    int poolSize() {
+        return pool.getMaximumPoolSize();
+    }
+
     Transaction begin() throws SQLException {
         return new Transaction(pool.getConnection());
     }
