@@ -30,7 +30,7 @@ help:
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, opening, round-trips, generator, designs, refuse, book, mysql, tls, grow, locks, backlog, console, shop, ordinary, java-spike, java-map or one-request)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, opening, round-trips, generator, designs, refuse, book, mysql, tls, grow, locks, backlog, console, shop, ordinary, java-spike, java-map, recipes or one-request)'
 	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'
@@ -192,7 +192,7 @@ LINTERS := lint-python lint-js lint-java lint-go lint-shell
 test:
 	@mkdir -p target && : >target/test-phases.txt && .ci/phase build
 	@# The servers and the browser are installed, and the linters run, while the compiler runs.
-	{ $(MAKE) test-deps && $(MAKE) browser openapi-linters shop-drivers $(LINTERS) test-installer; } & \
+	{ $(MAKE) test-deps && $(MAKE) browser openapi-linters shop-drivers $(LINTERS) test-installer test-batcher; } & \
 		others=$$!; $(MAKE) build; built=$$?; wait $$others && exit $$built
 	@.ci/phase concurrent-tests
 	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
@@ -211,7 +211,10 @@ test-deps:
 shop-drivers:
 	examples/shops/python/install.sh
 
-.PHONY: test-installer lint-shell
+.PHONY: test-batcher test-installer lint-shell
+test-batcher:
+	bash tests/batcher.sh
+
 test-installer:
 	bash tests/installer.sh
 
@@ -266,7 +269,7 @@ lint-js:
 	$(JS_TOOLS)/tsc --project examples/adapters
 
 JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
-SPRING_MAVEN := mvn --quiet --batch-mode --file examples/shops/spring
+SPRING_MAVEN := mvn --quiet --batch-mode --file examples/shops/$$shop
 
 # Status 3 means that Maven, or a library, is unavailable.
 .PHONY: lint-java lint-go
@@ -275,8 +278,9 @@ lint-java:
 		{ [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide $$name"; } || exit; done
 	@if examples/shops/java/build.sh >/dev/null; then bash tests/service/java_shop/build.sh; \
 		else [ $$? = 3 ] && echo "SKIPPED: Maven cannot provide the Java shop"; fi
-	@if $(SPRING_MAVEN) dependency:resolve compiler:help resources:help; then $(SPRING_MAVEN) compile; \
-		else echo 'SKIPPED: Maven cannot provide the Spring Boot shop'; fi
+	@for shop in spring recipes; do \
+		if $(SPRING_MAVEN) dependency:resolve compiler:help resources:help; then $(SPRING_MAVEN) test-compile || exit; \
+		else echo "SKIPPED: Maven cannot provide examples/shops/$$shop"; fi; done
 	@[ ! -d target/peers/redisson.d ] || $(BUILD_REDISSON_WORKER)
 
 # `go vet` compiles every dependency, and optimizing them would be wasted.
