@@ -47,6 +47,8 @@ mod opening;
 mod ordinary;
 #[path = "speed/overload.rs"]
 mod overload;
+#[path = "speed/recipes.rs"]
+mod recipes;
 #[path = "speed/refuse.rs"]
 mod refuse;
 #[path = "speed/round_trips.rs"]
@@ -97,6 +99,7 @@ enum Benchmark {
     Ordinary,
     JavaSpike,
     JavaMap,
+    Recipes,
     OneRequest,
 }
 
@@ -119,7 +122,7 @@ struct Options {
     databases: Vec<String>,
     #[command(flatten)]
     locks: locks::LockOptions,
-    /// Number of rounds per measurement [default: 3 for flow, overload and ordinary, 33 for console, otherwise 5]
+    /// Number of rounds per measurement [default: 3 for flow, overload, ordinary and recipes, 33 for console, otherwise 5]
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Number of orders in the large database of `grow`
@@ -182,6 +185,7 @@ async fn main() -> Outcome<()> {
             Benchmark::Ordinary => ordinary::ordinary(rounds(3)).await?,
             Benchmark::JavaSpike => ordinary::spike_only(rounds(3)).await?,
             Benchmark::JavaMap => java_map::check(options.report.as_deref()).await?,
+            Benchmark::Recipes => recipes::recipes(rounds(3)).await?,
             Benchmark::OneRequest => one_request::one_request(rounds(5)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });

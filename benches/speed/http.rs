@@ -93,19 +93,41 @@ impl Connection {
         };
 
         let mut length = 0;
+        let mut is_chunked = false;
         while let Some((name, value)) = self.read_line().await?.split_once(':') {
             let value = value.trim();
             if name.eq_ignore_ascii_case("content-length") {
                 length = value.parse().map_err(io::Error::other)?;
+            } else if name.eq_ignore_ascii_case("transfer-encoding") {
+                is_chunked = value == "chunked";
             } else if name.eq_ignore_ascii_case("retry-after") {
                 response.retry_after_s = value.parse().ok();
             } else if name.eq_ignore_ascii_case("location") {
                 response.location = Some(value.to_string());
             }
         }
-        self.body.resize(length, 0);
-        self.stream.read_exact(&mut self.body).await?;
+        if is_chunked {
+            self.skip_chunks().await?;
+        } else {
+            self.skip(length).await?;
+        }
         Ok(response)
+    }
+
+    async fn skip_chunks(&mut self) -> io::Result<()> {
+        loop {
+            let size = self.read_line().await?.trim();
+            let size = usize::from_str_radix(size, 16).map_err(io::Error::other)?;
+            self.skip(size + "\r\n".len()).await?;
+            if size == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn skip(&mut self, bytes: usize) -> io::Result<()> {
+        self.body.resize(bytes, 0);
+        self.stream.read_exact(&mut self.body).await.map(drop)
     }
 
     async fn read_line(&mut self) -> io::Result<&str> {

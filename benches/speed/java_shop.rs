@@ -14,6 +14,7 @@ use flashlock::lab::distance::Distance;
 use flashlock::lab::{Lab, Node};
 use flashlock::server::{flashlock::FLASHLOCK, mysql::MYSQL, redis::REDIS};
 use tokio::process::{Child, Command};
+use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
 use super::Outcome;
@@ -37,11 +38,12 @@ pub const WARM_UP_TURN: Load = Load {
 /// The unit of the times in `/proc/PID/stat`.
 const TICK_S: f64 = 0.01;
 
-/// The built shop, and the servers that its processes share.
+/// The servers that a shop's processes share.
 pub struct Servers {
-    launcher: String,
+    /// The reference shop, which is built when it first starts.
+    launcher: OnceCell<String>,
     /// The address at which both servers are behind the delay.
-    delayed: Ipv4Addr,
+    pub delayed: Ipv4Addr,
     distance: Distance,
     nodes: Vec<Vec<Node>>,
     lab: Lab,
@@ -65,13 +67,6 @@ struct Jvm {
 
 impl Servers {
     pub async fn start() -> Outcome<Self> {
-        let build = Command::new(format!("{DIRECTORY}/build.sh"))
-            .output()
-            .await?;
-        if !build.status.success() {
-            return Err(String::from_utf8_lossy(&build.stderr).into());
-        }
-
         let lab = Lab::new()?;
         let nodes = vec![lab.start(&MYSQL, &[]).await?, lab.start(&REDIS, &[]).await?];
         let distance = Distance::default();
@@ -80,7 +75,7 @@ impl Servers {
             distance.lead(delayed, node.ip, node.kind.port)?;
         }
         Ok(Self {
-            launcher: String::from_utf8(build.stdout)?.trim().to_string(),
+            launcher: OnceCell::new(),
             delayed,
             distance,
             nodes,
@@ -121,7 +116,7 @@ impl Servers {
         self.distance.set_round_trip(ms);
     }
 
-    async fn sql(&self, sql: String) -> Outcome<String> {
+    pub async fn sql(&self, sql: String) -> Outcome<String> {
         let client = r#"mariadb --no-defaults --table -h $IP -u root <<< "$SQL""#;
         Ok(self.nodes[0][0].sh_with(client, &[("SQL", sql)]).await?)
     }
@@ -146,7 +141,7 @@ impl Servers {
         let addresses = free_addresses(designs.len())?;
         let ports: Vec<_> = addresses.iter().map(|it| it.port().to_string()).collect();
         let delayed = self.delayed;
-        let process = Command::new(&self.launcher)
+        let process = Command::new(self.launcher.get_or_try_init(build).await?)
             .env("DESIGN", designs.join(","))
             .env("PORT", ports.join(","))
             // A compiler thread that exits would take its processor time with it.
@@ -166,12 +161,7 @@ impl Servers {
 
         let mut shops = Vec::new();
         for address in addresses {
-            let listens = async {
-                while tokio::net::TcpStream::connect(address).await.is_err() {
-                    sleep(Duration::from_millis(100)).await;
-                }
-            };
-            timeout(START_MAX, listens).await?;
+            wait_until_listening(address).await?;
 
             let mut shop = Shop {
                 servers: self,
@@ -227,7 +217,28 @@ pub fn purchase(product: u64, user: u64) -> String {
     load::post(&format!("/orders?product={product}&user={user}"), "")
 }
 
-fn free_addresses(count: usize) -> std::io::Result<Vec<SocketAddr>> {
+/// Builds the reference shop, and returns the path of its launcher.
+async fn build() -> Outcome<String> {
+    let build = Command::new(format!("{DIRECTORY}/build.sh"))
+        .output()
+        .await?;
+    if !build.status.success() {
+        return Err(String::from_utf8_lossy(&build.stderr).into());
+    }
+    Ok(String::from_utf8(build.stdout)?.trim().to_string())
+}
+
+pub async fn wait_until_listening(address: SocketAddr) -> Outcome<()> {
+    let listens = async {
+        while tokio::net::TcpStream::connect(address).await.is_err() {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(START_MAX, listens).await?;
+    Ok(())
+}
+
+pub fn free_addresses(count: usize) -> std::io::Result<Vec<SocketAddr>> {
     // All stay bound until the last is chosen, so that they differ.
     let mut listeners = Vec::new();
     for _ in 0..count {
