@@ -220,30 +220,39 @@ fn alerts_fire_when_they_should() {
     }
 }
 
-pub const BATCH_QUOTATION: &str = "\n-- Batches.java";
+pub const GUIDE: &str = "docs/guides/deduct-stock.md";
+
+/// Returns the contents of a page's code blocks in one language.
+pub fn code_blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
+    let blocks = page.split("```").skip(1).step_by(2);
+    blocks
+        .filter_map(|block| block.strip_prefix(language))
+        .collect()
+}
+
+/// Returns the parameters that the guide prints for the URL of a driver.
+pub fn url_parameters(driver: &str) -> String {
+    let guide = read(GUIDE);
+    let (_, row) = guide.split_once(&format!("| {driver} | `")).unwrap();
+    row.split_once('`').unwrap().0.to_string()
+}
 
 #[test]
-fn the_readmes_quote_the_statements_of_the_java_batch() {
+fn the_guide_quotes_the_spring_shop() {
     let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
-    let source = words(&read("examples/shops/java/src/Batches.java"))
-        .replace("\" + \"", "")
-        .replace("\" + repeat(\"", "")
-        .replace("\", batch.size()) + \"", ", …")
-        .replace("\", orders.size()),", ", …\"");
-    for page in ["README.md", "README.zh.md"].map(read) {
-        let block = page[page.find(BATCH_QUOTATION).unwrap()..]
-            .split("```")
-            .next()
-            .unwrap();
-        let code: String = block
-            .lines()
-            .map(|line| line.split("--").next().unwrap())
-            .collect();
-        let mut statements = Vec::from_iter(code.split_terminator(';').map(words));
-        statements.retain(|it| it != "BEGIN" && it != "COMMIT");
-        assert_eq!(statements.len(), 4);
-        for statement in statements {
-            assert!(source.contains(&format!("\"{statement}\"")), "{statement}");
+    let sources = files("examples/shops/recipes/src/main".as_ref(), "");
+    let source = words(&sources.iter().map(read).collect::<String>());
+    let guide = read(GUIDE);
+    for language in ["java", "xml"] {
+        let blocks = code_blocks(&guide, language);
+        assert!(!blocks.is_empty());
+        for block in blocks {
+            assert!(source.contains(&words(block)), "{block}");
         }
+    }
+
+    let readme = read("examples/shops/recipes/README.md");
+    for driver in ["Connector/J", "pgJDBC"] {
+        assert!(readme.contains(&url_parameters(driver)), "{driver}");
     }
 }

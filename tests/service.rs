@@ -46,6 +46,7 @@ mod server_defaults;
 mod shop;
 mod shortcut;
 mod soak;
+mod spring_shop;
 mod stall;
 mod tls;
 mod topology;

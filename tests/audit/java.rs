@@ -1,9 +1,12 @@
-//! The Java reference shop and the Spring Boot shop have no defect.
+//! The Java reference shop and the Spring Boot shops have no defect.
 
 use std::process::Command;
 use std::sync::Once;
 
-use super::audit;
+use super::{Variant, audit};
+use crate::docs::url_parameters;
+
+pub const RECIPES_SHOP: &str = "examples/shops/recipes";
 
 pub const DESIGNS: [&str; 14] = [
     "update-first",
@@ -29,6 +32,40 @@ pub fn build_shop() {
         let status = Command::new("examples/shops/java/build.sh").status();
         assert!(status.unwrap().success());
     });
+}
+
+pub fn build_recipes_shop() {
+    static BUILD: Once = Once::new();
+    BUILD.call_once(|| {
+        let status = Command::new("mvn")
+            .args(["--quiet", "--batch-mode", "--file", RECIPES_SHOP, "package"])
+            .status();
+        assert!(status.unwrap().success());
+    });
+}
+
+#[test]
+#[ignore = "needs Maven and MySQL"]
+fn the_recipes_in_spring_boot_pass() {
+    build_recipes_shop();
+    let on_mysql = format!("{RECIPES_SHOP}/shop.toml");
+    let on_postgres = Variant::of(
+        &on_mysql,
+        &[
+            ("\"mysql\"", "\"postgres\""),
+            ("mysql.sql", "postgres.sql"),
+            (&url_parameters("Connector/J"), &url_parameters("pgJDBC")),
+        ],
+    );
+    let races = "--only interleaving,double-click,cancel-buy,lost-reply";
+    for (file, design, options) in [
+        (on_mysql.clone().into(), "batch", "--time-max-s 180"),
+        (on_postgres.path(), "batch", races),
+        (on_mysql.into(), "update", races),
+    ] {
+        let run = audit(file, &[("SHOP_DESIGN", design)], options, 0);
+        assert!(run.findings().is_empty(), "{design}: {}", run.output);
+    }
 }
 
 #[test]

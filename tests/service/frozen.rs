@@ -13,13 +13,11 @@ use sqlx::Connection;
 use tokio::time::{sleep, timeout};
 
 use super::java_shop::{Database, JavaShop};
-use super::recipes::script::{SCHEMA, scripts};
 use super::shop::{Shop, eventually, lock_waits};
 use crate::audit::java::DESIGNS;
-use crate::docs::read;
 
-/// The stall that the READMEs promise not to exceed.
-const STALL_MAX: Duration = Duration::from_secs(15);
+/// The stall that the guide promises not to exceed.
+pub const STALL_MAX: Duration = Duration::from_secs(15);
 const IDLE_TIME: Duration = Duration::from_secs(60);
 /// The buyers of each product in each process. If the frozen ones got the row in turn, the stall
 /// would last for three idle timeouts.
@@ -114,44 +112,6 @@ async fn the_java_shop_opens_a_sale_after_an_idle_minute_on_the_same_connections
     assert_eq!(sessions(&database).await, before);
 }
 
-/// Runs the README's purchase with its settings. A client that stops after its update is frozen.
-async fn assert_the_readme_resumes(kind: &'static ServerKind, heading: &str) {
-    let readme = read("README.md");
-    let (_, row) = readme.split_once(&format!("| {heading} | `")).unwrap();
-    let (settings, _) = row.split_once('`').unwrap();
-    assert!(read("README.zh.md").contains(settings));
-    let [purchase, _, _, _] = scripts(&readme);
-
-    let database = Database::start(kind).await;
-    database
-        .session(&format!(
-            "{SCHEMA}; INSERT INTO products VALUES (1, 1, 0, 0)"
-        ))
-        .await;
-    let freeze = async |order| {
-        let mut connection = database.session(settings).await;
-        let update = purchase.start(1, order, 0).step(&mut connection).await;
-        (connection, update)
-    };
-    let sale = async {
-        let frozen = join_all((1..=32).map(freeze)).await;
-        assert_eq!(
-            frozen.iter().filter(|(_, update)| update.is_ok()).count(),
-            1
-        );
-        let buys = async || {
-            let mut connection = database.session(settings).await;
-            purchase
-                .start(1, 0, 0)
-                .finish(&mut connection)
-                .await
-                .is_ok()
-        };
-        eventually("another process sells", buys).await;
-    };
-    timeout(STALL_MAX, sale).await.expect(heading);
-}
-
 async fn assert_the_twin_resumes(kind: &'static ServerKind, designs: &[Variant]) {
     let database = Database::start(kind).await;
     let shop = open_twin(&database).await;
@@ -223,14 +183,6 @@ async fn assert_the_java_shop_resumes(kind: &'static ServerKind) {
 
 mod alone {
     use super::*;
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn the_settings_of_the_readme_end_a_stall() {
-        tokio::join!(
-            assert_the_readme_resumes(&POSTGRES, "PostgreSQL"),
-            assert_the_readme_resumes(&MARIADB, "MySQL, MariaDB"),
-        );
-    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn every_deduction_of_the_twin_sells_again_after_a_process_freezes() {

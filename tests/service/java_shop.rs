@@ -27,8 +27,14 @@ pub struct JavaShop {
 
 impl Database {
     pub async fn start(kind: &'static ServerKind) -> Self {
+        Self::start_with(kind, "").await
+    }
+
+    /// Passes `options` to the server's program.
+    pub async fn start_with(kind: &'static ServerKind, options: &str) -> Self {
+        let env = [("OPTIONS", options.to_string())];
         sqlx::any::install_default_drivers();
-        let node = Lab::of_process().start(kind, &[]).await.unwrap().remove(0);
+        let node = Lab::of_process().start(kind, &env).await.unwrap().remove(0);
         let url = node.create_database("shop").await.unwrap();
         Self { node, url }
     }

@@ -9,7 +9,7 @@ mod doctor;
 mod fixture;
 mod kafka;
 mod mysql;
-mod postgres;
+pub mod postgres;
 mod rabbitmq;
 mod read_only;
 mod rolling_upgrade;

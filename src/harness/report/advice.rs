@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 use super::Presentation;
 use super::export::{self, terminal};
 use super::section::{
-    busy_machine, demand_label, description, fit_cell, java_reference, machine_limits, no_choice,
+    busy_machine, code_reference, demand_label, description, fit_cell, machine_limits, no_choice,
     servers_cell, setup, shortlist,
 };
 use crate::harness::advise::{
@@ -75,7 +75,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
         Some(best) => {
             let mut reasons = vec![description(best.row)];
             reasons.extend(best.reasons());
-            reasons.extend(java_reference(best.row));
+            reasons.extend(code_reference(best.row));
             Conclusion::new(
                 text!("advice-choice", row = best.row.label()),
                 vec![Text::Sentences(reasons)],

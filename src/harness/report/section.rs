@@ -23,7 +23,7 @@ mod sweep;
 use std::path::Path;
 
 pub(super) use self::decision::{servers_cell, shortlist};
-pub(super) use self::explanation::{description, java_reference};
+pub(super) use self::explanation::{code_reference, description};
 pub(super) use self::notes::{busy_machine, machine_limits, unrecorded_gates};
 pub(super) use self::own_sale::{demand_label, fit_cell, no_choice};
 pub(super) use self::safety::finding_cell;

@@ -7,9 +7,12 @@ use sqlx::any::AnyRow;
 use sqlx::{AnyConnection, AssertSqlSafe, Connection, Row};
 use tokio::time::timeout;
 
-use super::script::{Execution, SCHEMA, Script};
+use super::script::{Execution, Script};
 use crate::service::shop::{WAIT_MAX, lock_waits};
 
+/// What the recipes on the page about fencing add to the schema of the guide.
+pub const EXTRA_COLUMNS: &str =
+    "ALTER TABLE products ADD version BIGINT DEFAULT 0, ADD fence BIGINT";
 /// The token that an earlier holder has left in the product's row.
 pub const STORED_TOKEN: i64 = 100;
 /// One unit is in stock, and the order that will be cancelled has the other.
@@ -32,7 +35,6 @@ pub enum Outcome {
 pub struct Explorer {
     observer: AnyConnection,
     idle: Vec<AnyConnection>,
-    cancellation: Script,
     product: i64,
 }
 
@@ -46,45 +48,54 @@ struct Client {
 type Schedule = Vec<usize>;
 
 impl Explorer {
-    pub async fn connect(url: &str, cancellation: Script) -> Self {
+    pub async fn connect(url: &str) -> Self {
         sqlx::any::install_default_drivers();
         let connect = async || AnyConnection::connect(url).await.unwrap();
         let mut explorer = Self {
             observer: connect().await,
             idle: vec![connect().await, connect().await, connect().await],
-            cancellation,
             product: 0,
         };
-        explorer.query(SCHEMA).await;
+        explorer.query(EXTRA_COLUMNS).await;
         explorer
     }
 
     /// Searches the schedules depth-first, until one oversells.
-    pub async fn worst_outcome(&mut self, purchase: &Script, tokens: [i64; 2]) -> Outcome {
+    pub async fn worst_outcome(
+        &mut self,
+        purchase: &Script,
+        cancellation: &Script,
+        tokens: [i64; 2],
+    ) -> Outcome {
         let mut worst = Outcome::Safe;
         let mut prefixes = vec![Schedule::new()];
         while let Some(prefix) = prefixes.pop()
             && worst < Outcome::Oversells
         {
-            let clients = self.open_sale(purchase, tokens).await;
+            let clients = self.open_sale(purchase, cancellation, tokens).await;
             prefixes.extend(self.interleave(clients, &prefix).await);
             worst = worst.max(self.sell_out(purchase, tokens[1]).await);
         }
         worst
     }
 
-    async fn open_sale(&mut self, purchase: &Script, tokens: [i64; 2]) -> Vec<Client> {
+    async fn open_sale(
+        &mut self,
+        purchase: &Script,
+        cancellation: &Script,
+        tokens: [i64; 2],
+    ) -> Vec<Client> {
         self.product += 1;
         let product = self.product;
         let first = product * ORDER_IDS;
         self.query(&format!(
             "INSERT INTO products VALUES ({product}, {UNITS} - 1, 0, {STORED_TOKEN});
-             INSERT INTO orders VALUES ({first}, {product}, {first}, 'pending')"
+             INSERT INTO orders (id, product_id, user_id, state) VALUES ({first}, {product}, {first}, 'pending')"
         ))
         .await;
 
         let scripts = [
-            (&self.cancellation, 0),
+            (cancellation, 0),
             (purchase, tokens[0]),
             (purchase, tokens[1]),
         ];

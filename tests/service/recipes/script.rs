@@ -5,21 +5,19 @@ use std::collections::{HashMap, VecDeque};
 use sqlx::mysql::MySqlDatabaseError;
 use sqlx::{AnyConnection, AssertSqlSafe, Column, Row};
 
-pub const SCHEMA: &str = "
-    CREATE TABLE products (id BIGINT PRIMARY KEY, stock BIGINT, version BIGINT, fence BIGINT);
-    CREATE TABLE orders (id BIGINT PRIMARY KEY, product_id BIGINT, user_id BIGINT, state VARCHAR(9))";
+use crate::docs::code_blocks;
 
 /// MariaDB's write conflict under `innodb_snapshot_isolation`.
-const ER_CHECKREAD: u16 = 1020;
+const ER_CHECKREAD: &str = "1020";
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Script(VecDeque<Statement>);
+pub struct Script(pub VecDeque<Statement>);
 
 #[derive(Debug, Clone, PartialEq)]
-struct Statement {
-    sql: String,
+pub struct Statement {
+    pub sql: String,
     /// Whether its comment says to roll back if it matches no row or reads no stock.
-    is_checked: bool,
+    pub is_checked: bool,
 }
 
 /// One run of a script, with the values of its parameters.
@@ -28,19 +26,14 @@ pub struct Execution {
     values: HashMap<String, i64>,
 }
 
-/// Returns all SQL blocks of `page`, so that a new one cannot go untested. The quotation of
-/// the Java shop is checked against its source instead.
+/// Returns all SQL blocks of `page`, so that a new one cannot go untested.
 pub fn scripts<const N: usize>(page: &str) -> [Script; N] {
-    let blocks = page.split("```sql").skip(1);
-    let scripts: Vec<_> = blocks
-        .filter(|rest| !rest.starts_with(crate::docs::BATCH_QUOTATION))
-        .map(|rest| Script::parse(rest.split_once("```").unwrap().0))
-        .collect();
+    let scripts = Vec::from_iter(code_blocks(page, "sql").into_iter().map(Script::parse));
     scripts.try_into().expect("the expected number of blocks")
 }
 
 impl Script {
-    fn parse(block: &str) -> Self {
+    pub fn parse(block: &str) -> Self {
         let mut statements = VecDeque::new();
         let mut words = Vec::new();
         for line in block.lines() {
@@ -55,6 +48,20 @@ impl Script {
         }
         assert!(words.is_empty(), "{words:?} lacks a semicolon");
         Self(statements)
+    }
+
+    pub fn text(&self) -> String {
+        self.0.iter().map(|it| it.sql.as_str()).collect()
+    }
+
+    /// Moves the update of the stock to the start of the transaction.
+    pub fn update_first(&mut self) {
+        let position = self
+            .0
+            .iter()
+            .position(|it| it.sql.starts_with("UPDATE products"));
+        let update = self.0.remove(position.unwrap()).unwrap();
+        self.0.insert(1, update);
     }
 
     pub fn uses_tokens(&self) -> bool {
@@ -89,7 +96,7 @@ impl Execution {
             match self.send(&statement.sql, connection).await {
                 Ok(0) if statement.is_checked => self.roll_back_next(),
                 Ok(_) => {}
-                Err(error) if is_write_conflict(&error) => self.roll_back_next(),
+                Err(error) if error_code(&error) == ER_CHECKREAD => self.roll_back_next(),
                 Err(error) => return Err(error),
             }
             if statement.sql.contains("products") {
@@ -130,9 +137,13 @@ impl Execution {
     }
 }
 
-fn is_write_conflict(error: &sqlx::Error) -> bool {
-    error
-        .as_database_error()
-        .and_then(|error| error.try_downcast_ref::<MySqlDatabaseError>())
-        .is_some_and(|error| error.number() == ER_CHECKREAD)
+/// Returns MySQL's error number, or PostgreSQL's SQLSTATE.
+pub fn error_code(error: &sqlx::Error) -> String {
+    let Some(error) = error.as_database_error() else {
+        return error.to_string();
+    };
+    match error.try_downcast_ref::<MySqlDatabaseError>() {
+        Some(error) => error.number().to_string(),
+        None => error.code().unwrap().into_owned(),
+    }
 }

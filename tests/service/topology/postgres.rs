@@ -9,13 +9,13 @@ use serde_json::json;
 use super::fixture::*;
 use crate::service::shop::Shop;
 
-const PGBOUNCER: ServerKind = ServerKind {
+pub const PGBOUNCER: ServerKind = ServerKind {
     name: "pgbouncer",
     packages: "pgbouncer",
     run: r#"echo '"flashlock" ""' >users
             printf '%s\n' '[databases]' "* = host=$UPSTREAM" "$SETTINGS" "listen_addr = $IP" \
                 'listen_port = 5432' 'unix_socket_dir =' 'auth_type = trust' 'auth_file = users' \
-                'default_pool_size = 3' 'server_round_robin = 1' >ini
+                "default_pool_size = ${POOL_SIZE:-3}" 'server_round_robin = 1' >ini
             exec pgbouncer ini"#,
     create: "",
     url: "postgres://flashlock@$IP/$DATABASE?sslmode=disable&pgbouncer=true",

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::assert_includes;
 use crate::service::fixture::{
     Fixture, RELEASE_1BC9CDD, RELEASE_2AE70DC, RELEASE_222D87D, RELEASE_850AB16, RELEASE_2451D25,
-    RELEASE_A54A5AB,
+    RELEASE_A54A5AB, RELEASE_A672D4F,
 };
 
 /// A working directory with copies of stored runs, because `report` writes into a run.
@@ -132,6 +132,24 @@ fn the_comparisons_of_2ae70dc_give_the_recorded_maps_and_outages() {
 
     let page = crate::docs::read(workspace.0.path().join("replicated/report.md"));
     assert!(page.contains("ZooKeeper has tickTime 0.5 s"), "{page}");
+}
+
+#[test]
+fn a_comparison_of_a672d4f_gives_the_recorded_batches_and_ordinary_map() {
+    let workspace = Workspace::with(RELEASE_A672D4F, &["run"]);
+    let recorded: Value = RELEASE_A672D4F.json("report.json");
+    assert!(
+        recorded["ordinary_map"]
+            .to_string()
+            .contains("ordinary batch")
+    );
+    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_recorded_violations(RELEASE_A672D4F, &workspace);
+
+    // The run is on PostgreSQL, where the Java reference shop does not start.
+    let page = crate::docs::read(workspace.0.path().join("run/report.md"));
+    assert!(page.contains(crate::docs::GUIDE), "{page}");
+    assert!(!page.contains("See Batches.buy()"), "{page}");
 }
 
 #[test]
@@ -293,6 +311,7 @@ fn stored_runs_keep_their_exit_codes() {
     assert_recorded_exit_codes(RELEASE_1BC9CDD, &["run", "verify", "audit"]);
     assert_recorded_exit_codes(RELEASE_2451D25, &["run", "verify", "audit"]);
     assert_recorded_exit_codes(RELEASE_2AE70DC, &["run", "replicated"]);
+    assert_recorded_exit_codes(RELEASE_A672D4F, &["run"]);
 }
 
 fn assert_recorded_exit_codes(release: Fixture, runs: &[&str]) {
@@ -319,6 +338,7 @@ fn stored_comparisons_are_baselines_for_limits() {
         (RELEASE_1BC9CDD, RELEASE_1BC9CDD),
         (RELEASE_2451D25, RELEASE_2451D25),
         (RELEASE_2AE70DC, RELEASE_2AE70DC),
+        (RELEASE_A672D4F, RELEASE_A672D4F),
     ] {
         let workspace = Workspace::with(current, &["run"]);
         let baseline = release.release;

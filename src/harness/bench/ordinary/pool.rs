@@ -38,14 +38,10 @@ pub(super) struct Boundaries {
 /// PostgreSQL cannot turn autocommit off, and its JDBC driver sends `BEGIN` with the first statement.
 /// Chaining each transaction to the previous one takes the same round trips.
 ///
-/// A plan from when the tables were nearly empty would scan the stock of every trial. The penalty
-/// cost of a disabled scan would in turn trigger JIT compilation for every order.
-///
-/// After an `ANALYZE`, a new sale seems to have no orders. If sorting were allowed, the lookup of a
-/// buyer's order could then use the wrong index, and read all orders of the sale.
+/// The settings are those of `docs/guides/deduct-stock.md`, which explains them.
 const POSTGRES: Boundaries = Boundaries {
-    start: "BEGIN; SET enable_seqscan = off; SET enable_sort = off; SET jit = off; \
-        SET lock_timeout = '3s'; SET idle_in_transaction_session_timeout = '12s'; COMMIT AND CHAIN",
+    start: "BEGIN; SET lock_timeout = '3s'; SET idle_in_transaction_session_timeout = '12s'; \
+        SET enable_seqscan = off; SET enable_incremental_sort = off; SET jit = off; COMMIT AND CHAIN",
     commit: "COMMIT AND CHAIN",
     rollback: "ROLLBACK AND CHAIN",
 };
@@ -149,6 +145,19 @@ pub(super) async fn in_time<T>(request: impl Future<Output = sqlx::Result<T>>) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_guide_prints_every_setting_of_a_postgres_session() {
+        let guide = include_str!("../../../../docs/guides/deduct-stock.md");
+        let printed = guide
+            .lines()
+            .filter_map(|line| line.strip_prefix("ALTER ROLE sale "));
+        let settings = Vec::from_iter(printed).join(" ");
+        assert_eq!(
+            POSTGRES.start,
+            format!("BEGIN; {settings} COMMIT AND CHAIN")
+        );
+    }
 
     #[tokio::test]
     async fn the_wait_for_an_exhausted_pool_ends_with_a_refusal() {

@@ -13,15 +13,26 @@ use super::pool::{Pool, in_time};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderState};
-use crate::service::store::{EventRow, Statement, text};
+use crate::service::store::{Dialect, EventRow, Statement, text};
 
 const ORDER_COLUMNS: &str =
     "(id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)";
 const EVENT_COLUMNS: &str = "(id, order_id, payload, next_at)";
-/// The range and the order make PostgreSQL use the unique key. On the empty tables of a comparison, it
-/// would plan an equality with another index, and then scan all orders of the activity for each buyer.
-const FIND_ORDER: &str = "SELECT id FROM orders WHERE activity_id = ? AND live_key BETWEEN ? AND ? \
-    ORDER BY live_key LIMIT 1";
+/// Joins the live order of `buyer` in the activity of `p` on PostgreSQL, in the form that
+/// `docs/guides/deduct-stock.md` prints. With an equality, outdated statistics could make it read the whole sale.
+const JOIN_LIVE_ORDER: &str = "JOIN LATERAL (SELECT id, activity_id, live_key FROM orders \
+    WHERE (activity_id, live_key) >= (p.activity_id, buyer) ORDER BY activity_id, live_key LIMIT 1) o \
+    ON (o.activity_id, o.live_key) = (p.activity_id, buyer)";
+
+/// Returns the query for the id of a live order. Its parameters are the activity and the user.
+fn order_query(dialect: Dialect) -> String {
+    match dialect {
+        Dialect::Postgres => format!(
+            "SELECT o.id FROM unnest(ARRAY[?], ARRAY[?]) p (activity_id, buyer) {JOIN_LIVE_ORDER}"
+        ),
+        _ => "SELECT id FROM orders WHERE activity_id = ? AND live_key = ?".to_string(),
+    }
+}
 
 /// The ids of the live orders, by user.
 pub(super) type Winners = HashMap<String, String>;
@@ -99,7 +110,8 @@ impl<'a> Transaction<'a> {
     }
 
     pub(super) async fn has_live_order(&mut self) -> Result<bool, Refusal> {
-        let rows = in_time(self.of_user(FIND_ORDER).fetch_all(&mut self.connection)).await?;
+        let query = self.of_user(&order_query(self.pool.dialect));
+        let rows = in_time(query.fetch_all(&mut self.connection)).await?;
         Ok(!rows.is_empty())
     }
 
@@ -107,7 +119,8 @@ impl<'a> Transaction<'a> {
     pub(super) async fn check_stock_and_user(&mut self) -> Result<Option<Outcome>, Refusal> {
         let query = self
             .of_user(&format!(
-                "SELECT COALESCE(({FIND_ORDER}), '') AS order_id, ({})",
+                "SELECT COALESCE(({}), '') AS order_id, ({})",
+                order_query(self.pool.dialect),
                 self.stock_query()
             ))
             .bind(self.activity.id.to_string())
@@ -227,7 +240,6 @@ impl<'a> Transaction<'a> {
         statement
             .bind(self.activity.id.to_string())
             .bind(self.order.user.to_string())
-            .bind(self.order.user.to_string())
     }
 
     fn of_sku(&self, sql: &str) -> Statement {
@@ -247,6 +259,18 @@ mod tests {
     use crate::harness::server::postgres::POSTGRES;
     use crate::service::store::Store;
 
+    fn insert_orders(count: u32, activity: &str) -> String {
+        format!(
+            "INSERT INTO orders {ORDER_COLUMNS} SELECT gen_random_uuid(), {activity}, n, n, 'PAID', '[]', n / 20, 0, 0 \
+             FROM generate_series(1, {count}) n"
+        )
+    }
+
+    async fn run(connection: &mut AnyConnection, sql: &str) -> Vec<sqlx::any::AnyRow> {
+        let statements = sqlx::raw_sql(AssertSqlSafe(sql.to_string()));
+        statements.fetch_all(connection).await.unwrap()
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn a_sale_that_the_statistics_do_not_know_still_uses_the_unique_key() {
         let nodes = Lab::of_process().shared(&POSTGRES).await.unwrap();
@@ -254,18 +278,37 @@ mod tests {
         Store::open(&url, 2).await.unwrap();
         let pool = Pool::start(&url).unwrap();
         let (mut connection, _permit) = pool.take().await.unwrap();
+        let lookup = order_query(Dialect::Postgres)
+            .replacen('?', "$1", 1)
+            .replacen('?', "$2", 1);
+        run(
+            &mut connection,
+            &format!("PREPARE lookup (text, text) AS {lookup}"),
+        )
+        .await;
+        let rows_read = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'orders'";
 
-        let explain = format!(
-            "INSERT INTO orders {ORDER_COLUMNS} \
-             SELECT n, md5('old'), n, n, 'PAID', '[]', n / 20, 0, 0 FROM generate_series(1, 20000) n; \
-             ANALYZE orders; EXPLAIN {}",
-            FIND_ORDER.replace('?', "'new'")
-        );
-        let rows = sqlx::raw_sql(AssertSqlSafe(explain))
-            .fetch_all(&mut connection)
-            .await
-            .unwrap();
-        let plan: String = rows.iter().map(|row| row.get::<String, _>(0)).collect();
-        assert!(plan.contains("orders_activity_id_live_key_key"), "{plan}");
+        for (count, activity) in [
+            (0, "n"),
+            (100, "md5('old')"),
+            (60, "n"),
+            (20_000, "md5('old')"),
+        ] {
+            // PostgreSQL may keep one plan after five executions.
+            let history = format!(
+                "TRUNCATE orders; {}; ANALYZE orders; {} {}; {rows_read}",
+                insert_orders(count, activity),
+                "EXECUTE lookup('new', '1');".repeat(8),
+                insert_orders(3000, "'new'"),
+            );
+            let before: i64 = run(&mut connection, &history).await[0].get(0);
+            for (user, orders) in [("2999", 1), ("2999x", 0)] {
+                let found = run(&mut connection, &format!("EXECUTE lookup('new', '{user}')")).await;
+                assert_eq!(found.len(), orders);
+            }
+            let after: i64 =
+                run(&mut connection, &format!("{rows_read}; ROLLBACK AND CHAIN")).await[0].get(0);
+            assert_eq!(after - before, 2, "after {count} orders");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! What each design does, and where the Java reference shop has its code.
+//! What each design does, and where its code is.
 
 use crate::harness::advise::Effort;
 use crate::harness::bench::plan::{Deduction, Front, Trial};
@@ -6,6 +6,7 @@ use crate::harness::run::Row;
 use crate::harness::text::{Text, by_id, text};
 
 pub(super) const JAVA_DIRECTORY: &str = "examples/shops/java/src";
+const GUIDE: &str = "docs/guides/deduct-stock.md";
 
 /// Says what the design of `row` does, for a reader who does not know its name.
 pub(in crate::harness::report) fn description(row: &Row) -> Text {
@@ -19,8 +20,19 @@ pub(in crate::harness::report) fn description(row: &Row) -> Text {
     })
 }
 
-/// Says where the Java reference shop has the design of `row`, if it does.
-pub(in crate::harness::report) fn java_reference(row: &Row) -> Option<Text> {
+/// Says where the guide, or else the Java reference shop, has the design of `row`, if either does.
+pub(in crate::harness::report) fn code_reference(row: &Row) -> Option<Text> {
+    let design = row.trial.design()?;
+    if matches!(
+        (design.front, design.deduction),
+        (_, Deduction::Batch)
+            | (
+                Front::None | Front::Read,
+                Deduction::UpdateFirst | Deduction::UpdateLast
+            )
+    ) {
+        return Some(text!("ordinary-guide", file = GUIDE));
+    }
     let method = java_methods(&row.trial)?;
     Some(text!(
         "ordinary-java",

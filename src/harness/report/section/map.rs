@@ -1,7 +1,7 @@
 //! The summary's map, which answers "What should I build?".
 
 use super::distinct;
-use super::explanation::{description, java_reference};
+use super::explanation::{code_reference, description};
 use super::rates::titled;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::advise::{Check, Effort, Fit, MapCell, Transactions, flag_caveat, map_of};
@@ -87,7 +87,7 @@ pub(super) fn advice(cells: &[MapCell]) -> Text {
             rate = format_number(largest.demand.buyers_per_s)
         ),
     ];
-    sentences.extend(java_reference(design));
+    sentences.extend(code_reference(design));
     Text::Sentences(sentences)
 }
 
@@ -200,7 +200,7 @@ fn explain_design(run: &Run, row: &Row) -> Text {
     if run.purchase_durability(row).is_none() {
         sentences.push(text!("reason-unknown-durability"));
     }
-    sentences.extend(java_reference(row));
+    sentences.extend(code_reference(row));
     text!(
         "labelled",
         label = name(row),

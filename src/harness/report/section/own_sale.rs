@@ -1,7 +1,7 @@
 //! The report on a reader's own sale (`compare --requirements`).
 
 use super::decision::{servers_cell, stall_label};
-use super::explanation::{description, java_reference};
+use super::explanation::{code_reference, description};
 use super::performance::metrics_table;
 use super::{method, notes, setup};
 use crate::domain::activity::Booking;
@@ -137,7 +137,7 @@ fn conclusion(run: &Run, ranking: &Ranking) -> Conclusion {
         let mut sentences = vec![description(best.row)];
         sentences.extend(best.speed_reasons());
         sentences.extend((best.row.trial.front() == Some(Front::Flag)).then(flag_caveat));
-        sentences.extend(java_reference(best.row));
+        sentences.extend(code_reference(best.row));
         Conclusion::new(
             text!("own-sale-choice", row = best.row.short_label()),
             vec![Text::Sentences(sentences)],
@@ -184,7 +184,7 @@ pub(in crate::harness::report) fn no_choice(ranking: &Ranking) -> Conclusion {
             Text::Sentences([vec![description(closest.row)], closest.speed_reasons()].concat())
     );
     let mut sentences = vec![reason];
-    sentences.extend(java_reference(closest.row));
+    sentences.extend(code_reference(closest.row));
     Conclusion::new(headline, vec![Text::Sentences(sentences)])
 }
 

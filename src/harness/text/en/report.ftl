@@ -86,7 +86,7 @@ summary-compare = How do the strategies compare?
 summary-unfenced = without fencing
 summary-lease = with a lease check
 summary-fenced = with fencing
-summary-columns = An unbatched order has a transaction of its own, and batched orders share one. Refusals are "sold out" responses. A lock's rates are those with fencing, if the run measured it. The other strategies check or lock the stock on the connection that writes, so they need no fencing.
+summary-columns = An unbatched order has a transaction of its own, and batched orders share one. Refusals are "sold out" responses. A lock's rates are those with fencing, if the run measured it. The other strategies check or lock the stock on the connection that writes, so they need no fencing at READ COMMITTED, which the service uses. At MySQL's default of REPEATABLE READ, a read under an advisory lock can be stale, and oversell.
 summary-ordinary = An ordinary transaction sends one statement per round trip, as JDBC and GORM do. These designs meet the same load and checks, but no faults.
 summary-no-rates = This run measured no throughput, so it cannot say which sale a design holds. The simplest safe one is { $row }.
 summary-processor-bound = * This machine's processor limited the rate, so its ratio to the others will differ on yours.
@@ -176,7 +176,8 @@ ordinary-designs = What each ordinary transaction does
 ordinary-method = Java method
 ordinary-note = Orders per second with autocommit off, one statement per round trip and the server's default isolation level, as with JDBC, MyBatis or GORM. Each process has 16 connections. The round trips are those for which an order makes others wait. The methods are in { $file }.
 ordinary-trusts-redis = oversells if Redis loses data
-ordinary-java = See { $method } in { $file }.
+ordinary-java = For MySQL, see { $method } in { $file }.
+ordinary-guide = The recipe for MySQL and PostgreSQL is in { $file }.
 
 ## The spike
 
@@ -236,7 +237,7 @@ decision-sentinels = 3 × Redis + Sentinel
 decision-cluster = 3 × { $server }
 decision-guidance = Use cases
 decision-guidance-note = These are general guidance, and the summary's stalls are derived from the service's defaults.
-decision-worst-stall = Those pauses come before the write. If a process freezes between a write and its COMMIT, every design { $stall }. Your own code needs the settings in docs/timeouts.md.
+decision-worst-stall = Those pauses come before the write. If a process freezes between a write and its COMMIT, every design { $stall }. Your own code needs the timeouts in docs/guides/deduct-stock.md.
 decision-throughput = Orders/s
 decision-servers = Servers to operate
 decision-use-case = Suitable for

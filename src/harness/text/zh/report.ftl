@@ -86,7 +86,7 @@ summary-compare = 各策略表现如何？
 summary-unfenced = 无防护令牌
 summary-lease = 检查租约
 summary-fenced = 有防护令牌
-summary-columns = 非批量时每个订单使用单独的事务，批量时多个订单共用一个事务。拒绝指“已售罄”响应。若本次运行测量了防护令牌，锁的速率取带令牌的结果。其他策略在执行写入的连接上检查或锁定库存，因此不需要令牌。
+summary-columns = 非批量时每个订单使用单独的事务，批量时多个订单共用一个事务。拒绝指“已售罄”响应。若本次运行测量了防护令牌，锁的速率取带令牌的结果。其他策略在执行写入的连接上检查或锁定库存，因此在本服务使用的 READ COMMITTED 下不需要令牌。在 MySQL 默认的 REPEATABLE READ 下，咨询锁内的读取可能已过时，从而超卖。
 summary-ordinary = 普通事务每次往返只发送一条语句，如同 JDBC 和 GORM。这些方案经受相同的负载和检查，但未注入故障。
 summary-no-rates = 本次运行未测量吞吐量，因此无法判断各方案能承受多大的活动。最简单的安全方案是 { $row }。
 summary-processor-bound = * 该速率受本机处理器限制，因此它与其他速率的比值在你的机器上会不同。
@@ -176,7 +176,8 @@ ordinary-designs = 各普通事务的做法
 ordinary-method = Java 方法
 ordinary-note = 关闭自动提交、每次往返一条语句、使用服务器默认隔离级别时的每秒订单数，与 JDBC、MyBatis 或 GORM 的写法相同。每个进程有 16 个连接。往返次数指一个订单使其他订单等待的次数。各方法见 { $file }。
 ordinary-trusts-redis = Redis 丢失数据时会超卖
-ordinary-java = 参见 { $file } 中的 { $method }。
+ordinary-java = MySQL 上的写法参见 { $file } 中的 { $method }。
+ordinary-guide = MySQL 和 PostgreSQL 上的完整写法见 { $file }。
 
 ## 瞬时高峰
 
@@ -236,7 +237,7 @@ decision-sentinels = 3 × Redis + 哨兵
 decision-cluster = 3 × { $server }
 decision-guidance = 适用场景
 decision-guidance-note = 适用场景为一般性建议，摘要中的阻塞时长由服务的默认配置推导。
-decision-worst-stall = 上述暂停发生在写入之前。若进程在写入与 COMMIT 之间冻结，所有方案都会{ $stall }。你自己的代码需要 docs/timeouts.md 中的设置。
+decision-worst-stall = 上述暂停发生在写入之前。若进程在写入与 COMMIT 之间冻结，所有方案都会{ $stall }。你自己的代码需要 docs/guides/deduct-stock.md 中的超时设置。
 decision-throughput = 单/秒
 decision-servers = 需运维的服务器
 decision-use-case = 适用场景

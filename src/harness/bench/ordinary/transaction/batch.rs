@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};
 
-use super::{EVENT_COLUMNS, ORDER_COLUMNS, Transaction, in_time};
+use super::{EVENT_COLUMNS, JOIN_LIVE_ORDER, ORDER_COLUMNS, Transaction, in_time};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::service::store::{Dialect, EventRow, Literal, text};
@@ -25,20 +25,17 @@ impl Transaction<'_> {
         &mut self,
         orders: &[Arc<NewOrder>],
     ) -> Result<Snapshot, Refusal> {
-        let activity = self.activity.id;
         let users = list(orders.iter().map(|it| self.literal(it.user.as_ref())));
         let live_orders = match self.pool.dialect {
-            // This form makes PostgreSQL use the unique key, like `FIND_ORDER`.
-            Dialect::Postgres => format!(
-                "(unnest(ARRAY[{users}]) buyer CROSS JOIN LATERAL (SELECT live_key FROM orders \
-                 WHERE activity_id = '{activity}' AND live_key BETWEEN buyer AND buyer \
-                 ORDER BY live_key LIMIT 1) o) ON TRUE"
+            Dialect::Postgres => {
+                format!("CROSS JOIN unnest(ARRAY[{users}]) buyer LEFT {JOIN_LIVE_ORDER}")
+            }
+            _ => format!(
+                "LEFT JOIN orders o ON o.activity_id = p.activity_id AND o.live_key IN ({users})"
             ),
-            _ => format!("orders o ON o.activity_id = '{activity}' AND o.live_key IN ({users})"),
         };
         let query = sqlx::raw_sql(AssertSqlSafe(format!(
-            "SELECT available, COALESCE(o.live_key, '') AS winner FROM activity_sku \
-             LEFT JOIN {live_orders} WHERE {}",
+            "SELECT available, COALESCE(o.live_key, '') AS winner FROM activity_sku p {live_orders} WHERE {}",
             self.stock_row()
         )));
         let rows = in_time(query.fetch_all(&mut self.connection)).await?;
@@ -83,7 +80,7 @@ impl Transaction<'_> {
     /// Returns whether that many units were left.
     pub(crate) async fn take_units(&mut self, count: usize) -> Result<bool, Refusal> {
         let update = format!(
-            "UPDATE activity_sku SET available = available - {count}, version = version + 1 \
+            "UPDATE activity_sku p SET available = available - {count}, version = version + 1 \
              WHERE {} AND available >= {count}",
             self.stock_row()
         );
@@ -116,10 +113,7 @@ impl Transaction<'_> {
 
     fn stock_row(&self) -> String {
         let sku = self.literal(self.order.lines[0].sku.as_ref());
-        format!(
-            "activity_sku.activity_id = '{}' AND sku = {sku}",
-            self.activity.id
-        )
+        format!("p.activity_id = '{}' AND sku = {sku}", self.activity.id)
     }
 
     fn literal(&self, text: &str) -> String {
