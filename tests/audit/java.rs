@@ -59,7 +59,7 @@ fn the_recipes_in_spring_boot_pass() {
     );
     let races = "--only interleaving,double-click,cancel-buy,lost-reply";
     for (file, design, options) in [
-        (on_mysql.clone().into(), "batch", "--time-max-s 180"),
+        (on_mysql.clone().into(), "batch", ""),
         (on_postgres.path(), "batch", races),
         (on_mysql.into(), "update", races),
     ] {

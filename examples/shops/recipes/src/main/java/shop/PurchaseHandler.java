@@ -46,8 +46,9 @@ class PurchaseHandler implements Batcher.Handler<Long, Purchase, Answer> {
                     continue;
                 }
                 List<Call<Purchase, Answer>> rest = unanswered(batch);
+                LOG.warn("A batch of {} for product {} failed: {}", rest.size(), product, error.toString());
                 if (failure == Failure.UNAVAILABLE) {
-                    LOG.warn("Product {} is unavailable: {}", product, error.toString());
+                    return;
                 } else if (failure == Failure.UNKNOWN || rest.size() <= 1) {
                     rest.forEach(call -> call.fail(error));
                 } else {
