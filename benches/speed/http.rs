@@ -27,6 +27,8 @@ pub struct Connection {
     stream: BufReader<TcpStream>,
     line: String,
     body: Vec<u8>,
+    /// Tomcat closes a connection after a 503.
+    is_closed: bool,
 }
 
 #[derive(Debug)]
@@ -59,7 +61,9 @@ impl Pool {
             None => timeout(TIMEOUT, Connection::open(self.server)).await??,
         };
         let response = timeout(TIMEOUT, connection.exchange(request)).await??;
-        self.idle.lock().unwrap().push(connection);
+        if !connection.is_closed {
+            self.idle.lock().unwrap().push(connection);
+        }
         Ok(response)
     }
 }
@@ -72,6 +76,7 @@ impl Connection {
             stream: BufReader::with_capacity(2048, stream),
             line: String::new(),
             body: Vec::new(),
+            is_closed: false,
         })
     }
 
@@ -100,6 +105,8 @@ impl Connection {
                 length = value.parse().map_err(io::Error::other)?;
             } else if name.eq_ignore_ascii_case("transfer-encoding") {
                 is_chunked = value == "chunked";
+            } else if name.eq_ignore_ascii_case("connection") {
+                self.is_closed = value == "close";
             } else if name.eq_ignore_ascii_case("retry-after") {
                 response.retry_after_s = value.parse().ok();
             } else if name.eq_ignore_ascii_case("location") {

@@ -32,6 +32,7 @@ const SALE: Sale = Sale {
     stock: 1000,
     arrivals_s: 5,
     spent_percent: 0,
+    connections_max: CONNECTIONS_PER_PROCESS,
 };
 const WITH_SPENT_COUPONS: Sale = Sale {
     spent_percent: 2,
@@ -49,6 +50,7 @@ struct Sale {
     stock: usize,
     arrivals_s: u32,
     spent_percent: u32,
+    connections_max: usize,
 }
 
 /// The processes of one design.
@@ -161,11 +163,10 @@ impl Testbed {
                 .arg(format!(
                     "--spring.datasource.url=jdbc:mysql://{host}/flashlock?user=root&{TIMEOUTS}"
                 ))
-                // The load generator opens all of its connections together, and reopens none.
+                // The load generator opens all of its connections together.
                 .arg(format!(
                     "--server.tomcat.accept-count={CONNECTIONS_PER_PROCESS}"
                 ))
-                .arg("--server.tomcat.max-keep-alive-requests=-1")
                 .stdout(Stdio::null())
                 .kill_on_drop(true)
                 .spawn()?;
@@ -180,7 +181,15 @@ impl Testbed {
         };
         let warm_at = Instant::now() + WARM_UP;
         while Instant::now() < warm_at {
-            self.sell(&shop, REHEARSAL).await?;
+            // Hundreds of busy threads would leave the JIT compiler no processor time.
+            self.sell(
+                &shop,
+                Sale {
+                    connections_max: 8,
+                    ..REHEARSAL
+                },
+            )
+            .await?;
         }
         Ok(shop)
     }
@@ -190,6 +199,7 @@ impl Testbed {
             stock,
             arrivals_s,
             spent_percent,
+            connections_max,
         } = sale;
         self.last_product += 1;
         let product = self.last_product;
@@ -207,7 +217,7 @@ impl Testbed {
         let statements = self.servers.statements().await?;
         let spike = Spike {
             servers: shop.addresses.clone(),
-            connections_max: CONNECTIONS_PER_PROCESS,
+            connections_max,
             purchases: Arc::new(move |n| {
                 let user = first_user + n;
                 load::post(
