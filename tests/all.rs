@@ -13,6 +13,6 @@ mod docs;
 mod layers;
 mod locks;
 mod on_mysql;
-mod on_newest_redis;
+mod on_newest_servers;
 mod service;
 mod verify;

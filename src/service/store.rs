@@ -27,7 +27,9 @@ mod ledger;
 mod migration;
 mod order;
 mod outbox;
+mod page;
 mod payment;
+mod places;
 mod pool;
 mod rate;
 mod retention;
@@ -97,6 +99,8 @@ pub struct Store {
     reports: Arc<Semaphore>,
     lists: Arc<Semaphore>,
     reader: Option<isolation::Reader>,
+    /// A `SET LOCAL` that precedes each read.
+    read_settings: Option<&'static str>,
     bulkhead: Arc<Bulkhead<Workload>>,
     workload: Option<Workload>,
     /// The time by which a write must begin.
@@ -151,6 +155,7 @@ impl Store {
             reports: Arc::new(isolation::report_permits(connections_max)),
             lists: Arc::new(isolation::list_permits(connections_max)),
             reader: None,
+            read_settings: None,
             bulkhead: Arc::new(isolation::bulkhead(connections_max)),
             workload: None,
             deadline: None,
@@ -200,9 +205,10 @@ impl Store {
     async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
         let read = Repeatable::new(statement)?;
         let _permit = self.read_permit().await?;
-        let first = self
-            .pool
-            .get_after(|connection| connection.rows(read.statement()).boxed());
+        let first = self.pool.get_after(|connection| match self.read_settings {
+            None => connection.rows(read.statement()).boxed(),
+            Some(settings) => connection.rows_with(settings, read.statement()).boxed(),
+        });
         Ok(first.await?.1)
     }
 

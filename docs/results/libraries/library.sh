@@ -25,7 +25,7 @@ case $library in
   flashlock-*) arguments=("${library#flashlock-}" -- "$flashlock" adapter) ;;
 esac
 options=(--keep-going)
-[ "$name" = "$library" ] || options=(--only checks,search --server "$(bash scripts/redis.sh "${name%/*}")")
+[ "$name" = "$library" ] || options=(--only checks,search --server "$(bash scripts/newest.sh "${name%/*}")")
 
 rm -rf "${runs:?}/$name" "$runs/$name.json"
 # A defect is a result. A run that fails leaves no report.

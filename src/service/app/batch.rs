@@ -3,7 +3,9 @@
 mod split;
 
 use std::collections::HashMap;
+use std::future::ready;
 use std::hash::Hash;
+use std::iter::{from_fn, once};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -53,29 +55,47 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     where
         F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
     {
+        Self::taking_turns(name, size, workers, move || ready(call.clone()))
+    }
+
+    /// Like [`Self::new`], but a worker forms its batch only once `wait_for_turn` has returned the
+    /// function to call. Batches therefore grow during that wait, and contain no item that expired in it.
+    pub fn taking_turns<W, C, F>(
+        name: &'static str,
+        size: usize,
+        workers: usize,
+        wait_for_turn: impl Fn() -> W + Clone + Send + 'static,
+    ) -> Self
+    where
+        W: Future<Output = C> + Send,
+        C: Fn(Vec<T>) -> F + Send + Sync,
+        F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+    {
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let receiver = Arc::new(Mutex::new(receiver));
         let limit = Arc::new(AtomicUsize::new(size));
         for _ in 0..workers {
             let limit = Arc::clone(&limit);
             let receiver = Arc::clone(&receiver);
-            let call = call.clone();
+            let wait_for_turn = wait_for_turn.clone();
             tokio::spawn(async move {
-                let mut batch: Vec<Request<T, R>> = Vec::new();
-                while receiver
-                    .lock()
-                    .await
-                    .recv_many(&mut batch, limit.load(Relaxed))
-                    .await
-                    > 0
-                {
-                    shed(&mut batch, Instant::now());
+                loop {
+                    // Holding this lock lets each queue wait for only one turn at a time.
+                    let mut waiting = receiver.lock().await;
+                    let Some(first) = waiting.recv().await else {
+                        return;
+                    };
+                    let call = wait_for_turn().await;
+                    let requests = once(first).chain(from_fn(|| waiting.try_recv().ok()));
+                    let batch = take_batch(requests, limit.load(Relaxed), Instant::now());
+                    drop(waiting);
+
                     if !batch.is_empty() {
                         metrics::histogram!("flashlock_batch_orders", "queue" => name)
                             .record(batch.len() as f64);
                         let items = batch.len();
                         let started = Instant::now();
-                        let has_timed_out = process(std::mem::take(&mut batch), &call).await;
+                        let has_timed_out = process(batch, &call).await;
                         if has_timed_out && started.elapsed() > SLOW {
                             limit.store(items.div_ceil(2), Relaxed);
                         } else if started.elapsed() < SLOW / 2 {
@@ -161,16 +181,24 @@ impl<K: Eq + Hash, B> Batchers<K, B> {
     }
 }
 
-/// Removes the items whose callers have left, and refuses those that have waited too long.
-fn shed<T, R>(batch: &mut Vec<Request<T, R>>, now: Instant) {
-    let is_stale = |request: &mut Request<T, R>| {
-        request.reply.is_closed()
+/// Takes up to `size` requests. It skips those whose callers have left, and refuses those that have
+/// waited too long.
+fn take_batch<T, R>(
+    requests: impl Iterator<Item = Request<T, R>>,
+    size: usize,
+    now: Instant,
+) -> Vec<Request<T, R>> {
+    let take = |mut request: Request<T, R>| {
+        let is_stale = request.reply.is_closed()
             || now > request.deadline
-            || request.taken.take().is_some_and(|it| it.send(()).is_err())
+            || request.taken.take().is_some_and(|it| it.send(()).is_err());
+        if is_stale {
+            let _caller_left = request.reply.send(Err(Refusal::Busy));
+            return None;
+        }
+        Some(request)
     };
-    for request in batch.extract_if(.., is_stale) {
-        let _caller_left = request.reply.send(Err(Refusal::Busy));
-    }
+    requests.filter_map(take).take(size).collect()
 }
 
 /// Runs one batch, and returns whether any of it has timed out.
@@ -222,7 +250,7 @@ mod tests {
     #[tokio::test]
     async fn an_item_that_has_waited_too_long_is_refused_without_running() {
         let start = Instant::now();
-        let (mut batch, mut results): (Vec<_>, Vec<_>) = [0, 2]
+        let (requests, mut results): (Vec<_>, Vec<_>) = [0, 2]
             .into_iter()
             .map(|item| {
                 let (reply, result) = oneshot::channel::<Result<u64, Refusal>>();
@@ -239,7 +267,11 @@ mod tests {
             })
             .unzip();
 
-        shed(&mut batch, start + WAIT_MAX + Duration::from_secs(1));
+        let batch = take_batch(
+            requests.into_iter(),
+            1,
+            start + WAIT_MAX + Duration::from_secs(1),
+        );
         assert_eq!(
             batch.iter().map(|request| request.item).collect::<Vec<_>>(),
             [2]
@@ -265,6 +297,25 @@ mod tests {
             matches!(results, (Ok(1), Err(Refusal::Busy))),
             "{results:?}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_batch_is_formed_when_its_turn_comes() {
+        let turn = Arc::new(tokio::sync::Notify::new());
+        let given = Arc::clone(&turn);
+        let together = |items: Vec<u32>| ready(Ok(vec![items.clone(); items.len()]));
+        let batcher = Batcher::taking_turns("test", 2, 2, move || {
+            Arc::clone(&given).notified_owned().map(move |()| together)
+        });
+
+        let expired = batcher
+            .submit_by(1, Instant::now() + Duration::from_millis(20))
+            .await;
+        assert!(matches!(expired, Err(Refusal::Busy)));
+        let (second, third, ()) = futures::join!(batcher.submit(2), batcher.submit(3), async {
+            turn.notify_one()
+        });
+        assert_eq!([second.unwrap(), third.unwrap()], [[2, 3]; 2]);
     }
 
     #[tokio::test]

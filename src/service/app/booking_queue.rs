@@ -15,6 +15,7 @@ use tokio::time::timeout_at;
 pub(super) use self::state::Outlook;
 use self::state::{Place, State};
 use super::batch::Batcher;
+use super::caller::READ_TIME;
 use super::lock;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
@@ -91,7 +92,7 @@ impl BookingQueue {
     ) -> Result<Option<Order>, Refusal> {
         let booked = self
             .batcher
-            .submit_by(Purchase { order, deadline }, deadline)
+            .submit_by(Purchase { order, deadline }, deadline - READ_TIME)
             .await?;
         if booked.is_some() {
             lock(&self.state).record_booking(Instant::now());

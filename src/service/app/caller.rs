@@ -14,6 +14,9 @@ use crate::domain::error::Refusal;
 /// The deadline is this much later than the end of the wait in the queue. Under overload, every
 /// purchase leaves the queue at the last moment, and would otherwise expire before its transaction.
 pub(super) const START_TIME: Duration = Duration::from_millis(500);
+/// A purchase joins a batch only while this part of [`START_TIME`] is left, for the read before the write.
+/// Under overload, the oldest purchase of every batch would otherwise expire during that read.
+pub(super) const READ_TIME: Duration = Duration::from_millis(250);
 /// A caller who closes the connection this early may only have finished sending.
 const HALF_CLOSE_TIME: Duration = Duration::from_millis(100);
 /// After this time the buyer receives `outcome-unknown`, while the purchase continues.

@@ -20,7 +20,7 @@ use crate::domain::order::{
 };
 use crate::service::gate::{Gate, Queue};
 use crate::service::store::{Book, Store, Workload};
-use crate::service::strategy::{Applied, Servers, Strategy};
+use crate::service::strategy::{Applied, Family, Servers, Strategy};
 
 /// With batching, one transaction inserts its orders while the other commits.
 const BATCHED_WORKERS: usize = 2;
@@ -190,13 +190,24 @@ impl StockWriter {
         // Each worker has one batch in progress and one ready.
         let slots_min = 2 * UNBATCHED_WORKERS.max(self.workers() * self.batch_size());
         let wait_max = self.queue_wait;
-        let batcher = Batcher::new(
-            "booking",
-            self.batch_size(),
-            self.workers(),
-            move |purchases| Arc::clone(&self).book_batch(purchases),
-        );
+        let batcher =
+            Batcher::taking_turns("booking", self.batch_size(), self.workers(), move || {
+                let writer = Arc::clone(&self);
+                async move {
+                    let store = writer.wait_for_turn().await;
+                    move |purchases| Arc::clone(&writer).book_batch(store.clone(), purchases)
+                }
+            });
         BookingQueue::new(batcher, slots_min, wait_max)
+    }
+
+    /// Returns the handle through which the next batch is booked.
+    async fn wait_for_turn(&self) -> Store {
+        match self.activity.strategy.spec().family {
+            // Nobody may hold a connection while waiting for a distributed lock.
+            Family::Lock | Family::Control => self.store.clone(),
+            Family::Database | Family::Gate => self.store.wait_for_turn().await,
+        }
     }
 
     fn start_deducting(self: Arc<Self>) -> Deductions {
@@ -228,7 +239,7 @@ impl StockWriter {
         Ok(decided)
     }
 
-    async fn book_batch(self: Arc<Self>, purchases: Vec<Purchase>) -> Applied {
+    async fn book_batch(self: Arc<Self>, store: Store, purchases: Vec<Purchase>) -> Applied {
         let deadline = purchases.iter().map(|purchase| purchase.deadline).min();
         let orders = Vec::from_iter(purchases.into_iter().map(|purchase| purchase.order));
         // After the sell-out, queued purchases share a fresh pre-check instead of each taking the lock.
@@ -236,7 +247,7 @@ impl StockWriter {
             return Ok(vec![None; orders.len()]);
         }
 
-        let store = self.store.with_deadline(deadline);
+        let store = store.with_deadline(deadline);
         let change = Change::Book(&orders);
         let booked = match self.strategy.apply(&store, &self.activity, &change).await {
             // These refusals do not apply to replays in the batch, so each purchase is checked on

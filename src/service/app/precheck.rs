@@ -88,8 +88,16 @@ impl Precheck {
         });
         // "look" is the released value of the metric's label.
         let shared = Arc::clone(&reader);
-        let reads = Batcher::new("look", BATCH_SIZE, 1, move |orders| {
-            Arc::clone(&shared).read(orders)
+        let reads = Batcher::taking_turns("look", BATCH_SIZE, 1, move || {
+            let reader = Arc::clone(&shared);
+            async move {
+                // A gate is read first, and a slow Redis must not occupy the database's pool.
+                let turn = match reader.gate {
+                    Some(_) => None,
+                    None => Some(reader.store.wait_for_turn().await),
+                };
+                move |orders| Arc::clone(&reader).read(turn.clone(), orders)
+            }
         });
         Self {
             replays: Replays::new(
@@ -169,18 +177,26 @@ impl Precheck {
 }
 
 impl Reader {
-    async fn read(self: Arc<Self>, purchases: Vec<Arc<NewOrder>>) -> Result<Vec<Finding>, Refusal> {
+    async fn read(
+        self: Arc<Self>,
+        turn: Option<Store>,
+        purchases: Vec<Arc<NewOrder>>,
+    ) -> Result<Vec<Finding>, Refusal> {
         let reservations = match &self.gate {
             Some(gate) => gate.reservations(&purchases).await,
             None => Vec::new(),
         };
-        let stock = self.store.stock(self.activity).await?;
+        let store = match turn {
+            Some(store) => store,
+            None => self.store.wait_for_turn().await,
+        };
+        let stock = store.stock(self.activity).await?;
         if stock.opens_at != self.opens_at {
             self.is_outdated.store(true, Ordering::Relaxed);
             return Err(Refusal::Busy);
         }
         self.last_read.record(&stock);
-        let orders = self.existing_orders(&purchases, &stock).await?;
+        let orders = self.existing_orders(&store, &purchases, &stock).await?;
 
         self.limits.resize(&stock);
         self.skip.set(skip_time(&stock));
@@ -199,13 +215,14 @@ impl Reader {
     /// or after the sell-out therefore costs just the read of the stock.
     async fn existing_orders(
         &self,
+        store: &Store,
         purchases: &[Arc<NewOrder>],
         stock: &Stock,
     ) -> Result<Vec<Order>, Refusal> {
         // The index cannot catch up while a backlog drains, and trying would slow the consumers.
         let backlog = self.gate.as_ref().and_then(|gate| gate.backlog.as_ref());
         if backlog.is_some_and(|backlog| backlog.was_seen()) {
-            return self.store.orders_of(self.activity, purchases).await;
+            return store.orders_of(self.activity, purchases).await;
         }
 
         let mut buyers = self.buyers.lock().await;
@@ -214,7 +231,7 @@ impl Reader {
             .filter_map(|purchase| unavailable_sku(purchase, stock))
             .collect();
         if !unavailable.is_empty() {
-            buyers.refresh(&self.store, stock, &unavailable).await?;
+            buyers.refresh(store, stock, &unavailable).await?;
         }
 
         let candidates: Vec<_> = purchases
@@ -224,7 +241,7 @@ impl Reader {
             })
             .cloned()
             .collect();
-        self.store.orders_of(self.activity, &candidates).await
+        store.orders_of(self.activity, &candidates).await
     }
 }
 

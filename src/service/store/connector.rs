@@ -25,6 +25,7 @@ pub(super) const TRUSTED_IDLE_MAX: Duration = Duration::from_millis(500);
 /// Starts a transaction with the settings of [`Dialect::session`]. Behind a transaction pooler,
 /// session settings would apply to other clients instead.
 pub(super) const BEGIN_BEHIND_POOLER: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
+    SET LOCAL enable_seqscan = off; SET LOCAL enable_incremental_sort = off; SET LOCAL jit = off; \
     SET LOCAL lock_timeout = '3s'; SET LOCAL statement_timeout = '5s'; \
     SET LOCAL idle_in_transaction_session_timeout = '12s'";
 

@@ -154,6 +154,8 @@ impl Dialect {
     /// PostgreSQL keeps a prepared statement's plan until the table is next analyzed. A sequential
     /// scan that suits the empty tables before a sale would still be used a million rows later, so
     /// those scans are disabled. So is JIT compilation, which their penalty cost would trigger.
+    /// An incremental sort would let a lookup use the wrong index, and read a whole sale. A server
+    /// without that setting must still connect, so that `doctor` can name its version.
     ///
     /// Only MariaDB runs `/*M! … */`, and only MySQL runs `/*!80000 … */`. MySQL has no idle
     /// transaction timeout, so it has to close every idle session to free the row locks of a paused
@@ -167,7 +169,9 @@ impl Dialect {
                 "SET default_transaction_isolation = 'read committed'; \
                  SET enable_seqscan = off; SET jit = off; \
                  SET lock_timeout = '3s'; SET statement_timeout = '5s'; \
-                 SET idle_in_transaction_session_timeout = '12s'"
+                 SET idle_in_transaction_session_timeout = '12s'; \
+                 SELECT set_config('enable_incremental_sort', 'off', false) \
+                 WHERE current_setting('enable_incremental_sort', true) = 'on'"
             }
             Self::Mariadb | Self::Mysql => {
                 "SET SESSION sql_mode = \

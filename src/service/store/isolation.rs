@@ -90,6 +90,10 @@ impl Store {
         let Some(workload) = self.workload else {
             return Ok(None);
         };
+        if let Some(permit) = self.bulkhead.try_acquire(|| workload) {
+            return Ok(Some(permit));
+        }
+        self.pool.places.give_way().await;
         let permit = timeout(
             self.limit_wait(CONNECTION_WAIT),
             self.bulkhead.acquire(workload),

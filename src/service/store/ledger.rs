@@ -11,7 +11,8 @@ use uuid::Uuid;
 
 use super::correction::{self, CORRECTION};
 use super::order::{self, ORDER};
-use super::{Decoder, Store, text, time};
+use super::page::{Direction, TimeList};
+use super::{Decoder, Dialect, Store, text, time};
 use crate::domain::activity::{Deduct, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, Order, OrderId};
@@ -146,7 +147,7 @@ impl Store {
         let mut entries: Vec<LedgerEntry> = initial.collect();
 
         let reader = PageReader {
-            store: self,
+            store: &self.without_sorts(),
             activity,
             deduct: settings.deduct,
             start: after.unwrap_or(LedgerPosition::FIRST),
@@ -175,21 +176,26 @@ impl PageReader<'_> {
         decoder: &Decoder<T>,
         columns: &str,
     ) -> Result<Vec<T>, Refusal> {
-        const DEDUCTED: &str = "(SELECT order_id AS id, activity_id, deducted_at, released_at \
-                                FROM deduction) d JOIN orders USING (id, activity_id)";
+        let dialect = self.store.dialect;
+        let deducted = &*deducted_orders(dialect);
         let (table, time, filter) = match (source, self.deduct) {
             (Source::BookedOrders, Deduct::OnOrder) => {
                 ("orders", "created_at", "state <> 'REJECTED'")
             }
-            (Source::BookedOrders, Deduct::OnPayment) => (DEDUCTED, "deducted_at", "TRUE"),
+            (Source::BookedOrders, Deduct::OnPayment) => (deducted, "deducted_at", "TRUE"),
             (Source::ClosedOrders, Deduct::OnOrder) => ("orders", "closed_at", "state = 'CLOSED'"),
-            (Source::ClosedOrders, Deduct::OnPayment) => (DEDUCTED, "released_at", "TRUE"),
+            (Source::ClosedOrders, Deduct::OnPayment) => (deducted, "released_at", "TRUE"),
             (Source::Settings | Source::Corrections, _) => ("correction", "created_at", "TRUE"),
         };
-        let select = format!(
-            "SELECT {columns}, {time} AS entry_at FROM {table} WHERE activity_id = ? AND {filter} \
-             AND {time} >= ? AND ({time} > ? OR id > ?) ORDER BY {time}, id LIMIT ?"
-        );
+        let list = TimeList {
+            columns,
+            table,
+            key: "activity_id",
+            filter,
+            time,
+            direction: Direction::OldestFirst,
+        };
+        let select = list.page_query(dialect);
 
         // The first row may belong entirely to the previous page.
         let page = self.store.read_page(decoder, self.limit + 1, |last_row| {
@@ -209,6 +215,22 @@ impl PageReader<'_> {
         });
         page.await
     }
+}
+
+/// Returns the join of the deductions with their orders.
+fn deducted_orders(dialect: Dialect) -> String {
+    let orders = match dialect {
+        // With a plain join, a plan from before the sale could start with all of its orders.
+        Dialect::Postgres => {
+            "LATERAL (SELECT user_id, state, reason, cart, created_at, pay_deadline, closed_at \
+             FROM orders WHERE id = d.id LIMIT 1) o ON TRUE"
+        }
+        Dialect::Sqlite | Dialect::Mariadb | Dialect::Mysql => "orders USING (id, activity_id)",
+    };
+    format!(
+        "(SELECT order_id AS id, activity_id, deducted_at, released_at FROM deduction) d \
+         JOIN {orders}"
+    )
 }
 
 fn order_entries(

@@ -12,6 +12,7 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::claim::{ClaimOrder, Queue};
+use super::page::{Direction, TimeList};
 use super::settings::READER_VERSION;
 use super::{Decoder, Statement, Store, json, parse, text, time, time_or_null};
 use crate::domain::activity::UserId;
@@ -96,18 +97,23 @@ impl Store {
         before: Option<(Timestamp, Uuid)>,
         limit: i64,
     ) -> Result<Vec<Order>, Refusal> {
-        let (column, of) = match of {
-            OrdersOf::Activity(id) => ("activity_id", id.to_string()),
-            OrdersOf::User(user) => ("user_id", user.to_string()),
+        let (store, column, of) = match of {
+            OrdersOf::Activity(id) => (self.without_sorts(), "activity_id", id.to_string()),
+            OrdersOf::User(user) => (self.clone(), "user_id", user.to_string()),
         };
         let start = before.unwrap_or((Timestamp::MAX, Uuid::max()));
         let mut orders = Vec::new();
         for table in TABLES {
-            let select = format!(
-                "SELECT {COLUMNS} FROM {table} WHERE {column} = ? AND created_at <= ? AND \
-                 (created_at < ? OR id < ?) ORDER BY created_at DESC, id DESC LIMIT ?"
-            );
-            let page = self.read_page(&ORDER, limit, |last| {
+            let list = TimeList {
+                columns: COLUMNS,
+                table,
+                key: column,
+                filter: "TRUE",
+                time: "created_at",
+                direction: Direction::NewestFirst,
+            };
+            let select = list.page_query(self.dialect);
+            let page = store.read_page(&ORDER, limit, |last| {
                 bind_position(self.dialect.sql(&select).bind(of.clone()), last, start)
             });
             orders.extend(page.await?);
@@ -179,11 +185,15 @@ impl Store {
     ) -> Result<Vec<(Timestamp, Uuid, UserId)>, Refusal> {
         let mut buyers = Vec::new();
         for table in TABLES {
-            let select = format!(
-                "SELECT created_at, id, activity_id, user_id FROM {table} \
-                 WHERE activity_id = ? AND created_at >= ? AND (created_at > ? OR id > ?) \
-                 ORDER BY created_at, id LIMIT ?"
-            );
+            let list = TimeList {
+                columns: "created_at, id, activity_id, user_id",
+                table,
+                key: "activity_id",
+                filter: "TRUE",
+                time: "created_at",
+                direction: Direction::OldestFirst,
+            };
+            let select = list.page_query(self.dialect);
             let page = self.read_page(&BUYER, limit, |last| {
                 let select = self.dialect.sql(&select).bind(activity.to_string());
                 bind_position(select, last, since)

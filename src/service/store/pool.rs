@@ -12,7 +12,6 @@ use futures::future::BoxFuture;
 use sqlx::any::AnyRow;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AnyConnection, AssertSqlSafe, Connection as _, Either};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
@@ -21,6 +20,7 @@ use super::connector::{
 };
 use super::dialect::{Dialect, Statement};
 use super::error::{DECLINED, UNAVAILABLE, may_have_run, of_commit, unavailable};
+use super::places::{Place, Places};
 use super::script::{Reply, Script, Stop};
 use crate::domain::error::Refusal;
 use crate::lock::database::{REVOKED, is_one_of};
@@ -43,7 +43,7 @@ const DECLINING_AGE_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Pool {
     pub(super) connector: Connector,
     idle: IdleList,
-    permits: Arc<Semaphore>,
+    pub(super) places: Places,
     /// Whether the last health check found commits that wait for a replica.
     are_commits_blocked: Arc<AtomicBool>,
 }
@@ -80,7 +80,7 @@ pub(super) struct Connection {
     route: Route,
     connector: Connector,
     idle: IdleList,
-    _permit: Option<OwnedSemaphorePermit>,
+    _place: Option<Place>,
 }
 
 /// How a statement has to be sent.
@@ -113,14 +113,6 @@ pub(super) fn create_sqlite_file(url: &str) -> Result<(), sqlx::Error> {
     }
 }
 
-/// Waits for a permit, and returns `Busy` if none is free within [`CONNECTION_WAIT`].
-pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Refusal> {
-    let permit = timeout(CONNECTION_WAIT, Arc::clone(semaphore).acquire_owned()).await;
-    permit
-        .map_err(|_elapsed| Refusal::Busy)?
-        .map_err(|_closed| Refusal::Internal)
-}
-
 impl Pool {
     /// Allows `size` connections, and one more for [`Self::ping`].
     pub(super) async fn connect(connector: Connector, size: u32) -> Result<Self, sqlx::Error> {
@@ -129,7 +121,7 @@ impl Pool {
         Ok(Self {
             connector,
             idle,
-            permits: Arc::new(Semaphore::new(size as usize)),
+            places: Places::new(size as usize),
             are_commits_blocked: Arc::default(),
         })
     }
@@ -139,16 +131,17 @@ impl Pool {
     pub(super) async fn get(&self) -> Result<Connection, Refusal> {
         let started = Instant::now();
         loop {
-            let permit = acquire(&self.permits).await?;
+            let place = self.places.take().await?;
             match self.take_or_open().await {
                 Err(error) if is_at_limit(&error) && started.elapsed() < CONNECTION_WAIT => {
                     // With fewer permits than connections, each permit finds an idle one.
+                    let permit = place.into_permit();
                     tokio::spawn(async move {
                         sleep(SHRINK_TIME).await;
                         drop(permit);
                     });
                 }
-                session => return self.lend(session, Some(permit)),
+                session => return self.lend(session, Some(place)),
             }
         }
     }
@@ -242,7 +235,7 @@ impl Pool {
     fn lend(
         &self,
         session: Result<Session, sqlx::Error>,
-        permit: Option<OwnedSemaphorePermit>,
+        place: Option<Place>,
     ) -> Result<Connection, Refusal> {
         let route = if self.connector.is_behind_pooler() {
             Route::Pooler
@@ -255,7 +248,7 @@ impl Pool {
             route,
             connector: self.connector.clone(),
             idle: self.idle.clone(),
-            _permit: permit,
+            _place: place,
         })
     }
 }
@@ -300,6 +293,25 @@ impl Connection {
         let rows = timeout(STATEMENT_MAX, statement.fetch_all(self.start()?)).await;
         let rows = self.finish(rows).await;
         self.leave(rows).await
+    }
+
+    /// Runs a read in a transaction of its own, after the `SET LOCAL` in `settings`.
+    pub(super) async fn rows_with(
+        &mut self,
+        settings: &'static str,
+        statement: Statement,
+    ) -> Result<Vec<AnyRow>, Refusal> {
+        let route = self.route;
+        self.begin("BEGIN").await?;
+        let rows = match self.raw(settings).await {
+            Ok(()) => self.rows(statement).await,
+            Err(refusal) => Err(refusal),
+        };
+        if self.is_reusable {
+            let _closed_on_failure = self.end("ROLLBACK").await;
+        }
+        self.route = route;
+        rows
     }
 
     /// Runs a read with other `settings` and its own deadline, and then closes the connection, so

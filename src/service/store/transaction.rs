@@ -21,7 +21,8 @@ use super::Store;
 use super::cluster::MultiWriter;
 use super::dialect::{Dialect, Statement};
 use super::error::of_commit;
-use super::pool::{self, Connection};
+use super::places;
+use super::pool::Connection;
 use super::script::{Reply, Script, Stop};
 use super::tag::COMMIT;
 use crate::domain::error::Refusal;
@@ -69,7 +70,10 @@ impl Store {
     pub async fn begin(&self) -> Result<Tx, Refusal> {
         let begun = Instant::now();
         let (permit, begin) = match self.dialect {
-            Dialect::Sqlite => (Some(pool::acquire(&self.writer).await?), "BEGIN IMMEDIATE"),
+            Dialect::Sqlite => (
+                Some(places::acquire(&self.writer).await?),
+                "BEGIN IMMEDIATE",
+            ),
             Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => {
                 (self.workload_permit().await?, "BEGIN")
             }

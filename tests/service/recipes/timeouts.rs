@@ -1,6 +1,5 @@
 //! The guide's settings end the stall that a frozen process causes, under the conditions that it states.
 
-use flashlock::lab::Lab;
 use flashlock::server::{ServerKind, mariadb::MARIADB, postgres::POSTGRES};
 use futures::future::join_all;
 use sqlx::{AnyConnection, Connection};
@@ -11,7 +10,7 @@ use crate::docs::url_parameters;
 use crate::service::frozen::STALL_MAX;
 use crate::service::java_shop::Database;
 use crate::service::shop::{eventually, lock_waits};
-use crate::service::topology::postgres::PGBOUNCER;
+use crate::service::topology::postgres::start_pooler;
 
 const PRODUCT: &str = "INSERT INTO products VALUES (1, 1)";
 
@@ -69,15 +68,8 @@ async fn resumes_behind_pgbouncer(frozen_pool: usize, server_pool: usize) -> boo
     database
         .session(&(guide.role.text().replace("ROLE sale", "ROLE flashlock") + PRODUCT))
         .await;
-    let settings =
-        "[pgbouncer]\npool_mode = transaction\nignore_startup_parameters = extra_float_digits";
-    let env = [
-        ("UPSTREAM", database.node.ip.to_string()),
-        ("SETTINGS", settings.to_string()),
-        ("POOL_SIZE", server_pool.to_string()),
-    ];
-    let pooler = Lab::of_process().start(&PGBOUNCER, &env).await.unwrap();
-    let url = format!("postgres://flashlock@{}/shop?sslmode=disable", pooler[0].ip);
+    let pooler = start_pooler(&database.node, server_pool).await;
+    let url = format!("postgres://flashlock@{}/shop?sslmode=disable", pooler.ip);
 
     let refusal = AnyConnection::connect(&format!("{url}&{}", url_parameters("pgJDBC")))
         .await

@@ -9,18 +9,32 @@ use serde_json::json;
 use super::fixture::*;
 use crate::service::shop::Shop;
 
-pub const PGBOUNCER: ServerKind = ServerKind {
+const PGBOUNCER: ServerKind = ServerKind {
     name: "pgbouncer",
     packages: "pgbouncer",
     run: r#"echo '"flashlock" ""' >users
             printf '%s\n' '[databases]' "* = host=$UPSTREAM" "$SETTINGS" "listen_addr = $IP" \
                 'listen_port = 5432' 'unix_socket_dir =' 'auth_type = trust' 'auth_file = users' \
-                "default_pool_size = ${POOL_SIZE:-3}" 'server_round_robin = 1' >ini
+                "default_pool_size = $POOL_SIZE" 'server_round_robin = 1' >ini
             exec pgbouncer ini"#,
     create: "",
     url: "postgres://flashlock@$IP/$DATABASE?sslmode=disable&pgbouncer=true",
     ..POSTGRES
 };
+
+/// Starts PgBouncer with the documented settings, and `pool_size` connections for each database.
+pub async fn start_pooler(server: &Node, pool_size: usize) -> Node {
+    let env = [
+        ("UPSTREAM", server.ip.to_string()),
+        ("SETTINGS", documented("PgBouncer")),
+        ("POOL_SIZE", pool_size.to_string()),
+    ];
+    Lab::of_process()
+        .start(&PGBOUNCER, &env)
+        .await
+        .unwrap()
+        .remove(0)
+}
 
 /// Starts two services on `url`. The test's own queries go to `reader`.
 async fn open(url: &str, reader: &Node) -> Shop {
@@ -134,15 +148,7 @@ async fn the_failover_scenarios_go_as_predicted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn pgbouncer_in_transaction_mode_keeps_no_session_state() {
     let server = start(&POSTGRES).await;
-    let env = [
-        ("UPSTREAM", server.ip.to_string()),
-        ("SETTINGS", documented("PgBouncer")),
-    ];
-    let pooler = Lab::of_process()
-        .start(&PGBOUNCER, &env)
-        .await
-        .unwrap()
-        .remove(0);
+    let pooler = start_pooler(&server, 3).await;
     let migrate = format!("migrate --database-url {}", pooler.url());
     join_all((0..4).map(|_| assert_run(&migrate, 0, &[]))).await;
     assert_healthy(&format!("--database-url {}", pooler.url())).await;

@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::service::app::batch::{QUEUE_MAX, WAIT_MAX};
-use crate::service::app::caller::START_TIME;
+use crate::service::app::caller::{READ_TIME, START_TIME};
 
 /// The rate is the number of bookings within this time. A window without any is a stall, which says
 /// nothing about the rate at which the sale will resume.
@@ -187,7 +187,7 @@ impl<W> State<W> {
     /// of the rate. Otherwise it would reserve units just to return them, and because it never timed
     /// out as a waiter, the queue would stay too long.
     fn has_free_slot(&self, waited: Duration) -> bool {
-        let time_left = (self.wait_max + START_TIME).saturating_sub(waited);
+        let time_left = (self.wait_max + START_TIME - READ_TIME).saturating_sub(waited);
         let work = self
             .wait_max
             .mul_f64(1.0 - WAITING_SHARE)

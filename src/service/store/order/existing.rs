@@ -55,18 +55,17 @@ fn standard_sql(purchases: usize) -> String {
 ///
 /// PostgreSQL expects a new sale to have a single order. It would therefore prefer the smaller index
 /// `orders_created` to the unique key on `(activity_id, live_key)`, and read the whole sale each
-/// time. `IS TRUE` rules out both, so the query reads each user's orders since the sale's first one.
+/// time. Only the unique key has the order that this query asks for, so it reads one entry per user.
+/// It searches backwards, because the closed orders of a sale follow its live ones in that key.
 /// The subqueries hide the parameters from the planner, so that one plan serves every call.
 fn postgres_sql() -> String {
     let array = |list| format!("CAST((SELECT string_to_array({list}, chr(10))) AS text[])");
     format!(
         "{FIND_ORDERS} SELECT {COLUMNS} FROM orders WHERE id = ANY ({purchases})
-         UNION ALL SELECT live.* FROM unnest({users}) AS buyer, LATERAL (
-           SELECT {COLUMNS} FROM orders
-           WHERE user_id = buyer AND (activity_id = (SELECT $1) AND live_key = buyer) IS TRUE
-             AND created_at >= (SELECT created_at FROM orders WHERE activity_id = (SELECT $1)
-                                ORDER BY created_at LIMIT 1)
-           LIMIT 1) AS live
+         UNION ALL SELECT {COLUMNS} FROM unnest({users}) AS buyer, LATERAL (
+           SELECT {COLUMNS}, live_key FROM orders WHERE (activity_id, live_key) <= ((SELECT $1), buyer)
+           ORDER BY activity_id DESC, live_key DESC LIMIT 1) AS nearest
+           WHERE activity_id = (SELECT $1) AND live_key = buyer
          UNION ALL SELECT {COLUMNS} FROM order_tombstone WHERE id = ANY ({purchases})",
         purchases = array("$2"),
         users = array("$3"),

@@ -170,7 +170,10 @@ fn after_a_slowdown_a_purchase_with_a_slot_still_meets_its_deadline() {
         for _ in 0..2000 {
             let next = sale.admitted[sale.admitted.len() - sale.state.slots_taken];
             if let Some(arrived) = arrivals.get(&next) {
-                assert!(sale.now - *arrived < WAIT_MAX + START_TIME, "{slower_ms}");
+                assert!(
+                    sale.now - *arrived < WAIT_MAX + START_TIME - READ_TIME,
+                    "{slower_ms}"
+                );
             }
             sale.now += Duration::from_millis(slower_ms);
             sale.book(1);
