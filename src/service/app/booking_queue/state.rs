@@ -183,7 +183,7 @@ impl<W> State<W> {
         }
     }
 
-    /// A purchase that has `waited` long takes a slot only if it would meet its deadline at two thirds
+    /// A purchase that has `waited` long takes a slot only if it would join a batch in time at four fifths
     /// of the rate. Otherwise it would reserve units just to return them, and because it never timed
     /// out as a waiter, the queue would stay too long.
     fn has_free_slot(&self, waited: Duration) -> bool {
@@ -191,7 +191,7 @@ impl<W> State<W> {
         let work = self
             .wait_max
             .mul_f64(1.0 - WAITING_SHARE)
-            .min(time_left * 2 / 3);
+            .min(time_left * 4 / 5);
         let windows = work.div_duration_f64(WINDOW);
         let slots = (self.bookings.len() as f64 * windows).round() as usize;
         self.slots_taken < slots.clamp(self.slots_min, QUEUE_MAX / 2)

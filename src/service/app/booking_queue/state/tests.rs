@@ -107,8 +107,8 @@ fn the_tail_of_a_hopeless_burst_is_refused_during_the_warm_up() {
     sale.book(201);
     assert!(sale.state.waiting.len() <= 1350);
     sale.book(1000);
-    // Only 550 can begin by their deadline.
-    assert_eq!(sale.admitted, Vec::from_iter(1..=533));
+    // Only 525 can join a batch in time.
+    assert_eq!(sale.admitted, Vec::from_iter(1..=520));
 }
 
 #[test]
