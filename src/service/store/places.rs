@@ -3,6 +3,7 @@
 //! A batch of purchases waits for its *turn* before it is formed, and keeps that place for all of its
 //! statements. It therefore waits for the pool only once, and grows meanwhile.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
@@ -19,6 +20,10 @@ pub(super) struct Places {
     /// The place of the batch that this handle belongs to. A batch uses one connection at a time.
     turn: Option<Arc<Mutex<Option<OwnedSemaphorePermit>>>>,
 }
+
+// The released `Store` has these traits. A turn is valid with or without its permit, so a panic cannot break it.
+impl UnwindSafe for Places {}
+impl RefUnwindSafe for Places {}
 
 /// The right to use one connection.
 #[derive(Debug)]
