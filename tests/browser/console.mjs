@@ -29,7 +29,7 @@ test("an operator creates a sale, buys and refunds", async (t) => {
     assert.equal(await page.getByLabel("Guard").count(), 0);
     await page.getByRole("radio", { name: "db-unique-insert" }).check();
     const guards = await page.getByLabel("Guard").locator("option").allTextContents();
-    assert.deepEqual(guards, ["Fencing token", "Lease check"]);
+    assert.deepEqual(guards, ["flashlock's fencing", "Lease check"]);
     assert.equal(await page.getByLabel("Redis").count(), 0);
     await enter(page, { "Lease (ms)": "7000" });
     await press(page, "Create activity");

@@ -86,7 +86,7 @@ invariant-A1 = 响应符合 API 约定
 
 scenario-clock_step = 持锁者用过期的读取结果覆盖了库存。
 scenario-clock_step-none-write-zookeeper = 会话按单调时钟过期。
-scenario-clock_step-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-clock_step-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 scenario-clock_step-fence-write-zookeeper = 会话按单调时钟过期。
 scenario-clock_step-lease = 服务器提前使租约过期，而持锁者并不知情。
 
@@ -106,7 +106,7 @@ scenario-evict = 租约看似有效，但服务器已丢失该锁。
 scenario-evict-none = 数据库的条件更新保护了库存。
 scenario-evict-none-write-redis-set-nx = 租约看似有效，但服务器已丢失该锁。
 scenario-evict-none-write-redlock = 五个节点中仍有四个保留该锁。
-scenario-evict-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-evict-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 scenario-evict-fence-write-redlock = 五个节点中仍有四个保留该锁。
 
 scenario-holder_kill = 其他买家等待租约过期。
@@ -144,9 +144,9 @@ scenario-holder_pause-none-close = 取消操作用过期的读取结果覆盖了
 scenario-holder_pause-lease = 持锁者在 COMMIT 前检查租约并回滚。
 scenario-holder_pause-lease-read = 持锁者检查租约后放弃写入。
 scenario-holder_pause-lease-commit = 下一个持锁者在延迟的 COMMIT 生效前读取了库存。
-scenario-holder_pause-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
-scenario-holder_pause-fence-read = 已有更新的持锁者，防护令牌使该写入被拒绝。
-scenario-holder_pause-fence-commit = 延迟的提交要么先于下一个持锁者的读取，要么被防护令牌拒绝。
+scenario-holder_pause-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
+scenario-holder_pause-fence-read = 已有更新的持锁者，防护机制使该写入被拒绝。
+scenario-holder_pause-fence-commit = 延迟的提交要么先于下一个持锁者的读取，要么被防护机制拒绝。
 scenario-holder_pause-none-write-db-buckets = 条件更新基于当前库存扣减。
 scenario-holder_pause-none-write-db-version-gate = 版本号检查拒绝了过期写入。
 scenario-holder_pause-none-pay-db-conditional-update-deduct-on-payment = 其他买家已为最后的库存付款，迟到的支付需要退款。
@@ -155,16 +155,16 @@ scenario-long_pause = 另一个进程写入了订单，且没有重复。
 
 scenario-lock_blackhole = 持锁者用过期的读取结果覆盖了库存。
 scenario-lock_blackhole-lease = 持锁者在 COMMIT 前检查租约并回滚。
-scenario-lock_blackhole-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-lock_blackhole-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-long_work = 看门狗为租约续期。
 scenario-long_work-none-write-rslock = rslock 不续期，因此租约过期。
-scenario-long_work-fence-write-rslock = 租约过期，防护令牌使过期写入被拒绝。
+scenario-long_work-fence-write-rslock = 租约过期，防护机制使过期写入被拒绝。
 scenario-long_work-fence-other_sku-redis-set-nx-sku-locks = 另一个 SKU 有自己的锁和防护令牌，可继续售卖。
 
 scenario-long_work_unrenewed = 持锁者用过期的读取结果覆盖了库存。
 scenario-long_work_unrenewed-lease = 持锁者在 COMMIT 前检查租约并回滚。
-scenario-long_work_unrenewed-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-long_work_unrenewed-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-node_hang = 其余四个节点授予了锁。
 scenario-node_hang-fence-look-redis-set-nx = 所有客户端都无法获得锁。
@@ -174,12 +174,12 @@ scenario-node_hang-none-write-db-conditional-update-shared-limits = 各进程降
 
 scenario-release_before_commit = 持锁者用过期的读取结果覆盖了库存。
 scenario-release_before_commit-lease = 锁已释放，但租约检查仍然通过。
-scenario-release_before_commit-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-release_before_commit-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-read_before_lock = 当前持锁者写入了加锁前读到的值。
 scenario-read_before_lock-lease = 租约有效，但写入的值是加锁前读到的。
 
-scenario-constant_token = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-constant_token = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-leaked_reservation = Redis 中留下一个不属于任何订单的预扣。
 
@@ -195,7 +195,7 @@ scenario-redis_down-none-write-db-conditional-update-shared-limits = 各进程�
 scenario-redis_empty = 数据库的条件更新保护了库存。
 scenario-redis_empty-none-write-redis-set-nx = 持锁者用过期的读取结果覆盖了库存。
 scenario-redis_empty-lease = 租约看似有效，但服务器已丢失该锁。
-scenario-redis_empty-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-redis_empty-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 scenario-redis_empty-none-write-db-version-gate = 版本校验保护库存，Redis 随后通过对账恢复。
 
 scenario-redis_failover = 锁在故障转移前已复制到副本。
@@ -203,19 +203,19 @@ scenario-redis_failover = 锁在故障转移前已复制到副本。
 scenario-redis_failover_stale = 持锁者用过期的读取结果覆盖了库存。
 scenario-redis_failover_stale-none-write-redis-lua = 数据库保护了库存，Redis 随后完成对账。
 scenario-redis_failover_stale-lease = 租约看似有效，但副本上没有该锁。
-scenario-redis_failover_stale-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-redis_failover_stale-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-redis_kill_aof_tail = 五个节点中仍有四个保留该锁。
 scenario-redis_kill_aof_tail-none = 数据库保护了库存，Redis 随后完成对账。
 scenario-redis_kill_aof_tail-none-write-redis-set-nx = 持锁者用过期的读取结果覆盖了库存。
 scenario-redis_kill_aof_tail-none-write-redlock = 五个节点中仍有四个保留该锁。
 scenario-redis_kill_aof_tail-lease = 租约看似有效，但服务器已丢失该锁。
-scenario-redis_kill_aof_tail-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-redis_kill_aof_tail-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 scenario-redis_kill_aof_tail-fence-write-redlock = 五个节点中仍有四个保留该锁。
 
 scenario-redlock_amnesia = 另一个客户端也获得了多数票。
 scenario-redlock_amnesia-lease = 租约看似有效，但多数节点已丢失该锁。
-scenario-redlock_amnesia-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-redlock_amnesia-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-redlock_minority = 其余三个节点构成多数。
 scenario-redlock_minority-fence-look = 其余三个节点授予了锁。
@@ -239,7 +239,7 @@ scenario-script_flush = 锁仍然存在，脚本被重新加载。
 scenario-script_flush-none-write-redis-lua = 脚本被重新加载，Redis 完成对账。
 scenario-script_flush-none-write-redis-watch = 脚本被重新加载，Redis 完成对账。
 
-scenario-zk_leader_kill = 会话在选举后仍然有效；若过期则由防护令牌保护。
+scenario-zk_leader_kill = 会话在选举后仍然有效；若过期则由防护机制保护。
 scenario-zk_leader_kill-lease = 会话在领导者选举后仍然有效。
 scenario-process_loss = 租约到期后锁才释放（lock.ttl_ms，10 秒）。
 scenario-process_loss-fence-write-zookeeper = 会话过期后的第一个 tick，锁才释放（sessionTimeout，4 秒）。
@@ -262,15 +262,15 @@ scenario-node_freeze-none = { scenario-node_loss-none }
 
 scenario-zk_node_deleted = 持锁者用过期的读取结果覆盖了库存。
 scenario-zk_node_deleted-lease = 持锁者到下一次续期时才发现锁已丢失。
-scenario-zk_node_deleted-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-zk_node_deleted-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-zk_leader_partition = 多数派使锁过期，而被隔离的持锁者仍然写入。
 scenario-zk_leader_partition-lease = 被隔离的持锁者无法续期，因此回滚。
-scenario-zk_leader_partition-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-zk_leader_partition-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 scenario-etcd_leader_partition = 多数派使锁过期，而被隔离的持锁者仍然写入。
 scenario-etcd_leader_partition-lease = 被隔离的持锁者无法续期，因此回滚。
-scenario-etcd_leader_partition-fence = 已有更新的持锁者，防护令牌使该写入被拒绝。
+scenario-etcd_leader_partition-fence = 已有更新的持锁者，防护机制使该写入被拒绝。
 
 ## Servers
 
