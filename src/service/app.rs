@@ -1,35 +1,23 @@
 //! The application layer: purchases, payments, changes to activities, and background jobs.
+//!
+//! The stages of a sale are `limit`, `deduplicate`, `reserve`, `deduct`, `outbox`, `payments`, `restock` and
+//! `reconcile`. `purchase` takes a request through the first four, and `waiting` decides who waits and who is refused.
 
-mod admission;
-mod backlog;
-mod batch;
-mod booking;
-mod booking_queue;
-mod caller;
-mod change;
-mod close;
-mod consumer;
-mod deadline;
-mod events;
+mod deduct;
+mod deduplicate;
 mod jobs;
 mod limit;
-mod open_sale;
-mod overload;
-mod oversell;
+mod outbox;
 mod payments;
-mod precheck;
 mod purchase;
-mod queue_options;
-mod queues;
-mod rate_limit;
 mod reads;
 mod reconcile;
-mod refund;
-mod sale_cache;
-mod shared_read;
+mod reserve;
+mod restock;
+mod sale;
 mod stalls;
-mod substitute;
-mod traffic;
+mod timer;
+mod waiting;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -48,15 +36,15 @@ pub use crate::service::sink::Receiver;
 use crate::service::sink::SinkOptions;
 use crate::service::store::{Payment, PaymentOutcome, Store};
 use crate::service::strategy::{Servers, check_control};
-pub use booking::Outcome;
-pub(crate) use change::ChangeRequest;
+pub use deduct::booking::Outcome;
 pub use jobs::start as start_jobs;
-use open_sale::OpenSale;
-pub(crate) use oversell::Oversold;
-pub(crate) use queue_options::QueueOptions;
 pub(crate) use reads::ActivitySnapshot;
+pub(crate) use reads::traffic::Traffic;
 pub use reconcile::Reconciliation;
-pub(crate) use traffic::Traffic;
+pub(crate) use reconcile::oversell::Oversold;
+pub(crate) use restock::change::ChangeRequest;
+use sale::OpenSale;
+pub(crate) use waiting::options::QueueOptions;
 
 /// The service is not ready when the database has not responded for this long.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -74,7 +62,8 @@ pub struct App {
     pub tasks: TaskTracker,
     pub(crate) reads: reads::Reads,
     payments: payments::Payments,
-    relay: Option<tokio::sync::Mutex<events::Relay>>,
+    replays: deduplicate::Replays,
+    relay: Option<tokio::sync::Mutex<outbox::Relay>>,
     open_sales: RwLock<HashMap<Uuid, Arc<OpenSale>>>,
     /// When the database last passed its health check.
     database_seen_at: Mutex<Instant>,
@@ -83,9 +72,9 @@ pub struct App {
     stalls: stalls::Stalls,
     /// The reason why each failing gate could not be reconciled.
     gate_alarms: Mutex<BTreeMap<Uuid, String>>,
-    failed_expiries: Mutex<BTreeMap<Uuid, close::FailedExpiry>>,
+    failed_expiries: Mutex<BTreeMap<Uuid, restock::close::FailedExpiry>>,
     audits: Mutex<HashMap<Uuid, reconcile::AuditState>>,
-    oversell_sums: oversell::Sums,
+    oversell_sums: reconcile::oversell::Sums,
     /// Counts the runs of the gate reconciliation job.
     gate_runs: AtomicUsize,
     queue_options: QueueOptions,
@@ -107,6 +96,7 @@ impl App {
         Self {
             reads: reads::Reads::new(store.clone()),
             payments: payments::Payments::new(store.clone()),
+            replays: deduplicate::Replays::new(store.clone()),
             handler: match servers.instruments.substitute.clone() {
                 Some(substitute) => Box::new(substitute),
                 None => Box::new(purchase::Checkout),
@@ -123,7 +113,7 @@ impl App {
             gate_alarms: Mutex::default(),
             failed_expiries: Mutex::default(),
             audits: Mutex::default(),
-            oversell_sums: oversell::Sums::default(),
+            oversell_sums: reconcile::oversell::Sums::default(),
             gate_runs: AtomicUsize::default(),
             queue_options: QueueOptions::default(),
             consumer_name: Some(Uuid::now_v7().to_string()),

@@ -37,6 +37,7 @@ mod script;
 mod settings;
 mod stock;
 pub(crate) mod tag;
+mod ticket;
 mod tombstone;
 mod transaction;
 mod transition;
@@ -44,7 +45,6 @@ mod unreadable;
 mod url_file;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use futures::FutureExt;
 use sqlx::any::AnyRow;
@@ -52,7 +52,6 @@ use tokio::sync::Semaphore;
 
 use crate::domain::error::Refusal;
 pub use crate::domain::order::Payment;
-use crate::service::bulkhead::Bulkhead;
 pub use activity::Watched;
 pub(crate) use backlog::QueuedActivity;
 pub use books::Book;
@@ -69,7 +68,6 @@ pub(crate) use event::{EVENT_TYPES, EventRow};
 pub(crate) use fence::{FencedRows, StockRead};
 pub(crate) use gate::GateSource;
 pub use gate::GateView;
-pub(crate) use isolation::Workload;
 pub(crate) use ledger::{LedgerEntry, LedgerPosition};
 pub(crate) use migration::Migrator;
 pub use migration::OpenError;
@@ -78,12 +76,16 @@ pub(crate) use outbox::{ClaimedEvent, EVENT_LEASE, REJECTIONS_MAX};
 pub use outbox::{DeadLetter, Event};
 pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
 pub use payment::{PaymentOutcome, Refund};
+#[cfg(test)]
+pub(crate) use places::Places;
+pub(crate) use places::Workload;
 use pool::Pool;
 pub use pool::STATEMENT_MAX;
 pub(crate) use script::Literal;
 pub(crate) use settings::READER_VERSION;
 pub(crate) use stock::StockWrite;
 pub use stock::{Fence, Stock, Units};
+pub(crate) use ticket::{Ticket, Tickets};
 pub use transaction::{TRANSACTION_MAX, Tx};
 pub use transition::Written;
 use unreadable::{Decoder, Reports};
@@ -101,11 +103,8 @@ pub struct Store {
     reader: Option<isolation::Reader>,
     /// A `SET LOCAL` that precedes each read.
     read_settings: Option<&'static str>,
-    bulkhead: Arc<Bulkhead<Workload>>,
     workload: Option<Workload>,
-    /// The time by which a write must begin.
-    deadline: Option<Instant>,
-    holds_lock: bool,
+    tickets: Tickets,
     /// Whether this handle books orders after `closes_at`.
     ignores_closing_time: bool,
     unreadable: Arc<Reports>,
@@ -156,10 +155,8 @@ impl Store {
             lists: Arc::new(isolation::list_permits(connections_max)),
             reader: None,
             read_settings: None,
-            bulkhead: Arc::new(isolation::bulkhead(connections_max)),
             workload: None,
-            deadline: None,
-            holds_lock: false,
+            tickets: Tickets::default(),
             ignores_closing_time: false,
             unreadable: Arc::default(),
             stores_unicode,
@@ -190,8 +187,7 @@ impl Store {
         self.stores_unicode || text.is_ascii()
     }
 
-    /// Checks that the database responds. One connection is reserved for this, so calls must not
-    /// overlap.
+    /// Checks that the database responds. It uses the spare connection, so a busy pool does not delay it.
     pub async fn check(&self) -> Result<(), Refusal> {
         self.pool.ping(self.dialect).await
     }

@@ -8,9 +8,11 @@ use futures::future::BoxFuture;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::events::POLL_INTERVAL;
+use super::deduct::backlogs;
+use super::outbox::POLL_INTERVAL;
+use super::restock::close;
 use super::stalls::Work;
-use super::{App, close, events, lock, queues, reconcile};
+use super::{App, lock, outbox, reconcile};
 use crate::domain::error::Refusal;
 
 /// A failed step is repeated after this time, even if its job has a longer interval.
@@ -38,7 +40,7 @@ const MONITORING: [Job; 4] = [
         step: |app| app.ping_database().boxed(),
     },
     Job {
-        name: queues::JOB,
+        name: backlogs::JOB,
         interval: Duration::from_secs(1),
         step: |app| app.survey_queues().boxed(),
     },
@@ -50,7 +52,7 @@ const MONITORING: [Job; 4] = [
 ];
 
 const DELIVERY: Job = Job {
-    name: events::JOB,
+    name: outbox::JOB,
     interval: POLL_INTERVAL,
     step: |app| app.send_events().boxed(),
 };

@@ -5,32 +5,35 @@
 //! |---|---|---|
 //! | Parse the request, and derive the order id from activity, user and key | `http`. A valid purchase skips the router (`http/shortcut.rs`), except with `--base-path` | 400 |
 //! | Validate the cart, and apply the user's rate limit | `app/purchase.rs` | 400, 429 |
-//! | Pre-check with one database read that concurrent requests share. It is skipped for a second after finding stock | `app/precheck.rs` | 200 for a replay, 409, 410, 422, 503 if paused |
-//! | Apply the SKUs' rate limits, and wait briefly for room under the activity's concurrency limit | `app/rate_limit.rs`, `app/limit.rs` | 429 |
-//! | Wait for a slot, unless the sale is overloaded or the caller has gone | `app/booking_queue.rs`, `app/overload.rs` | 503, or 200 for a replay |
-//! | Reserve units in Redis, if the activity has a gate | `app/admission.rs` | 202 with `booking: async` |
-//! | Join the next batch of up to `batch_max` purchases | `app/batch.rs` |  |
+//! | Pre-check with one database read that concurrent requests share. After finding stock, it is skipped for a second, and while the pool is busy | `app/deduplicate.rs` | 200 for a replay, 409, 410, 422, 503 if paused |
+//! | Apply the SKUs' rate limits and the activity's concurrency limit | `app/limit/` | 429 |
+//! | Wait in line, unless the sale is overloaded or the caller has gone | `app/waiting.rs`, `app/purchase/overload.rs` | 503, or 200 for a replay |
+//! | Reserve units in Redis, if the activity has a gate | `app/reserve/` | 202 with `booking: async` |
+//! | Join the next batch of up to `batch_max` purchases | `app/sale/writer.rs` |  |
 //! | *Book* the batch: read, check, write orders and stock, commit | `strategy/` | 201 |
-//! | If the order was left out, pre-check and retry. Then settle the reservation | `app/booking.rs` | As for the pre-check |
+//! | If the order was left out, pre-check and retry. Then settle the reservation | `app/deduct/booking.rs` | As for the pre-check |
 //!
-//! Until its transaction begins, a purchase receives 503 at its deadline (`app/caller.rs`).
+//! Until its transaction begins, a purchase receives 503 at its deadline (`app/waiting/caller.rs`).
+
+mod overload;
+mod substitute;
 
 use std::fmt::Debug;
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Instant;
 
 use async_trait::async_trait;
 use futures::FutureExt;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
+use self::overload::Permits;
 use super::App;
-use super::booking::{Outcome, Reservation};
-use super::caller::{Caller, Disconnect};
-use super::open_sale::OpenSale;
-use super::overload::Turn;
+use super::deduct::booking::{Outcome, Reservation};
+use super::sale::OpenSale;
+use super::waiting::caller::{Caller, Disconnect};
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
@@ -75,7 +78,7 @@ impl Handler for Checkout {
         let queued = Box::pin(async {
             match app.queue_purchase(&sale, &order, caller).await {
                 Err(refusal @ (Refusal::Busy | Refusal::Limited { .. })) => {
-                    sale.shed(&order, refusal).await
+                    sale.shed(&order, refusal, &app.replays).await
                 }
                 result => result,
             }
@@ -94,7 +97,7 @@ impl App {
     }
 
     /// Does the same as [`Self::purchase`], for a caller that keeps the order. After `disconnect`, a
-    /// purchase that has no slot yet fails with `Busy`.
+    /// purchase that is not yet at the front of its line fails with `Busy`.
     pub(crate) async fn purchase_shared(
         &self,
         order: Arc<NewOrder>,
@@ -133,7 +136,7 @@ impl App {
     }
 
     /// Queues a purchase, unless the sale is overloaded. It runs in a task of its own, because once it
-    /// has a slot, it may reserve units and must finish.
+    /// is at the front, it may reserve units and must finish.
     async fn queue_purchase(
         &self,
         sale: &Arc<OpenSale>,
@@ -142,35 +145,35 @@ impl App {
     ) -> Result<Outcome, Refusal> {
         // The first poll takes a place in order of arrival, and spares a refused purchase its task.
         let mut waiting = Arc::clone(sale)
-            .wait_for_turn(Arc::clone(order), caller.arrived)
+            .wait_in_line(Arc::clone(order), caller.arrived)
             .boxed();
         let buy = {
             let sale = Arc::clone(sale);
             let order = Arc::clone(order);
             let deadline = caller.deadline;
-            move |turn| async move { sale.buy(order, turn, deadline).await }
+            move |permits| async move { sale.buy(order, permits, deadline).await }
         };
 
-        let result = if let Poll::Ready(turn) = futures::poll!(&mut waiting) {
+        let result = if let Poll::Ready(permits) = futures::poll!(&mut waiting) {
             drop(waiting);
-            self.tasks.spawn(in_current_request(buy(turn?))).await
+            self.tasks.spawn(in_current_request(buy(permits?))).await
         } else {
             // The channel is open for as long as the purchase waits.
             let (leave, left) = oneshot::channel();
             let mut task = self.tasks.spawn(in_current_request(async move {
-                let turn = tokio::select! {
+                let permits = tokio::select! {
                     biased;
                     Ok(()) = left => Err(Refusal::Busy),
-                    turn = waiting => turn,
+                    permits = waiting => permits,
                 };
                 // Boxing this keeps a waiting purchase small.
-                Box::pin(buy(turn?)).await
+                Box::pin(buy(permits?)).await
             }));
             tokio::select! {
                 biased;
                 result = &mut task => result,
-                () = sale.has_no_reason_to_wait(order, caller, || leave.is_closed()) => {
-                    let _has_its_turn = leave.send(());
+                () = sale.has_no_reason_to_wait(order, caller, &self.replays, || leave.is_closed()) => {
+                    let _is_at_the_front = leave.send(());
                     task.await
                 }
             }
@@ -222,25 +225,25 @@ impl OpenSale {
     async fn buy(
         &self,
         order: Arc<NewOrder>,
-        mut turn: Turn,
+        mut permits: Permits,
         deadline: Instant,
     ) -> Result<Outcome, Refusal> {
-        // A purchase that has lost while it waited passes its turn on, so that the whole queue
+        // A purchase that has lost while it waited passes its place on, so that the whole line
         // shares a few reads.
         if !self.is_async() && self.precheck.last_read().rules_out(&order) {
-            turn.pass_on();
+            permits.pass_on();
             if let Some(original) = self.precheck.check_on_arrival(&order).await? {
                 return Ok(Outcome::Replayed(original));
             }
         }
         // Boxing this keeps the future of a loser small.
-        Box::pin(self.reserve_and_book(order, turn, deadline)).await
+        Box::pin(self.reserve_and_book(order, permits, deadline)).await
     }
 
     async fn reserve_and_book(
         &self,
         order: Arc<NewOrder>,
-        mut turn: Turn,
+        mut permits: Permits,
         deadline: Instant,
     ) -> Result<Outcome, Refusal> {
         let Some(gate) = &self.gate_client else {
@@ -252,7 +255,7 @@ impl OpenSale {
         };
 
         if matches!(admission, Admission::SoldOut(_)) {
-            turn.pass_on();
+            permits.pass_on();
         }
         match admission {
             Admission::Admitted if self.is_async() => {

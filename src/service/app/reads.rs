@@ -1,6 +1,9 @@
 //! Coalesces the reads that buyers poll. Nothing is cached: a request shares only a read that
 //! starts after it arrived, so it sees every change that was confirmed before.
 
+pub(super) mod shared;
+pub(super) mod traffic;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +12,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::batch::{Batcher, PerActivity};
+use super::waiting::batch::{Batcher, PerActivity};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};

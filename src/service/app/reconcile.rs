@@ -2,6 +2,7 @@
 //! the orders, and the counts in Redis from the database's.
 
 mod gates;
+pub(super) mod oversell;
 mod schedule;
 mod stock;
 

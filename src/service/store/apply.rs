@@ -33,15 +33,21 @@ impl Store {
             return tx.apply_and_commit(activity, change, stock, write).await;
         }
 
-        let batch = BookingBatch::allocate(activity, purchases, stock)?;
+        stock.check_open()?;
+        if purchases
+            .iter()
+            .all(|it| stock.short_of(&it.lines).is_some())
+        {
+            return Ok(vec![None; purchases.len()]);
+        }
+
+        let _permit = self.workload_permit().await?;
+        let mut connection = self.pool.get().await?;
+        let batch = BookingBatch::allocate(activity, purchases, stock, &self.tickets)?;
         if batch.is_empty() {
             return Ok(batch.orders);
         }
         let statement = batch.statement(write, Commit::Auto, self.ignores_closing_time);
-
-        let _permit = self.workload_permit().await?;
-        let mut connection = self.pool.get().await?;
-        self.check_deadline()?;
         if stock.asked_at.elapsed() > TRANSACTION_MAX {
             return Err(Refusal::Busy);
         }
@@ -117,7 +123,7 @@ impl Tx {
     ) -> Result<BookingBatch<'a>, Refusal> {
         self.begun = self.begun.min(stock.asked_at);
         self.is_sale = true;
-        BookingBatch::allocate(activity, purchases, stock)
+        BookingBatch::allocate(activity, purchases, stock, &self.tickets)
     }
 
     /// Changes one SKU's count by `delta`, or returns `Conflict` if the condition of `write` fails.

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use uuid::Uuid;
 
+use super::ticket::Tickets;
 use super::transaction::Commit;
 use super::{Stock, TRANSACTION_MAX};
 use crate::domain::activity::{Activity, Deduct};
@@ -39,12 +40,13 @@ pub(super) struct BookingBatch<'a> {
 }
 
 impl<'a> BookingBatch<'a> {
-    /// Allocates stock to the purchases in order of arrival, at most one per user. Fails unless the
-    /// activity is open.
+    /// Allocates stock to the purchases in order of arrival, at most one per user, and to none that has expired.
+    /// Fails unless the activity is open.
     pub fn allocate(
         activity: &Activity,
         purchases: &[Arc<NewOrder>],
         stock: &'a Stock,
+        tickets: &Tickets,
     ) -> Result<Self, Refusal> {
         stock.check_open()?;
         let pay_deadline = stock.now + SignedDuration::from_secs(activity.pay_window_s);
@@ -52,8 +54,11 @@ impl<'a> BookingBatch<'a> {
         let mut users = HashSet::with_capacity(purchases.len());
         let mut orders = Vec::with_capacity(purchases.len());
 
-        for purchase in purchases {
-            if remaining.short_of(&purchase.lines).is_some() || !users.insert(&purchase.user) {
+        for (index, purchase) in purchases.iter().enumerate() {
+            if !tickets.claim(index)
+                || remaining.short_of(&purchase.lines).is_some()
+                || !users.insert(&purchase.user)
+            {
                 orders.push(None);
                 continue;
             }

@@ -1,46 +1,34 @@
-//! Keeps a write from beginning after the deadline of the purchases that it books.
+//! Keeps a transaction from booking the purchases whose deadlines have passed before it began.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::Store;
+use super::ticket::Tickets;
 use crate::domain::error::Refusal;
 
 impl Store {
-    /// Returns a handle whose writes fail with `Busy` unless they begin by `deadline`.
-    pub(crate) fn with_deadline(&self, deadline: Option<Instant>) -> Self {
+    /// Returns a handle for the batch that has these tickets.
+    pub(crate) fn with_tickets(&self, tickets: Tickets) -> Self {
         Self {
-            deadline,
+            tickets,
             ..self.clone()
         }
     }
 
-    /// Returns a handle for a critical section that has begun, because it holds a distributed lock.
-    /// After the deadline, it writes only if it does not have to queue behind other writes.
-    ///
-    /// Failing it outright would waste the lock's time under overload. It would also stop a paused
-    /// holder, which is the job of the activity's guard.
-    pub(crate) fn under_lock(&self) -> Self {
-        Self {
-            holds_lock: true,
-            ..self.clone()
-        }
-    }
-
-    /// Shortens a wait, so that it ends by this handle's deadline.
+    /// Shortens a wait, so that it ends by the last deadline of this handle's batch.
     pub(crate) fn limit_wait(&self, wait: Duration) -> Duration {
-        self.deadline
+        self.tickets
+            .last_deadline()
             .map_or(wait, |deadline| wait.min(deadline - Instant::now()))
     }
 
-    /// Fails if it is too late to begin a write.
-    pub(super) fn check_deadline(&self) -> Result<(), Refusal> {
-        if !self.holds_lock
-            && self
-                .deadline
-                .is_some_and(|deadline| deadline < Instant::now())
-        {
-            return Err(Refusal::Busy);
-        }
-        Ok(())
+    /// Begins the critical section for the purchases that are still in time, or returns `Busy` if none is.
+    ///
+    /// The holder of a distributed lock calls this as soon as it has the lock. A later deadline would waste the
+    /// lock's time under overload. It would also stop a paused holder, which is the job of the activity's guard.
+    pub(crate) fn claim_tickets(&self) -> Result<(), Refusal> {
+        self.tickets.claim_all().then_some(()).ok_or(Refusal::Busy)
     }
 }

@@ -2,22 +2,12 @@
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
-use uuid::Uuid;
 
-use super::Store;
 use super::connector::CONNECTION_WAIT;
+use super::places::Workload;
 use super::pool::STATEMENT_MAX;
+use super::{Dialect, Store};
 use crate::domain::error::Refusal;
-use crate::service::bulkhead::Bulkhead;
-
-/// A kind of work for one activity. Each has one reserved connection, so payments continue while
-/// the stock is locked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Workload {
-    /// Writes to the activity or its stock.
-    Stock(Uuid),
-    Payment(Uuid),
-}
 
 /// A kind of read that concurrent requests do not share, and whose connections are therefore limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,13 +16,8 @@ pub(super) enum Reader {
     List,
 }
 
-/// Lets any one workload occupy half of the pool, and each further workload one more connection.
-pub(super) fn bulkhead(pool_size: u32) -> Bulkhead<Workload> {
-    Bulkhead::new((pool_size as usize / 2).saturating_sub(1), 1)
-}
-
 /// Lets the reads of operators and of the stock check occupy a quarter of the pool, and none of the
-/// places in the [`bulkhead`].
+/// places of a [`Workload`].
 pub(super) fn report_permits(pool_size: u32) -> Semaphore {
     Semaphore::new((pool_size as usize / 4).max(1))
 }
@@ -90,18 +75,34 @@ impl Store {
         let Some(workload) = self.workload else {
             return Ok(None);
         };
-        if let Some(permit) = self.bulkhead.try_acquire(|| workload) {
-            return Ok(Some(permit));
-        }
-        self.pool.places.give_way().await;
-        let permit = timeout(
-            self.limit_wait(CONNECTION_WAIT),
-            self.bulkhead.acquire(workload),
-        )
-        .await;
-        permit
-            .map_err(|_elapsed| Refusal::Busy)?
+        let wait = self.limit_wait(CONNECTION_WAIT);
+        self.pool
+            .places
+            .write_permit(workload, wait)
+            .await
             .map(Some)
-            .map_err(|_closed| Refusal::Internal)
+    }
+
+    /// Returns a handle that has a place in the pool until its last clone is dropped. Cancel safe.
+    ///
+    /// On SQLite, there are no turns, because its writers wait for each other instead.
+    pub(crate) async fn wait_for_turn(&self) -> Self {
+        let mut store = self.clone();
+        if self.dialect != Dialect::Sqlite {
+            store.pool.places = self.pool.places.wait_for_turn().await;
+        }
+        store
+    }
+
+    /// Returns a handle that shares the health check's connection. It is for one short read at a time.
+    pub(crate) fn on_spare_connection(&self) -> Self {
+        let mut store = self.clone();
+        store.pool.places = self.pool.places.spare();
+        store
+    }
+
+    /// Returns whether another statement would have to wait for a connection.
+    pub(crate) fn is_pool_busy(&self) -> bool {
+        self.pool.places.are_taken()
     }
 }

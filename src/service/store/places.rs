@@ -1,35 +1,57 @@
 //! Decides who gets the pool's next free connection.
 //!
 //! A batch of purchases waits for its *turn* before it is formed, and keeps that place for all of its
-//! statements. It therefore waits for the pool only once, and grows meanwhile.
+//! statements. It therefore waits for the pool only once, and grows meanwhile. Other work, such as a payment or the
+//! holder of a distributed lock, needs no turn, and goes ahead of the batches that wait for one.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use super::connector::CONNECTION_WAIT;
-use super::{Dialect, Store};
 use crate::domain::error::Refusal;
+use crate::service::bulkhead::Bulkhead;
+
+/// A kind of work for one activity. Each has one reserved connection, so payments continue while
+/// the stock is locked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Workload {
+    /// Writes to the activity or its stock.
+    Stock(Uuid),
+    Payment(Uuid),
+}
 
 /// One place for each connection that the pool may open.
 #[derive(Debug, Clone)]
-pub(super) struct Places {
+pub(crate) struct Places {
     free: Arc<Semaphore>,
-    /// The place of the batch that this handle belongs to. A batch uses one connection at a time.
-    turn: Option<Arc<Mutex<Option<OwnedSemaphorePermit>>>>,
+    /// The place of one further connection.
+    spare: Arc<Semaphore>,
+    turns: Arc<Semaphore>,
+    writers: Arc<Bulkhead<Workload>>,
+    /// The turn of the batch that this handle belongs to. A batch uses one connection at a time.
+    turn: Option<Arc<Mutex<Turn>>>,
 }
 
-// The released `Store` has these traits. A turn is valid with or without its permit, so a panic cannot break it.
+// The released `Store` has these traits. A turn is valid with or without its permits, so a panic cannot break it.
 impl UnwindSafe for Places {}
 impl RefUnwindSafe for Places {}
 
+#[derive(Debug, Default)]
+pub(crate) struct Turn {
+    place: Option<OwnedSemaphorePermit>,
+    _turn: Option<OwnedSemaphorePermit>,
+}
+
 /// The right to use one connection.
 #[derive(Debug)]
-pub(super) enum Place {
+pub(crate) enum Place {
     FromPool(OwnedSemaphorePermit),
-    FromTurn(OwnedMutexGuard<Option<OwnedSemaphorePermit>>),
+    FromTurn(OwnedMutexGuard<Turn>),
 }
 
 /// Waits for a permit, and returns `Busy` if none is free within [`CONNECTION_WAIT`].
@@ -40,32 +62,37 @@ pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphore
         .map_err(|_closed| Refusal::Internal)
 }
 
-impl Store {
-    /// Returns a handle that has a place in the pool until its last clone is dropped. Cancel safe.
-    ///
-    /// If the wait times out, the handle's first statement waits again. On SQLite, there are no turns,
-    /// because its writers wait for each other instead.
-    pub(crate) async fn wait_for_turn(&self) -> Self {
-        let mut store = self.clone();
-        if self.dialect != Dialect::Sqlite {
-            store.pool.places = self.pool.places.wait_for_turn().await;
-        }
-        store
-    }
-}
-
 impl Places {
     pub fn new(count: usize) -> Self {
         Self {
             free: Arc::new(Semaphore::new(count)),
+            spare: Arc::new(Semaphore::new(1)),
+            turns: Arc::new(Semaphore::new(count)),
+            // Any one workload may occupy half of the pool, and each further workload one more connection.
+            writers: Arc::new(Bulkhead::new((count / 2).saturating_sub(1), 1)),
             turn: None,
         }
     }
 
-    async fn wait_for_turn(&self) -> Self {
-        let permit = acquire(&self.free).await.ok();
+    /// Returns a handle that uses only the spare connection, so it neither waits for other work nor delays it.
+    pub fn spare(&self) -> Self {
         Self {
-            turn: Some(Arc::new(Mutex::new(permit))),
+            free: Arc::clone(&self.spare),
+            turn: None,
+            ..self.clone()
+        }
+    }
+
+    pub fn are_taken(&self) -> bool {
+        self.free.available_permits() == 0
+    }
+
+    /// Returns a handle that has a place. The wait needs no deadline, because each purchase has its own.
+    pub async fn wait_for_turn(&self) -> Self {
+        let turn = Arc::clone(&self.turns).acquire_owned().await.ok();
+        let place = Arc::clone(&self.free).acquire_owned().await.ok();
+        Self {
+            turn: Some(Arc::new(Mutex::new(Turn { place, _turn: turn }))),
             ..self.clone()
         }
     }
@@ -76,16 +103,31 @@ impl Places {
             return acquire(&self.free).await.map(Place::FromPool);
         };
         let mut turn = Arc::clone(turn).lock_owned().await;
-        if turn.is_none() {
-            *turn = Some(acquire(&self.free).await?);
+        if turn.place.is_none() {
+            turn.place = Some(acquire(&self.free).await?);
         }
         Ok(Place::FromTurn(turn))
     }
 
-    /// Frees the place of this handle's turn, before a wait for something else.
-    pub async fn give_way(&self) {
+    /// Waits until `workload` may take another connection for a write. A batch gives up its turn meanwhile.
+    pub async fn write_permit(
+        &self,
+        workload: Workload,
+        wait: Duration,
+    ) -> Result<OwnedSemaphorePermit, Refusal> {
+        if let Some(permit) = self.writers.try_acquire(|| workload) {
+            return Ok(permit);
+        }
+        self.give_way().await;
+        timeout(wait, self.writers.acquire(workload))
+            .await
+            .map_err(|_elapsed| Refusal::Busy)?
+            .map_err(|_closed| Refusal::Internal)
+    }
+
+    async fn give_way(&self) {
         if let Some(turn) = &self.turn {
-            *turn.lock().await = None;
+            *turn.lock().await = Turn::default();
         }
     }
 }
@@ -95,7 +137,7 @@ impl Place {
     pub fn into_permit(self) -> Option<OwnedSemaphorePermit> {
         match self {
             Self::FromPool(permit) => Some(permit),
-            Self::FromTurn(mut turn) => turn.take(),
+            Self::FromTurn(mut turn) => turn.place.take(),
         }
     }
 }

@@ -80,7 +80,7 @@ pub(super) struct Connection {
     route: Route,
     connector: Connector,
     idle: IdleList,
-    _place: Option<Place>,
+    _place: Place,
 }
 
 /// How a statement has to be sent.
@@ -114,7 +114,7 @@ pub(super) fn create_sqlite_file(url: &str) -> Result<(), sqlx::Error> {
 }
 
 impl Pool {
-    /// Allows `size` connections, and one more for [`Self::ping`].
+    /// Allows `size` connections, and a spare one for [`Self::ping`].
     pub(super) async fn connect(connector: Connector, size: u32) -> Result<Self, sqlx::Error> {
         let idle = IdleList::default();
         idle.push(Session::new(connector.connect().await?, &connector));
@@ -141,7 +141,7 @@ impl Pool {
                         drop(permit);
                     });
                 }
-                session => return self.lend(session, Some(place)),
+                session => return self.lend(session, place),
             }
         }
     }
@@ -172,9 +172,10 @@ impl Pool {
             Dialect::Sqlite | Dialect::Postgres | Dialect::Mariadb => IDLE_MAX,
         };
         self.idle.close(|idle| idle.since.elapsed() > idle_max);
+        let place = self.places.spare().take().await?;
         let mut connection = match self.take_or_open().await {
             Err(error) if is_at_limit(&error) => self.get().await?,
-            session => self.lend(session, None)?,
+            session => self.lend(session, place)?,
         };
         connection.check_cluster().await?;
         let blocked = connection
@@ -235,7 +236,7 @@ impl Pool {
     fn lend(
         &self,
         session: Result<Session, sqlx::Error>,
-        place: Option<Place>,
+        place: Place,
     ) -> Result<Connection, Refusal> {
         let route = if self.connector.is_behind_pooler() {
             Route::Pooler

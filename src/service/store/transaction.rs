@@ -25,6 +25,7 @@ use super::places;
 use super::pool::Connection;
 use super::script::{Reply, Script, Stop};
 use super::tag::COMMIT;
+use super::ticket::Tickets;
 use crate::domain::error::Refusal;
 
 /// A transaction that has taken longer is rolled back. This bounds how far back a scan for new
@@ -45,6 +46,7 @@ pub struct Tx {
     /// Whether the transaction books orders, which requires the activity to be open.
     pub(super) is_sale: bool,
     pub(super) ignores_closing_time: bool,
+    pub(super) tickets: Tickets,
     /// Whether `BEGIN` has yet to be sent, with the first script.
     pub(super) is_begin_pending: bool,
     /// The orders that scripts have inserted, once a script has been sent.
@@ -84,7 +86,7 @@ impl Store {
             .get_after(|connection| connection.begin(begin).boxed())
             .await?;
         let tx = self.transaction(begun, connection, permit);
-        self.check_deadline()?;
+        self.claim_tickets()?;
         Ok(tx)
     }
 
@@ -101,7 +103,7 @@ impl Store {
             tx.start_request()?.begin("BEGIN").await?;
             tx.is_in_doubt = false;
         }
-        self.check_deadline()?;
+        self.claim_tickets()?;
         Ok(tx)
     }
 
@@ -119,6 +121,7 @@ impl Store {
             release: None,
             is_sale: false,
             ignores_closing_time: self.ignores_closing_time,
+            tickets: self.tickets.clone(),
             is_begin_pending: false,
             scripted_orders: None,
             is_in_doubt: false,

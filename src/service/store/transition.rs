@@ -101,7 +101,7 @@ impl Tx {
         match change {
             Change::Book(purchases) => {
                 self.is_sale = true;
-                let batch = BookingBatch::allocate(activity, purchases, stock)?;
+                let batch = BookingBatch::allocate(activity, purchases, stock, &self.tickets)?;
                 let orders = if self.dialect == Dialect::Postgres {
                     let rows = self.rows(batch.insert_statement()).await?;
                     batch.into_booked(&rows)?

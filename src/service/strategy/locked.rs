@@ -80,7 +80,6 @@ impl<L: Lock> Strategy for Locked<L> {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         store.check_writable()?;
         let activity = &*with_limited_wait(activity, store);
-        let store = &store.under_lock();
         if activity.lock_scope() == LockScope::Sku {
             return per_sku::apply(&self.0, store, activity, change).await;
         }
@@ -104,11 +103,16 @@ impl<L: Lock> Strategy for Locked<L> {
     }
 }
 
-/// Returns the activity with a wait for its lock that ends by the deadline of `store`.
+/// Returns the activity with a wait for its lock that ends just before the deadline of `store`, so that
+/// the lock is not granted to a batch that has expired by the time of the reply.
 fn with_limited_wait<'a>(activity: &'a Activity, store: &Store) -> Cow<'a, Activity> {
     let mut activity = Cow::Borrowed(activity);
     let terms = activity.lock.unwrap_or_default();
-    let wait_ms = store.limit_wait(terms.wait()).max(WAIT_MIN).as_millis() as i64;
+    let wait = store
+        .limit_wait(Duration::MAX)
+        .saturating_sub(WAIT_MIN)
+        .max(WAIT_MIN);
+    let wait_ms = wait.min(terms.wait()).as_millis() as i64;
     if wait_ms < terms.wait_ms {
         activity.to_mut().lock = Some(LockTerms { wait_ms, ..terms });
     }
@@ -116,6 +120,7 @@ fn with_limited_wait<'a>(activity: &'a Activity, store: &Store) -> Cow<'a, Activ
 }
 
 async fn read(store: &Store, activity: &Activity, lock: &dyn Held) -> Result<StockRead, Refusal> {
+    store.claim_tickets()?;
     match activity.guard.unwrap_or_default() {
         Guard::Fence => fence_and_read(store, FencedRows::all(activity.id), lock).await,
         Guard::None | Guard::Lease => Ok(StockRead {

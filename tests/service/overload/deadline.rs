@@ -101,6 +101,37 @@ mod alone {
         join_all([("redis-lua", 8, 1), ("redis-set-nx+sku", 1, 80)].map(&check)).await;
     }
 
+    /// Each batch waits so long for the lock that its older purchases expire.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_batch_books_exactly_the_purchases_that_have_not_expired() {
+        let shop = &slow_shop("--queue-wait-ms 1000").await;
+        shop.execute(
+            "CREATE OR REPLACE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS \
+             'BEGIN PERFORM pg_sleep(0.6); RETURN NULL; END'",
+        )
+        .await;
+        let check = async |strategy| {
+            let activity = &shop
+                .create(strategy, &[("tea", 1000)], json!({"batch_max": 16}))
+                .await;
+            let responses = join_all((0..150).map(async |n| {
+                sleep(Duration::from_millis(25 * n)).await;
+                shop.click(0, activity, &format!("u{n}"), "1", "tea").await
+            }))
+            .await;
+
+            let confirmed = count(&responses, "201 PENDING_PAYMENT");
+            assert!((50..150).contains(&confirmed), "{strategy}: {confirmed}");
+            assert_eq!(count(&responses, "503 busy"), 150 - confirmed, "{strategy}");
+            assert_eq!(
+                shop.rest(activity).await,
+                [1000 - confirmed as i64],
+                "{strategy}"
+            );
+        };
+        join_all(["redis-set-nx", "redis-set-nx+sku", "redis-set-nx+gate"].map(check)).await;
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn a_quick_sale_sends_nobody_away_for_its_concurrency_limit() {
         let shop = &slow_shop("").await;

@@ -4,20 +4,20 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{CONCURRENCY, GATE_JOB};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::service::app::batch::WAIT_MAX;
-use crate::service::app::booking::Reservation;
-use crate::service::app::consumer::BATCH_SIZE;
-use crate::service::app::open_sale::OpenSale;
+use crate::service::app::deduct::booking::Reservation;
+use crate::service::app::deduct::consumer::BATCH_SIZE;
+use crate::service::app::sale::OpenSale;
 use crate::service::app::stalls::Work;
+use crate::service::app::waiting::batch::WAIT_MAX;
 use crate::service::app::{App, lock};
 use crate::service::gate::{self, Gate, Queue, Reconciled};
 use crate::service::store::Watched;

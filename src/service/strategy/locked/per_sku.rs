@@ -28,7 +28,7 @@ pub(super) async fn apply(
     let requested_at = Instant::now();
     let acquired = locks.acquire(source, activity, change).await;
     histogram!("flashlock_lock_wait_seconds", &labels).record(requested_at.elapsed());
-    if let Err(refusal) = acquired {
+    if let Err(refusal) = acquired.and_then(|()| store.claim_tickets()) {
         locks.release_all().await;
         return Err(refusal);
     }

@@ -1,0 +1,258 @@
+//! Calls the gate, which reserves stock in Redis, in batches and behind a circuit breaker. While
+//! the breaker is open, the database sells alone, unless queued orders wait for its stock.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use redis::Cmd;
+use tokio::time::Instant;
+
+use super::backlog::Backlog;
+use crate::domain::activity::Sku;
+use crate::domain::error::Refusal;
+use crate::domain::order::NewOrder;
+use crate::service::app::timer::Timer;
+use crate::service::app::waiting::batch::Batcher;
+use crate::service::gate::{self, Admission, Enqueue, Gate};
+use crate::service::redis_health::REDIS_TIMEOUT;
+use crate::service::store::Store;
+
+const BATCH_SIZE: usize = 512;
+const WORKERS: usize = 2;
+/// How long one command may go without a reply. This outlasts the pause of Redis for a snapshot.
+const GATE_TIMEOUT: Duration = Duration::from_millis(400);
+/// The same after a failure, so that a lasting outage delays few purchases.
+const RETRY_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long the gate is bypassed after an error or a timeout.
+const BYPASS_TIME: Duration = Duration::from_secs(1);
+/// A shard's script stays unloaded if two reconciliations race, so one may not be enough.
+const RECONCILIATIONS_MAX: u32 = 3;
+
+#[derive(Debug)]
+pub(in crate::service::app) struct GateClient {
+    pub gate: Gate,
+    /// Present with async booking.
+    pub backlog: Option<Arc<Backlog>>,
+    /// A result of `None` means that the gate is unavailable.
+    admissions: Batcher<Arc<NewOrder>, Option<Admission>>,
+    breaker: Arc<Breaker>,
+}
+
+#[derive(Debug)]
+struct Breaker {
+    gate: Gate,
+    backlog: Option<Arc<Backlog>>,
+    bypass: Timer,
+    has_failed: AtomicBool,
+}
+
+struct Admitter {
+    method: &'static dyn Enqueue,
+    gate: Gate,
+    backlog: Option<Arc<Backlog>>,
+    store: Store,
+    breaker: Arc<Breaker>,
+}
+
+impl GateClient {
+    pub fn new(
+        gate: Gate,
+        backlog: Option<Arc<Backlog>>,
+        method: &'static dyn Enqueue,
+        store: Store,
+    ) -> Self {
+        let breaker = Arc::new(Breaker {
+            gate: gate.clone(),
+            backlog: backlog.clone(),
+            bypass: Timer::expired(),
+            has_failed: AtomicBool::new(false),
+        });
+        let admitter = Arc::new(Admitter {
+            method,
+            gate: gate.clone(),
+            backlog: backlog.clone(),
+            store,
+            breaker: Arc::clone(&breaker),
+        });
+        let admissions = Batcher::new("admission", BATCH_SIZE, WORKERS, move |orders| {
+            Arc::clone(&admitter).admit(orders)
+        });
+        Self {
+            gate,
+            backlog,
+            admissions,
+            breaker,
+        }
+    }
+
+    /// Tries to reserve the order's units. Returns `None` while the gate is unavailable.
+    pub async fn admit(&self, order: &Arc<NewOrder>, deadline: Instant) -> Option<Admission> {
+        if self.breaker.is_open() {
+            return None;
+        }
+        match self.admissions.submit_by(Arc::clone(order), deadline).await {
+            Ok(admission) => admission,
+            // Overload in this process says nothing about Redis.
+            Err(Refusal::Busy) => Some(Admission::Full),
+            Err(_) => None,
+        }
+    }
+
+    /// Returns whether each order has a reservation, or nothing while the gate is unavailable.
+    pub async fn reservations(&self, orders: &[Arc<NewOrder>]) -> Vec<bool> {
+        self.breaker
+            .call(self.gate.are_held(orders))
+            .await
+            .unwrap_or_default()
+    }
+
+    /// Returns the unreserved units of a SKU that were too few for `order`, or 0 if they are unknown.
+    pub async fn units_left(&self, order: &NewOrder, sku: &Sku) -> i64 {
+        let line = order.lines.iter().find(|line| line.sku == *sku);
+        match line.map_or(0, |line| line.quantity - 1) {
+            ..=0 => 0,
+            // Units may have been returned since the refusal.
+            most => self
+                .breaker
+                .call(self.gate.count(sku))
+                .await
+                .map_or(0, |count| count.clamp(0, most)),
+        }
+    }
+
+    /// Returns whether accepted orders wait to be booked. While the gate is unavailable, this is
+    /// the last known state.
+    pub async fn has_backlog(&self) -> Result<bool, Refusal> {
+        let Some(backlog) = &self.backlog else {
+            return Ok(false);
+        };
+        match self
+            .breaker
+            .call(async { Ok(backlog.depth().await?) })
+            .await
+        {
+            Some(depth) => Ok(depth > 0),
+            None => backlog.is_known().await,
+        }
+    }
+}
+
+impl Breaker {
+    fn is_open(&self) -> bool {
+        self.bypass.is_pending()
+    }
+
+    /// Runs `request` unless the breaker is open, and opens it if the request fails.
+    async fn call<T>(
+        self: &Arc<Self>,
+        request: impl Future<Output = Result<T, Refusal>>,
+    ) -> Option<T> {
+        if self.is_open() {
+            return None;
+        }
+        let has_failed = self.has_failed.load(Ordering::Relaxed);
+        let patience = match &self.backlog {
+            // A backlog rules out the bypass, so giving up early would only turn buyers away.
+            Some(backlog) if backlog.was_seen() || !has_failed => REDIS_TIMEOUT,
+            _ if has_failed => RETRY_TIMEOUT,
+            _ => GATE_TIMEOUT,
+        };
+        let started = Instant::now();
+        let response = gate::with_patience(patience, request).await.ok();
+        self.has_failed.store(response.is_none(), Ordering::Relaxed);
+        if response.is_none() {
+            self.bypass.set(BYPASS_TIME);
+            if started.elapsed() >= patience {
+                tokio::spawn(Arc::clone(self).close_at_next_reply());
+            }
+        }
+        response
+    }
+
+    /// Ends the bypass as soon as a Redis that was only late has caught up.
+    async fn close_at_next_reply(self: Arc<Self>) {
+        if self
+            .gate
+            .query::<()>(&Cmd::exists(&self.gate.left))
+            .await
+            .is_ok()
+        {
+            self.has_failed.store(false, Ordering::Relaxed);
+            self.bypass.set(Duration::ZERO);
+        }
+    }
+}
+
+impl Admitter {
+    async fn admit(
+        self: Arc<Self>,
+        orders: Vec<Arc<NewOrder>>,
+    ) -> Result<Vec<Option<Admission>>, Refusal> {
+        let request = async {
+            match self.reconcile_and_admit(&orders).await {
+                // A reconciliation has found no free connection to the database.
+                Err(Refusal::Busy) => Ok(vec![Admission::Full; orders.len()]),
+                admissions => admissions,
+            }
+        };
+        Ok(match self.breaker.call(request).await {
+            Some(admissions) => admissions.into_iter().map(Some).collect(),
+            None => vec![None; orders.len()],
+        })
+    }
+
+    async fn reconcile_and_admit(
+        &self,
+        orders: &[Arc<NewOrder>],
+    ) -> Result<Vec<Admission>, Refusal> {
+        for _ in 0..RECONCILIATIONS_MAX {
+            match self.try_admit(orders).await? {
+                None => self.reconcile_shard().await?,
+                // The job would load the counts only after the first second of a spike.
+                Some(admissions) if are_unknown(&admissions) => {
+                    if !gate::reconcile_one(&self.store, &self.gate).await?.sells {
+                        break;
+                    }
+                }
+                Some(admissions) => return Ok(admissions),
+            }
+        }
+        Ok(vec![Admission::Unknown; orders.len()])
+    }
+
+    async fn try_admit(&self, orders: &[Arc<NewOrder>]) -> Result<Option<Vec<Admission>>, Refusal> {
+        let Some(backlog) = &self.backlog else {
+            return Ok(self.method.admit(&self.gate, orders).await?);
+        };
+        match self
+            .method
+            .enqueue(&backlog.queue, backlog.max, orders)
+            .await
+        {
+            Err(error) if gate::is_out_of_memory(&error) => {
+                Ok(Some(vec![Admission::Full; orders.len()]))
+            }
+            admissions => Ok(admissions?),
+        }
+    }
+
+    /// After Redis has restarted or failed over, every gate in the shard may have stale counts.
+    async fn reconcile_shard(&self) -> Result<(), Refusal> {
+        let shard: Vec<Gate> = self
+            .store
+            .watched_with_gate()
+            .await?
+            .iter()
+            .filter(|other| gate::shard(other.id) == gate::shard(self.gate.activity))
+            .map(|other| self.gate.of(other.id))
+            .collect();
+        gate::reconcile_shard(&self.store, &shard).await.map(drop)
+    }
+}
+
+fn are_unknown(admissions: &[Admission]) -> bool {
+    admissions
+        .iter()
+        .all(|admission| *admission == Admission::Unknown)
+}

@@ -1,0 +1,278 @@
+//! Changes to an activity's stock and times.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde_json::json;
+use uuid::Uuid;
+
+use crate::domain::activity::{Sku, is_units};
+use crate::domain::error::Refusal;
+use crate::domain::order::{Change, Correction, CorrectionKind};
+use crate::service::app::App;
+use crate::service::app::sale::OpenSale;
+use crate::service::store::{ChangeKey, ChangeProgress, NewTimes, Stock};
+
+const CONFLICTS_MAX: u32 = 5;
+
+#[derive(Debug)]
+pub(crate) struct ChangeRequest {
+    /// The units to add to each SKU. A negative number removes units.
+    pub units: BTreeMap<Sku, i64>,
+    pub times: NewTimes,
+}
+
+impl ChangeRequest {
+    /// Returns the text whose hash is stored with the idempotency key. It must stay the same for
+    /// every request that an earlier release accepted.
+    fn canonical_form(&self) -> String {
+        let closes_at = self.times.closes_at.map(Timestamp::as_millisecond);
+        let mut parts = vec![json!(self.units), json!(closes_at)];
+        parts.extend(self.times.opens_at.map(|at| json!(at.as_millisecond())));
+        json!(parts).to_string()
+    }
+}
+
+impl App {
+    /// Applies a change once per idempotency key. A retry completes an interrupted change. An
+    /// invalid request changes nothing and does not use up its key.
+    pub(crate) async fn change_activity(
+        &self,
+        id: Uuid,
+        request: &ChangeRequest,
+        key: &str,
+    ) -> Result<(), Refusal> {
+        let units = &request.units;
+        let change = ChangeKey {
+            activity: id,
+            id: Uuid::new_v5(&id, key.as_bytes()),
+            fingerprint: Uuid::new_v5(&id, request.canonical_form().as_bytes()),
+        };
+
+        // These reads come first: if the change then proves to be new, no concurrent replay has
+        // affected them.
+        let stock = self.store.stock(id).await?;
+        let added = self.added_with_key(id, &stock, key).await?;
+        match self.store.change_progress(change).await? {
+            ChangeProgress::Applied => return Ok(()),
+            ChangeProgress::Started => {}
+            ChangeProgress::New if added.is_empty() => {
+                check_request(request, &stock)?;
+                check_unpromised(&*self.sale(id).await?, units, &stock).await?;
+                self.store.start_change(change).await?;
+            }
+            // Release 222d87d recorded only the added stock under a key.
+            ChangeProgress::New => return self.add_stock(id, units, key).await,
+        }
+
+        let steps = async {
+            self.add_stock(id, units, key).await?;
+            self.finish_change(change, request.times).await
+        };
+        match steps.await {
+            Ok(()) => Ok(()),
+            // These errors state that nothing was done, but an earlier step may have been
+            // committed.
+            Err(Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }) => {
+                Err(Refusal::OutcomeUnknown)
+            }
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// Moves the times, and marks the change as applied.
+    async fn finish_change(&self, change: ChangeKey, times: NewTimes) -> Result<(), Refusal> {
+        if !self.store.finish_change(change, times).await? {
+            check_times(times, &self.store.stock(change.activity).await?)?;
+            return Err(Refusal::Conflict);
+        }
+        if !times.is_empty() {
+            self.refresh_gate(&*self.sale(change.activity).await?).await;
+        }
+        Ok(())
+    }
+
+    /// Adds units to an activity that has not ended, once per key and SKU. A negative number
+    /// removes available units. Either all SKUs change or none does.
+    pub async fn add_stock(
+        &self,
+        id: Uuid,
+        units: &BTreeMap<Sku, i64>,
+        key: &str,
+    ) -> Result<(), Refusal> {
+        let sale = self.sale(id).await?;
+        let mut conflicts = 0;
+        while conflicts < CONFLICTS_MAX {
+            let stock = self.store.stock(id).await?;
+            let mut remaining = units.clone();
+            for (sku, added) in self.added_with_key(id, &stock, key).await? {
+                if remaining.remove(&sku) != Some(added) {
+                    return Err(Refusal::IdempotencyKeyReused);
+                }
+            }
+
+            if remaining.is_empty() {
+                self.refresh_gate(&sale).await;
+                return Ok(());
+            }
+            check_units(&remaining, &stock)?;
+            check_unpromised(&sale, &remaining, &stock).await?;
+
+            let adjustments = remaining.into_iter().map(|(sku, units)| Correction {
+                id: addition_id(id, &sku, key),
+                kind: if units < 0 {
+                    CorrectionKind::Removed
+                } else {
+                    CorrectionKind::Added
+                },
+                was: Some(stock.left_of(&sku)),
+                became: stock.left_of(&sku) + units,
+                sku,
+                live_orders: None,
+                at: stock.now,
+            });
+            match self.apply_corrections(id, adjustments.collect()).await {
+                Err(Refusal::Conflict) => conflicts += 1,
+                applied => applied?,
+            }
+        }
+        Err(Refusal::Busy)
+    }
+
+    /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
+    pub(in crate::service::app) async fn apply_corrections(
+        &self,
+        id: Uuid,
+        corrections: Vec<Correction>,
+    ) -> Result<(), Refusal> {
+        let sale = self.sale(id).await?;
+        let task = self
+            .tasks
+            .spawn(async move { sale.apply(&Change::CorrectAll(&corrections)).await });
+        task.await.unwrap_or(Err(Refusal::OutcomeUnknown)).map(drop)
+    }
+
+    /// Returns the units that have been added to or removed from each SKU under this idempotency key.
+    async fn added_with_key(
+        &self,
+        id: Uuid,
+        stock: &Stock,
+        key: &str,
+    ) -> Result<BTreeMap<Sku, i64>, Refusal> {
+        let ids: Vec<Uuid> = stock
+            .skus
+            .keys()
+            .map(|sku| addition_id(id, sku, key))
+            .collect();
+        let corrections = self.store.corrections_made(&ids).await?;
+        let additions = corrections.into_iter().filter(|correction| {
+            matches!(
+                correction.kind,
+                CorrectionKind::Added | CorrectionKind::Removed
+            )
+        });
+        Ok(additions
+            .map(|added| (added.sku.clone(), added.total_effect()))
+            .collect())
+    }
+}
+
+fn addition_id(activity: Uuid, sku: &Sku, key: &str) -> Uuid {
+    Uuid::new_v5(&activity, format!("{sku}\0{key}").as_bytes())
+}
+
+fn check_request(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> {
+    if !request.units.is_empty() {
+        check_units(&request.units, stock)?;
+    }
+    if !request.times.is_empty() {
+        check_times(request.times, stock)?;
+    }
+    Ok(())
+}
+
+fn check_times(times: NewTimes, stock: &Stock) -> Result<(), Refusal> {
+    check_not_ended(stock)?;
+    if times.opens_at.is_some() && stock.opens_at <= stock.now {
+        return Err(Refusal::invalid_field(
+            "/opens_at",
+            "opens_at cannot change after the opening; to suspend the sale, use POST \
+             /v1/activities/{id}/pause",
+        ));
+    }
+
+    let opens_at = times.opens_at.unwrap_or(stock.opens_at).as_millisecond();
+    let closes_at = times.closes_at.unwrap_or(stock.closes_at).as_millisecond();
+    if closes_at <= stock.now.as_millisecond() {
+        return Err(Refusal::invalid_field(
+            "/closes_at",
+            "closes_at must be in the future; to end the sale now, use POST \
+             /v1/activities/{id}/close",
+        ));
+    }
+    if closes_at <= opens_at {
+        return Err(Refusal::invalid_field(
+            "/closes_at",
+            "closes_at must be after opens_at",
+        ));
+    }
+    Ok(())
+}
+
+fn check_units(units: &BTreeMap<Sku, i64>, stock: &Stock) -> Result<(), Refusal> {
+    for (sku, &units) in units {
+        let field = if units < 0 { "remove" } else { "add" };
+        let problem = match stock.skus.get(sku) {
+            None => format!("this activity does not sell {sku}"),
+            Some(current) if current.left.saturating_add(units) < 0 => {
+                format!("{sku} has only {} unsold units", current.left)
+            }
+            Some(current) if units > 0 && !is_units(current.total.saturating_add(units)) => {
+                format!("the total stock of {sku} must not exceed 100,000,000")
+            }
+            Some(_) => continue,
+        };
+        return Err(Refusal::invalid_field(
+            &format!("/{field}"),
+            format!("{field}: {problem}"),
+        ));
+    }
+    check_not_ended(stock)
+}
+
+/// Refuses to remove units that a queue has promised, or could promise in the meantime.
+async fn check_unpromised(
+    sale: &OpenSale,
+    units: &BTreeMap<Sku, i64>,
+    stock: &Stock,
+) -> Result<(), Refusal> {
+    let removes = units.values().any(|units| *units < 0);
+    let Some(backlog) = sale.backlog().filter(|_| removes) else {
+        return Ok(());
+    };
+    if stock.check_open().is_ok() {
+        return Err(Refusal::invalid_field(
+            "/remove",
+            "remove: an activity with async booking must be paused or not yet open",
+        ));
+    }
+
+    // The pause may not have reached Redis.
+    let gate = &backlog.queue.gate;
+    gate.shut().await?;
+    if !gate.picture().await?.holds.is_empty() {
+        return Err(Refusal::invalid_field(
+            "/remove",
+            "remove: accepted orders wait to be booked; resume the activity until its backlog is \
+             empty, and then pause it again",
+        ));
+    }
+    Ok(())
+}
+
+fn check_not_ended(stock: &Stock) -> Result<(), Refusal> {
+    match stock.check_open() {
+        Err(ended @ Refusal::ActivityEnded { .. }) => Err(ended),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}

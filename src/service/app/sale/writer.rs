@@ -1,0 +1,107 @@
+//! Runs the batches of one activity's purchases and payments through its strategy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::domain::activity::Activity;
+use crate::domain::error::Refusal;
+use crate::domain::order::{Change, NewOrder, Order, Payment, SOLD_OUT_REASON};
+use crate::service::app::deduplicate::LastRead;
+use crate::service::app::payments::Deductions;
+use crate::service::app::reserve::gate_client::GateClient;
+use crate::service::app::waiting::batch::Batcher;
+use crate::service::app::waiting::line::{Entry, Line, LockTurns, workers};
+use crate::service::store::{Store, Tickets};
+use crate::service::strategy::{Applied, Family, Strategy};
+
+pub type BookingLine = Line<Arc<NewOrder>, Order>;
+
+/// Runs the activity's critical section.
+#[derive(Debug)]
+pub(super) struct StockWriter {
+    pub activity: Arc<Activity>,
+    pub store: Store,
+    pub strategy: Arc<dyn Strategy>,
+    pub last_read: Arc<LastRead>,
+    pub queue_wait: Duration,
+    pub gate_client: Option<Arc<GateClient>>,
+}
+
+impl StockWriter {
+    pub async fn apply(&self, change: &Change<'_>) -> Applied {
+        self.strategy
+            .apply(&self.store, &self.activity, change)
+            .await
+    }
+
+    pub fn start_booking(self: Arc<Self>) -> BookingLine {
+        let lock_turns = LockTurns::default();
+        Line::start(self.batch_size(), self.queue_wait, move || {
+            let writer = Arc::clone(&self);
+            let lock_turns = lock_turns.clone();
+            async move {
+                let (store, lock_turn) = match writer.activity.strategy.spec().family {
+                    Family::Database | Family::Gate => (writer.store.wait_for_turn().await, None),
+                    Family::Lock => (
+                        writer.store.clone(),
+                        Some(lock_turns.next(writer.store.is_pool_busy()).await),
+                    ),
+                    // A control must be free to race.
+                    Family::Control => (writer.store.clone(), None),
+                };
+                move |batch| {
+                    let _held = &lock_turn;
+                    Arc::clone(&writer).book_batch(store.clone(), batch)
+                }
+            }
+        })
+    }
+
+    pub fn start_deducting(self: Arc<Self>) -> Deductions {
+        Batcher::new(
+            "payment",
+            self.batch_size(),
+            workers(self.batch_size()),
+            move |payments| Arc::clone(&self).pay_batch(payments),
+        )
+    }
+
+    fn batch_size(&self) -> usize {
+        usize::try_from(self.activity.batch_max).unwrap_or(1).max(1)
+    }
+
+    async fn pay_batch(self: Arc<Self>, payments: Vec<(Order, Payment)>) -> Applied {
+        let decided = self.apply(&Change::Pay(&payments)).await?;
+        let closed = decided.iter().flatten().filter(|order| !order.is_live());
+        metrics::counter!("flashlock_orders_closed_total", "reason" => SOLD_OUT_REASON)
+            .increment(closed.count() as u64);
+        Ok(decided)
+    }
+
+    async fn book_batch(
+        self: Arc<Self>,
+        store: Store,
+        batch: Vec<Entry<Arc<NewOrder>>>,
+    ) -> Applied {
+        let tickets = Tickets(batch.iter().map(|entry| entry.ticket.clone()).collect());
+        let orders = Vec::from_iter(batch.into_iter().map(|entry| entry.purchase));
+        // After the sell-out, queued purchases share a fresh pre-check instead of each taking the lock.
+        if orders.iter().all(|order| self.last_read.rules_out(order)) {
+            return Ok(vec![None; orders.len()]);
+        }
+
+        let store = store.with_tickets(tickets);
+        let change = Change::Book(&orders);
+        let booked = match self.strategy.apply(&store, &self.activity, &change).await {
+            // These refusals do not apply to replays in the batch, so each purchase is checked on
+            // its own.
+            Err(Refusal::Conflict | Refusal::ActivityPaused) => vec![None; orders.len()],
+            Err(refusal) if refusal.is_final() => vec![None; orders.len()],
+            applied => applied?,
+        };
+        if let Some(client) = &self.gate_client {
+            client.gate.booked(booked.iter().flatten());
+        }
+        Ok(booked)
+    }
+}

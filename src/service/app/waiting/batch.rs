@@ -1,0 +1,349 @@
+//! Coalesces concurrent requests: items that arrive during one call share the next call.
+
+mod split;
+
+use std::collections::HashMap;
+use std::future::ready;
+use std::hash::Hash;
+use std::iter::{from_fn, once};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::FutureExt;
+use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
+use uuid::Uuid;
+
+pub(in crate::service::app) use self::split::run_in_parts;
+use crate::domain::error::Refusal;
+use crate::service::app::lock;
+
+/// Callers receive `Busy` when this many items are queued.
+pub(in crate::service::app) const QUEUE_MAX: usize = 10_000;
+/// They also receive it if an item without a deadline has been queued for longer when its turn comes.
+pub(in crate::service::app) const WAIT_MAX: Duration = Duration::from_secs(5);
+/// A batch that times out after this long may be too large for the statement timeout, which is
+/// longer than the database's lock timeout. Later batches are then smaller, and grow again while
+/// they take less than half of this time.
+const SLOW: Duration = Duration::from_secs(4);
+
+/// A queue of items `T` that are processed in batches, each yielding a result `R`.
+#[derive(Debug)]
+pub struct Batcher<T, R> {
+    queue: mpsc::Sender<Request<T, R>>,
+}
+
+struct Request<T, R> {
+    item: T,
+    deadline: Instant,
+    /// The worker takes the item by sending on this, and the caller withdraws it by closing it.
+    taken: Option<oneshot::Sender<()>>,
+    reply: oneshot::Sender<Result<R, Refusal>>,
+}
+
+impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
+    /// Starts `workers` tasks that pass up to `size` items to `call`, in order of arrival. `call`
+    /// returns one result per item, and must be safe to repeat after an error. `name` labels the
+    /// batch size metric.
+    pub fn new<F>(
+        name: &'static str,
+        size: usize,
+        workers: usize,
+        call: impl Fn(Vec<T>) -> F + Clone + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+    {
+        Self::taking_turns(name, size, workers, move || ready(call.clone()))
+    }
+
+    /// Like [`Self::new`], but a worker forms its batch only once `wait_for_turn` has returned the
+    /// function to call. Batches therefore grow during that wait, and contain no item that expired in it.
+    pub fn taking_turns<W, C, F>(
+        name: &'static str,
+        size: usize,
+        workers: usize,
+        wait_for_turn: impl Fn() -> W + Clone + Send + 'static,
+    ) -> Self
+    where
+        W: Future<Output = C> + Send,
+        C: Fn(Vec<T>) -> F + Send + Sync,
+        F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+    {
+        let (queue, receiver) = mpsc::channel(QUEUE_MAX);
+        let receiver = Arc::new(Mutex::new(receiver));
+        let limit = Arc::new(AtomicUsize::new(size));
+        for _ in 0..workers {
+            let limit = Arc::clone(&limit);
+            let receiver = Arc::clone(&receiver);
+            let wait_for_turn = wait_for_turn.clone();
+            tokio::spawn(async move {
+                loop {
+                    // Holding this lock lets each queue wait for only one turn at a time.
+                    let mut waiting = receiver.lock().await;
+                    let Some(first) = waiting.recv().await else {
+                        return;
+                    };
+                    let call = wait_for_turn().await;
+                    let requests = once(first).chain(from_fn(|| waiting.try_recv().ok()));
+                    let batch = take_batch(requests, limit.load(Relaxed), Instant::now());
+                    drop(waiting);
+
+                    if !batch.is_empty() {
+                        metrics::histogram!("flashlock_batch_orders", "queue" => name)
+                            .record(batch.len() as f64);
+                        let items = batch.len();
+                        let started = Instant::now();
+                        let has_timed_out = process(batch, &call).await;
+                        if has_timed_out && started.elapsed() > SLOW {
+                            limit.store(items.div_ceil(2), Relaxed);
+                        } else if started.elapsed() < SLOW / 2 {
+                            limit.fetch_max(size.min(2 * items), Relaxed);
+                        }
+                    }
+                }
+            });
+        }
+        Self { queue }
+    }
+
+    /// Queues an item and waits for its result. If this is cancelled before its batch starts, the
+    /// item is dropped.
+    pub async fn submit(&self, item: T) -> Result<R, Refusal> {
+        let result = self.enqueue(item, Instant::now() + WAIT_MAX, None)?;
+        result.await.unwrap_or(Err(Refusal::OutcomeUnknown))
+    }
+
+    /// Like [`Self::submit`], but returns `Busy` at `deadline` unless the item's batch has started.
+    pub async fn submit_by(&self, item: T, deadline: Instant) -> Result<R, Refusal> {
+        let (take, mut taken) = oneshot::channel();
+        let mut result = self.enqueue(item, deadline, Some(take))?;
+        let result = match timeout_at(deadline, &mut result).await {
+            Ok(result) => result,
+            Err(_elapsed) => {
+                taken.close();
+                taken.try_recv().map_err(|_withdrawn| Refusal::Busy)?;
+                result.await
+            }
+        };
+        result.unwrap_or(Err(Refusal::OutcomeUnknown))
+    }
+
+    fn enqueue(
+        &self,
+        item: T,
+        deadline: Instant,
+        taken: Option<oneshot::Sender<()>>,
+    ) -> Result<oneshot::Receiver<Result<R, Refusal>>, Refusal> {
+        let (reply, result) = oneshot::channel();
+        let request = Request {
+            item,
+            deadline,
+            taken,
+            reply,
+        };
+        self.queue
+            .try_send(request)
+            .map_err(|_full| Refusal::Busy)?;
+        Ok(result)
+    }
+}
+
+/// One batcher `B` per key, so that a blocked key delays no other. A batcher lives only while
+/// requests use it, so unknown keys occupy no memory.
+#[derive(Debug)]
+pub struct Batchers<K, B>(std::sync::Mutex<HashMap<K, Weak<B>>>);
+
+pub type PerActivity<T, R> = Batchers<Uuid, Batcher<T, R>>;
+
+impl<K, B> Default for Batchers<K, B> {
+    fn default() -> Self {
+        Self(std::sync::Mutex::default())
+    }
+}
+
+impl<K: Eq + Hash, B> Batchers<K, B> {
+    /// Returns the key's batcher, calling `start` if it has none.
+    pub fn get_or_start(&self, key: K, start: impl FnOnce() -> B) -> Arc<B> {
+        let mut batchers = lock(&self.0);
+        if let Some(batcher) = batchers.get(&key).and_then(Weak::upgrade) {
+            return batcher;
+        }
+
+        // Sweeping only when the map would grow keeps the amortized cost low.
+        if batchers.len() == batchers.capacity() {
+            batchers.retain(|_, batcher| batcher.strong_count() > 0);
+        }
+        let batcher = Arc::new(start());
+        batchers.insert(key, Arc::downgrade(&batcher));
+        batcher
+    }
+}
+
+/// Takes up to `size` requests. It skips those whose callers have left, and refuses those that have
+/// waited too long.
+fn take_batch<T, R>(
+    requests: impl Iterator<Item = Request<T, R>>,
+    size: usize,
+    now: Instant,
+) -> Vec<Request<T, R>> {
+    let take = |mut request: Request<T, R>| {
+        let is_stale = request.reply.is_closed()
+            || now > request.deadline
+            || request.taken.take().is_some_and(|it| it.send(()).is_err());
+        if is_stale {
+            let _caller_left = request.reply.send(Err(Refusal::Busy));
+            return None;
+        }
+        Some(request)
+    };
+    requests.filter_map(take).take(size).collect()
+}
+
+/// Runs one batch, and returns whether any of it has timed out.
+async fn process<T: Clone + Send, R: Send + 'static, F>(
+    batch: Vec<Request<T, R>>,
+    call: &(impl Fn(Vec<T>) -> F + Sync),
+) -> bool
+where
+    F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+{
+    let attempt = |part: &[Request<T, R>]| {
+        let items = part.iter().map(|request| request.item.clone()).collect();
+        // The call runs in its own task, so that a panic fails the batch without stopping the
+        // worker.
+        tokio::spawn(call(items)).map(|joined| joined.unwrap_or(Err(Refusal::OutcomeUnknown)))
+    };
+    let mut has_timed_out = false;
+    let reply = |part: Vec<Request<T, R>>, results: Result<Vec<R>, Refusal>| match results {
+        Ok(results) => {
+            for (request, result) in part.into_iter().zip(results) {
+                let _caller_left = request.reply.send(Ok(result));
+            }
+        }
+        Err(refusal) => {
+            has_timed_out |= matches!(refusal, Refusal::Busy | Refusal::OutcomeUnknown);
+            for request in part {
+                let _caller_left = request.reply.send(Err(refusal.clone()));
+            }
+        }
+    };
+    run_in_parts(batch, attempt, reply).await;
+    has_timed_out
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join_all;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cancelled_item_is_left_out() {
+        let together = |items: Vec<u32>| async move { Ok(vec![items.clone(); items.len()]) };
+        let batcher = Batcher::new("test", 9, 1, together);
+        assert!(batcher.submit(1).now_or_never().is_none());
+        assert_eq!(batcher.submit(2).await.unwrap(), [2]);
+    }
+
+    #[tokio::test]
+    async fn an_item_that_has_waited_too_long_is_refused_without_running() {
+        let start = Instant::now();
+        let (requests, mut results): (Vec<_>, Vec<_>) = [0, 2]
+            .into_iter()
+            .map(|item| {
+                let (reply, result) = oneshot::channel::<Result<u64, Refusal>>();
+                let deadline = start + WAIT_MAX + Duration::from_secs(item);
+                (
+                    Request {
+                        item,
+                        deadline,
+                        taken: None,
+                        reply,
+                    },
+                    result,
+                )
+            })
+            .unzip();
+
+        let batch = take_batch(
+            requests.into_iter(),
+            1,
+            start + WAIT_MAX + Duration::from_secs(1),
+        );
+        assert_eq!(
+            batch.iter().map(|request| request.item).collect::<Vec<_>>(),
+            [2]
+        );
+        assert!(matches!(results[0].try_recv(), Ok(Err(Refusal::Busy))));
+    }
+
+    #[tokio::test]
+    async fn a_deadline_withdraws_only_an_item_whose_batch_has_not_started() {
+        let resume = Arc::new(tokio::sync::Notify::new());
+        let resumed = Arc::clone(&resume);
+        let batcher = Batcher::new("test", 1, 1, move |items: Vec<u32>| {
+            Arc::clone(&resumed).notified_owned().map(|()| Ok(items))
+        });
+        let deadline = Instant::now() + Duration::from_secs(1);
+        let results = futures::join!(
+            batcher.submit_by(1, deadline),
+            batcher
+                .submit_by(2, deadline)
+                .inspect(|_| resume.notify_one()),
+        );
+        assert!(
+            matches!(results, (Ok(1), Err(Refusal::Busy))),
+            "{results:?}"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_batch_is_formed_when_its_turn_comes() {
+        let turn = Arc::new(tokio::sync::Notify::new());
+        let given = Arc::clone(&turn);
+        let together = |items: Vec<u32>| ready(Ok(vec![items.clone(); items.len()]));
+        let batcher = Batcher::taking_turns("test", 2, 2, move || {
+            Arc::clone(&given).notified_owned().map(move |()| together)
+        });
+
+        let expired = batcher
+            .submit_by(1, Instant::now() + Duration::from_millis(20))
+            .await;
+        assert!(matches!(expired, Err(Refusal::Busy)));
+        let (second, third, ()) = futures::join!(batcher.submit(2), batcher.submit(3), async {
+            turn.notify_one()
+        });
+        assert_eq!([second.unwrap(), third.unwrap()], [[2, 3]; 2]);
+    }
+
+    #[tokio::test]
+    async fn an_activity_keeps_its_batcher_only_while_it_is_used() {
+        let start = || Batcher::new("test", 9, 1, |items: Vec<u32>| async { Ok(items) });
+        let batchers = PerActivity::default();
+        let used = batchers.get_or_start(Uuid::nil(), start);
+        for id in 1..1000 {
+            batchers.get_or_start(Uuid::from_u128(id), start);
+        }
+        assert!(Arc::ptr_eq(
+            &used,
+            &batchers.get_or_start(Uuid::nil(), start)
+        ));
+        assert!(lock(&batchers.0).len() < 10);
+    }
+
+    #[tokio::test]
+    async fn a_bad_item_fails_alone() {
+        let echo = |items: Vec<u32>| async move {
+            if items.contains(&2) {
+                Err(Refusal::Internal)
+            } else {
+                Ok(items)
+            }
+        };
+        let batcher = Batcher::new("test", 9, 1, echo);
+        let results = join_all((0..5).map(async |item| batcher.submit(item).await.ok())).await;
+        assert_eq!(results, [Some(0), Some(1), None, Some(3), Some(4)]);
+    }
+}

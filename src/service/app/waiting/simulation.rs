@@ -1,0 +1,389 @@
+//! Seeded simulations of the whole wait, in virtual time. `SIMULATION_SEEDS=1000` runs more of them.
+
+mod service;
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use self::service::{Response, SECOND, Sale, Setup, Strategy};
+use super::batch::QUEUE_MAX;
+use super::caller::START_TIME;
+use super::line::workers;
+use super::retry::Outlook;
+
+/// A larger capacity would only make the simulation slower.
+const CAPACITY_MAX: f64 = 250.0;
+
+#[derive(Debug)]
+struct Call {
+    /// The times of the request and the response, since the first arrival.
+    time: Range<Duration>,
+    response: Response,
+}
+
+impl Setup {
+    /// One unbatched sale that books 80 orders per second.
+    fn plain() -> Self {
+        Self {
+            sales: 1,
+            blocked: 0,
+            pool: 16,
+            strategy: Strategy::Database,
+            batch_size: 1,
+            stock: 1_000_000,
+            round_trip: Duration::from_millis(100),
+            stall: Range::default(),
+            queue_wait: 5 * SECOND,
+        }
+    }
+
+    /// Returns a setup whose wait is long enough for every line to have its turn.
+    fn random(rng: &mut StdRng) -> Self {
+        let sales = *[1, 2, 8, 24, 50, 200].choose(rng).unwrap();
+        let strategy = *[Strategy::Database, Strategy::Gate, Strategy::Lock]
+            .choose(rng)
+            .unwrap();
+        loop {
+            let setup = Self {
+                sales,
+                strategy,
+                pool: *[4, 8, 16, 32].choose(rng).unwrap(),
+                batch_size: *[1, 2, 4, 16, 64].choose(rng).unwrap(),
+                round_trip: Duration::from_millis(rng.random_range(5..=150)),
+                queue_wait: *[1, 2, 5].choose(rng).unwrap() * SECOND,
+                ..Self::plain()
+            };
+            if setup.capacity() <= CAPACITY_MAX
+                && setup.round().max(12 * setup.round_trip) <= setup.queue_wait
+            {
+                return setup;
+            }
+        }
+    }
+
+    /// Returns the orders per second with full batches.
+    fn capacity(&self) -> f64 {
+        let per_sale = match self.strategy {
+            Strategy::Lock => 1,
+            Strategy::Database | Strategy::Gate => workers(self.batch_size),
+        };
+        (self.pool.min(self.sales * per_sale) * self.batch_size) as f64
+            / (2 * self.round_trip).as_secs_f64()
+    }
+
+    /// Returns the time in which every line has one turn.
+    fn round(&self) -> Duration {
+        2 * self.round_trip * self.sales.div_ceil(self.pool) as u32
+    }
+
+    /// Returns the period in which a steady state is measured.
+    fn steady(&self) -> Range<Duration> {
+        let start = 2 * self.queue_wait + 2 * self.round();
+        start..start + 10 * SECOND
+    }
+}
+
+fn seeds(count: u64) -> impl Iterator<Item = StdRng> {
+    let count = std::env::var("SIMULATION_SEEDS").map_or(count, |it| it.parse().unwrap());
+    (0..count).map(StdRng::seed_from_u64)
+}
+
+/// Sends buyers at random times to `sales` in turn, and checks that only the confirmed ones have an order.
+async fn load(sales: &[Arc<Sale>], per_s: f64, duration: Duration, rng: &mut StdRng) -> Vec<Call> {
+    let buyers = (per_s * duration.as_secs_f64()) as usize;
+    let mut arrivals = Vec::from_iter((0..buyers).map(|_| duration.mul_f64(rng.random())));
+    arrivals.sort();
+
+    let started = Instant::now();
+    let mut calls = JoinSet::new();
+    for (buyer, arrival) in arrivals.into_iter().enumerate() {
+        if started.elapsed() < arrival {
+            sleep_until(started + arrival).await;
+        }
+        let sale = Arc::clone(&sales[buyer % sales.len()]);
+        calls.spawn(async move {
+            let response = sale.buy(buyer).await;
+            Call {
+                time: arrival..started.elapsed(),
+                response,
+            }
+        });
+    }
+    let calls = calls.join_all().await;
+
+    sleep(60 * SECOND).await;
+    assert_eq!(
+        sales.iter().map(|it| it.sold()).sum::<usize>(),
+        with(&calls, Response::Booked).count()
+    );
+    calls
+}
+
+fn with(calls: &[Call], response: Response) -> impl Iterator<Item = &Call> {
+    calls.iter().filter(move |call| call.response == response)
+}
+
+impl Call {
+    fn wait(&self) -> Duration {
+        self.time.end - self.time.start
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn well_below_the_capacity_nobody_is_refused() {
+    let crowded_pool = Setup {
+        sales: 200,
+        batch_size: 8,
+        round_trip: SECOND / 25,
+        queue_wait: SECOND,
+        ..Setup::plain()
+    };
+    for (seed, mut rng) in seeds(30).enumerate() {
+        let setup = if seed == 0 {
+            crowded_pool.clone()
+        } else {
+            Setup::random(&mut rng)
+        };
+        let steady = setup.steady();
+        let calls = load(&setup.start(), setup.capacity() / 3.0, steady.end, &mut rng).await;
+        let refused = with(&calls, Response::Refused).filter(|it| steady.contains(&it.time.start));
+        assert_eq!(refused.count(), 0, "{setup:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn more_load_never_lowers_the_rate_by_more_than_a_tenth() {
+    for mut rng in seeds(10) {
+        let setup = Setup::random(&mut rng);
+        let steady = setup.steady();
+        let mut best = 0;
+        for factor in [0.7, 1.0, 2.0, 10.0] {
+            let calls = load(
+                &setup.start(),
+                factor * setup.capacity(),
+                steady.end,
+                &mut rng,
+            )
+            .await;
+            let booked = with(&calls, Response::Booked)
+                .filter(|it| steady.contains(&it.time.end))
+                .count();
+            assert!(
+                10 * booked >= 9 * best,
+                "{factor}: {booked} after {best}: {setup:?}"
+            );
+            best = best.max(booked);
+        }
+    }
+}
+
+/// Each simulated transaction also asserts that it books exactly the purchases whose deadlines are ahead.
+#[tokio::test(start_paused = true)]
+async fn through_stalls_and_sell_outs_each_purchase_keeps_its_own_deadline() {
+    for mut rng in seeds(20) {
+        let from = SECOND.mul_f64(rng.random_range(0.0..4.0));
+        let setup = Setup {
+            stall: from..from + SECOND.mul_f64(rng.random_range(0.0..7.0)),
+            stock: *[3, 100, 10_000].choose(&mut rng).unwrap(),
+            ..Setup::random(&mut rng)
+        };
+        let calls = load(
+            &setup.start(),
+            rng.random_range(0.1..3.0) * setup.capacity(),
+            8 * SECOND,
+            &mut rng,
+        )
+        .await;
+
+        // A refusal follows the lookup of a replay, which may take a second.
+        let latest = setup.queue_wait + START_TIME + SECOND.mul_f64(1.01);
+        let is_in_time = with(&calls, Response::Refused).all(|it| it.wait() <= latest);
+        assert!(is_in_time || setup.strategy == Strategy::Lock, "{setup:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purchase_outlasts_an_older_one_in_its_stalled_batch() {
+    let sales = Setup {
+        batch_size: 2,
+        stall: Duration::ZERO..2 * SECOND,
+        ..Setup::plain()
+    }
+    .start();
+    let now = Instant::now();
+    let book = async |buyer, patience| {
+        (
+            sales[0].line.book(buyer, now + patience).await.ok(),
+            now.elapsed().as_secs(),
+        )
+    };
+    assert_eq!(
+        futures::join!(book(0, SECOND), book(1, 3 * SECOND)),
+        ((None, 1), (Some(Some(())), 2))
+    );
+    assert_eq!(sales[0].sold(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn four_blocked_sales_and_a_busy_one_leave_room_for_a_quiet_one() {
+    for mut rng in seeds(10) {
+        let random = Setup::random(&mut rng);
+        let setup = Setup {
+            sales: 6,
+            blocked: rng.random_range(0..=4),
+            pool: 16,
+            round_trip: random.round_trip / 2,
+            ..random
+        };
+        let sales = setup.start();
+        let mut other_rng = StdRng::from_rng(&mut rng);
+        let (_, quiet) = futures::join!(
+            load(&sales[..5], 1000.0, 8 * SECOND, &mut rng),
+            load(&sales[5..], 1.0, 8 * SECOND, &mut other_rng),
+        );
+        assert_eq!(with(&quiet, Response::Booked).count(), 8, "{setup:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_payment_does_not_wait_for_the_turn_of_every_sale() {
+    for (blocked, mut rng) in [0, 4].into_iter().zip(seeds(2)) {
+        let setup = Setup {
+            sales: 200,
+            blocked,
+            ..Setup::plain()
+        };
+        let sales = setup.start();
+        let payments = async {
+            for sale in &sales[..10] {
+                sleep(SECOND).await;
+                let started = Instant::now();
+                sale.pay().await.unwrap();
+                assert!(started.elapsed() < setup.round() / 3, "{blocked}");
+            }
+        };
+        futures::join!(
+            load(&sales, 3.0 * setup.capacity(), 15 * SECOND, &mut rng),
+            payments
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_never_holds_more_than_its_bound() {
+    let sales = Setup::plain().start();
+    let mut places = Vec::new();
+    for _ in 0..2 * QUEUE_MAX {
+        let mut place = Box::pin(Arc::clone(&sales[0].line).reach_front(Instant::now()));
+        let state = futures::poll!(&mut place);
+        if !matches!(state, std::task::Poll::Ready(Err(_))) {
+            places.push((place, state));
+        }
+    }
+    assert_eq!(places.len(), QUEUE_MAX + 32);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lasting_overload_is_refused_on_arrival() {
+    for mut rng in seeds(2) {
+        let setup = Setup::plain();
+        let calls = load(
+            &setup.start(),
+            rng.random_range(2.0..10.0) * setup.capacity(),
+            40 * SECOND,
+            &mut rng,
+        )
+        .await;
+        let refused =
+            || with(&calls, Response::Refused).filter(|it| it.time.start > setup.queue_wait);
+        let late = refused().filter(|it| it.wait() > SECOND).count();
+        assert!(
+            10 * late < refused().count(),
+            "{late} of {}",
+            refused().count()
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn beyond_the_limit_of_a_slow_sale_nobody_waits_for_room() {
+    for mut rng in seeds(1) {
+        let sales = Setup {
+            stock: 200,
+            round_trip: SECOND / 5,
+            ..Setup::plain()
+        }
+        .start();
+        let calls = load(&sales, 1000.0, 2 * SECOND, &mut rng).await;
+        let mut late = calls
+            .iter()
+            .filter(|it| it.time.start > SECOND.mul_f64(1.9));
+        assert!(late.all(|it| it.response == Response::Refused && it.wait() < SECOND.mul_f64(1.3)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_whose_wait_fits_are_served_in_order_and_never_refused() {
+    let sales = Setup::plain().start();
+    let client = async |sale: Arc<Sale>, client: usize| {
+        sleep(Duration::from_millis(client as u64)).await;
+        for buyer in (client..1500).step_by(300) {
+            let before = sale.sold();
+            assert_eq!(sale.buy(buyer).await, Response::Booked);
+            // Only the purchases of one pre-check, or at the front, can change places.
+            assert!(sale.sold() - before <= 300 + 32, "{buyer} was overtaken");
+        }
+    };
+    JoinSet::from_iter((0..300).map(|number| client(Arc::clone(&sales[0]), number)))
+        .join_all()
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn obedient_buyers_get_the_units_that_there_was_time_to_sell() {
+    for mut rng in seeds(15) {
+        let from = SECOND * rng.random_range(0..6);
+        let setup = Setup {
+            stock: rng.random_range(100..1000),
+            stall: from..from + SECOND * rng.random_range(0..15),
+            queue_wait: Duration::from_millis(rng.random_range(100..=5000)),
+            round_trip: Duration::from_millis(rng.random_range(40..160)),
+            ..Setup::plain()
+        };
+        // After the stall and the arrivals, the database has twice the time that the stock needs, and
+        // a few seconds for the rounding of `Retry-After`.
+        let arrivals = SECOND.mul_f64(rng.random_range(0.0..8.0));
+        let needed = SECOND.mul_f64(setup.stock as f64 / setup.capacity());
+        let closes_at = Instant::now() + arrivals.max(setup.stall.end) + 2 * needed + 3 * SECOND;
+        let sale = setup.start().remove(0);
+
+        let mut buyers = JoinSet::new();
+        for buyer in 0..setup.stock * rng.random_range(1..4) {
+            let sale = Arc::clone(&sale);
+            let mut rng = StdRng::from_rng(&mut rng);
+            buyers.spawn(async move {
+                sleep(arrivals.mul_f64(rng.random())).await;
+                while sale.buy(buyer).await == Response::Refused {
+                    let outlook = |rate_per_s| Outlook {
+                        sells_out_in: SECOND
+                            .mul_f64((setup.stock - sale.sold()) as f64 / rate_per_s),
+                        closes_in: closes_at - Instant::now(),
+                    };
+                    sleep(Duration::from_secs(
+                        sale.line.schedule_retry(outlook, rng.random()),
+                    ))
+                    .await;
+                }
+            });
+        }
+        sleep_until(closes_at).await;
+        assert_eq!(sale.sold(), setup.stock, "{setup:?}");
+    }
+}
