@@ -369,9 +369,10 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
                     );
                 }
             }
-            let requirements = SaleRequirements::read(requirements.as_deref())?
-                .or_else(|| run.as_ref().map(SaleRequirements::of))
-                .unwrap_or_default();
+            let requirements =
+                SaleRequirements::read(requirements.as_deref(), presentation.options.lang)?
+                    .or_else(|| run.as_ref().map(SaleRequirements::of))
+                    .unwrap_or_default();
             let mut run = run.map_or_else(|| built_in_run(&requirements), Ok)?;
             run.faults.extend(scenarios);
             if json {

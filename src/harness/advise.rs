@@ -5,11 +5,13 @@
 //! | `requirements`, `lenient`, `prompt` | Read the requirements from TOML or from the terminal |
 //! | `candidate` | Evaluates one configuration: its rates, whether it holds the sale, and the objections to it |
 //! | `ranking` | Orders the candidates, under the run's condition that matches the requirements |
+//! | `answer` | Names one design, and checks whether a default of the requirements decided it |
 //! | `map` | Applies that order to sales of many sizes |
 //! | `follow_up` | Chooses the later trials of a running comparison, by the same order |
 //! | `released` | Fills the released JSON fields that nothing else needs |
 //! | `own_sale` | Turns requirements into the plan of `compare --requirements` |
 
+mod answer;
 mod candidate;
 pub(crate) mod follow_up;
 mod lenient;
@@ -27,8 +29,9 @@ use std::io;
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
+pub(crate) use self::answer::{compare_command, if_across_zones, with_batched_statements};
 pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Speed, flag_caveat};
-pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, mixed_map};
+pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, mixed_map, most_named};
 pub(crate) use self::own_sale::plan_own_sale;
 pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
 pub use self::requirements::{Loss, Requirements};
@@ -110,6 +113,7 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
     };
     let ranked = ranking.ranked.iter().map(|candidate| {
         let mut reasons = candidate.reasons();
+        reasons.extend(candidate.assumed());
         reasons.extend(if_sustained(candidate));
         reasons.extend(unmeasured(run, requirements, ranking.condition));
         reasons.extend(missing_replication(run, requirements));
@@ -200,7 +204,10 @@ fn has_ordinary_batch(run: &Run) -> bool {
 pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text> {
     let first = |requirements: &SaleRequirements| {
         let ranking = Ranking::new(run, requirements);
-        let best = ranking.recommended()?.row;
+        let best = ranking
+            .recommended()
+            .or_else(|| ranking.answer().filter(|_| !run.is_own_sale()))?
+            .row;
         Some((best.name.clone(), best.label()))
     };
     let recommended = first(requirements);

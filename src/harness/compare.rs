@@ -35,13 +35,13 @@ use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::open_files;
 use crate::harness::bench::plan::{CompareOptions, Database, Plan, Servers, Target};
-use crate::harness::bench::progress::Progress;
+use crate::harness::bench::progress::{Progress, announce};
 use crate::harness::bench::remote::Remote;
 use crate::harness::bench::run_directory::{
     Environment, REQUIREMENTS_FILE, RUNNING_FIELD, planned_scenarios, record_in,
     record_interference, write_plan,
 };
-use crate::harness::lab::usage::Usage;
+use crate::harness::lab::usage::{INTERFERENCE_PERCENT_MAX, Usage};
 use crate::harness::lab::{self, LabError};
 use crate::harness::text::text;
 
@@ -64,6 +64,9 @@ pub(crate) async fn compare_with(
     interrupt: &CancellationToken,
 ) -> Result<(), LabError> {
     options.validate().map_err(LabError::other)?;
+    if options.plan.servers == Servers::Lab && options.target.is_none() {
+        warn_if_busy().await;
+    }
     let (options, deployment) = unless_interrupted(interrupt, start(options, out)).await?;
     let faults = faults(&options);
 
@@ -96,6 +99,18 @@ pub(crate) async fn compare_with(
     let finished = unless_interrupted(interrupt, run_last_stage(&comparison, faults)).await;
     ensure_space()?;
     finished
+}
+
+/// Says before the run what its report would say minutes later.
+async fn warn_if_busy() {
+    let usage = Usage::start();
+    tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+    let percent = usage
+        .and_then(Usage::finish)
+        .map_or(0, |it| it.other_processes_percent + it.steal_percent);
+    if percent > INTERFERENCE_PERCENT_MAX {
+        announce(&text!("starting-on-busy-machine", percent = percent));
+    }
 }
 
 /// Starts as much of `requested` as can run here, and returns the options of that part.

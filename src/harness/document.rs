@@ -16,6 +16,8 @@ pub(crate) struct Document {
 
 /// The first screen of a report, which is all that the terminal shows by default.
 pub(crate) struct Summary {
+    /// A warning that puts the whole run in doubt, and therefore comes first.
+    pub alert: Option<Text>,
     /// The command, the database, the load and the machine.
     pub setup: Text,
     pub conclusions: Vec<Conclusion>,
@@ -127,10 +129,19 @@ pub(crate) enum Plot {
     Timeline(Timeline),
 }
 
+/// Adjacent bars with the same label form a group.
 pub(crate) struct Bar {
     pub label: Text,
     pub value: Value,
     pub is_unsafe: bool,
+    pub kind: BarKind,
+}
+
+/// What the colour of a bar stands for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BarKind {
+    pub is_lock: bool,
+    pub is_batched: bool,
 }
 
 pub(crate) struct LineChart {
@@ -184,6 +195,7 @@ impl Summary {
     /// Returns a summary with one conclusion and no chart.
     pub(crate) fn new(setup: Text, headline: Text, reasons: Vec<Text>) -> Self {
         Self {
+            alert: None,
             setup,
             conclusions: vec![Conclusion::new(headline, reasons)],
             warnings: Vec::new(),

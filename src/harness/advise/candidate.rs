@@ -2,6 +2,7 @@
 
 mod fit;
 mod rate;
+mod round_trips;
 mod speed;
 
 use super::requirements::{Loss, SaleRequirements};

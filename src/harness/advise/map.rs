@@ -8,7 +8,7 @@ use super::candidate::{Assessment, Candidate, Fit};
 use super::ranking::{Field, Ranking, best_first};
 use super::requirements::{Loss, SaleRequirements, Transactions};
 use crate::domain::activity::Booking;
-use crate::harness::bench::queueing::{Demand, MAP_RATES, MAP_UNITS, PROMPT_S};
+use crate::harness::bench::queueing::{Demand, MAP_RATES, MAP_UNITS, Margin, PROMPT_S};
 use crate::harness::run::{Row, Run};
 
 /// The sale of each cell, row by row.
@@ -69,7 +69,7 @@ impl Effort {
 }
 
 impl Check<'_> {
-    /// Returns whether the map would have judged this design differently without the sale.
+    /// Returns whether the model would have judged the measured code differently without the sale.
     pub(crate) fn contradicts(&self) -> bool {
         self.has_held != (self.predicted.fit == Fit::Holds)
     }
@@ -94,6 +94,21 @@ pub(crate) fn map_of(run: &Run, transactions: Transactions) -> Vec<MapCell<'_>> 
         }
     };
     cells(run, &designs)
+}
+
+/// Returns the cells of the design that holds most often, which the summary recommends. The last has the most units.
+pub(crate) fn most_named<'a, 'b>(cells: &'b [MapCell<'a>]) -> Vec<&'b MapCell<'a>> {
+    let held = || {
+        cells
+            .iter()
+            .filter(|cell| cell.assessment.fit == Fit::Holds)
+    };
+    let of_same_design =
+        |cell: &MapCell| Vec::from_iter(held().filter(|it| it.design.name == cell.design.name));
+    held()
+        .map(of_same_design)
+        .max_by_key(Vec::len)
+        .unwrap_or_default()
 }
 
 /// Returns the released JSON field `map`, in which the service's batching and its queue follow the
@@ -183,10 +198,10 @@ fn cell<'a>(
         .or_else(|| ranked.iter().min_by_key(|it| it.assess().fit))?;
 
     let checks = ranked.iter().filter_map(|it| {
-        let measured = it.assess();
+        let measured = it.assess_measured_code();
         Some(Check {
             sale: measured.sale?,
-            predicted: it.predict(),
+            predicted: it.predict(Margin::SAME_CODE),
             has_held: measured.fit == Fit::Holds,
         })
     });

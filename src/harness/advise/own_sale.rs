@@ -18,18 +18,6 @@ use crate::harness::run::{Run, file_error};
 /// Each buyer leaves several lines in a journal, which is kept in memory.
 const BUYERS_MAX: u32 = 1_000_000;
 const STOCK_MAX: f64 = 1_000_000.0;
-/// The safe designs that could win. The others hold the same row for longer than the first does.
-const ORDINARY_CANDIDATES: [Variant; 9] = [
-    Variant::UpdateFirst,
-    Variant::UpdateLast,
-    Variant::Buckets,
-    Variant::ReadFirst,
-    Variant::Batch,
-    Variant::ReadBuckets,
-    Variant::FlagBuckets,
-    Variant::LuaGate,
-    Variant::LuaBuckets,
-];
 
 /// Makes `options` run the sale that `file` describes.
 pub(crate) fn plan_own_sale(options: &mut CompareOptions, file: &Path) -> io::Result<()> {
@@ -106,7 +94,7 @@ fn choose_ordinary(
     requirements: &SaleRequirements,
 ) -> Result<(), String> {
     if !options.is_ordinary_named {
-        let designs = requirements.is_ordinary().then_some(ORDINARY_CANDIDATES);
+        let designs = requirements.is_ordinary().then(Variant::candidates);
         options.ordinary = designs.into_iter().flatten().collect();
         options
             .ordinary

@@ -4,106 +4,122 @@ use std::io::{self, BufRead, Write};
 
 use serde_json::json;
 
+use crate::harness::text::{Language, Text, text};
+
+const ORDINARY: &str = "ordinary";
+
 struct Question {
     field: &'static str,
-    prompt: &'static str,
-    /// Converts an answer in lower case to a TOML value, or says what was expected.
-    to_toml: fn(&str) -> Result<String, &'static str>,
+    kind: Kind,
+    prompt: Text,
 }
 
-const QUESTIONS: &[Question] = &[
-    Question {
-        field: "peak_rate_per_s",
-        prompt: "How many buyers arrive per second when the sale opens?",
-        to_toml: |answer| Ok(number(answer)?.to_string()),
-    },
-    Question {
-        field: "stock",
-        prompt: "How many units are on sale?",
-        to_toml: |answer| Ok(number(answer)?.to_string()),
-    },
-    Question {
-        field: "buyers",
-        prompt: "How many buyers come in total, including those who get nothing?",
-        to_toml: |answer| Ok(number(answer)?.to_string()),
-    },
-    Question {
-        field: "tolerated_loss",
-        prompt: "Which confirmed orders may be lost in a power failure: nothing, second (the last \
-            second's) or all?",
-        to_toml: word,
-    },
-    Question {
-        field: "servers",
-        prompt: "Which servers do you already operate: redis, redlock, zookeeper, etcd, or none?",
-        to_toml: |answer| Ok(json!(words(answer).collect::<Vec<_>>()).to_string()),
-    },
-    Question {
-        field: "fairness",
-        prompt: "Must buyers be served in order of arrival (y/n)?",
-        to_toml: |answer| Ok(flag(answer)?.to_string()),
-    },
-    Question {
-        field: "failover",
-        prompt: "Must sales continue while a server other than the database is unavailable (y/n)?",
-        to_toml: |answer| Ok(flag(answer)?.to_string()),
-    },
-    Question {
-        field: "zones",
-        prompt: "How many availability zones do the servers span?",
-        to_toml: |answer| Ok(number(answer)?.to_string()),
-    },
-    Question {
-        field: "transactions",
-        prompt: "Does your code send one statement per round trip, as JDBC, MyBatis and GORM do \
-            (y/n)?",
-        to_toml: |answer| {
-            Ok(json!(if flag(answer)? {
-                "ordinary"
-            } else {
-                "flashlock"
-            })
-            .to_string())
-        },
-    },
-    Question {
-        field: "database",
-        prompt: "Which database has the stock: mysql, postgres, mariadb or sqlite?",
-        to_toml: word,
-    },
-];
+#[derive(Clone, Copy)]
+enum Kind {
+    Number,
+    Milliseconds,
+    Flag,
+    Word,
+    Words,
+    Transactions,
+}
+
+fn questions() -> Vec<Question> {
+    let question = |field, kind, prompt| Question {
+        field,
+        kind,
+        prompt,
+    };
+    vec![
+        question(
+            "peak_rate_per_s",
+            Kind::Number,
+            text!("prompt-peak-rate-per-s"),
+        ),
+        question("stock", Kind::Number, text!("prompt-stock")),
+        question("buyers", Kind::Number, text!("prompt-buyers")),
+        question("tolerated_loss", Kind::Word, text!("prompt-tolerated-loss")),
+        question("servers", Kind::Words, text!("prompt-servers")),
+        question("fairness", Kind::Flag, text!("prompt-fairness")),
+        question("failover", Kind::Flag, text!("prompt-failover")),
+        question("zones", Kind::Number, text!("prompt-zones")),
+        question(
+            "transactions",
+            Kind::Transactions,
+            text!("prompt-transactions"),
+        ),
+        question("database", Kind::Word, text!("prompt-database")),
+        question("rtt_ms", Kind::Milliseconds, text!("prompt-rtt-ms")),
+        question("p99_ms", Kind::Milliseconds, text!("prompt-p99-ms")),
+        question("replicated", Kind::Flag, text!("prompt-replicated")),
+        question(
+            "extra_statements",
+            Kind::Number,
+            text!("prompt-extra-statements"),
+        ),
+    ]
+}
+
+impl Kind {
+    /// Converts an answer in lower case to a TOML value, or says what was expected.
+    fn to_toml(self, answer: &str) -> Result<String, Text> {
+        let as_number = |answer| number(answer).map_err(|_english| text!("prompt-expected-number"));
+        let as_flag = || flag(answer).map_err(|_english| text!("prompt-expected-flag"));
+        Ok(match self {
+            Self::Number => as_number(answer)?.to_string(),
+            Self::Milliseconds => as_number(
+                answer
+                    .trim_end_matches("ms")
+                    .trim_end_matches("毫秒")
+                    .trim(),
+            )?
+            .to_string(),
+            Self::Flag => as_flag()?.to_string(),
+            Self::Word => json!(word(answer)).to_string(),
+            Self::Words => json!(Vec::from_iter(words(answer))).to_string(),
+            Self::Transactions => {
+                json!(if as_flag()? { ORDINARY } else { "flashlock" }).to_string()
+            }
+        })
+    }
+}
 
 /// Returns a line of TOML for each question that was answered. A question is repeated until
-/// `validate` accepts its line, or the answer is empty.
+/// `validate` accepts the document with its line, or the answer is empty.
 pub(super) fn ask(
     input: &mut impl BufRead,
     output: &mut impl Write,
     skipped: &[&str],
+    language: Language,
     validate: impl Fn(&str) -> Result<(), String>,
 ) -> io::Result<String> {
     let mut document = String::new();
     for Question {
         field,
+        kind,
         prompt,
-        to_toml,
-    } in QUESTIONS.iter().filter(|it| !skipped.contains(&it.field))
+    } in questions()
     {
+        let applies = field != "extra_statements" || document.contains(ORDINARY);
+        if skipped.contains(&field) || !applies {
+            continue;
+        }
         loop {
-            writeln!(output, "{prompt}")?;
+            writeln!(output, "{}", prompt.render(language))?;
             let mut answer = String::new();
             input.read_line(&mut answer)?;
-            let answer = answer.trim().to_lowercase();
+            let answer = answer.trim().to_lowercase().replace(['，', '、'], ",");
             if answer.is_empty() {
                 break;
             }
 
-            let line = to_toml(&answer).map(|value| format!("{field} = {value}\n"));
-            match line
-                .map_err(String::from)
-                .and_then(|line| validate(&line).map(|()| line))
-            {
-                Ok(line) => {
-                    document += &line;
+            let value = kind
+                .to_toml(&answer)
+                .map_err(|expected| expected.render(language));
+            let extended = value.map(|value| format!("{document}{field} = {value}\n"));
+            match extended.and_then(|it| validate(&it).map(|()| it)) {
+                Ok(extended) => {
+                    document = extended;
                     break;
                 }
                 // The lines before the last quote the TOML, which the user has not written.
@@ -116,33 +132,40 @@ pub(super) fn ask(
 
 /// Accepts thousands separators, but only between groups of three digits.
 pub(super) fn number(answer: &str) -> Result<f64, &'static str> {
+    let (answer, unit) = answer
+        .strip_suffix('万')
+        .map_or((answer, 1.0), |it| (it.trim(), 1e4));
     let (whole, _) = answer.split_once('.').unwrap_or((answer, ""));
     let is_separator = |c| matches!(c, ',' | '_' | ' ');
     let is_grouped = whole
         .split(is_separator)
         .skip(1)
         .all(|group| group.len() == 3);
-    let number = answer.replace(is_separator, "").parse::<f64>().ok();
+    let number = answer
+        .replace(is_separator, "")
+        .parse::<f64>()
+        .ok()
+        .map(|it| it * unit);
     let number = number.filter(|number| is_grouped && number.is_finite());
     number.ok_or("expected a number, such as 5,000")
 }
 
 pub(super) fn flag(answer: &str) -> Result<bool, &'static str> {
     match answer {
-        "y" | "yes" | "true" => Ok(true),
-        "n" | "no" | "false" => Ok(false),
+        "y" | "yes" | "true" | "是" => Ok(true),
+        "n" | "no" | "false" | "否" => Ok(false),
         _ => Err("expected y or n"),
     }
 }
 
-fn word(answer: &str) -> Result<String, &'static str> {
+fn word(answer: &str) -> &str {
     match answer.trim_matches(['"', '\'']) {
-        "none" | "n" | "no" => Ok(json!("nothing").to_string()),
-        word => Ok(json!(word).to_string()),
+        "none" | "n" | "no" | "无" => "nothing",
+        word => word,
     }
 }
 
 pub(super) fn words(answer: &str) -> impl Iterator<Item = &str> {
     let words = answer.split([',', ' ', '[', ']', '"', '\'']);
-    words.filter(|word| !["", "and", "none", "n", "no"].contains(word))
+    words.filter(|word| !["", "and", "none", "n", "no", "无"].contains(word))
 }

@@ -132,7 +132,7 @@ impl<'a> Ranking<'a> {
 /// Returns a comparison for each kind of transaction in the spike, if the run is ranked.
 fn redis_in_front(run: &Run) -> Vec<RedisInFront<'_>> {
     let spikes = run.spikes();
-    let kinds = spikes.chunk_by(|a, b| a.is_batched() == b.is_batched());
+    let kinds = spikes.chunk_by(|a, b| a.trial.is_ordinary() == b.trial.is_ordinary());
     kinds
         .filter(|_| run.is_ranked())
         .filter_map(RedisInFront::among)

@@ -12,6 +12,7 @@ use crate::domain::strategy::Server;
 use crate::harness::bench::plan::{Conditions, EXTRA_STATEMENTS_MAX, Product};
 use crate::harness::bench::queueing::{ARRIVALS_S, Demand, PROMPT_S};
 use crate::harness::run::file_error;
+use crate::harness::text::Language;
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// The buyers per unit if the requirements do not say.
@@ -59,7 +60,9 @@ impl Requirements {
     /// The file may have the further fields of `flashlock compare --requirements`, which are checked
     /// and left out.
     pub fn read(file: Option<&Path>) -> io::Result<Self> {
-        Ok(SaleRequirements::read(file)?.unwrap_or_default().basic())
+        Ok(SaleRequirements::read(file, Language::En)?
+            .unwrap_or_default()
+            .basic())
     }
 
     /// Writes a prompt for each field to `questions` and reads its value from `answers`.
@@ -67,7 +70,15 @@ impl Requirements {
     /// An empty line or the end of input keeps the default. An invalid value repeats the prompt.
     pub fn ask(answers: &mut impl BufRead, questions: &mut impl Write) -> io::Result<Self> {
         // Programs supply the answers by position, so this keeps its released questions.
-        Ok(SaleRequirements::ask(answers, questions, &["buyers", "database"])?.basic())
+        let added = [
+            "buyers",
+            "database",
+            "replicated",
+            "rtt_ms",
+            "p99_ms",
+            "extra_statements",
+        ];
+        Ok(SaleRequirements::ask(answers, questions, &added, Language::En)?.basic())
     }
 }
 
@@ -107,6 +118,9 @@ pub(crate) struct SaleRequirements {
     /// run while the stock is locked.
     #[serde(skip_serializing_if = "is_zero")]
     pub extra_statements: u8,
+    /// Whether `batch` sends each extra statement once for all of its orders. No file can set this.
+    #[serde(skip)]
+    pub are_statements_batched: bool,
 }
 
 /// How a team writes the transaction of a purchase.
@@ -126,11 +140,11 @@ fn is_zero(count: &u8) -> bool {
 
 impl SaleRequirements {
     /// Reads a file, or prompts at the terminal. Returns `None` if there is neither.
-    pub(crate) fn read(file: Option<&Path>) -> io::Result<Option<Self>> {
+    pub(crate) fn read(file: Option<&Path>, language: Language) -> io::Result<Option<Self>> {
         match file {
             Some(file) => Ok(Some(Self::from_file(file)?.0)),
             None if io::stdin().is_terminal() => {
-                Self::ask(&mut io::stdin().lock(), &mut io::stderr(), &[]).map(Some)
+                Self::ask(&mut io::stdin().lock(), &mut io::stderr(), &[], language).map(Some)
             }
             None => Ok(None),
         }
@@ -155,9 +169,10 @@ impl SaleRequirements {
         answers: &mut impl BufRead,
         questions: &mut impl Write,
         skipped: &[&str],
+        language: Language,
     ) -> io::Result<Self> {
-        let document = prompt::ask(answers, questions, skipped, |line| {
-            Self::parse(line).map(drop)
+        let document = prompt::ask(answers, questions, skipped, language, |document| {
+            Self::parse(document).map(drop)
         })?;
         Self::parse(&document).map_err(io::Error::other)
     }
@@ -350,9 +365,36 @@ mod tests {
     #[test]
     fn the_command_asks_for_the_buyers_and_the_database() {
         let answers = "10,000\n100\n50,000\n\n\n\n\n\ny\nMySQL\n";
-        let sale = SaleRequirements::ask(&mut answers.as_bytes(), &mut Vec::new(), &[]).unwrap();
+        let sale =
+            SaleRequirements::ask(&mut answers.as_bytes(), &mut Vec::new(), &[], Language::En)
+                .unwrap();
         assert_eq!(sale.demand(), Demand::spike(100.0, 10_000.0));
         assert_eq!(sale.database, Some(Product::Mysql));
+    }
+
+    #[test]
+    fn the_command_asks_in_chinese_for_the_delay_the_limit_and_the_statements() {
+        for (is_ordinary, statements) in [("是", 4), ("否", 0)] {
+            let answers = format!(
+                "很多\n1万\n100\n\n\nredis，etcd\n\n\n\n{is_ordinary}\nmysql\n0.5 ms\n800\n是\n4\n"
+            );
+            let mut prompts = Vec::new();
+            let sale =
+                SaleRequirements::ask(&mut answers.as_bytes(), &mut prompts, &[], Language::Zh)
+                    .unwrap();
+            assert_eq!((sale.peak_rate_per_s, sale.servers.len()), (10_000.0, 2));
+            assert_eq!(
+                (sale.rtt_ms, sale.p99_ms, sale.replicated),
+                (Some(0.5), Some(800.0), Some(true))
+            );
+            assert_eq!(sale.extra_statements, statements);
+            assert!(
+                String::from_utf8(prompts)
+                    .unwrap()
+                    .lines()
+                    .all(|line| !line.is_ascii())
+            );
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The ranking and the map, on stored rates from PostgreSQL at 1 ms.
 
+mod answers;
 mod published;
 
 use serde_json::{Value as Json, json};

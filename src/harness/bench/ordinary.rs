@@ -38,7 +38,7 @@ use crate::service::store::Store;
 use crate::service::strategy::{Applied, Servers, Substitute};
 
 /// Two processes together have the 200 request threads of the Java shop.
-const THREADS: usize = 100;
+pub(crate) const THREADS: usize = 100;
 
 /// Books the purchases of the activities whose id names a design.
 #[derive(Debug)]

@@ -8,6 +8,9 @@
 pub(crate) const PROMPT_S: f64 = 1.0;
 /// The margin counts on this share of each measured rate, and adds a service time.
 pub(crate) const USABLE_SHARE: f64 = 0.7;
+/// Ordinary designs are measured in Rust. This is the share with which the margin covers every sale of the Java and
+/// Spring shops, in `docs/results/java-sales.csv`.
+pub(crate) const USABLE_SHARE_IN_JAVA: f64 = 0.25;
 pub(crate) const SERVICE_TIME_S: f64 = 0.1;
 /// At the sell-out, each of the shop's request threads may hold a loser who has passed the flag. Such
 /// a loser costs about as much as an order.
@@ -36,6 +39,37 @@ pub(crate) struct Queue {
     pub refusals: f64,
     /// Whether a sold-out flag refuses the losers.
     pub has_flag: bool,
+}
+
+/// The shares of the measured rates that a prediction counts on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Margin {
+    pub orders: f64,
+    pub refusals: f64,
+    /// The share of the requests that the machine can serve at all.
+    pub requests: f64,
+}
+
+impl Margin {
+    /// The margin for the code that was measured.
+    pub(crate) const SAME_CODE: Self = Self {
+        orders: USABLE_SHARE,
+        refusals: USABLE_SHARE,
+        requests: 1.0,
+    };
+
+    /// Returns the margin for the reader's own code. A batch spends its time in the database, in any language.
+    pub(crate) fn readers_code(is_batched: bool) -> Self {
+        Self {
+            orders: if is_batched {
+                USABLE_SHARE
+            } else {
+                USABLE_SHARE_IN_JAVA
+            },
+            refusals: USABLE_SHARE_IN_JAVA,
+            requests: USABLE_SHARE_IN_JAVA,
+        }
+    }
 }
 
 /// The longest waits of a sale.
@@ -96,16 +130,27 @@ impl Queue {
     /// Returns the longest wait, with the margin.
     ///
     /// `requests_per_s` is what the machine can serve at all: the highest rate of refusals of any design.
-    pub(crate) fn cautious_wait_s(self, mut demand: Demand, requests_per_s: f64) -> f64 {
+    pub(crate) fn cautious_wait_s(
+        self,
+        mut demand: Demand,
+        requests_per_s: f64,
+        margin: Margin,
+    ) -> f64 {
         if self.has_flag {
-            let overload = demand.buyers_per_s / (self.orders * USABLE_SHARE) - 1.0;
+            let overload = demand.buyers_per_s / (self.orders * margin.orders) - 1.0;
             demand.units += (demand.winners() * overload).clamp(0.0, PAST_THE_FLAG_MAX);
         }
-        let usable = |rate: f64| amid_arrivals(rate * USABLE_SHARE, demand, requests_per_s);
+        let usable = |rate: f64| {
+            amid_arrivals(
+                rate * margin.orders,
+                demand,
+                requests_per_s * margin.requests,
+            )
+        };
         let rates = Self {
             orders: usable(self.orders),
             acceptances: self.acceptances.map(usable),
-            refusals: self.refusals * USABLE_SHARE,
+            refusals: self.refusals * margin.refusals,
             ..self
         };
         rates.waits(demand).longest_s() + SERVICE_TIME_S
@@ -165,7 +210,10 @@ mod tests {
                     "{demand:?}: {wait_s}"
                 );
                 assert_eq!(wait_s <= PROMPT_S, measured[design] <= PROMPT_S);
-                assert!(rates.cautious_wait_s(demand, 10_698.0) > 0.8 * measured[design]);
+                assert!(
+                    rates.cautious_wait_s(demand, 10_698.0, Margin::SAME_CODE)
+                        > 0.8 * measured[design]
+                );
             }
         }
     }
@@ -185,8 +233,12 @@ mod tests {
             (400.0, 5000.0, 1.14),
             (300.0, 9000.0, 1.99),
         ] {
-            let ratio =
-                measured_s / rates.cautious_wait_s(Demand::spike(units, rate), rates.refusals);
+            let ratio = measured_s
+                / rates.cautious_wait_s(
+                    Demand::spike(units, rate),
+                    rates.refusals,
+                    Margin::SAME_CODE,
+                );
             assert!((0.8..1.2).contains(&ratio), "{units} at {rate}: {ratio}");
         }
     }

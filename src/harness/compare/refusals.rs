@@ -72,7 +72,7 @@ fn plan(slice: Trial, stock: u32) -> Trial {
         duration += FLAG_LIFETIME;
         units = stock.min(FLAG_STOCK_MAX);
     }
-    let clients = if slice.is_ordinary_batch()
+    let clients = if slice.is_batched()
         || slice
             .front()
             .is_some_and(|it| it.facts().losers_need_connection)

@@ -2,6 +2,9 @@
 
 use super::platform::{self, Ticks};
 
+/// Losing this much of the processor uses up half of the queueing model's margin.
+pub(crate) const INTERFERENCE_PERCENT_MAX: u64 = 15;
+
 /// The start of a measurement.
 pub(crate) struct Usage(Ticks);
 

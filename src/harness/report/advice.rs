@@ -9,8 +9,9 @@ use super::section::{
     servers_cell, setup, shortlist,
 };
 use crate::harness::advise::{
-    Basis, Candidate, Ranking, SaleRequirements, Speed, advise_on_sale, assumption, best_first,
-    if_sustained, missing_replication, released, unmeasured, variations,
+    Basis, Candidate, Fit, Ranking, SaleRequirements, Speed, advise_on_sale, assumption,
+    best_first, compare_command, if_across_zones, if_sustained, missing_replication, released,
+    unmeasured, variations, with_batched_statements,
 };
 use crate::harness::bench::metrics::refusal;
 use crate::harness::bench::queueing::Waits;
@@ -22,16 +23,14 @@ use crate::harness::text::{Text, by_id, text};
 const RANKED_MAX: usize = 12;
 const RULED_OUT_MAX: usize = 4;
 
-/// Prints the advice on one screen, after all of its reasons if the presentation is verbose.
+/// Prints the advice on one screen, and then every configuration if the presentation is verbose.
 pub(crate) fn print(run: &Run, requirements: &SaleRequirements, presentation: &Presentation) {
+    let screen = terminal::summary(&summary(run, requirements), presentation.options.lang);
+    print!("{}", screen.trim_start());
     if presentation.verbose {
-        advise_on_sale(run, requirements).print();
         println!();
+        advise_on_sale(run, requirements).print();
     }
-    print!(
-        "{}",
-        terminal::summary(&summary(run, requirements), presentation.options.lang)
-    );
 }
 
 /// Returns the advice, with the measurements that it rests on.
@@ -42,6 +41,12 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
     json["assumption"] = json!(assumption(run, requirements).map(|it| it.to_string()));
     released::add_to_advice(&mut json, run, requirements);
     json["measured_on"] = provenance(run, &ranking).to_string().into();
+    let answer = |sale: &SaleRequirements| Ranking::new(run, sale).answer().map(answer_json);
+    json["answer"] = json!(answer(requirements));
+    json["answer_with_batched_statements"] =
+        json!(with_batched_statements(run, requirements).and_then(|it| answer(&it)));
+    json["delay_warning"] = json!(if_across_zones(run, requirements).map(|it| it.to_string()));
+    json["compare_command"] = compare_command(run, requirements).into();
 
     for (group, candidates) in [
         ("ranked", &ranking.ranked),
@@ -67,26 +72,74 @@ pub(crate) fn json(run: &Run, requirements: &SaleRequirements) -> Json {
     json
 }
 
-fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
-    let ranking = Ranking::new(run, requirements);
-    let Conclusion {
-        headline, reasons, ..
-    } = match ranking.recommended() {
-        Some(best) => {
-            let mut reasons = vec![description(best.row)];
-            reasons.extend(best.reasons());
-            reasons.extend(code_reference(best.row));
-            Conclusion::new(
-                text!("advice-choice", row = best.row.label()),
-                vec![Text::Sentences(reasons)],
-            )
-        }
-        None if run.is_ranked() => no_choice(&ranking),
-        None => Conclusion::new(text!("summary-no-recommendation"), Vec::new()),
+fn answer_json(answer: Candidate) -> Json {
+    let assessment = answer.assess();
+    json!({
+        "name": answer.row.name,
+        "holds": assessment.holds(),
+        "assessment": export::json::assessment(assessment),
+        "assumed": answer.assumed().map(|it| it.to_string()),
+    })
+}
+
+fn headline(answer: Candidate) -> Text {
+    if answer.assess().fit <= Fit::Slow {
+        text!("advice-choice", row = answer.row.label())
+    } else {
+        text!("advice-closest", row = answer.row.label())
+    }
+}
+
+fn explain(answer: Candidate) -> Conclusion {
+    let mut sentences = vec![description(answer.row)];
+    sentences.extend(answer.reasons());
+    sentences.extend(code_reference(answer.row));
+    let mut reasons = vec![Text::Sentences(sentences)];
+    reasons.extend(answer.assumed());
+    Conclusion::new(headline(answer), reasons)
+}
+
+/// Names the design. If the reader's extra statements decide against `batch`, it also judges them as the guide
+/// writes them, and puts that first.
+fn conclusions(run: &Run, requirements: &SaleRequirements, ranking: &Ranking) -> Vec<Conclusion> {
+    let answer = if run.is_own_sale() {
+        ranking.recommended()
+    } else {
+        ranking.answer()
+    };
+    let Some(answer) = answer else {
+        return vec![if run.is_ranked() {
+            no_choice(ranking)
+        } else {
+            Conclusion::new(text!("summary-no-recommendation"), Vec::new())
+        }];
+    };
+    let rewritten = with_batched_statements(run, requirements);
+    let Some(batch) = rewritten
+        .as_ref()
+        .and_then(|it| Ranking::new(run, it).answer())
+    else {
+        return vec![explain(answer)];
     };
 
+    let mut per_batch = explain(batch);
+    per_batch.headline = text!("advice-statements-per-batch", answer = per_batch.headline);
+    per_batch.reasons.insert(0, text!("advice-spring-shop"));
+    let details = [Some(description(answer.row)), code_reference(answer.row)];
+    let per_order = vec![
+        headline(answer),
+        Text::Sentences(details.into_iter().flatten().collect()),
+    ];
+    vec![
+        per_batch,
+        Conclusion::new(text!("advice-statements-per-order"), per_order),
+    ]
+}
+
+fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
+    let ranking = Ranking::new(run, requirements);
     let sale = demand_label(requirements.demand());
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(if_across_zones(run, requirements));
     if *requirements == SaleRequirements::default() {
         warnings.push(text!("advice-no-requirements"));
     }
@@ -120,12 +173,22 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
             variations = Text::Clauses(variations)
         ));
     }
+    notes.extend([provenance(run, &ranking), text!("advice-more")]);
+    let next = if run.is_own_sale() {
+        text!("advice-run-own-sale")
+    } else {
+        notes.push(text!("advice-measure"));
+        compare_command(run, requirements).into()
+    };
     Summary {
+        alert: None,
+        setup: Text::EMPTY,
+        conclusions: conclusions(run, requirements, &ranking),
         warnings,
         tables: vec![table(&ranking)],
+        lines_max: Summary::LINES_MAX,
         notes,
-        next: Some(text!("advice-more")),
-        ..Summary::new(provenance(run, &ranking), headline, reasons)
+        next: Some(next),
     }
 }
 
@@ -144,7 +207,8 @@ fn provenance(run: &Run, ranking: &Ranking) -> Text {
     Text::Sentences(sentences)
 }
 
-/// Lists the candidates that meet every requirement, except perhaps for their speed.
+/// Lists the candidates that meet every requirement, except perhaps for their speed. Of those that the run
+/// cannot judge, it shows at most the answer.
 fn table(ranking: &Ranking) -> Table {
     let headings = [
         text!("advice-rate"),
@@ -155,8 +219,10 @@ fn table(ranking: &Ranking) -> Table {
     ];
     let rows = best_first(ranking.eligible().collect())
         .into_iter()
+        .enumerate()
+        .filter(|(rank, it)| *rank == 0 || it.assess().fit != Fit::Unmeasured)
         .take(RANKED_MAX)
-        .map(|candidate| {
+        .map(|(_, candidate)| {
             vec![
                 Cell::Text(if candidate.row.trial.is_ordinary() {
                     candidate.row.design_label()

@@ -174,6 +174,12 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
             note.push(text!("baseline-shifted"));
         }
     }
+    if run
+        .rows_without_faults()
+        .any(|row| has_other_clients(row, baseline))
+    {
+        note.push(text!("baseline-other-clients"));
+    }
 
     let headings = [
         text!("baseline-metric"),
@@ -202,6 +208,16 @@ pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
     baseline
         .rows_without_faults()
         .find(|old| old.name == row.name)
+        .filter(|_| !has_other_clients(row, baseline))
+}
+
+/// Returns whether `baseline` ran the closed loop of `row` with another number of clients, as earlier releases did
+/// for batched strategies. The two rates then say nothing about a change in speed.
+pub(super) fn has_other_clients(row: &Row, baseline: &Run) -> bool {
+    let differs = |old: &Row| old.name == row.name && old.trial.crowd != row.trial.crowd;
+    row.trial.rate.is_none()
+        && row.trial.is_batched()
+        && baseline.rows_without_faults().any(differs)
 }
 
 fn machine_property<'a>(run: &'a Run, name: &str) -> Option<&'a str> {

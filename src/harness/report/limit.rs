@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use super::baseline::counterpart;
+use super::baseline::{counterpart, has_other_clients};
 use crate::harness::bench::metrics;
 use crate::harness::bench::plan::{Purpose, Workload};
 use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
@@ -86,6 +86,12 @@ impl Limit {
             if matches!(self.threshold, Threshold::TimesBaseline(_))
                 && baseline.is_some_and(|run| counterpart(row, run).is_none())
             {
+                if new.is_some() && baseline.is_some_and(|run| has_other_clients(row, run)) {
+                    print_notice(format_args!(
+                        "{source}: skipped for {name}, whose baseline had another number of clients"
+                    ));
+                    is_measured = true;
+                }
                 continue;
             }
             is_measured |= new.or(old).is_some();

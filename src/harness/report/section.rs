@@ -27,7 +27,7 @@ pub(super) use self::explanation::{code_reference, description};
 pub(super) use self::notes::{busy_machine, machine_limits, unrecorded_gates};
 pub(super) use self::own_sale::{demand_label, fit_cell, no_choice};
 pub(super) use self::safety::finding_cell;
-use crate::harness::advise::{self, Field};
+use crate::harness::advise;
 pub(super) use crate::harness::document::shell_word;
 use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::Run;
@@ -91,8 +91,7 @@ fn performance_sections(run: &Run) -> Vec<Section> {
         return own_sale::details(run).into_iter().collect();
     }
     let sections = [
-        overview::chart(run, Field::Batched)
-            .filter(|_| overview::main_field(run) != Field::Batched),
+        overview::batched_chart(run),
         ordinary::section(run),
         ordinary::designs(run),
         performance::database_cost(run),

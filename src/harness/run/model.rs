@@ -14,8 +14,6 @@ use crate::harness::bench::stats::{self, SLOPE_SAMPLES_MIN};
 /// The name of the metric for the slope of the line.
 const ROUND_TRIPS: &str = "round_trips_per_order";
 
-/// The line is tested up to this delay. Beyond it, connection pools start to limit the rate.
-const ESTIMATED_RTT_MAX_MS: f64 = 5.0;
 /// A smaller slope is noise on a strategy that holds nothing during a round trip. Extrapolation
 /// would magnify it.
 const ROUND_TRIPS_MIN: f64 = 0.5;
@@ -55,12 +53,6 @@ impl Model {
             self.round_trips
         };
         1e3 / (self.order_ms + slope * (rtt_ms - self.delay_ms))
-    }
-
-    /// Returns the time that each order gains between two delays, where the line can be relied on.
-    pub(crate) fn growth_ms(self, from_ms: f64, to_ms: f64) -> Option<f64> {
-        (self.gives_estimates && to_ms <= ESTIMATED_RTT_MAX_MS)
-            .then(|| 1e3 / self.rate_at(to_ms) - 1e3 / self.rate_at(from_ms))
     }
 
     /// Returns the relative error of the line at a delay that `row` measured, unless the line was

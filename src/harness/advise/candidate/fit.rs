@@ -2,20 +2,24 @@
 //! 99% of the winners and of the losers have their answer in time.
 //!
 //! A real sale of that size decides if the run has one. Otherwise, the queueing model does, unless a
-//! harder sale has held or an easier one has not.
+//! harder sale has held or an easier one has not. An ordinary design must also hold with the margin for the
+//! reader's code, because the run measures it in Rust.
 
 use serde::Serialize;
 
 use super::Candidate;
-use super::rate::{Basis, Speed};
+use crate::harness::advise::requirements::SaleRequirements;
 use crate::harness::bench::plan::Front;
-use crate::harness::bench::queueing::{Queue, Waits};
+use crate::harness::bench::queueing::{Margin, Queue, Waits};
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
-use crate::harness::run::{Condition, Rate, Row};
+use crate::harness::run::{Condition, Rate, Rates, Row};
 
 /// The longest predicted wait without `p99_ms`. After this time, requests are refused and retried,
 /// which the model leaves out.
 pub(super) const WAIT_MAX_S: f64 = 5.0;
+/// What the run did not measure may be worse than its estimate by this factor: the rates of another deployment,
+/// and the delay beyond the longest measured one.
+const ROOM_FOR_ESTIMATES: f64 = 2.0;
 
 /// How well a configuration serves a sale, from the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -68,6 +72,26 @@ impl Assessment<'_> {
 
 impl<'a> Candidate<'a> {
     pub(crate) fn assess(&self) -> Assessment<'a> {
+        let measured = self.assess_measured_code();
+        if !self.row.trial.is_ordinary() || self.row.trial.workload().is_own_sale() {
+            return measured;
+        }
+        let readers = self.predict(Margin::readers_code(self.row.is_batched()));
+        if readers.waits.is_none() {
+            return measured;
+        }
+        let fit = readers.fit.min(Fit::Marginal);
+        let mut assessment = if fit > measured.fit {
+            Assessment { fit, ..readers }
+        } else {
+            measured
+        };
+        assessment.distance_s = measured.distance_s.max(readers.distance_s);
+        assessment
+    }
+
+    /// Judges the code that the run measured, which for an ordinary design is not the reader's.
+    pub(crate) fn assess_measured_code(&self) -> Assessment<'a> {
         if self.row.trial.workload().is_own_sale() {
             let is_same = self.requirements.differences_from_sale(self.run).is_empty()
                 && !self.is_other_deployment()
@@ -79,7 +103,7 @@ impl<'a> Candidate<'a> {
             };
         }
 
-        let mut assessment = self.predict();
+        let mut assessment = self.predict(Margin::SAME_CODE);
         let mut doubt = Fit::Holds;
         for sale in self.real_sales() {
             let measured = self.judge(sale);
@@ -109,41 +133,25 @@ impl<'a> Candidate<'a> {
     }
 
     /// Applies the model, whatever real sales the run has.
-    pub(crate) fn predict(&self) -> Assessment<'a> {
-        let Some(Speed { rates, basis }) = self.speed() else {
+    pub(crate) fn predict(&self, margin: Margin) -> Assessment<'a> {
+        let Some(rates) = self.speed().map(|it| it.rates) else {
             return Assessment::UNMEASURED;
         };
         let demand = self.requirements.demand();
-        // Earlier releases measured refusals only on loopback, and a delay can only lower them.
-        let on_loopback = || self.run.rates(self.row, Condition::BASE)?.refusals;
-        let refusals = rates
-            .refusals
-            .or_else(on_loopback)
-            .unwrap_or(Rate::at_least(f64::INFINITY));
-        let queue = Queue {
-            has_flag: self.row.trial.front() == Some(Front::Flag),
-            orders: rates.orders.per_s,
-            acceptances: rates.acceptances.map(|it| it.max(rates.orders.per_s)),
-            refusals: refusals.per_s,
-        };
+        let queue = self.queue(rates);
         let at_best = Queue {
             orders: rates.orders.ceiling,
             acceptances: None,
-            refusals: refusals.ceiling,
+            refusals: self.refusals(rates).ceiling,
             ..queue
         };
-
-        // Even a winner who meets no queue waits for their own transaction.
-        let work_s = (self.measured().trial.hold_ms + self.unmeasured_work_ms()) / 1e3;
         let mut waits = queue.waits(demand);
-        waits.winners_s = waits.winners_s.max(work_s);
-        let cautious_s = queue.cautious_wait_s(demand, self.run.requests_per_s()) + work_s;
-        let ignores_delay =
-            matches!(basis, Basis::OtherDelay { measured_ms } if self.rtt_ms() > measured_ms);
+        waits.winners_s = waits.winners_s.max(self.own_time_s());
+        let cautious_s = self.cautious_wait_s(rates, margin);
 
         let fit = if at_best.waits(demand).longest_s() > self.limit_s() {
             Fit::Fails
-        } else if ignores_delay || waits.longest_s() > self.limit_s() {
+        } else if waits.longest_s() > self.limit_s() {
             Fit::Unmeasured
         } else if cautious_s > self.limit_s() {
             Fit::Marginal
@@ -154,12 +162,61 @@ impl<'a> Candidate<'a> {
         };
         Assessment {
             fit,
-            // With orders from another delay, only the losers can fail, and their rate is adapted.
-            waits: (!ignores_delay || fit == Fit::Fails).then_some(waits),
+            waits: Some(waits),
             ignores_losers: rates.refusals.is_none() && demand.losers() > 0.0,
             distance_s: cautious_s,
             ..Assessment::UNMEASURED
         }
+    }
+
+    fn cautious_wait_s(&self, mut rates: Rates, mut margin: Margin) -> f64 {
+        if self.is_other_deployment() {
+            margin.orders /= ROOM_FOR_ESTIMATES;
+            margin.refusals /= ROOM_FOR_ESTIMATES;
+        }
+        let mut own_time_s = self.own_time_s();
+        let room_ms = (ROOM_FOR_ESTIMATES - 1.0) * self.unmeasured_rtt_ms();
+        if room_ms > 0.0 {
+            let requirements = &SaleRequirements {
+                rtt_ms: Some(self.rtt_ms() + room_ms),
+                ..self.requirements.clone()
+            };
+            let further = Candidate {
+                requirements,
+                ..*self
+            };
+            rates = further.speed().map_or(rates, |it| it.rates);
+            own_time_s = further.own_time_s();
+        }
+        let demand = self.requirements.demand();
+        self.queue(rates)
+            .cautious_wait_s(demand, self.run.requests_per_s(), margin)
+            + own_time_s
+    }
+
+    fn queue(&self, rates: Rates) -> Queue {
+        Queue {
+            has_flag: self.row.trial.front() == Some(Front::Flag),
+            orders: rates.orders.per_s,
+            acceptances: rates.acceptances.map(|it| it.max(rates.orders.per_s)),
+            refusals: self.refusals(rates).per_s,
+        }
+    }
+
+    /// Earlier releases measured refusals only on loopback, and a delay can only lower them.
+    fn refusals(&self, rates: Rates) -> Rate {
+        let on_loopback = || self.run.rates(self.row, Condition::BASE)?.refusals;
+        rates
+            .refusals
+            .or_else(on_loopback)
+            .unwrap_or(Rate::at_least(f64::INFINITY))
+    }
+
+    /// Even a winner who meets no queue waits for their own transaction, and for a batch that is in progress.
+    pub(super) fn own_time_s(&self) -> f64 {
+        let transactions = if self.row.is_batched() { 2.0 } else { 1.0 };
+        let delay_ms = transactions * self.round_trips(self.has_standby()).total * self.rtt_ms();
+        (delay_ms + self.measured().trial.hold_ms + self.unmeasured_work_ms()) / 1e3
     }
 
     /// Returns whether it sells its units in time, although buyers may give up.
@@ -208,7 +265,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// Returns the longest predicted wait with which a configuration holds.
-    fn limit_s(&self) -> f64 {
+    pub(super) fn limit_s(&self) -> f64 {
         let limit_s = self.requirements.p99_ms.map_or(WAIT_MAX_S, |ms| ms / 1e3);
         limit_s.min(PATIENCE.as_secs_f64())
     }
@@ -228,6 +285,7 @@ impl<'a> Candidate<'a> {
         let has_real_delay = self.run.plan["servers"] == "config";
         (has_real_delay || self.rtt_ms() <= self.run.added_rtt_ms(Condition::of(sale)))
             && self.unmeasured_work_ms() == 0.0
+            && self.split() == 1.0
     }
 
     fn is_at_most_as_hard_as(&self, sale: &Row) -> bool {

@@ -1,6 +1,7 @@
 //! Adapts the rates that a run measured to the reader's delay and transaction.
 
 use super::Candidate;
+use super::round_trips::BUSY_BUCKETS_MIN;
 use crate::harness::bench::metrics::ROUND_TRIP;
 use crate::harness::bench::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
 use crate::harness::bench::plan::{Contention, Front, Product};
@@ -13,8 +14,9 @@ const ORDER_ROUND_TRIPS: f64 = 4.0;
 const LOSER_ROUND_TRIPS: f64 = 6.0;
 /// The round trips that the orders of a batch share: two for its read, and four for its transaction.
 const BATCH_ROUND_TRIPS: f64 = 6.0;
-/// Orders that pick among 16 buckets at random collide, but keep at least this many of them busy.
-const BUSY_BUCKETS_MIN: f64 = 6.0;
+/// With `n` times as many queues, batches are smaller, and their rates fall by `n` to this power. That fits the runs with
+/// 20 products and with 8 processes in `docs/benchmarks.md`.
+const SPLIT_EXPONENT: f64 = 0.25;
 /// The time of a simple statement on loopback.
 const STATEMENT_MS: f64 = 0.1;
 
@@ -31,23 +33,21 @@ pub(crate) enum Basis {
     /// More clients would not raise it.
     Limit,
     LowerBound,
-    /// It is a limit that was derived for this round-trip time.
+    /// It was derived for this round-trip time, and for the reader's deployment.
     Estimate {
         rtt_ms: f64,
     },
-    /// It was measured at another round-trip time, and the model does not apply.
+    /// It was measured only at a longer round-trip time.
     OtherDelay {
         measured_ms: f64,
     },
 }
 
 impl Candidate<'_> {
-    /// Returns `None` if the run has no rate, or only one that would ignore a requirement.
+    /// Returns `None` if the run has no rate.
     pub(crate) fn speed(&self) -> Option<Speed> {
-        if self.is_other_deployment() {
-            return None;
-        }
         let Speed { mut rates, basis } = self.speed_at_delay()?;
+        self.adapt_to_deployment(&mut rates);
         self.add_statements(&mut rates);
         self.add_hold(&mut rates.orders);
         if self.is_easier_than_measured() {
@@ -55,6 +55,14 @@ impl Candidate<'_> {
         }
 
         let basis = match basis {
+            _ if self.is_other_deployment()
+                || self.unmeasured_rtt_ms() > 0.0
+                || self.split() > 1.0 =>
+            {
+                Basis::Estimate {
+                    rtt_ms: self.rtt_ms(),
+                }
+            }
             Basis::OtherDelay { .. } => basis,
             _ if !rates.orders.is_limit() => Basis::LowerBound,
             _ if self.unmeasured_work_ms() > 0.0 => Basis::Estimate {
@@ -66,7 +74,7 @@ impl Candidate<'_> {
     }
 
     /// Returns the delay of the reader's sale.
-    pub(super) fn rtt_ms(&self) -> f64 {
+    pub(crate) fn rtt_ms(&self) -> f64 {
         let wanted_ms = self.requirements.rtt_ms.filter(|_| !self.run.is_remote());
         wanted_ms.unwrap_or_else(|| self.run.added_rtt_ms(self.condition))
     }
@@ -78,16 +86,68 @@ impl Candidate<'_> {
 
     /// Returns whether the reader has another database, replicas that the run lacked, or fewer products.
     pub(super) fn is_other_deployment(&self) -> bool {
-        let wanted = self.requirements;
+        self.other_database().is_some() || self.lacks_standby() || self.products_ratio() < 1.0
+    }
+
+    pub(super) fn other_database(&self) -> Option<Product> {
         let stands_in = |it| it == Product::Mysql && self.run.has_stand_in();
-        let is_other_database = wanted
+        self.requirements
             .database
-            .is_some_and(|it| it != self.row.product && !stands_in(it));
-        (is_other_database && !self.run.is_remote())
-            || (wanted.replicated == Some(true) && self.run.has_single_nodes())
-            || wanted
-                .skus
-                .is_some_and(|skus| skus < self.measured().trial.skus)
+            .filter(|it| *it != self.row.product && !stands_in(*it) && !self.run.is_remote())
+    }
+
+    pub(super) fn lacks_standby(&self) -> bool {
+        self.requirements.replicated == Some(true) && self.run.has_single_nodes()
+    }
+
+    pub(super) fn has_standby(&self) -> bool {
+        self.run.is_replicated() || self.lacks_standby()
+    }
+
+    /// Returns the reader's products for each one of the run.
+    pub(super) fn products_ratio(&self) -> f64 {
+        let measured = self.measured().trial.skus.max(1);
+        f64::from(self.requirements.skus.unwrap_or(measured)) / f64::from(measured)
+    }
+
+    /// Returns over how many queues the reader splits each queue of a batched design. The service batches
+    /// all products together.
+    pub(super) fn split(&self) -> f64 {
+        let measured = self.measured().processes.max(1) as f64;
+        let processes = self
+            .requirements
+            .processes
+            .map_or(1.0, |count| f64::from(count) / measured);
+        let split = match self.row.trial.batch_max {
+            _ if self.row.trial.is_ordinary_batch() => processes * self.products_ratio(),
+            ..=1 => 1.0,
+            _ => processes,
+        };
+        split.max(1.0)
+    }
+
+    /// Returns by how much the reader's delay exceeds the longest one at which the configuration ran.
+    pub(super) fn unmeasured_rtt_ms(&self) -> f64 {
+        let delays = self.run.delays(self.condition).into_iter();
+        let measured = delays.filter(|it| self.run.at(self.row, *it).is_some());
+        let longest_ms = measured
+            .map(|it| self.run.added_rtt_ms(it))
+            .fold(0.0, f64::max);
+        (self.rtt_ms() - longest_ms).max(0.0)
+    }
+
+    fn adapt_to_deployment(&self, rates: &mut Rates) {
+        if self.lacks_standby() {
+            let added = self.round_trips_per_order(true) - self.round_trips_per_order(false);
+            rates.orders = rates.orders.map_ms(|ms| ms + added * self.statement_ms());
+        }
+        let share = self.split().powf(-SPLIT_EXPONENT) * self.products_ratio().min(1.0);
+        for rate in std::iter::once(&mut rates.orders).chain(&mut rates.refusals) {
+            rate.per_s *= share;
+            if self.other_database().is_some() {
+                *rate = Rate::at_least(rate.per_s);
+            }
+        }
     }
 
     /// Returns whether the reader has more products, less work under the lock, or no standby.
@@ -139,17 +199,21 @@ impl Candidate<'_> {
             basis = Basis::Limit;
         } else if let Some(&(far_ms, far)) = longer.first() {
             rates = rates.interpolate(far, (rtt_ms - near_ms) / (far_ms - near_ms));
-        } else if let Some(growth_ms) = self
-            .run
-            .model(self.row)
-            .and_then(|it| it.growth_ms(near_ms, rtt_ms))
-        {
-            rates.orders = rates.orders.map_ms(|ms| ms + growth_ms);
         } else {
-            rates.orders = Rate::at_least(rates.orders.per_s);
-            basis = Basis::OtherDelay {
-                measured_ms: near_ms,
-            };
+            let counted = self.round_trips_per_order(self.run.is_replicated());
+            let model = self.run.model(self.row).filter(|it| it.gives_estimates);
+            let round_trips = model.map_or(counted, |it| it.round_trips.max(counted));
+            let slower = rates
+                .orders
+                .map_ms(|ms| ms + round_trips * (rtt_ms - near_ms));
+            // A count alone rules no design out.
+            rates.orders = model.map_or(
+                Rate {
+                    ceiling: rates.orders.ceiling,
+                    ..slower
+                },
+                |_| slower,
+            );
         }
 
         if longer.iter().all(|(_, it)| it.refusals.is_none()) {
@@ -158,7 +222,7 @@ impl Candidate<'_> {
         Some(Speed { rates, basis })
     }
 
-    /// At worst, a refusal consists of round trips alone. A flag makes none.
+    /// At worst, a refusal on a connection of its own consists of round trips alone.
     fn extrapolated_refusals(&self, shorter: &[(f64, Rates)]) -> Option<Rate> {
         // Earlier releases measured refusals only on loopback, which says too little about a delay.
         self.measured().refusals()?;
@@ -166,8 +230,17 @@ impl Candidate<'_> {
             .iter()
             .rev()
             .find_map(|(ms, it)| Some((ms, it.refusals?)))?;
-        if self.row.trial.front() != Some(Front::Flag) {
+        if self
+            .row
+            .trial
+            .front()
+            .is_some_and(|it| it.facts().losers_need_connection)
+        {
             rate.per_s *= (measured_ms + STATEMENT_MS) / self.statement_ms();
+        } else if self.rtt_ms() > *measured_ms {
+            rate = rate.map_ms(|ms| {
+                ms + self.round_trips_per_shared_refusal() * (self.rtt_ms() - measured_ms)
+            });
         }
         Some(rate)
     }
@@ -185,9 +258,12 @@ impl Candidate<'_> {
             // The statements run before the row is locked, but they occupy a connection.
             Contention::Commit => ms.max((round_trips + extra) * self.statement_ms() / connections),
             Contention::Spread => ms * (1.0 + extra / (round_trips - 1.0)),
+            Contention::Batch if self.requirements.are_statements_batched => {
+                ms * (1.0 + extra / BATCH_ROUND_TRIPS)
+            }
             Contention::Batch => ms + self.batched_statements_ms(extra),
         });
-        if contention == Contention::Batch {
+        if contention == Contention::Batch && !self.requirements.are_statements_batched {
             // Each process that the reader adds has a queue of its own.
             let processes = self
                 .requirements
@@ -217,8 +293,7 @@ impl Candidate<'_> {
         let own_ms = extra * statement_ms;
         let orders = (EXTRA_STATEMENTS_TIME.as_secs_f64() * 1e3 / own_ms).max(1.0);
         let shared_ms = BATCH_ROUND_TRIPS * statement_ms / orders;
-        let wanted = self.requirements.processes.map_or(usize::MAX, usize::from);
-        (own_ms + shared_ms) / self.queues(self.measured().processes.min(wanted))
+        (own_ms + shared_ms) / self.queues(self.processes_counted())
     }
 
     /// Returns how many batches run concurrently.

@@ -2,10 +2,10 @@
 
 use super::Candidate;
 use super::fit::{Assessment, Fit, WAIT_MAX_S, gave_up, sell_out_s};
-use crate::harness::bench::plan::Front;
+use crate::harness::bench::plan::{Front, Product};
 use crate::harness::bench::spike::time_limit;
 use crate::harness::run::{Row, format_number};
-use crate::harness::text::{Text, text};
+use crate::harness::text::{Text, by_id, text};
 
 impl Candidate<'_> {
     /// The default sale only orders the configurations, because nobody has required it.
@@ -26,7 +26,15 @@ impl Candidate<'_> {
             .concat(),
             (None, None) => self.describe_prediction(assessment),
         };
+        if self.row.trial.is_ordinary() && assessment.waits.is_some() {
+            reasons.push(if self.run.is_own_sale() {
+                text!("reason-rust-sale")
+            } else {
+                text!("reason-rust-rates")
+            });
+        }
         if assessment.fit != Fit::Holds {
+            reasons.extend(self.excess());
             reasons.extend(self.bottleneck(assessment));
         }
         reasons.extend(match assessment.fit {
@@ -35,6 +43,47 @@ impl Candidate<'_> {
             Fit::Holds | Fit::Slow | Fit::Fails => None,
         });
         reasons
+    }
+
+    /// Says in one line what the estimate assumes about the parts of the deployment that the run lacked.
+    pub(crate) fn assumed(&self) -> Option<Text> {
+        self.speed().filter(|_| !self.run.is_own_sale())?;
+        let name = |product: Product| by_id::server(&product.to_string());
+        let assumptions = [
+            self.other_database().map(|it| {
+                text!(
+                    "assumed-database",
+                    wanted = name(it),
+                    measured = name(self.row.product)
+                )
+            }),
+            self.lacks_standby().then(|| text!("assumed-standby")),
+            (self.unmeasured_rtt_ms() > 0.0).then(|| text!("assumed-delay", ms = self.rtt_ms())),
+            (self.products_ratio() < 1.0).then(|| text!("assumed-products")),
+            (self.split() > 1.0).then(|| text!("assumed-smaller-batches")),
+        ];
+        let assumptions = Vec::from_iter(assumptions.into_iter().flatten());
+        (!assumptions.is_empty())
+            .then(|| text!("assumed", assumptions = Text::Clauses(assumptions)))
+    }
+
+    /// Says by what factor the winners or the losers need more than the rates, even without a margin.
+    fn excess(&self) -> Vec<Text> {
+        let Some(speed) = self.speed().filter(|_| !self.run.is_own_sale()) else {
+            return Vec::new();
+        };
+        let demand = self.requirements.demand();
+        let factor = |buyers: f64, rate: Option<f64>| {
+            let factor = buyers / (buyers / demand.buyers_per_s + self.limit_s()) / rate?;
+            (factor > 1.0).then(|| format!("{:.1}", factor.max(1.1)))
+        };
+        let winners = factor(demand.winners(), Some(speed.rates.orders.per_s));
+        let losers = factor(demand.losers(), speed.refusals_per_s());
+        let sentences = [
+            winners.map(|it| text!("reason-winners-excess", factor = it)),
+            losers.map(|it| text!("reason-losers-excess", factor = it)),
+        ];
+        sentences.into_iter().flatten().collect()
     }
 
     fn describe_sale(&self, sale: &Row) -> Vec<Text> {
@@ -114,13 +163,17 @@ impl Candidate<'_> {
     /// Says whether winners or losers are the limit. Only a flag scales with the processes, because
     /// every other design shares a database or a Redis.
     fn bottleneck(&self, assessment: Assessment) -> Option<Text> {
-        let waits = assessment.waits.filter(|it| it.longest_s() > 0.0)?;
+        // If only the margin makes the wait long, the waits without it do not show its cause.
+        let waits = assessment
+            .waits
+            .filter(|it| it.longest_s() > self.requirements.target_s().max(self.own_time_s()))?;
         let has_unsold_units = assessment
             .sale
             .is_some_and(|sale| sell_out_s(sale).is_none());
         let are_winners_the_limit = has_unsold_units || !waits.are_losers_the_limit();
-        let has_own_statements =
-            self.row.trial.is_ordinary_batch() && self.requirements.extra_statements > 0;
+        let has_own_statements = self.row.trial.is_ordinary_batch()
+            && self.requirements.extra_statements > 0
+            && !self.requirements.are_statements_batched;
         Some(if are_winners_the_limit && has_own_statements {
             text!("reason-batch-limit")
         } else if are_winners_the_limit {

@@ -14,12 +14,12 @@ fn published(name: &str) -> Run {
     load_run_or_report(format!("docs/results/{name}").as_ref()).unwrap()
 }
 
-fn sale(toml: &str) -> SaleRequirements {
+pub(super) fn sale(toml: &str) -> SaleRequirements {
     toml::from_str(&toml.replace(", ", "\n")).unwrap()
 }
 
 /// Returns the names of the designs that get a tick, from the simplest.
-fn ticks(run: &Run, sale: &SaleRequirements) -> Vec<String> {
+pub(super) fn ticks(run: &Run, sale: &SaleRequirements) -> Vec<String> {
     let ranked = Ranking::new(run, sale).ranked.into_iter();
     ranked
         .filter(|it| it.assess().fit == Fit::Holds)
@@ -27,7 +27,7 @@ fn ticks(run: &Run, sale: &SaleRequirements) -> Vec<String> {
         .collect()
 }
 
-fn candidate<'a>(run: &'a Run, sale: &'a SaleRequirements, name: &str) -> Candidate<'a> {
+pub(super) fn candidate<'a>(run: &'a Run, sale: &'a SaleRequirements, name: &str) -> Candidate<'a> {
     let Ranking {
         ranked, ruled_out, ..
     } = Ranking::new(run, sale);
@@ -39,7 +39,7 @@ fn candidate<'a>(run: &'a Run, sale: &'a SaleRequirements, name: &str) -> Candid
 }
 
 /// The values include the sizes and the delay of the real sales, which overrule the model.
-fn random_sale(rng: &mut StdRng) -> SaleRequirements {
+pub(super) fn random_sale(rng: &mut StdRng) -> SaleRequirements {
     let mut any = |values: &[f64]| *values.choose(rng).unwrap();
     let rate = any(&[400.0, 1000.0, 3000.0, 5000.0, 10_000.0]);
     let is_ordinary = any(&[0.0, 1.0]) > 0.0;
@@ -47,7 +47,7 @@ fn random_sale(rng: &mut StdRng) -> SaleRequirements {
         stock: any(&[20.0, 100.0, 300.0, 1000.0, 3000.0]),
         buyers: Some((rate * any(&[1.0, 5.0, 5.0, 20.0])) as u32),
         peak_rate_per_s: rate,
-        rtt_ms: Some(any(&[0.3, 0.6, 1.0, 1.0, 1.2, 2.5, 3.0, 4.0, 6.0])),
+        rtt_ms: Some(any(&[0.3, 0.6, 1.0, 1.0, 1.2, 2.5, 3.0, 4.0, 6.0, 30.0])),
         p99_ms: Some(any(&[300.0, 1000.0, 1000.0, 4000.0])),
         hold_ms: Some(any(&[0.0, 0.0, 0.0, 2.0])),
         transactions: is_ordinary.then_some(Transactions::Ordinary),
@@ -134,6 +134,7 @@ fn the_built_in_rates_give_the_advice_of_the_published_reports() {
         ("compare", ""),
         ("mysql", "database = 'mysql'"),
         ("replicated", "replicated = true"),
+        ("mysql-replicated", "database = 'mysql', replicated = true"),
     ] {
         let run = published(name);
         let built_in = built_in_run(&sale(deployment)).unwrap();
@@ -183,7 +184,7 @@ fn the_rates_between_two_delays_lie_between_theirs() {
 }
 
 #[test]
-fn no_rate_or_wait_ignores_a_requirement() {
+fn no_rate_or_wait_silently_ignores_a_requirement() {
     let run = published("mysql");
     for transactions in ["ordinary", "flashlock"] {
         let slow = sale(&format!(
@@ -201,7 +202,7 @@ fn no_rate_or_wait_ignores_a_requirement() {
     }
     for other in ["database = 'postgres'", "replicated = true", "rtt_ms = 30"].map(sale) {
         let candidate = candidate(&run, &other, "db-conditional-update");
-        assert!(candidate.assess().waits.is_none(), "{other:?}");
+        assert!(candidate.assumed().is_some(), "{other:?}");
     }
 }
 

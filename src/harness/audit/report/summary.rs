@@ -77,6 +77,7 @@ pub(crate) fn summary(audit: &Audit, dir: &Path) -> Summary {
         .first()
         .map(|finding| replay_command(audit, finding, dir));
     Summary {
+        alert: None,
         setup,
         lines_max: Summary::LINES_MAX,
         conclusions: conclusions(audit),

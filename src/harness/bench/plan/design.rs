@@ -65,9 +65,23 @@ pub(crate) struct DeductionFacts {
     pub contention: Contention,
     /// Whether buyers get their units in the order in which they queued.
     is_fifo: bool,
+    /// Whether it is safe, and no simpler one is always faster.
+    pub could_win: bool,
 }
 
 impl Design {
+    /// Returns whether a default run measures it.
+    pub(super) fn is_default(self) -> bool {
+        match self.deduction {
+            Deduction::Batch | Deduction::Buckets | Deduction::InsertOnly => true,
+            Deduction::UpdateLast => self.front != Front::Flag,
+            Deduction::UpdateFirst
+            | Deduction::ForUpdate
+            | Deduction::Version
+            | Deduction::RedisLock => self.front == Front::None,
+        }
+    }
+
     /// Returns whether the units go to buyers in order of arrival. A Lua front decides that alone.
     pub(crate) fn is_fifo(self) -> bool {
         self.front == Front::Lua || self.deduction.facts().is_fifo
@@ -96,16 +110,16 @@ impl Deduction {
     #[rustfmt::skip]
     pub(crate) fn facts(self) -> DeductionFacts {
         use Contention::{Batch, Commit, Spread, Whole};
-        let (java_method, stored_as, ranks_as, contention, is_fifo) = match self {
-            Self::UpdateFirst => ("Designs.updateFirst", DbConditionalUpdate, DbConditionalUpdate, Whole,  true),
-            Self::UpdateLast  => ("Designs.updateLast",  DbConditionalUpdate, DbConditionalUpdate, Commit, true),
-            Self::ForUpdate   => ("Designs.forUpdate",   DbForUpdate,         DbForUpdate,         Whole,  true),
-            Self::Version     => ("Designs.version",     DbVersion,           DbVersion,           Whole,  false),
-            Self::Batch       => ("Batches.buy",         DbConditionalUpdate, DbConditionalUpdate, Batch,  true),
-            Self::Buckets     => ("Designs.buckets",     DbBuckets,           DbBuckets,           Spread, false),
-            Self::RedisLock   => ("Designs.redisLock",   DbConditionalUpdate, RedisSetNx,          Whole,  false),
-            Self::InsertOnly  => ("Designs.lua",         DbConditionalUpdate, DbConditionalUpdate, Spread, true),
+        let (java_method, stored_as, ranks_as, contention, is_fifo, could_win) = match self {
+            Self::UpdateFirst => ("Designs.updateFirst", DbConditionalUpdate, DbConditionalUpdate, Whole,  true,  true),
+            Self::UpdateLast  => ("Designs.updateLast",  DbConditionalUpdate, DbConditionalUpdate, Commit, true,  true),
+            Self::ForUpdate   => ("Designs.forUpdate",   DbForUpdate,         DbForUpdate,         Whole,  true,  false),
+            Self::Version     => ("Designs.version",     DbVersion,           DbVersion,           Whole,  false, false),
+            Self::Batch       => ("Batches.buy",         DbConditionalUpdate, DbConditionalUpdate, Batch,  true,  true),
+            Self::Buckets     => ("Designs.buckets",     DbBuckets,           DbBuckets,           Spread, false, true),
+            Self::RedisLock   => ("Designs.redisLock",   DbConditionalUpdate, RedisSetNx,          Whole,  false, false),
+            Self::InsertOnly  => ("Designs.lua",         DbConditionalUpdate, DbConditionalUpdate, Spread, true,  false),
         };
-        DeductionFacts { java_method, stored_as, ranks_as, contention, is_fifo }
+        DeductionFacts { java_method, stored_as, ranks_as, contention, is_fifo, could_win }
     }
 }

@@ -9,7 +9,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use serde_json::{Value as Json, json};
 
-use super::ordinary::{NONE, OrdinaryOptions, REPLICATED};
+use super::ordinary::{NONE, OrdinaryOptions};
 use super::{
     CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Plan, Product, Profile, Servers, Target,
     TargetOptions, Variant,
@@ -260,8 +260,9 @@ impl FromArgMatches for CompareOptions {
         let named = names.find_map(|name| Product::from_str(name.to_str()?, false).ok());
         let ordinary = OrdinaryOptions::from_arg_matches(matches)?;
         let is_whole = defaults.plan.strategies.is_empty() && defaults.plan.rate.is_none();
-        let has_time_for =
-            |design: &Variant| !defaults.favours_outages() || REPLICATED.contains(design);
+        let has_time_for = |design: &Variant| {
+            !defaults.favours_outages() || (design.is_recipe() && !design.needs_redis())
+        };
         let all = || {
             Variant::default_ordinary()
                 .filter(|design| is_whole && has_time_for(design))
@@ -401,15 +402,16 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_more_clients_than_the_processes_have_threads() {
+    fn every_batched_design_has_the_same_clients() {
         for (arguments, clients) in [
             ("", &[256][..]),
             ("--processes 3", &[384]),
             ("--vary crowd=8", &[8, 256]),
         ] {
             let mut slices = options(arguments).slices(0);
-            slices.retain(|it| it.is_ordinary_batch() && it.rtt_ms == 0.0);
+            slices.retain(|it| it.is_batched() && it.rtt_ms == 0.0);
             slices.sort_by_key(|it| it.crowd);
+            slices.dedup_by_key(|it| it.crowd);
             assert_eq!(Vec::from_iter(slices.iter().map(|it| it.crowd)), clients);
         }
     }

@@ -8,13 +8,6 @@ use crate::domain::activity::Guard;
 /// The value of `--ordinary` that selects no design.
 pub(super) const NONE: &str = "none";
 pub(crate) const EXTRA_STATEMENTS_MAX: u8 = 50;
-/// The designs of a quick replicated run: `batch`, and those that are simpler.
-pub(super) const REPLICATED: [Variant; 4] = [
-    Variant::UpdateFirst,
-    Variant::UpdateLast,
-    Variant::ReadFirst,
-    Variant::Batch,
-];
 
 #[derive(clap::Args)]
 pub(super) struct OrdinaryOptions {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Parameter, Purpose, Trial, Variant, Workload,
+    Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Front, Parameter, Purpose, Trial, Workload,
 };
 use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use crate::domain::strategy::StrategyKind;
@@ -19,8 +19,6 @@ const MAP_CHECKS_MAX: usize = 4;
 /// The usual time of one sale, including the restart of the services and their warm-up.
 const TIME_PER_SALE: Duration = Duration::from_secs(8);
 
-/// One transaction with and without Redis in front, and the design with the highest throughput.
-const DESIGNS: [Variant; 3] = [Variant::LuaGate, Variant::ReadFirst, Variant::Buckets];
 /// The service's conditional update, with and without its gate.
 const STRATEGIES: [StrategyKind; 2] = [StrategyKind::RedisLua, StrategyKind::DbConditionalUpdate];
 
@@ -106,7 +104,7 @@ impl CompareOptions {
 
 fn is_finalist(trial: &Trial) -> bool {
     match trial.variant {
-        Some(design) => DESIGNS.contains(&design),
+        Some(design) => design.is_recipe() && trial.front() != Some(Front::None),
         None => {
             STRATEGIES.contains(&trial.kind())
                 && trial.batch_max == DEFAULT_BATCH_MAX

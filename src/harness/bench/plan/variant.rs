@@ -175,22 +175,19 @@ impl Variant {
     /// Returns the ordinary transactions of a default run: each deduction alone, `update-last` behind
     /// a read and behind Lua, and buckets behind each front.
     pub(crate) fn default_ordinary() -> impl Iterator<Item = Self> {
-        [
-            Self::UpdateFirst,
-            Self::UpdateLast,
-            Self::ForUpdate,
-            Self::Version,
-            Self::Buckets,
-            Self::RedisLock,
-            Self::Lua,
-            Self::ReadFirst,
-            Self::LuaGate,
-            Self::ReadBuckets,
-            Self::FlagBuckets,
-            Self::LuaBuckets,
-            Self::Batch,
-        ]
-        .into_iter()
+        Self::iter().filter(|variant| variant.design().is_some_and(Design::is_default))
+    }
+
+    /// Returns the safe designs that could win a reader's sale. The others hold the same row for longer.
+    pub(crate) fn candidates() -> impl Iterator<Item = Self> {
+        let could_win = |design: Design| design.deduction.facts().could_win;
+        Self::default_ordinary().filter(move |variant| variant.design().is_some_and(could_win))
+    }
+
+    /// Returns whether this is a candidate with one conditional update on one row, like the guide's recipes.
+    pub(super) fn is_recipe(self) -> bool {
+        self.strategy() == StrategyKind::DbConditionalUpdate
+            && Self::candidates().any(|it| it == self)
     }
 
     pub(crate) fn needs_redis(self) -> bool {

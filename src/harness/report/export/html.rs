@@ -47,6 +47,7 @@ impl Page {
     fn summary(self, summary: &Summary) -> Value {
         context! {
             title => self.text(&text!("chapter-summary")),
+            alert => self.texts(summary.alert.as_slice()),
             setup => self.text(&summary.setup),
             conclusions => summary.conclusions.iter().map(|it| self.conclusion(it)).collect::<Value>(),
             warnings => self.texts(&summary.warnings),

@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use crate::harness::advise::{
-    Assessment, Effort, MapCell, Transactions, map_of, mixed_map, released,
+    Assessment, Effort, MapCell, Transactions, map, map_of, mixed_map, most_named, released,
 };
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::metrics::outage;
@@ -30,6 +30,7 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
     let mut report = json!({
         "schema": SCHEMA_VERSION,
         "outcome": run.outcome,
+        "conclusion": most_named(&map(run)).last().copied().map(map_cell),
         "validity": validity(run),
         "plan": run.plan,
         "environment": run.environment,

@@ -18,6 +18,9 @@ pub(in crate::harness::report) fn render(document: &Document, language: Language
     };
     let summary = &document.summary;
     markdown.text("# ", &document.title);
+    if let Some(alert) = &summary.alert {
+        markdown.text("> ", alert);
+    }
     markdown.text("", &summary.setup);
     for conclusion in &summary.conclusions {
         markdown.text("## ", &conclusion.headline);

@@ -31,7 +31,8 @@ pub(in crate::harness::report) fn summary(summary: &Summary, language: Language)
 
 /// `shown` has the number of rows to render for each table.
 fn summary_with_rows(summary: &Summary, shown: &[usize], language: Language) -> String {
-    let mut output = paragraph(&summary.setup, "", language) + "\n";
+    let opening = summary.alert.iter().chain([&summary.setup]);
+    let mut output = String::from_iter(opening.map(|it| paragraph(it, "", language))) + "\n";
     for conclusion in &summary.conclusions {
         output += &paragraph(&conclusion.headline, "", language);
         for reason in &conclusion.reasons {

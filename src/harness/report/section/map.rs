@@ -4,10 +4,12 @@ use super::distinct;
 use super::explanation::{code_reference, description};
 use super::rates::titled;
 use crate::domain::strategy::StrategyKind;
-use crate::harness::advise::{Check, Effort, Fit, MapCell, Transactions, flag_caveat, map_of};
+use crate::harness::advise::{
+    Check, Effort, Fit, MapCell, Transactions, flag_caveat, map_of, most_named,
+};
 use crate::harness::bench::plan::Front;
 use crate::harness::bench::queueing::{
-    ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE,
+    ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE, USABLE_SHARE_IN_JAVA,
 };
 use crate::harness::document::{Cell, Conclusion, Table};
 use crate::harness::run::{Row, Run, format_number};
@@ -56,18 +58,11 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
 
 /// Recommends the design that the map names most often.
 pub(super) fn advice(cells: &[MapCell]) -> Text {
-    let held = || {
-        cells
-            .iter()
-            .filter(|cell| cell.assessment.fit == Fit::Holds)
-    };
-    let count = |design: &Row| {
-        held()
-            .filter(|cell| cell.design.name == design.name)
-            .count()
-    };
-    // Of equal cells, this finds the last one, which has the most units.
-    let Some(largest) = held().max_by_key(|cell| count(cell.design)) else {
+    let held = cells
+        .iter()
+        .filter(|cell| cell.assessment.fit == Fit::Holds);
+    let named = most_named(cells);
+    let Some(largest) = named.last() else {
         return text!("answer-nothing-holds");
     };
 
@@ -81,8 +76,8 @@ pub(super) fn advice(cells: &[MapCell]) -> Text {
         description(design),
         text!(
             "answer-reach",
-            count = count(design),
-            total = held().count(),
+            count = named.len(),
+            total = held.count(),
             units = format_number(largest.demand.units),
             rate = format_number(largest.demand.buyers_per_s)
         ),
@@ -214,6 +209,12 @@ fn method(cells: &[MapCell]) -> Text {
         percent = (USABLE_SHARE * 100.0).round(),
         seconds = SERVICE_TIME_S
     )];
+    if cells.iter().any(|cell| cell.design.trial.is_ordinary()) {
+        sentences.push(text!(
+            "map-margin-java",
+            percent = (USABLE_SHARE_IN_JAVA * 100.0).round()
+        ));
+    }
     let checks = || cells.iter().flat_map(|cell| &cell.checks);
     if checks().next().is_some() {
         sentences.push(text!(

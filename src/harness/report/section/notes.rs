@@ -8,15 +8,13 @@ use crate::harness::bench::run_directory::{
     BY_TMPDIR, CONNECTIONS_FIELD, FAILED_SECTION, IN_MEMORY_FIELD, OPEN_FILES_FIELD,
     OTHER_PROCESSES_FIELD, OUTDATED_SECTION, STEAL_FIELD,
 };
+use crate::harness::lab::usage::INTERFERENCE_PERCENT_MAX;
 use crate::harness::run::{Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
-/// Losing this much of the processor uses up half of the queueing model's margin.
-const INTERFERENCE_PERCENT_MAX: f64 = 15.0;
-
 /// Warns if the run had so little of the processor that its answer could be wrong.
 pub(in crate::harness::report) fn busy_machine(run: &Run) -> Option<Text> {
-    let percent = |name| run.machine_fact(name)?.parse::<f64>().ok();
+    let percent = |name| run.machine_fact(name)?.parse::<u64>().ok();
     let others = percent(OTHER_PROCESSES_FIELD)?;
     let steal = percent(STEAL_FIELD)?;
     (others + steal > INTERFERENCE_PERCENT_MAX)

@@ -85,20 +85,11 @@ pub(super) fn lua_note(run: &Run) -> Option<Text> {
         .then(|| text!("ordinary-lua"))
 }
 
-/// States the one exception to the run's number of clients.
-pub(super) fn batch_note(run: &Run) -> Option<Text> {
-    let batch = run
-        .ordinary()
-        .find(|row| row.is_batched() && row.trial.rate.is_none())?;
-    let clients = run.at(batch, run.headline_condition())?.trial.crowd;
-    Some(text!("ordinary-batch-clients", count = clients))
-}
-
 fn caption(run: &Run) -> Text {
     let mut sentences = vec![text!("chart-ordinary")];
     sentences.extend(lua_note(run));
     sentences.push(setup::statement(run, &[run.headline_condition()]));
-    sentences.extend(batch_note(run));
+    sentences.extend(setup::batch_clients(run));
     Text::Sentences(sentences)
 }
 

@@ -8,7 +8,7 @@ use super::{distinct, notes, ordinary, setup};
 use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
 use crate::harness::bench::metrics::refusal;
-use crate::harness::document::{Cell, Conclusion, Section, Status, Table};
+use crate::harness::document::{Cell, Chart, Conclusion, Section, Status, Table};
 use crate::harness::run::{Condition, Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
@@ -38,7 +38,7 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
     notes.push(text!("summary-columns"));
     notes.extend(worst_stall(run));
     notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
-    notes.extend(ordinary::batch_note(run));
+    notes.extend(setup::batch_clients(run));
     notes.extend(ordinary::lua_note(run));
     Conclusion {
         tables,
@@ -134,33 +134,66 @@ pub(super) fn measurements(run: &Run, field: Field) -> Vec<&Row> {
         .collect()
 }
 
-/// Charts the unbatched or the batched strategies.
-pub(super) fn chart(run: &Run, field: Field) -> Option<Section> {
-    let rows = measurements(run, field);
-    let bars = bars(run, rows.iter().copied(), |row| {
-        row.with_booking(row.strategy_label())
-    })?;
-    let (id, transactions) = if field == Field::Batched {
-        ("batched", text!("map-batching-note"))
+/// Charts each strategy unbatched and batched, together with the design that the summary recommends.
+pub(super) fn first_chart(run: &Run, recommended: Option<&Row>) -> Option<Chart> {
+    let mut rows = FIELDS.map(|field| measurements(run, field)).concat();
+    let ordinary = recommended.filter(|row| row.trial.is_ordinary());
+    rows.extend(ordinary.and_then(|row| run.at(row, run.headline_condition())));
+    let id = if main_field(run) == Field::Batched {
+        "batched"
     } else {
-        ("throughput", text!("map-unbatched-note"))
+        "throughput"
     };
-    let mut caption = vec![transactions];
-    caption.extend(setup::async_exception(rows.into_iter()));
+    let mut explanation = vec![text!("chart-service")];
+    explanation.extend(ordinary.map(|_| text!("chart-recommended")));
+    chart(
+        run,
+        &rows,
+        id,
+        text!("chart-strategies"),
+        Text::Sentences(explanation),
+    )?
+    .chart
+}
+
+/// Charts the batched strategies alone, if the first chart has others too.
+pub(super) fn batched_chart(run: &Run) -> Option<Section> {
+    let rows = measurements(run, Field::Batched);
+    chart(
+        run,
+        &rows,
+        "batched",
+        field_label(Field::Batched),
+        text!("map-batching-note"),
+    )
+    .filter(|_| main_field(run) != Field::Batched)
+}
+
+fn chart(
+    run: &Run,
+    rows: &[&Row],
+    id: &'static str,
+    subject: Text,
+    explanation: Text,
+) -> Option<Section> {
+    let bars = bars(run, rows.iter().copied(), |row| {
+        if row.trial.is_ordinary() {
+            row.configuration_label()
+        } else {
+            row.with_booking(row.strategy_label())
+        }
+    })?;
+    let mut caption = vec![explanation];
+    caption.extend(setup::async_exception(rows.iter().copied()));
     caption.extend(
         run.choices()
             .any(|row| row.has_guard(Guard::Fence))
             .then(|| text!("chart-fence")),
     );
     caption.push(setup::statement(run, &[run.headline_condition()]));
-    Some(
-        Section::new(
-            chart_title(run, field_label(field)),
-            Text::EMPTY,
-            Table::default(),
-        )
-        .with_chart(id, Text::Sentences(caption), bars),
-    )
+    caption.extend(setup::batch_clients(run));
+    let section = Section::new(chart_title(run, subject), Text::EMPTY, Table::default());
+    Some(section.with_chart(id, Text::Sentences(caption), bars))
 }
 
 /// Groups the results, fastest first unless the run is partial. The control comes last.

@@ -40,6 +40,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     notes.extend(assumption(run, &requirements));
     notes.push(provenance(run));
     Summary {
+        alert: None,
         lines_max: usize::MAX,
         setup: header(run, &requirements),
         conclusions: vec![conclusion],

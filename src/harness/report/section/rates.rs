@@ -1,7 +1,10 @@
 //! How tables and charts show a rate.
 
+use std::cmp::Reverse;
+
 use super::decision::safety_problem;
-use crate::harness::document::{Bar, Cell, Plot, Status};
+use super::distinct;
+use crate::harness::document::{Bar, BarKind, Cell, Plot, Status};
 use crate::harness::run::{Condition, Row, Run};
 use crate::harness::text::{Text, text};
 
@@ -61,7 +64,7 @@ pub(super) fn chart_title(run: &Run, subject: Text) -> Text {
     text!("summary-chart", subject = Text::List(subject))
 }
 
-/// Plots the throughput of `rows`, fastest first.
+/// Plots the throughput of `rows`, fastest first. Rows with the same label stay together, and rank by the slower one.
 pub(super) fn bars<'a>(
     run: &Run,
     rows: impl Iterator<Item = &'a Row>,
@@ -79,10 +82,25 @@ pub(super) fn bars<'a>(
             label: label(row),
             value: row.throughput()?,
             is_unsafe,
+            kind: BarKind {
+                is_lock: row
+                    .trial
+                    .deduction()
+                    .map_or(row.kind(), |it| it.facts().ranks_as)
+                    .has_lock(),
+                is_batched: row.is_batched(),
+            },
         })
     };
     let mut bars: Vec<_> = rows.filter_map(bar).collect();
     bars.sort_by(|a, b| b.value.value.total_cmp(&a.value.value));
+    let slowest_first = distinct(bars.iter().rev().map(|bar| bar.label.clone()));
+    bars.sort_by_key(|bar| {
+        (
+            Reverse(slowest_first.iter().position(|it| *it == bar.label)),
+            bar.kind,
+        )
+    });
     (!bars.is_empty() && !run.is_partial()).then_some(Plot::Bars(bars))
 }
 

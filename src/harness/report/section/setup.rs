@@ -38,6 +38,21 @@ pub(super) fn statement_with_load(run: &Run, conditions: &[Condition], load: Vec
     text!("decision-condition", facts = Text::List(facts.concat()))
 }
 
+/// States the exception to the run's number of clients. Earlier releases made it only for the ordinary `batch`.
+pub(super) fn batch_clients(run: &Run) -> Option<Text> {
+    let condition = run.headline_condition();
+    let usual = representatives(run, &[condition]).first()?.trial.crowd;
+    let others = run
+        .rows_at(condition)
+        .filter(|it| it.trial.crowd > usual && it.trial.rate.is_none());
+    let trial = &others.min_by_key(|row| row.trial.is_ordinary())?.trial;
+    Some(if trial.is_ordinary() {
+        text!("ordinary-batch-clients", count = trial.crowd)
+    } else {
+        text!("batched-clients", count = trial.crowd)
+    })
+}
+
 /// Says that a chart's transactions are not those of its async `rows`, if it has any.
 pub(super) fn async_exception<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Option<Text> {
     rows.any(|row| row.trial.booking == Booking::Async)
@@ -153,7 +168,13 @@ fn median(run: &Run, condition: Condition, metric: &str) -> Option<f64> {
 fn representatives<'a>(run: &'a Run, conditions: &[Condition]) -> Vec<&'a Row> {
     let usual = |condition: &Condition| {
         let rows = run.rows_at(*condition);
-        rows.min_by_key(|row| (row.is_control(), row.trial.variant.is_some()))
+        rows.min_by_key(|row| {
+            (
+                row.is_control(),
+                row.trial.variant.is_some(),
+                row.trial.crowd,
+            )
+        })
     };
     conditions.iter().filter_map(usual).collect()
 }

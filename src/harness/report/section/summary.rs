@@ -2,7 +2,9 @@
 
 use super::decision::{self, shortlist};
 use super::{answer, faults, map, notes, overview, own_sale, setup};
-use crate::harness::advise::{Field, MapCell, Ranking, SaleRequirements, missing_replication};
+use crate::harness::advise::{
+    Field, MapCell, Ranking, SaleRequirements, missing_replication, most_named,
+};
 use crate::harness::bench::check::Verdict;
 use crate::harness::document::{Conclusion, Summary};
 use crate::harness::run::{Expectation, Outcome, Row, Run};
@@ -20,9 +22,7 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
     } else {
         of_comparison(run, cells)
     };
-    if let Some(warning) = notes::busy_machine(run) {
-        summary.setup = Text::Sentences(vec![warning, summary.setup]);
-    }
+    summary.alert = notes::busy_machine(run);
     if run.is_partial() {
         summary.conclusions[0] = Conclusion::new(
             text!("summary-partial"),
@@ -71,9 +71,11 @@ fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
             map::conclusion(run, cells),
         ]
     };
-    conclusions[0].chart = overview::chart(run, overview::main_field(run)).and_then(|it| it.chart);
+    conclusions[0].chart =
+        overview::first_chart(run, most_named(cells).last().map(|cell| cell.design));
     conclusions.extend(decision::conclusion(run));
     Summary {
+        alert: None,
         setup: setup::header(run),
         conclusions,
         warnings: notes::client_bound(run).into_iter().collect(),

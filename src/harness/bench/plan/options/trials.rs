@@ -9,7 +9,8 @@ use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 
 /// The stock of the control that accompanies a reader's own sale.
 const CONTROL_STOCK: u32 = 100;
-/// A batch has at most the clients of its process. This many times `--crowd` fill its request threads.
+/// A batch has at most the clients of its process. This many times `--crowd` fill the service's two batches, or an
+/// ordinary shop's request threads.
 const BATCH_CROWDS_PER_PROCESS: usize = 2;
 
 impl CompareOptions {
@@ -19,15 +20,18 @@ impl CompareOptions {
         for design in &self.ordinary {
             trials.extend(self.plan.ordinary_trials(*design, block));
         }
-        for trial in trials.iter_mut().filter(|it| it.is_ordinary_batch()) {
+        for trial in trials
+            .iter_mut()
+            .filter(|it| it.is_batched() && it.strategy != CONTROL)
+        {
             trial.crowd = self.batch_clients(trial);
         }
         trials
     }
 
-    /// A sweep over the clients keeps its values.
+    /// A sweep over the clients keeps its values, and somebody's deployment gets no more load than they asked for.
     fn batch_clients(&self, trial: &Trial) -> u16 {
-        if trial.varied.is_some() && self.sets(Parameter::Crowd) {
+        if self.target.is_some() || (trial.varied.is_some() && self.sets(Parameter::Crowd)) {
             return trial.crowd;
         }
         let processes = trial

@@ -1,23 +1,27 @@
 //! A horizontal bar chart with confidence intervals.
 
+use std::collections::BTreeSet;
+
 use super::{Canvas, ticks};
-use crate::harness::document::Bar;
+use crate::harness::document::{Bar, BarKind};
 use crate::harness::run::format_number;
-use crate::harness::text::{Language, text};
+use crate::harness::text::{Language, Text, text};
 
 const WIDTH: f64 = 500.0;
 const PLOT_LEFT: f64 = 204.0;
 const PLOT_RIGHT: f64 = 440.0;
 const PLOT_TOP: f64 = 4.0;
 const ROW_HEIGHT: f64 = 24.0;
-const BAR_HALF_HEIGHT: f64 = 8.0;
+const BAR_HEIGHT: f64 = 14.0;
+const GROUP_GAP: f64 = 9.0;
 /// An interval is cut off at this multiple of the longest bar, so that the bars stay legible.
 const AXIS_FACTOR_MAX: f64 = 1.6;
 /// The highlighting of a bar does not rely on colour alone.
 const UNSAFE_MARK: &str = "✗";
 
 pub(super) fn draw(bars: &[Bar], language: Language) -> Canvas {
-    let bottom = PLOT_TOP + ROW_HEIGHT * bars.len() as f64;
+    let groups = Vec::from_iter(bars.chunk_by(|a, b| a.label == b.label));
+    let bottom = PLOT_TOP + BAR_HEIGHT * bars.len() as f64 + GROUP_GAP * groups.len() as f64;
     let max = axis_max(bars);
     let x = |value: f64| PLOT_LEFT + (value / max).min(1.0) * (PLOT_RIGHT - PLOT_LEFT);
 
@@ -27,18 +31,28 @@ pub(super) fn draw(bars: &[Bar], language: Language) -> Canvas {
         canvas.text("middle muted", x(tick), bottom + 10.0, &tick.into());
     }
 
-    for (index, bar) in bars.iter().enumerate() {
-        let y = PLOT_TOP + ROW_HEIGHT * (index as f64 + 0.5);
-        let class = if bar.is_unsafe { "unsafe" } else { "bar" };
+    let mut middles = Vec::new();
+    let mut top = PLOT_TOP + GROUP_GAP / 2.0;
+    for group in groups {
+        let height = BAR_HEIGHT * group.len() as f64;
+        canvas.text("", 18.0, top + height / 2.0, &group[0].label);
+        middles.extend((0..group.len()).map(|index| top + BAR_HEIGHT * (index as f64 + 0.5)));
+        top += height + GROUP_GAP;
+    }
+
+    for (bar, y) in bars.iter().zip(middles) {
+        let class = if bar.is_unsafe {
+            "unsafe"
+        } else {
+            class(bar.kind)
+        };
         if bar.is_unsafe {
             canvas.text(class, 2.0, y, &UNSAFE_MARK.into());
         }
-
-        canvas.text("", 18.0, y, &bar.label);
         canvas.rectangle(
             class,
             PLOT_LEFT..x(bar.value.value),
-            y - BAR_HALF_HEIGHT..y + BAR_HALF_HEIGHT,
+            y - BAR_HEIGHT / 2.0..y + BAR_HEIGHT / 2.0,
         );
         canvas.text(
             "end",
@@ -62,7 +76,40 @@ pub(super) fn draw(bars: &[Bar], language: Language) -> Canvas {
         );
         canvas.text("muted", 2.0, bottom + 10.0, &legend);
     }
+    append_legend(&mut canvas, bars);
     canvas
+}
+
+fn class(kind: BarKind) -> &'static str {
+    match (kind.is_lock, kind.is_batched) {
+        (false, false) => "bar",
+        (false, true) => "batched-bar",
+        (true, false) => "lock",
+        (true, true) => "batched-lock",
+    }
+}
+
+/// Names the colours, two to a line.
+fn append_legend(canvas: &mut Canvas, bars: &[Bar]) {
+    let kinds = BTreeSet::from_iter(bars.iter().filter(|bar| !bar.is_unsafe).map(|bar| bar.kind));
+    for line in Vec::from_iter(kinds).chunks(2) {
+        let y = canvas.height + BAR_HEIGHT / 2.0;
+        for (kind, left) in line.iter().zip([18.0, WIDTH / 2.0]) {
+            let family = if kind.is_lock {
+                text!("summary-locks")
+            } else {
+                text!("summary-alternatives")
+            };
+            let batching = if kind.is_batched {
+                text!("chart-batched")
+            } else {
+                text!("chart-unbatched")
+            };
+            canvas.rectangle(class(*kind), left..left + 10.0, y - 5.0..y + 5.0);
+            canvas.text("muted", left + 16.0, y, &Text::list([family, batching]));
+        }
+        canvas.height += super::LINE_HEIGHT;
+    }
 }
 
 fn axis_max(bars: &[Bar]) -> f64 {

@@ -17,7 +17,7 @@ api-failure-redis-lua = Redis 不可用时由数据库独立销售，恢复后�
 api-method-redis-watch = 用 WATCH、MULTI 和 EXEC 预扣库存，再由数据库写入订单
 api-failure-redis-watch = Redis 不可用时由数据库独立销售，恢复后自动对账
 api-method-redis-set-nx = 带租约的 SET NX，由看门狗续期、Lua 脚本释放
-api-failure-redis-set-nx = Redis 不可用时停止销售；防护令牌拒绝过期持锁者的写入
+api-failure-redis-set-nx = Redis 不可用时停止销售；防护机制拒绝过期持锁者的写入
 api-method-redlock = 在多数独立的 Redis 服务器上执行 SET NX
 api-failure-redlock = 多数节点响应即可继续销售；防护令牌由数据库签发
 api-method-rslock = rslock 库实现的 RedLock
@@ -29,7 +29,7 @@ api-failure-etcd = 失去多数派时停止销售；崩溃的持锁者占用锁�
 api-method-db-unique-insert = 在锁表中插入名称唯一、带租约的行
 api-failure-db-unique-insert = 数据库不可用时停止销售
 api-method-no-lock = 没有并发控制
-api-failure-no-lock = 没有防护令牌时，即使不发生故障也会超卖
+api-failure-no-lock = 没有防护机制时，即使不发生故障也会超卖
 
 ## Problem titles
 
