@@ -6,7 +6,8 @@ mod specs;
 use serde::{Deserialize, Serialize};
 
 /// The concurrency control that protects an activity's stock.
-// Reports list the strategies in this order, and use the first as their baseline.
+// Reports list the strategies in this order, and use the first as their baseline. Every lock protects the critical
+// section in src/service/strategy/locked.rs. Doc comments on the variants would appear in `--help`.
 #[derive(
     Debug,
     Clone,
@@ -23,20 +24,20 @@ use serde::{Deserialize, Serialize};
 #[derive(strum::Display, strum::EnumIter, strum::EnumString, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum StrategyKind {
-    DbConditionalUpdate,
-    DbForUpdate,
-    DbVersion,
-    DbAdvisory,
-    RedisLua,
-    RedisWatch,
-    RedisSetNx,
-    Redlock,
-    Rslock,
-    Zookeeper,
-    Etcd,
-    DbUniqueInsert,
-    NoLock,
-    DbBuckets,
+    DbConditionalUpdate, // src/service/strategy/db_conditional_update.rs
+    DbForUpdate,         // src/service/strategy/db_for_update.rs
+    DbVersion,           // src/service/strategy/db_version.rs
+    DbAdvisory,          // src/service/strategy/db_advisory.rs
+    RedisLua,            // src/service/strategy/redis_lua.rs, lua/admit.lua
+    RedisWatch,          // src/service/strategy/redis_watch.rs
+    RedisSetNx,          // src/lock/redis.rs, lua/lock.lua
+    Redlock,             // src/lock/redlock.rs, lua/vote.lua
+    Rslock,              // src/service/strategy/rslock.rs
+    Zookeeper,           // src/lock/zookeeper.rs
+    Etcd,                // src/lock/etcd.rs
+    DbUniqueInsert,      // src/lock/database.rs
+    NoLock,              // src/service/strategy/no_lock.rs
+    DbBuckets,           // src/service/strategy/db_buckets.rs
 }
 
 /// The properties of a strategy.

@@ -1,4 +1,14 @@
-//! The concurrency control strategies, one critical section per file.
+//! The concurrency control strategies. Each database strategy and each gate has a file in `strategy/`.
+//!
+//! The distributed locks share one critical section, `strategy/locked.rs`. The locks themselves are a library:
+//!
+//! | Strategy | Lock | Scripts |
+//! |---|---|---|
+//! | `redis-set-nx` | `src/lock/redis.rs` | `lua/lock.lua`, `lua/renew.lua` |
+//! | `redlock` | `src/lock/redlock.rs` | `lua/vote.lua`, `lua/renew.lua` |
+//! | `zookeeper` | `src/lock/zookeeper.rs` | |
+//! | `etcd` | `src/lock/etcd.rs` | |
+//! | `db-unique-insert` | `src/lock/database.rs` | |
 
 pub mod db_advisory;
 mod db_buckets;
