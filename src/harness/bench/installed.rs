@@ -84,7 +84,7 @@ impl Installation {
 }
 
 impl Selection {
-    /// Fails without curl, with which the lab queries the service, or if `--server` names a server
+    /// Fails without curl, with which some faults are confirmed, or if `--server` names a server
     /// that cannot be used.
     pub(crate) fn new() -> Result<Self, LabError> {
         if named::find("curl").is_none() {

@@ -21,11 +21,11 @@ pub const ETCD: ServerKind = ServerKind {
               --listen-client-urls http://$IP:$GRPC_PORT --advertise-client-urls http://$IP:$GRPC_PORT \
               --listen-peer-urls http://$IP:$RAFT_PORT \
               --initial-advertise-peer-urls http://${peers[N - 1]}:$RAFT_PORT $OPTIONS",
-    ask: "curl -fsS http://$IP:$GRPC_PORT/health &&
-          curl -fsS http://$IP:$GRPC_PORT/version | tr ',{}' '\\n\\n\\n' &&
-          curl -fsS http://$IP:$GRPC_PORT/metrics |
+    ask: with_http_get!("get $GRPC_PORT /health &&
+          get $GRPC_PORT /version | tr ',{}' '\\n\\n\\n' &&
+          get $GRPC_PORT /metrics |
               awk '/^grpc_server_msg_received_total/ { n += $2 }
-                   END { printf \"grpc_received %d\", n }'",
+                   END { printf \"grpc_received %d\", n }'"),
     join: "",
     create: "",
     url: "http://$IP:$GRPC_PORT",

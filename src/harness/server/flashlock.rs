@@ -14,9 +14,11 @@ pub const FLASHLOCK: ServerKind = ServerKind {
     conf: "",
     run: "FLASHLOCK_LISTEN=$IP:$SERVICE_PORT \
           exec \"${FLASHLOCK_BIN:-flashlock-is-not-running-this}\" ${SUBCOMMAND:-serve} $OPTIONS",
-    ask: "curl -fsS http://$IP:$SERVICE_PORT/healthz >/dev/null && echo healthy:yes &&
-          { curl -fsS http://$IP:$SERVICE_PORT/metrics | grep ^flashlock_fence_refusals_total ||
-            echo flashlock_fence_refusals_total 0; }",
+    ask: with_http_get!(
+        "get $SERVICE_PORT /healthz >/dev/null && echo healthy:yes &&
+          { get $SERVICE_PORT /metrics | grep ^flashlock_fence_refusals_total ||
+            echo flashlock_fence_refusals_total 0; }"
+    ),
     join: "",
     create: "",
     url: "http://$IP:$SERVICE_PORT",
