@@ -460,7 +460,7 @@ async fn a_sale_continues_without_redis_and_raises_an_alarm() {
         );
     }
     let waited = metric(asked).await - before;
-    assert!(waited < 30, "{waited} of 30 purchases waited for Redis");
+    assert!(waited < 15, "{waited} of 30 purchases waited for Redis");
     // Redis may have admitted a call that timed out, so the outcome is unknown.
     let locked = shop.lock_stock(&running).await;
     assert_eq!(
