@@ -3,6 +3,7 @@
 //! The stages of a sale are `limit`, `deduplicate`, `reserve`, `deduct`, `outbox`, `payments`, `restock` and
 //! `reconcile`. `purchase` takes a request through the first four, and `waiting` decides who waits and who is refused.
 
+mod batch;
 mod deduct;
 mod deduplicate;
 mod jobs;

@@ -15,11 +15,11 @@ use jiff::Timestamp;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
+use super::batch::Batcher;
 use super::limit::concurrency::Limits;
 use super::reserve::backlog::Backlog;
 use super::reserve::gate_client::GateClient;
 use super::timer::Timer;
-use super::waiting::batch::Batcher;
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};

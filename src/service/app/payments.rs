@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::waiting::batch::{Batcher, PerActivity};
+use super::batch::{Batcher, PerActivity};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
 use crate::service::store::{LockedOrders, OrderPayment, Paid, Payment, PaymentOutcome, Store};

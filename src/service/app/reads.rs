@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::waiting::batch::{Batcher, PerActivity};
+use super::batch::{Batcher, PerActivity};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};

@@ -6,6 +6,7 @@ mod writer;
 use std::sync::Arc;
 
 use self::writer::{BookingLine, StockWriter};
+use super::batch::Batchers;
 use super::deduplicate::Precheck;
 use super::limit::concurrency::Limits;
 use super::limit::rate::RateLimiter;
@@ -13,7 +14,6 @@ use super::payments::Deductions;
 use super::reads::shared::SharedRead;
 use super::reserve::backlog::Backlog;
 use super::reserve::gate_client::GateClient;
-use super::waiting::batch::Batchers;
 use super::waiting::options::QueueOptions;
 use crate::domain::activity::{Activity, Booking, Deduct, LockScope, Sku};
 use crate::domain::error::Refusal;

@@ -8,7 +8,6 @@
 //!
 //! No rule predicts a rate. `simulation.rs` runs all of them together in virtual time, so they read Tokio's clock.
 
-pub(super) mod batch;
 pub(super) mod caller;
 pub(super) mod line;
 pub(super) mod options;

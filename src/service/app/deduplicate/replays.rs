@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::last_read::LastRead;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::service::app::waiting::batch::Batcher;
+use crate::service::app::batch::Batcher;
 use crate::service::store::Store;
 
 const BATCH_SIZE: usize = 1024;

@@ -7,8 +7,8 @@ use redis::RedisResult;
 
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
+use crate::service::app::batch::Batcher;
 use crate::service::app::lock;
-use crate::service::app::waiting::batch::Batcher;
 use crate::service::app::waiting::options::QueueOptions;
 use crate::service::gate::Queue;
 use crate::service::store::Store;

@@ -10,10 +10,10 @@ use uuid::Uuid;
 use crate::domain::activity::{Activity, LockScope, Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
+use crate::service::app::batch::run_in_parts;
 use crate::service::app::deduct::consumer::STUCK;
 use crate::service::app::sale::OpenSale;
 use crate::service::app::stalls::Work;
-use crate::service::app::waiting::batch::run_in_parts;
 use crate::service::app::{App, lock};
 
 pub(in crate::service::app) const JOB: &str = "order expiry";

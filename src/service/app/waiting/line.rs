@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedSemaphorePermit, RwLock, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-use super::batch::{Batcher, QUEUE_MAX};
 use super::caller::START_TIME;
 use super::retry::{Outlook, RETRY_MIN, RetrySchedule};
 use crate::domain::error::Refusal;
+use crate::service::app::batch::{Batcher, QUEUE_MAX};
 use crate::service::app::lock;
 use crate::service::store::Ticket;
 

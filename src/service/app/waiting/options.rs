@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::batch::WAIT_MAX;
+use crate::service::app::batch::WAIT_MAX;
 
 const WAIT_MAX_MS: u64 = WAIT_MAX.as_millis() as u64;
 

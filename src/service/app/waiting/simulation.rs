@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::service::{Response, SECOND, Sale, Setup, Strategy};
-use super::batch::QUEUE_MAX;
 use super::caller::START_TIME;
 use super::line::workers;
 use super::retry::Outlook;
+use crate::service::app::batch::QUEUE_MAX;
 
 /// A larger capacity would only make the simulation slower.
 const CAPACITY_MAX: f64 = 250.0;
@@ -248,7 +248,8 @@ async fn four_blocked_sales_and_a_busy_one_leave_room_for_a_quiet_one() {
             load(&sales[..5], 1000.0, 8 * SECOND, &mut rng),
             load(&sales[5..], 1.0, 8 * SECOND, &mut other_rng),
         );
-        assert_eq!(with(&quiet, Response::Booked).count(), 8, "{setup:?}");
+        let prompt = with(&quiet, Response::Booked).filter(|it| it.wait() < 15 * setup.round_trip);
+        assert_eq!(prompt.count(), 8, "{setup:?}");
     }
 }
 

@@ -10,8 +10,8 @@ use uuid::Uuid;
 use super::Decision;
 use crate::domain::activity::Rate;
 use crate::domain::error::Refusal;
+use crate::service::app::batch::Batcher;
 use crate::service::app::timer::Timer;
-use crate::service::app::waiting::batch::Batcher;
 use crate::service::gate::Redis;
 
 const BATCH_SIZE: usize = 256;

@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use uuid::Uuid;
 
 use crate::domain::error::Refusal;
+use crate::service::app::batch::Batcher;
 use crate::service::app::limit::concurrency::Limits;
 use crate::service::app::lock;
-use crate::service::app::waiting::batch::Batcher;
 use crate::service::app::waiting::caller::Caller;
 use crate::service::app::waiting::line::{Entry, Line, LockTurns};
 use crate::service::store::{Places, Tickets, Workload};

@@ -15,14 +15,14 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-pub(in crate::service::app) use self::split::run_in_parts;
+pub(super) use self::split::run_in_parts;
+use super::lock;
 use crate::domain::error::Refusal;
-use crate::service::app::lock;
 
 /// Callers receive `Busy` when this many items are queued.
-pub(in crate::service::app) const QUEUE_MAX: usize = 10_000;
+pub(super) const QUEUE_MAX: usize = 10_000;
 /// They also receive it if an item without a deadline has been queued for longer when its turn comes.
-pub(in crate::service::app) const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 /// A batch that times out after this long may be too large for the statement timeout, which is
 /// longer than the database's lock timeout. Later batches are then smaller, and grow again while
 /// they take less than half of this time.
