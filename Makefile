@@ -9,7 +9,6 @@ RELEASED ?= a672d4f
 COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql
 REPLICATED_RUN ?= run/results/replicated
-MYSQL_REPLICATED_RUN ?= run/results/mysql-replicated
 MODEL_RUN ?= run/results/model
 SALE_RUN ?= run/results/sale
 BATCHED_SALE_RUN ?= run/results/batched-sale
@@ -18,7 +17,7 @@ INCIDENTS_RUN ?= run/results/incidents
 LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
-.PHONY: servers test-topologies release results results-compare results-mysql results-replicated results-mysql-replicated results-model results-sale results-faults
+.PHONY: servers test-topologies release results results-compare results-mysql results-replicated results-model results-sale results-faults
 .PHONY: demo browser test-browser test-quick test-install mysql dist test-dist
 
 help:
@@ -26,7 +25,7 @@ help:
 	@echo 'make compare   Install the servers that the run needs, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make dist      Build a tarball and a Debian package in target/dist'
-	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -mysql-replicated, -model, -sale, -faults and the next two'
+	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -model, -sale, -faults and the next two'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
@@ -88,7 +87,6 @@ results:
 	$(MAKE) results-compare
 	$(MAKE) results-mysql
 	$(MAKE) results-replicated
-	$(MAKE) results-mysql-replicated
 	$(MAKE) results-model
 	$(MAKE) results-sale
 	$(MAKE) results-faults
@@ -115,9 +113,6 @@ results-mysql: mysql release
 
 results-replicated: release
 	$(call publish,replicated,$(REPLICATED_RUN),compare --replicated)
-
-results-mysql-replicated: mysql release
-	$(call publish,mysql-replicated,$(MYSQL_REPLICATED_RUN),compare --database mysql --replicated)
 
 MODEL_OPTIONS := --vary rtt_ms=1,2,3,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
 results-model: release

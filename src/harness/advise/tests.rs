@@ -94,10 +94,10 @@ fn choice(run: &Run, requirements: &SaleRequirements) -> Option<String> {
 fn the_simplest_design_that_holds_with_the_margin_is_chosen() {
     let run = run_of(&rates());
     for (stock, rate, expected) in [
-        (100.0, 1000.0, "read-first"),
-        (100.0, 3000.0, "lua-gate"),
-        (100.0, 6000.0, "lua-gate"),
-        (1500.0, 1000.0, "buckets"),
+        (50.0, 500.0, "read-first"),
+        (30.0, 1000.0, "lua-gate"),
+        (20.0, 2000.0, "lua-gate"),
+        (1000.0, 300.0, "buckets"),
     ] {
         assert_eq!(
             choice(&run, &requirements(stock, rate)).unwrap(),
@@ -150,9 +150,13 @@ fn if_none_holds_the_closest_is_named_with_its_limit() {
 }
 
 #[test]
-fn a_harder_transaction_than_the_measured_one_does_not_hold() {
+fn a_sale_that_just_holds_loses_its_tick_on_an_unmeasured_deployment() {
     let run = run_of(&rates());
-    let easy = || requirements(100.0, 1000.0);
+    let easy = || SaleRequirements {
+        p99_ms: Some(1000.0),
+        ..requirements(50.0, 1000.0)
+    };
+    assert_eq!(choice(&run, &easy()).unwrap(), "lua-gate");
     for harder in [
         SaleRequirements {
             replicated: Some(true),
@@ -180,7 +184,13 @@ fn a_real_sale_overrides_its_cell_and_casts_doubt_on_larger_ones() {
     let cells = |losers_s| {
         let mut check = sale(Variant::LuaGate, 1000.0, losers_s);
         check["trial"]["load_percent"] = 254.into();
-        let run = run_of(&[rates(), vec![check]].concat());
+        let run = run_of(&[
+            row(
+                Variant::LuaGate,
+                &[("selling_rate_per_s", 2000.0), ("refusals_per_s", 40_000.0)],
+            ),
+            check,
+        ]);
         let map = map(&run);
         (map[0].checks[0].contradicts(), map[1].assessment.fit)
     };
@@ -230,8 +240,8 @@ fn noisy_refusals_cannot_put_a_slower_strategy_on_the_map() {
 #[test]
 fn the_checks_start_with_the_largest_cells_that_the_map_names() {
     let rows = [
-        (Variant::ReadFirst, 400.0, 5000.0),
-        (Variant::Batch, 1700.0, 20_000.0),
+        (Variant::ReadFirst, 1200.0, 16_000.0),
+        (Variant::Batch, 1700.0, 60_000.0),
     ]
     .map(|(design, orders, refusals)| {
         row(

@@ -1,4 +1,4 @@
-//! Keeps the catalogues consistent with the strategies, invariants, metrics and fault scenarios.
+//! Keeps the catalogues consistent with what they describe, and the formats of a report with each other.
 
 use strum::IntoEnumIterator;
 
@@ -6,7 +6,9 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::CHECKS;
 use crate::harness::bench::fault::{FaultPlan, Profile};
 use crate::harness::bench::metrics;
-use crate::harness::text::by_id;
+use crate::harness::document::Plot;
+use crate::harness::run::load_run_or_report;
+use crate::harness::text::{Text, by_id};
 
 #[test]
 fn every_id_has_a_message_that_matches_its_definition() {
@@ -56,4 +58,36 @@ fn every_id_has_a_message_that_matches_its_definition() {
         let reason = by_id::scenario_reason(&name).map(|reason| reason.to_string());
         assert_eq!(reason.as_deref(), Some(scenario.of.why), "{name}");
     }
+}
+
+#[test]
+fn the_json_and_the_first_chart_have_the_design_that_the_summary_recommends() {
+    let run = load_run_or_report("docs/results/replicated".as_ref()).unwrap();
+    assert_eq!(
+        super::export::json::report(&run)["conclusion"]["name"],
+        "ordinary batch"
+    );
+
+    let opening = super::section::document(&run, "run".as_ref())
+        .summary
+        .conclusions
+        .remove(0);
+    assert!(
+        Text::Sentences(opening.reasons)
+            .to_string()
+            .contains(r#"the design "batch""#)
+    );
+    let Plot::Bars(bars) = opening.chart.unwrap().plot else {
+        panic!("the first chart has bars")
+    };
+    let kinds = |label: &str| {
+        let group = bars.iter().filter(|bar| bar.label.to_string() == label);
+        Vec::from_iter(group.map(|bar| (bar.kind.is_lock, bar.kind.is_batched)))
+    };
+    assert_eq!(kinds("ordinary batch"), [(false, true)]);
+    assert_eq!(
+        kinds("db-conditional-update"),
+        [(false, false), (false, true)]
+    );
+    assert_eq!(kinds("etcd + fence"), [(true, false), (true, true)]);
 }

@@ -101,7 +101,7 @@ impl Run {
 
     /// Returns whether the run started its servers with replicas.
     pub(crate) fn is_replicated(&self) -> bool {
-        self.fixed_conditions().replicated
+        self.plan["replicated"] == true
     }
 
     /// Returns whether the run is known to have had no replicas. Servers that it did not start may have.
@@ -113,23 +113,36 @@ impl Run {
     pub(crate) fn added_rtt_ms(&self, condition: Condition) -> f64 {
         let varied = condition.value_of(Parameter::RttMs);
         varied
-            .or(self.fixed_conditions().rtt_ms)
+            .or_else(|| self.plan["rtt_ms"].as_f64())
             .unwrap_or_default()
     }
 
     /// Returns the main rows under `condition`, including the A/A run and ordinary transactions.
     pub(crate) fn rows_at(&self, condition: Condition) -> impl Iterator<Item = &Row> {
+        self.main_rows()
+            .filter(move |row| Condition::of(row) == condition)
+    }
+
+    fn main_rows(&self) -> impl Iterator<Item = &Row> {
         let others = self.loads.iter().filter(|row| {
             !row.trial.workload().is_load_test()
                 && (row.trial.is_ordinary() || row.trial.varied.is_some())
         });
-        let rows = self.results.iter().chain(&self.curves).chain(others);
-        rows.filter(move |row| Condition::of(row) == condition)
+        self.results.iter().chain(&self.curves).chain(others)
     }
 
     /// Returns the measurement of `row`'s configuration under `condition`.
     pub(crate) fn at(&self, row: &Row, condition: Condition) -> Option<&Row> {
-        self.rows_at(condition)
-            .find(|other| !other.trial.is_twin && other.has_configuration_of(row))
+        // The advice calls this very often, so the cheapest tests come first.
+        self.main_rows()
+            .filter(|other| {
+                other.trial.variant == row.trial.variant
+                    && other.trial.strategy == row.trial.strategy
+            })
+            .find(|other| {
+                !other.trial.is_twin
+                    && other.has_configuration_of(row)
+                    && Condition::of(other) == condition
+            })
     }
 }

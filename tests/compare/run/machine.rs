@@ -261,7 +261,8 @@ fn a_run_says_first_that_another_process_took_its_processor() {
         0,
     );
     assert!(
-        output.starts_with("Warning: this machine was busy"),
+        output.starts_with("Warning: this machine was busy")
+            && output.contains("this machine is busy"),
         "{output}"
     );
 

@@ -76,7 +76,9 @@ impl<'a> Candidate<'a> {
         if !self.row.trial.is_ordinary() || self.row.trial.workload().is_own_sale() {
             return measured;
         }
-        let readers = self.predict(Margin::readers_code(self.row.is_batched()));
+        let readers = self.predict(Margin::readers_code(
+            self.row.is_batched() && !self.has_statements_per_order(),
+        ));
         if readers.waits.is_none() {
             return measured;
         }
@@ -145,9 +147,10 @@ impl<'a> Candidate<'a> {
             refusals: self.refusals(rates).ceiling,
             ..queue
         };
+        let unmeasured_ms = self.unmeasured_rtt_ms();
         let mut waits = queue.waits(demand);
-        waits.winners_s = waits.winners_s.max(self.own_time_s());
-        let cautious_s = self.cautious_wait_s(rates, margin);
+        waits.winners_s = waits.winners_s.max(self.own_time_s(unmeasured_ms));
+        let cautious_s = self.cautious_wait_s(rates, margin, unmeasured_ms);
 
         let fit = if at_best.waits(demand).longest_s() > self.limit_s() {
             Fit::Fails
@@ -169,13 +172,12 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    fn cautious_wait_s(&self, mut rates: Rates, mut margin: Margin) -> f64 {
+    fn cautious_wait_s(&self, mut rates: Rates, mut margin: Margin, unmeasured_ms: f64) -> f64 {
         if self.is_other_deployment() {
             margin.orders /= ROOM_FOR_ESTIMATES;
             margin.refusals /= ROOM_FOR_ESTIMATES;
         }
-        let mut own_time_s = self.own_time_s();
-        let room_ms = (ROOM_FOR_ESTIMATES - 1.0) * self.unmeasured_rtt_ms();
+        let room_ms = (ROOM_FOR_ESTIMATES - 1.0) * unmeasured_ms;
         if room_ms > 0.0 {
             let requirements = &SaleRequirements {
                 rtt_ms: Some(self.rtt_ms() + room_ms),
@@ -186,12 +188,11 @@ impl<'a> Candidate<'a> {
                 ..*self
             };
             rates = further.speed().map_or(rates, |it| it.rates);
-            own_time_s = further.own_time_s();
         }
         let demand = self.requirements.demand();
         self.queue(rates)
             .cautious_wait_s(demand, self.run.requests_per_s(), margin)
-            + own_time_s
+            + self.own_time_s(self.rtt_ms() + room_ms)
     }
 
     fn queue(&self, rates: Rates) -> Queue {
@@ -213,9 +214,9 @@ impl<'a> Candidate<'a> {
     }
 
     /// Even a winner who meets no queue waits for their own transaction, and for a batch that is in progress.
-    pub(super) fn own_time_s(&self) -> f64 {
+    pub(super) fn own_time_s(&self, rtt_ms: f64) -> f64 {
         let transactions = if self.row.is_batched() { 2.0 } else { 1.0 };
-        let delay_ms = transactions * self.round_trips(self.has_standby()).total * self.rtt_ms();
+        let delay_ms = transactions * self.round_trips(self.has_standby()).total * rtt_ms;
         (delay_ms + self.measured().trial.hold_ms + self.unmeasured_work_ms()) / 1e3
     }
 

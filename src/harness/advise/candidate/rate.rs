@@ -5,7 +5,7 @@ use super::round_trips::BUSY_BUCKETS_MIN;
 use crate::harness::bench::metrics::ROUND_TRIP;
 use crate::harness::bench::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
 use crate::harness::bench::plan::{Contention, Front, Product};
-use crate::harness::run::{Rate, Rates, format_number};
+use crate::harness::run::{Condition, Rate, Rates, format_number};
 use crate::harness::text::{Text, text};
 
 /// The round trips of an ordinary transaction with no extra statement. It holds a bucket for all but one.
@@ -57,7 +57,8 @@ impl Candidate<'_> {
         let basis = match basis {
             _ if self.is_other_deployment()
                 || self.unmeasured_rtt_ms() > 0.0
-                || self.split() > 1.0 =>
+                || self.split() > 1.0
+                || self.requirements.are_statements_batched =>
             {
                 Basis::Estimate {
                     rtt_ms: self.rtt_ms(),
@@ -106,18 +107,17 @@ impl Candidate<'_> {
 
     /// Returns the reader's products for each one of the run.
     pub(super) fn products_ratio(&self) -> f64 {
-        let measured = self.measured().trial.skus.max(1);
-        f64::from(self.requirements.skus.unwrap_or(measured)) / f64::from(measured)
+        self.requirements.skus.map_or(1.0, |skus| {
+            f64::from(skus) / f64::from(self.measured().trial.skus.max(1))
+        })
     }
 
     /// Returns over how many queues the reader splits each queue of a batched design. The service batches
     /// all products together.
     pub(super) fn split(&self) -> f64 {
-        let measured = self.measured().processes.max(1) as f64;
-        let processes = self
-            .requirements
-            .processes
-            .map_or(1.0, |count| f64::from(count) / measured);
+        let processes = self.requirements.processes.map_or(1.0, |count| {
+            f64::from(count) / self.measured().processes.max(1) as f64
+        });
         let split = match self.row.trial.batch_max {
             _ if self.row.trial.is_ordinary_batch() => processes * self.products_ratio(),
             ..=1 => 1.0,
@@ -128,6 +128,9 @@ impl Candidate<'_> {
 
     /// Returns by how much the reader's delay exceeds the longest one at which the configuration ran.
     pub(super) fn unmeasured_rtt_ms(&self) -> f64 {
+        if self.rtt_ms() <= self.run.added_rtt_ms(Condition::of(self.measured())) {
+            return 0.0;
+        }
         let delays = self.run.delays(self.condition).into_iter();
         let measured = delays.filter(|it| self.run.at(self.row, *it).is_some());
         let longest_ms = measured
@@ -168,6 +171,10 @@ impl Candidate<'_> {
             .extra_statements
             .saturating_sub(self.run.extra_statements())
             .into()
+    }
+
+    pub(super) fn has_statements_per_order(&self) -> bool {
+        self.requirements.extra_statements > 0 && !self.requirements.are_statements_batched
     }
 
     fn statement_ms(&self) -> f64 {

@@ -164,16 +164,19 @@ impl Candidate<'_> {
     /// every other design shares a database or a Redis.
     fn bottleneck(&self, assessment: Assessment) -> Option<Text> {
         // If only the margin makes the wait long, the waits without it do not show its cause.
-        let waits = assessment
-            .waits
-            .filter(|it| it.longest_s() > self.requirements.target_s().max(self.own_time_s()))?;
+        let waits = assessment.waits.filter(|it| {
+            it.longest_s()
+                > self
+                    .requirements
+                    .target_s()
+                    .max(self.own_time_s(self.rtt_ms()))
+        })?;
         let has_unsold_units = assessment
             .sale
             .is_some_and(|sale| sell_out_s(sale).is_none());
         let are_winners_the_limit = has_unsold_units || !waits.are_losers_the_limit();
-        let has_own_statements = self.row.trial.is_ordinary_batch()
-            && self.requirements.extra_statements > 0
-            && !self.requirements.are_statements_batched;
+        let has_own_statements =
+            self.row.trial.is_ordinary_batch() && self.has_statements_per_order();
         Some(if are_winners_the_limit && has_own_statements {
             text!("reason-batch-limit")
         } else if are_winners_the_limit {

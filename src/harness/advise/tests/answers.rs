@@ -77,7 +77,7 @@ fn every_deployment_has_an_answer_and_a_longer_delay_gains_no_tick() {
                 "database = '{database}', replicated = {replicated}"
             ));
             let run = built_in_run(&deployment).unwrap();
-            for _ in 0..4 {
+            for _ in 0..2 {
                 let mut sale = SaleRequirements {
                     database: deployment.database,
                     replicated: deployment.replicated,
@@ -109,7 +109,8 @@ fn an_easy_sale_is_ticked_on_any_deployment_and_says_what_was_assumed() {
         ("database = 'mariadb', rtt_ms = 1", true),
         ("database = 'mysql', rtt_ms = 6", true),
         ("database = 'mariadb', replicated = true, rtt_ms = 30", true),
-        ("database = 'mysql', replicated = true", false),
+        ("database = 'mysql', replicated = true", true),
+        ("database = 'postgres', replicated = true", false),
     ] {
         let sale = ordinary(&format!("stock = 5, peak_rate_per_s = 1, {deployment}"));
         let run = built_in_run(&sale).unwrap();

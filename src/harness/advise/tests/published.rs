@@ -134,7 +134,6 @@ fn the_built_in_rates_give_the_advice_of_the_published_reports() {
         ("compare", ""),
         ("mysql", "database = 'mysql'"),
         ("replicated", "replicated = true"),
-        ("mysql-replicated", "database = 'mysql', replicated = true"),
     ] {
         let run = published(name);
         let built_in = built_in_run(&sale(deployment)).unwrap();

@@ -144,16 +144,18 @@ pub(super) fn first_chart(run: &Run, recommended: Option<&Row>) -> Option<Chart>
     } else {
         "throughput"
     };
+    let has_both = FIELDS.iter().all(|field| {
+        rows.iter()
+            .any(|row| row.is_batched() == (*field == Field::Batched))
+    });
+    let subject = if has_both {
+        text!("chart-strategies")
+    } else {
+        field_label(main_field(run))
+    };
     let mut explanation = vec![text!("chart-service")];
     explanation.extend(ordinary.map(|_| text!("chart-recommended")));
-    chart(
-        run,
-        &rows,
-        id,
-        text!("chart-strategies"),
-        Text::Sentences(explanation),
-    )?
-    .chart
+    chart(run, &rows, id, subject, Text::Sentences(explanation))?.chart
 }
 
 /// Charts the batched strategies alone, if the first chart has others too.

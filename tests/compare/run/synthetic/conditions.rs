@@ -165,11 +165,12 @@ fn the_model_counts_round_trips_and_labels_its_estimates() {
     );
     assert_eq!(rate("db-buckets")["basis"], "lower_bound");
 
-    // The buckets are the fastest at 5 ms, but that says nothing about 50 ms.
-    let far = advise(dir.path(), "rtt_ms = 50\nstock = 10").to_string();
-    assert_eq!(
-        far.matches("does not show that it is fast enough").count(),
-        3,
+    // The buckets are the fastest at 5 ms, and their round trips give an estimate for 50 ms.
+    let far = advise(dir.path(), "rtt_ms = 50\nstock = 10");
+    assert_eq!(far["answer"]["name"], "db-buckets");
+    assert_eq!(far["ranked"][0]["rate"]["basis"], "estimate");
+    assert!(
+        far["answer"]["assumed"].to_string().contains("50 ms"),
         "{far}"
     );
 }

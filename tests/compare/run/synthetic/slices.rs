@@ -114,6 +114,42 @@ fn slices_are_not_compared_with_a_baseline_of_sell_out_trials() {
 }
 
 #[test]
+fn other_clients_in_the_baseline_are_no_change_in_speed() {
+    let batched = |speed, clients: u16| {
+        let run = sliced_run(1, speed_of("redis-lua", speed));
+        let crowd = format!(r#""crowd":{clients},"#);
+        replace(
+            run.path(),
+            "",
+            &[
+                (r#""batch_max":1,"#, r#""batch_max":64,"#),
+                (r#""crowd":0,"#, &crowd),
+            ],
+        );
+        run
+    };
+    let slower = batched(0.5, 256);
+    for (clients, is_compared) in [(256, true), (64, false)] {
+        let baseline = batched(1.0, clients);
+        assert_eq!(changes(&slower, &baseline).is_empty(), !is_compared);
+
+        let [run, baseline] = [&slower, &baseline].map(|dir| dir.path().to_str().unwrap());
+        let limit = "redis-lua.selling_rate_per_s < 0.9 * baseline";
+        let finished = flashlock(&["report", run, "--against", baseline, "--fail-if", limit]);
+        assert_eq!(
+            finished.code == Some(0),
+            !is_compared,
+            "{}",
+            finished.output
+        );
+        assert_eq!(
+            finished.output.contains("skipped for redis-lua"),
+            !is_compared
+        );
+    }
+}
+
+#[test]
 fn a_truncated_slice_is_named() {
     let run = sliced_run(1, |_| 1.0);
     let file = "db-version-slice-3.jsonl";

@@ -83,9 +83,9 @@ pub(super) fn draw(bars: &[Bar], language: Language) -> Canvas {
 fn class(kind: BarKind) -> &'static str {
     match (kind.is_lock, kind.is_batched) {
         (false, false) => "bar",
-        (false, true) => "batched-bar",
+        (false, true) => "deep-bar",
         (true, false) => "lock",
-        (true, true) => "batched-lock",
+        (true, true) => "deep-lock",
     }
 }
 
