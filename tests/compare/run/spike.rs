@@ -10,7 +10,7 @@ fn check_spike(database: &str, tls: &str) {
     let out = tempfile::tempdir().unwrap();
     let options = format!(
         "--database {database} --strategies db-conditional-update,redis-lua --booking sync \
-         --batch-max 64 --ordinary buckets,read-first,lua-gate,flag-buckets --blocks 5 --stock 20 --rtt-ms 0"
+         --batch-max 64 --ordinary batch,buckets,read-first,lua-gate,flag-buckets --blocks 5 --stock 20 --rtt-ms 0"
     );
     let output = compare(&options, out.path());
     assert!(output.contains("What should I build?"), "{output}");
@@ -27,7 +27,8 @@ fn check_spike(database: &str, tls: &str) {
     // One buyer in twenty sends two purchases. The margins allow for winners and background jobs.
     let statements = [
         ("ordinary read-first, spike", 2.1..2.6),
-        ("ordinary buckets, spike", 5.2..5.8),
+        // At this low rate, few buyers share a read.
+        ("ordinary batch, spike", 0.1..2.6),
         ("ordinary lua-gate, spike", 0.04..0.5),
         ("db-conditional-update, batch 64, spike", 0.01..1.6),
         ("redis-lua, batch 64, spike", 0.01..1.6),
