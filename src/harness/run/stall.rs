@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::Row;
 use crate::domain::activity::LockTerms;
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::fault::catalogue::outage::IDLE_TRANSACTION_TIMEOUT;
+use crate::harness::bench::fault::catalogue::outage::{IDLE_TRANSACTION_TIMEOUT, ZOOKEEPER_TICK};
 use crate::harness::bench::plan::Product;
 
 /// The session timeout that the ZooKeeper lock requests. It replaces the lease.
@@ -39,8 +39,9 @@ impl Row {
             StrategyKind::DbForUpdate | StrategyKind::DbAdvisory | StrategyKind::DbBuckets => {
                 self.worst_stall()
             }
+            // The server ends a session only at the first tick after its timeout.
             StrategyKind::Zookeeper => Stall::Bounded {
-                seconds: ZOOKEEPER_SESSION_TIMEOUT_S,
+                seconds: ZOOKEEPER_SESSION_TIMEOUT_S + ZOOKEEPER_TICK.as_secs_f64(),
                 setting: "sessionTimeout",
             },
             StrategyKind::RedisSetNx

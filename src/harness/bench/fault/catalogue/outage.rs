@@ -34,7 +34,7 @@ pub(crate) fn names() -> impl Iterator<Item = String> {
 /// The idle transaction timeout that the service sets on each database connection.
 pub(crate) const IDLE_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(12);
 /// The `tickTime` of the configuration that ZooKeeper ships.
-const ZOOKEEPER_TICK: Duration = Duration::from_secs(2);
+pub(crate) const ZOOKEEPER_TICK: Duration = Duration::from_secs(2);
 /// The ticks after which followers abandon a silent leader.
 const ZOOKEEPER_SYNC_LIMIT: u32 = 5;
 /// The service's default. The activity requests no lease of its own.
