@@ -14,9 +14,9 @@ use crate::service::app::batch::{Batcher, QUEUE_MAX};
 use crate::service::app::lock;
 use crate::service::store::Ticket;
 
-/// A line stops growing once its wait reaches this share of the longest one. The rest is for the purchases that
-/// have joined by then.
-const TARGET_SHARE: f64 = 0.4;
+/// A line is full once its first waiter has used this share of the longest wait. The rest is for the purchases that
+/// have joined behind that one.
+const TARGET_SHARE: f64 = 1.0 / 3.0;
 /// With batching, one transaction inserts its orders while the other commits.
 const BATCHED_WORKERS: usize = 2;
 const UNBATCHED_WORKERS: usize = 16;
@@ -43,8 +43,8 @@ pub struct Entry<T> {
 struct Waiters {
     arrivals: BTreeSet<Arrival>,
     joined: u64,
-    /// The purchases that have been booked, and that no newcomer has replaced yet. One that expires is not
-    /// replaced, so a line that is too long shrinks.
+    /// The newcomers that a full line still takes. Each booking adds one and an expiry none, so a line that is too
+    /// long shrinks. The bookings before it became full count too, so a fast line becomes longer than a slow one.
     vacancies: usize,
 }
 
@@ -183,12 +183,16 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
             *waiters = Waiters::default();
             lock(&self.retries).begin_overload(Instant::now());
         }
-        let is_full = waiters.wait() >= self.wait_max.mul_f64(TARGET_SHARE);
-        if waiters.arrivals.len() >= QUEUE_MAX || (is_full && waiters.vacancies == 0) {
+        if waiters.arrivals.len() >= QUEUE_MAX {
             return None;
         }
+        waiters.vacancies = if waiters.wait() >= self.wait_max.mul_f64(TARGET_SHARE) {
+            waiters.vacancies.checked_sub(1)?
+        } else {
+            // Hours of short waits must not pay for a later spike.
+            waiters.vacancies.min(waiters.arrivals.len())
+        };
 
-        waiters.vacancies = waiters.vacancies.saturating_sub(1);
         waiters.joined += 1;
         let arrival = Arrival {
             at: arrived,

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -311,6 +312,45 @@ async fn a_lasting_overload_is_refused_on_arrival() {
             refused().count()
         );
     }
+}
+
+/// Refusals take the processor from the bookings, so a line must not begin them while its buyers would be served.
+#[tokio::test(start_paused = true)]
+async fn a_spike_that_fits_into_the_wait_is_not_refused() {
+    for mut rng in seeds(3) {
+        let setup = Setup::plain();
+        let per_s = 2.0 * setup.capacity();
+        let calls = load(&setup.start(), per_s, SECOND.mul_f64(4.5), &mut rng).await;
+        assert_eq!(with(&calls, Response::Refused).count(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_period_of_short_waits_does_not_admit_a_later_spike() {
+    let setup = Setup::plain();
+    let sales = setup.start();
+    let started = Instant::now();
+    let client = async |client: usize| {
+        for buyer in (client..3000).step_by(60) {
+            sales[0].buy(buyer).await;
+        }
+    };
+    let buy_later = async |number: u32| {
+        sleep(30 * SECOND + SECOND * number / 800).await;
+        let arrived = started.elapsed();
+        let response = sales[0].buy(10_000 + number as usize).await;
+        Call {
+            time: arrived..started.elapsed(),
+            response,
+        }
+    };
+    let (_, spike) = futures::join!(
+        join_all((0..60).map(client)),
+        join_all((0..3200).map(buy_later))
+    );
+    // About 1,500 arrive before the line is full, and it books a third of those.
+    let late = with(&spike, Response::Refused).filter(|it| it.wait() > SECOND);
+    assert!(late.count() < 1600);
 }
 
 #[tokio::test(start_paused = true)]
