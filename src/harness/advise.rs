@@ -29,7 +29,9 @@ use std::io;
 use serde::Serialize;
 use strum::IntoEnumIterator;
 
-pub(crate) use self::answer::{compare_command, if_across_zones, with_batched_statements};
+pub(crate) use self::answer::{
+    advised_sale, compare_command, if_across_zones, with_batched_statements,
+};
 pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Speed, flag_caveat};
 pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, mixed_map, most_named};
 pub(crate) use self::own_sale::plan_own_sale;
@@ -181,6 +183,10 @@ pub(crate) fn assumption(run: &Run, requirements: &SaleRequirements) -> Option<T
         _ if run.is_remote() => None,
         None => Some(text!("assumption-default")),
         Some(Transactions::Flashlock) => None,
+        Some(Transactions::Ordinary) if requirements.are_statements_batched => Some(text!(
+            "assumption-batched-statements",
+            count = u64::from(requirements.extra_statements)
+        )),
         Some(Transactions::Ordinary) => {
             let mut sentences = vec![text!(
                 "assumption-ordinary",

@@ -43,9 +43,16 @@ pub(crate) fn with_batched_statements(
     is_worth_it.then_some(rewritten)
 }
 
+/// Returns the sale that the advice leads with: the reader's own, or its form [with batched
+/// statements](with_batched_statements).
+pub(crate) fn advised_sale(run: &Run, requirements: &SaleRequirements) -> SaleRequirements {
+    with_batched_statements(run, requirements).unwrap_or_else(|| requirements.clone())
+}
+
 /// Warns a reader who gave no delay, and is judged on loopback, if the usual delay changes the answer.
 pub(crate) fn if_across_zones(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
-    let near = Ranking::new(run, requirements).answer()?;
+    let near_sale = advised_sale(run, requirements);
+    let near = Ranking::new(run, &near_sale).answer()?;
     if requirements.rtt_ms.is_some() || near.rtt_ms() > 0.0 || !run.has_single_nodes() {
         return None;
     }
@@ -53,12 +60,19 @@ pub(crate) fn if_across_zones(run: &Run, requirements: &SaleRequirements) -> Opt
         rtt_ms: Some(CROSS_ZONE_RTT_MS),
         ..requirements.clone()
     };
-    let far = Ranking::new(run, &delayed).answer()?;
-    if far.row.name != near.row.name {
+    let far_sale = advised_sale(run, &delayed);
+    let far = Ranking::new(run, &far_sale).answer()?;
+
+    let needs_rewrite = far_sale.are_statements_batched && !near_sale.are_statements_batched;
+    if far.row.name != near.row.name || needs_rewrite {
+        let mut row = far.row.label();
+        if needs_rewrite {
+            row = text!("advice-statements-per-batch", answer = row);
+        }
         return Some(text!(
             "advice-other-design-with-delay",
             ms = CROSS_ZONE_RTT_MS,
-            row = far.row.label()
+            row = row
         ));
     }
     let loses_its_tick = near.assess().fit == Fit::Holds && far.assess().fit != Fit::Holds;

@@ -9,9 +9,9 @@ use super::section::{
     servers_cell, setup, shortlist,
 };
 use crate::harness::advise::{
-    Basis, Candidate, Fit, Ranking, SaleRequirements, Speed, advise_on_sale, assumption,
-    best_first, compare_command, if_across_zones, if_sustained, missing_replication, released,
-    unmeasured, variations, with_batched_statements,
+    Basis, Candidate, Fit, Ranking, SaleRequirements, Speed, advise_on_sale, advised_sale,
+    assumption, best_first, compare_command, if_across_zones, if_sustained, missing_replication,
+    released, unmeasured, variations, with_batched_statements,
 };
 use crate::harness::bench::metrics::refusal;
 use crate::harness::bench::queueing::Waits;
@@ -101,7 +101,8 @@ fn explain(answer: Candidate) -> Conclusion {
 
 /// Names the design. If the reader's extra statements decide against `batch`, it also judges them as the guide
 /// writes them, and puts that first.
-fn conclusions(run: &Run, requirements: &SaleRequirements, ranking: &Ranking) -> Vec<Conclusion> {
+fn conclusions(run: &Run, requirements: &SaleRequirements) -> Vec<Conclusion> {
+    let ranking = &Ranking::new(run, requirements);
     let answer = if run.is_own_sale() {
         ranking.recommended()
     } else {
@@ -137,7 +138,9 @@ fn conclusions(run: &Run, requirements: &SaleRequirements, ranking: &Ranking) ->
 }
 
 fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
-    let ranking = Ranking::new(run, requirements);
+    // The table and its notes must agree with the first conclusion.
+    let advised = advised_sale(run, requirements);
+    let ranking = Ranking::new(run, &advised);
     let sale = demand_label(requirements.demand());
     let mut warnings = Vec::from_iter(if_across_zones(run, requirements));
     if *requirements == SaleRequirements::default() {
@@ -157,7 +160,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
             .as_ref()
             .and_then(if_sustained),
     );
-    warnings.extend(assumption(run, requirements));
+    warnings.extend(assumption(run, &advised));
     warnings.extend(unmeasured(run, requirements, ranking.condition));
     warnings.extend(missing_replication(run, requirements));
     warnings.extend(machine_limits(run));
@@ -166,7 +169,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
     }
 
     let mut notes = objections(run, &ranking);
-    let variations = variations(run, requirements);
+    let variations = variations(run, &advised);
     if !variations.is_empty() {
         notes.push(text!(
             "advice-alternatives",
@@ -183,7 +186,7 @@ fn summary(run: &Run, requirements: &SaleRequirements) -> Summary {
     Summary {
         alert: None,
         setup: Text::EMPTY,
-        conclusions: conclusions(run, requirements, &ranking),
+        conclusions: conclusions(run, requirements),
         warnings,
         tables: vec![table(&ranking)],
         lines_max: Summary::LINES_MAX,

@@ -448,6 +448,7 @@ reason-flag = For up to { $seconds } s after a cancellation, the flag can refuse
 advice-rate = Speed
 assumption-default = This assumes transactions like flashlock's, in as few requests as possible. For JDBC, MyBatis or GORM, add: transactions = "ordinary"
 assumption-ordinary = This assumes one statement per round trip: the update, two inserts and { $count } more per order (extra_statements), which update-last and batch run before they lock the stock.
+assumption-batched-statements = This assumes one statement per round trip: the update, two inserts and { $count } more (extra_statements), which batch runs once for all of its orders, and the other designs for each order.
 assumption-no-batch = This run did not measure the design batch, which usually holds larger sales.
 advice-objection = Ruled out: { $rows }. { $objections }
 advice-alternatives = First choice { $variations }.

@@ -448,6 +448,7 @@ reason-flag = 订单取消后最多 { $seconds } 秒内，该标记可能误拒�
 advice-rate = 速度
 assumption-default = 这里假设事务像 flashlock 那样使用最少的请求。若使用 JDBC、MyBatis 或 GORM，请添加：transactions = "ordinary"
 assumption-ordinary = 这里假设每次往返一条语句：一条更新、两条插入，每单另有 { $count } 条（extra_statements）；update-last 和 batch 在锁定库存之前执行它们。
+assumption-batched-statements = 这里假设每次往返一条语句：一条更新、两条插入，另有 { $count } 条（extra_statements）；batch 为整批订单各执行一次，其他方案为每个订单各执行一次。
 assumption-no-batch = 本次运行未测量 batch 方案，它通常能承载更大的活动。
 advice-objection = 已排除：{ $rows }。{ $objections }
 advice-alternatives = 要求变化时的首选方案：{ $variations }。
