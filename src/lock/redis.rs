@@ -1,5 +1,8 @@
 //! Locks on Redis 6.2 or later: a single server, Sentinel or Redis Cluster.
 //!
+//! A free lock is acquired with `SET key owner NX PX ttl`, and a watchdog renews it with `lua/renew.lua`. Under
+//! contention, `lua/lock.lua` queues the waiting processes. That script also releases the lock, if its caller still owns it.
+//!
 //! # Keys
 //!
 //! | Key | Contents | Lifetime |

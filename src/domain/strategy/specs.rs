@@ -47,8 +47,7 @@ impl StrategyKind {
             },
             Self::DbForUpdate => Spec {
                 method: "SELECT … FOR UPDATE, then check and write",
-                on_failure: "a paused holder blocks sales for 12 seconds (on MySQL, until it \
-                    disconnects)",
+                on_failure: "a paused holder blocks sales for 12 seconds",
                 use_case: "business rules that a single UPDATE cannot express",
                 ..DATABASE
             },

@@ -81,7 +81,7 @@ pub(super) fn guard_name(guard: Guard) -> &'static str {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Safety, and throughput with and without batching, on loopback and at 1 ms; takes 6 minutes
+    /// Safety, and throughput with and without batching, on loopback and at 1 ms; takes 7 to 9 minutes
     #[default]
     Quick,
     /// Adds latency, the whole flow and the optional designs; takes 13 minutes

@@ -58,7 +58,7 @@ struct Scan<'a> {
     index: Option<String>,
 }
 
-/// Lets long scans occupy an eighth of the pool.
+/// Lets long scans occupy an eighth of the pool, up to [`LONG_SCANS_MAX`] connections.
 pub(super) fn long_scan_permits(pool_size: u32) -> Semaphore {
     Semaphore::new((pool_size as usize / 8).clamp(1, LONG_SCANS_MAX))
 }

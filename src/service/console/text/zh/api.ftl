@@ -5,7 +5,7 @@
 api-method-db-conditional-update = 带条件的 UPDATE，仅在库存充足时扣减
 api-failure-db-conditional-update = 数据库不可用时停止销售
 api-method-db-for-update = SELECT … FOR UPDATE，然后检查并写入
-api-failure-db-for-update = 持锁进程暂停会使销售阻塞 12 秒（MySQL 上直到其断开连接）
+api-failure-db-for-update = 持锁进程暂停会使销售阻塞 12 秒
 api-method-db-version = 基于版本列的乐观锁
 api-failure-db-version = 数据库不可用时停止销售
 api-method-db-advisory = 咨询锁：pg_advisory_xact_lock 或 GET_LOCK
