@@ -9,6 +9,7 @@ RELEASED ?= a672d4f
 COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql
 REPLICATED_RUN ?= run/results/replicated
+REPLICATED_MYSQL_RUN ?= run/results/replicated-mysql
 MODEL_RUN ?= run/results/model
 SALE_RUN ?= run/results/sale
 BATCHED_SALE_RUN ?= run/results/batched-sale
@@ -17,7 +18,7 @@ INCIDENTS_RUN ?= run/results/incidents
 LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
-.PHONY: servers test-topologies release results results-compare results-mysql results-replicated results-model results-sale results-faults
+.PHONY: servers test-topologies release results results-compare results-mysql results-replicated results-replicated-mysql results-model results-sale results-faults
 .PHONY: demo browser test-browser test-quick test-install mysql dist test-dist
 
 help:
@@ -25,7 +26,7 @@ help:
 	@echo 'make compare   Install the servers that the run needs, build, and compare the strategies'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make dist      Build a tarball and a Debian package in target/dist'
-	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -model, -sale, -faults and the next two'
+	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -replicated-mysql, -model, -sale, -faults and the next two'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
@@ -87,6 +88,7 @@ results:
 	$(MAKE) results-compare
 	$(MAKE) results-mysql
 	$(MAKE) results-replicated
+	$(MAKE) results-replicated-mysql
 	$(MAKE) results-model
 	$(MAKE) results-sale
 	$(MAKE) results-faults
@@ -113,6 +115,12 @@ results-mysql: mysql release
 
 results-replicated: release
 	$(call publish,replicated,$(REPLICATED_RUN),compare --replicated)
+
+# Most readers of `advise` have this deployment, so it measures every design that could hold their sale.
+CANDIDATES := update-first,update-last,read-first,batch,buckets,read-buckets,flag-buckets,lua-gate,lua-buckets
+REPLICATED_MYSQL_OPTIONS := --replicated --database mysql --ordinary $(CANDIDATES)
+results-replicated-mysql: mysql release
+	$(call publish,replicated-mysql,$(REPLICATED_MYSQL_RUN),compare $(REPLICATED_MYSQL_OPTIONS))
 
 MODEL_OPTIONS := --vary rtt_ms=1,2,3,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
 results-model: release
