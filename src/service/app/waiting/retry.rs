@@ -13,7 +13,7 @@ const RETRY_SOON: Duration = Duration::from_secs(5);
 /// Refused buyers are asked back at this multiple of the rate, because some never return.
 const OVERBOOKING: f64 = 2.0;
 /// A retry is delayed by at most this multiple of the time that the overload has lasted.
-const EXTRAPOLATION_MAX: u32 = 2;
+const EXTRAPOLATION_MAX: u32 = 3;
 
 /// Asks the refused buyers of one line back in turn.
 #[derive(Debug, Default)]
@@ -145,9 +145,9 @@ mod tests {
             now += Duration::from_millis(10);
         }
         let in_turn = delays_s(&mut schedule, now, Duration::MAX);
-        assert_eq!([0, 200, 600, 4999].map(|n| in_turn[n]), [0, 1, 3, 4]);
-        let at_the_sell_out = delays_s(&mut schedule, now, Duration::from_secs(1));
-        assert_eq!([0, 4999].map(|n| at_the_sell_out[n]), [1, 2]);
+        assert_eq!([0, 200, 1000, 4999].map(|n| in_turn[n]), [0, 1, 5, 6]);
+        let at_the_sell_out = delays_s(&mut schedule, now, Duration::from_secs(3));
+        assert_eq!([0, 4999].map(|n| at_the_sell_out[n]), [3, 4]);
 
         now += RETRY_MAX;
         assert_eq!(delays_s(&mut schedule, now, Duration::MAX)[4999], 5);
