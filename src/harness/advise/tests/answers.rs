@@ -109,7 +109,7 @@ fn an_easy_sale_is_ticked_on_any_deployment_and_says_what_was_assumed() {
         ("database = 'mariadb', rtt_ms = 1", true),
         ("database = 'mysql', rtt_ms = 6", true),
         ("database = 'mariadb', replicated = true, rtt_ms = 30", true),
-        ("database = 'mysql', replicated = true", true),
+        ("database = 'mysql', replicated = true", false),
         ("database = 'postgres', replicated = true", false),
     ] {
         let sale = ordinary(&format!("stock = 5, peak_rate_per_s = 1, {deployment}"));

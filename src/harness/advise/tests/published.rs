@@ -7,7 +7,13 @@ use rand::seq::IndexedRandom;
 use super::*;
 use crate::harness::run::THROUGHPUT;
 
-const COMPARISONS: [&str; 4] = ["compare", "mysql", "replicated", "model"];
+const COMPARISONS: [&str; 5] = [
+    "compare",
+    "mysql",
+    "replicated",
+    "replicated-mysql",
+    "model",
+];
 const CASES: usize = 12;
 
 fn published(name: &str) -> Run {
@@ -134,6 +140,7 @@ fn the_built_in_rates_give_the_advice_of_the_published_reports() {
         ("compare", ""),
         ("mysql", "database = 'mysql'"),
         ("replicated", "replicated = true"),
+        ("replicated-mysql", "database = 'mysql', replicated = true"),
     ] {
         let run = published(name);
         let built_in = built_in_run(&sale(deployment)).unwrap();
