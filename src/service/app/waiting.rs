@@ -7,7 +7,7 @@
 //! 3. The lines take turns at the pool (`store/places.rs`), and a batch is formed only at its turn.
 //! 4. Each purchase leaves at its own deadline, even from a batch, unless its transaction has begun (`store/deadline.rs`).
 //!
-//! No rule predicts a rate. `simulation.rs` runs all of them together in virtual time, so they read Tokio's clock.
+//! None of them predicts a rate. `simulation.rs` runs all of them together in virtual time, so they read Tokio's clock.
 
 pub(super) mod caller;
 pub(super) mod line;

@@ -75,7 +75,11 @@ impl OpenSale {
     ) -> Result<Permits, Refusal> {
         let mut permits = Permits::default();
         if self.activity.limits {
-            let room = self.limits.enter(|| self.line(&order).patience()).await;
+            let patience = || {
+                let sells_out_in = self.precheck.last_read().sells_out_in(&order, 0.0);
+                self.line(&order).patience(sells_out_in)
+            };
+            let room = self.limits.enter(patience).await;
             permits.room = Some(room.ok_or_else(|| Refusal::Limited {
                 limit: "activity",
                 quota: self.limits.quota(),

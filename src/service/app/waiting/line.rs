@@ -165,9 +165,9 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
     }
 
     /// Returns how long a purchase beyond its sale's concurrency limit should wait for room: as long as the shortest
-    /// `Retry-After`, unless the wait in this line shows that a retry would be no slower.
-    pub fn patience(&self) -> Option<Duration> {
-        (lock(&self.waiters).wait() < RETRY_MIN).then_some(RETRY_MIN)
+    /// `Retry-After`, if the wait in this line or the time until the sell-out is shorter than that.
+    pub fn patience(&self, sells_out_in: Duration) -> Option<Duration> {
+        (lock(&self.waiters).wait().min(sells_out_in) < RETRY_MIN).then_some(RETRY_MIN)
     }
 
     /// Schedules the retry of a refused purchase, and returns the seconds until then. `outlook` receives this

@@ -371,6 +371,19 @@ async fn beyond_the_limit_of_a_slow_sale_nobody_waits_for_room() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn just_before_the_sell_out_nobody_is_sent_away_for_lack_of_room() {
+    for mut rng in seeds(3) {
+        let sales = Setup {
+            stock: 110,
+            ..Setup::plain()
+        }
+        .start();
+        let calls = load(&sales, 280.0, SECOND.mul_f64(1.7), &mut rng).await;
+        assert_eq!(with(&calls, Response::Refused).count(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn clients_whose_wait_fits_are_served_in_order_and_never_refused() {
     let sales = Setup::plain().start();
     let client = async |sale: Arc<Sale>, client: usize| {

@@ -231,6 +231,11 @@ impl Sale {
         lock(&self.rows.buyers).len()
     }
 
+    fn sells_out_in(&self) -> Duration {
+        let setup = &self.database.setup;
+        SECOND.mul_f64((setup.stock - self.sold()) as f64 / setup.capacity())
+    }
+
     pub async fn buy(&self, buyer: usize) -> Response {
         match self.try_to_buy(buyer).await {
             Ok(Some(())) => Response::Booked,
@@ -253,7 +258,7 @@ impl Sale {
         }
         let room = self
             .limits
-            .enter(|| self.line.patience())
+            .enter(|| self.line.patience(self.sells_out_in()))
             .map(|it| it.ok_or(Refusal::Busy));
         let _room = caller.wait_for(pin!(room)).await?;
         let _place = Arc::clone(&self.line).reach_front(caller.arrived).await?;
