@@ -126,12 +126,26 @@ fn the_comparisons_of_2ae70dc_give_the_recorded_maps_and_outages() {
         ("run", "report.json"),
         ("replicated", "replicated-report.json"),
     ] {
-        assert_includes(&workspace.report(run, 0), &RELEASE_2AE70DC.json(file), run);
+        let mut recorded: Value = RELEASE_2AE70DC.json(file);
+        add_zookeepers_tick(&mut recorded);
+        assert_includes(&workspace.report(run, 0), &recorded, run);
     }
     assert_recorded_violations(RELEASE_2AE70DC, &workspace);
 
     let page = crate::docs::read(workspace.0.path().join("replicated/report.md"));
     assert!(page.contains("ZooKeeper has tickTime 0.5 s"), "{page}");
+}
+
+/// Corrects a released report, whose bound on ZooKeeper's stall was the session timeout alone.
+fn add_zookeepers_tick(report: &mut Value) {
+    if *report == json!({"kind": "bounded", "seconds": 4, "setting": "sessionTimeout"}) {
+        report["seconds"] = json!(6);
+    }
+    match report {
+        Value::Array(items) => items.iter_mut().for_each(add_zookeepers_tick),
+        Value::Object(fields) => fields.values_mut().for_each(add_zookeepers_tick),
+        _ => {}
+    }
 }
 
 #[test]
