@@ -173,16 +173,20 @@ peers:
 	if examples/adapters/build.sh redisson; then $(BUILD_REDISSON_WORKER); else [ $$? = 3 ]; fi
 	! command -v go || go -C examples/adapters/go build -o $(CURDIR)/target/peers/redsync-worker $(GO_WORKER)
 
-LINTED := check build check-library test test-units test-quick test-browser test-topologies soak
+LINTED := check build build-tests check-library test test-units test-quick test-browser test-topologies soak
 $(LINTED): export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/.ci/rustc
 $(LINTED): export CLIPPY_ARGS := -Dwarnings
 
-.PHONY: build check-library
+.PHONY: build build-tests check-library
 check: build check-library
 
 build:
 	$(CARGO) fmt --check
 	$(CARGO) build --all-targets --locked
+
+build-tests:
+	$(CARGO) fmt --check
+	$(CARGO) build --test all --locked
 
 check-library:
 	RUSTDOC=$(CURDIR)/.ci/rustdoc $(CARGO) test --doc --locked
@@ -201,11 +205,13 @@ test:
 	@mkdir -p target && : >target/test-phases.txt && .ci/phase build
 	@# The servers and the browser are installed, and the linters run, while the compiler runs.
 	{ $(MAKE) test-deps && $(MAKE) browser openapi-linters shop-drivers $(LINTERS) test-installer test-batcher; } & \
-		others=$$!; $(MAKE) build; built=$$?; wait $$others && exit $$built
+		others=$$!; $(MAKE) build-tests; built=$$?; wait $$others && exit $$built
 	@.ci/phase concurrent-tests
-	nice $(MAKE) check-library & library=$$!; $(TESTS) --test all -- --skip ::alone:: && wait $$library
+	$(TESTS) --test all -- --skip ::alone::
 	@.ci/phase tests-alone
-	$(TESTS) --test all -- --test-threads 1 ::alone::
+	@# These tests leave a core idle, on which the unit tests, the benchmarks and the documentation are compiled.
+	CARGO_BUILD_JOBS=1 chrt --idle 0 $(MAKE) check & checks=$$!; \
+		$(TESTS) --test all -- --test-threads 1 ::alone:: && wait $$checks
 	@.ci/phase units-and-browser
 	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
 	@.ci/phase
