@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use jiff::Timestamp;
 use serde::Deserialize;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
@@ -99,11 +100,12 @@ pub(super) async fn buy(app: &App, order: NewOrder) -> Result<Response, Refusal>
     let id = order.id;
     let location = || [(header::LOCATION, format!("/v1/orders/{id}"))];
     let order = Arc::new(order);
+    let arrived = Instant::now();
     let mut outcome = app
         .purchase_shared(Arc::clone(&order), peer::disconnect)
         .await;
     if let Err(refusal) = &mut outcome
-        && let Some(retry_s) = app.retry_after_s(&order, refusal)
+        && let Some(retry_s) = app.retry_after_s(&order, arrived, refusal)
     {
         // The other released variants cannot carry the time.
         if let Refusal::Limited { wait_s, .. } = refusal {

@@ -39,11 +39,16 @@ impl Permits {
 impl App {
     /// Returns the seconds after which a refused purchase should be retried, if it should. They end
     /// before the sale does, unless less than a second is left.
-    pub(crate) fn retry_after_s(&self, order: &NewOrder, refusal: &Refusal) -> Option<u64> {
+    pub(crate) fn retry_after_s(
+        &self,
+        order: &NewOrder,
+        arrived: Instant,
+        refusal: &Refusal,
+    ) -> Option<u64> {
         let usual_s = refusal.retry_s()?.unsigned_abs();
         let sale = self.cached_sale(order.id.activity)?;
         let wait_s = match refusal {
-            Refusal::Busy => sale.schedule_retry(order),
+            Refusal::Busy => sale.schedule_retry(order, arrived),
             _ => usual_s,
         };
         let remaining = sale.closes_in();
@@ -59,12 +64,13 @@ impl App {
 impl OpenSale {
     /// Schedules the retry of a purchase that was refused for overload, and returns the seconds
     /// until then.
-    pub(super) fn schedule_retry(&self, order: &NewOrder) -> u64 {
+    pub(super) fn schedule_retry(&self, order: &NewOrder, arrived: Instant) -> u64 {
         let outlook = |rate_per_s| Outlook {
             sells_out_in: self.precheck.last_read().sells_out_in(order, rate_per_s),
             closes_in: self.closes_in(),
         };
-        self.line(order).schedule_retry(outlook, rand::random())
+        self.line(order)
+            .schedule_retry(arrived, outlook, rand::random())
     }
 
     /// Applies the concurrency limit, and waits for the front of the line. Cancel safe.
@@ -83,7 +89,7 @@ impl OpenSale {
             permits.room = Some(room.ok_or_else(|| Refusal::Limited {
                 limit: "activity",
                 quota: self.limits.quota(),
-                wait_s: self.schedule_retry(&order),
+                wait_s: self.schedule_retry(&order, arrived),
             })?);
         }
         // With async booking, the purchase waits in Redis instead.

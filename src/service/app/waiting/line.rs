@@ -16,7 +16,9 @@ use crate::service::store::Ticket;
 
 /// A line is full once its first waiter has used this share of the longest wait. The rest is for the purchases that
 /// have joined behind that one.
-const TARGET_SHARE: f64 = 1.0 / 3.0;
+const FULL_SHARE: f64 = 1.0 / 3.0;
+/// In a lasting overload, the wait settles at this share of the longest one.
+const TARGET_SHARE: f64 = 2.0 / 3.0;
 /// With batching, one transaction inserts its orders while the other commits.
 const BATCHED_WORKERS: usize = 2;
 const UNBATCHED_WORKERS: usize = 16;
@@ -43,9 +45,9 @@ pub struct Entry<T> {
 struct Waiters {
     arrivals: BTreeSet<Arrival>,
     joined: u64,
-    /// The newcomers that a full line still takes. Each booking adds one and an expiry none, so a line that is too
-    /// long shrinks. The bookings before it became full count too, so a fast line becomes longer than a slow one.
-    vacancies: usize,
+    /// The newcomers that a full line still takes. Each booking adds the ratio of the target to the measured wait, so
+    /// the line grows or shrinks towards the target. The bookings before it became full count too.
+    vacancies: f64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -157,7 +159,8 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
         let now = Instant::now();
         if booked.is_some() {
             lock(&self.retries).record_booking(now);
-            lock(&self.waiters).vacancies += 1;
+            let mut waiters = lock(&self.waiters);
+            waiters.vacancies += TARGET_SHARE / self.used_share(&waiters).max(FULL_SHARE);
         } else if now >= deadline && ticket.withdraw() {
             return Err(Refusal::Busy);
         }
@@ -172,9 +175,23 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
 
     /// Schedules the retry of a refused purchase, and returns the seconds until then. `outlook` receives this
     /// line's bookings per second, and `jitter` is a random number from 0 to 1.
-    pub fn schedule_retry(&self, outlook: impl FnOnce(f64) -> Outlook, jitter: f64) -> u64 {
-        let delay = lock(&self.retries).schedule(Instant::now(), outlook, jitter);
+    ///
+    /// The delay counts from when the purchase `arrived`. Otherwise, one that expired in line would return after
+    /// all the later ones that were refused at once.
+    pub fn schedule_retry(
+        &self,
+        arrived: Instant,
+        outlook: impl FnOnce(f64) -> Outlook,
+        jitter: f64,
+    ) -> u64 {
+        let now = Instant::now();
+        let delay = arrived + lock(&self.retries).schedule(now, outlook, jitter) - now;
         (delay.as_secs_f64().ceil() as u64).max(1)
+    }
+
+    /// Returns the share of the longest wait that the first waiter has used.
+    fn used_share(&self, waiters: &Waiters) -> f64 {
+        waiters.wait().div_duration_f64(self.wait_max)
     }
 
     fn join(&self, arrived: Instant) -> Option<Waiter<'_, T, R>> {
@@ -186,12 +203,14 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
         if waiters.arrivals.len() >= QUEUE_MAX {
             return None;
         }
-        waiters.vacancies = if waiters.wait() >= self.wait_max.mul_f64(TARGET_SHARE) {
-            waiters.vacancies.checked_sub(1)?
-        } else {
+        if self.used_share(&waiters) < FULL_SHARE {
             // Hours of short waits must not pay for a later spike.
-            waiters.vacancies.min(waiters.arrivals.len())
-        };
+            waiters.vacancies = waiters.vacancies.min(waiters.arrivals.len() as f64);
+        } else if waiters.vacancies >= 1.0 {
+            waiters.vacancies -= 1.0;
+        } else {
+            return None;
+        }
 
         waiters.joined += 1;
         let arrival = Arrival {

@@ -326,6 +326,42 @@ async fn a_spike_that_fits_into_the_wait_is_not_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn in_a_lasting_overload_the_wait_settles_at_two_thirds_of_the_longest() {
+    for (factor, mut rng) in [1.5, 3.0, 10.0].into_iter().zip(seeds(3)) {
+        let setup = Setup::plain();
+        let per_s = factor * setup.capacity();
+        let calls = load(&setup.start(), per_s, 40 * SECOND, &mut rng).await;
+        let late = with(&calls, Response::Booked).filter(|it| it.time.start > 20 * SECOND);
+        let waits_s = Vec::from_iter(late.map(|it| it.wait().as_secs_f64()));
+        let mean_s = waits_s.iter().sum::<f64>() / waits_s.len() as f64;
+        // The 32 purchases at the front add 0.4 s.
+        assert!((3.5..4.0).contains(&mean_s), "{factor}: {mean_s}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_buyer_who_waited_in_line_is_asked_back_that_much_sooner() {
+    let sales = Setup::plain().start();
+    let arrived = Instant::now();
+    let mut rng = StdRng::seed_from_u64(0);
+    let retries_s = async {
+        sleep(5 * SECOND).await;
+        let outlook = |_| Outlook {
+            sells_out_in: 8 * SECOND,
+            closes_in: Duration::MAX,
+        };
+        let retry_s = |arrived| sales[0].line.schedule_retry(arrived, outlook, 0.0);
+        // These buyers' turns extend beyond the sell-out.
+        for _ in 0..2000 {
+            retry_s(Instant::now());
+        }
+        [arrived, Instant::now()].map(retry_s)
+    };
+    let (_, retries_s) = futures::join!(load(&sales, 400.0, 6 * SECOND, &mut rng), retries_s);
+    assert_eq!(retries_s, [3, 8]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_long_period_of_short_waits_does_not_admit_a_later_spike() {
     let setup = Setup::plain();
     let sales = setup.start();
@@ -424,16 +460,16 @@ async fn obedient_buyers_get_the_units_that_there_was_time_to_sell() {
             let mut rng = StdRng::from_rng(&mut rng);
             buyers.spawn(async move {
                 sleep(arrivals.mul_f64(rng.random())).await;
+                let mut arrived = Instant::now();
                 while sale.buy(buyer).await == Response::Refused {
                     let outlook = |rate_per_s| Outlook {
                         sells_out_in: SECOND
                             .mul_f64((setup.stock - sale.sold()) as f64 / rate_per_s),
                         closes_in: closes_at - Instant::now(),
                     };
-                    sleep(Duration::from_secs(
-                        sale.line.schedule_retry(outlook, rng.random()),
-                    ))
-                    .await;
+                    let retry_s = sale.line.schedule_retry(arrived, outlook, rng.random());
+                    sleep(Duration::from_secs(retry_s)).await;
+                    arrived = Instant::now();
                 }
             });
         }
