@@ -221,7 +221,7 @@ fn a_load_beyond_this_machine_rules_nothing_out() {
 fn standard_run(binary: &str, extra_options: &str) -> TempDir {
     let out = tempfile::tempdir().unwrap();
     let options = "compare --profile standard --strategies db-conditional-update,db-version \
-        --batch-max 64 --blocks 5 --stock 50";
+        --batch-max 1,64 --blocks 5 --stock 50";
     let mut command = Command::new(binary);
     command
         .args(options.split_whitespace())
@@ -253,6 +253,13 @@ mod alone {
             let Finished { code, output } = against_baseline(&run, limit);
             assert_eq!(code, Some(4), "{limit}: {output}");
         }
+        // The last release gave batched strategies fewer clients.
+        let Finished { output, .. } = against_baseline(&run, throughput);
+        assert!(
+            output.contains("db-version has ")
+                && output.contains("skipped for db-version, batch 64"),
+            "{output}"
+        );
 
         let run = standard_run(BINARY, "--capacity-blocks 0 --rtt-ms 0");
         let Finished { code, output } = against_baseline(&run, capacity);
