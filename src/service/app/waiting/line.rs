@@ -176,8 +176,8 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
     /// Schedules the retry of a refused purchase, and returns the seconds until then. `outlook` receives this
     /// line's bookings per second, and `jitter` is a random number from 0 to 1.
     ///
-    /// The delay counts from when the purchase `arrived`. Otherwise, one that expired in line would return after
-    /// all the later ones that were refused at once.
+    /// The wait for the sell-out counts from when the purchase `arrived`, or those that expired in line would be the
+    /// last to hear of it. Their turns count from now, so that they do not all return together.
     pub fn schedule_retry(
         &self,
         arrived: Instant,
@@ -185,7 +185,12 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
         jitter: f64,
     ) -> u64 {
         let now = Instant::now();
-        let delay = arrived + lock(&self.retries).schedule(now, outlook, jitter) - now;
+        let since_arrival = |rate_per_s| {
+            let mut outlook = outlook(rate_per_s);
+            outlook.sells_out_in = outlook.sells_out_in.saturating_sub(now - arrived);
+            outlook
+        };
+        let delay = lock(&self.retries).schedule(now, since_arrival, jitter);
         (delay.as_secs_f64().ceil() as u64).max(1)
     }
 
