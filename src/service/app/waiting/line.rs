@@ -177,7 +177,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
     /// line's bookings per second, and `jitter` is a random number from 0 to 1.
     ///
     /// The wait for the sell-out counts from when the purchase `arrived`, or those that expired in line would be the
-    /// last to hear of it. Their turns count from now, so that they do not all return together.
+    /// last to receive `sold-out`. Their turns count from now, so that they do not all return together.
     pub fn schedule_retry(
         &self,
         arrived: Instant,
