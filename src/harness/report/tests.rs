@@ -91,3 +91,12 @@ fn the_json_and_the_first_chart_have_the_design_that_the_summary_recommends() {
     );
     assert_eq!(kinds("etcd + fence"), [(true, false), (true, true)]);
 }
+
+#[test]
+fn the_rates_under_a_fixed_delay_are_not_labelled_as_loopback() {
+    let mut run = load_run_or_report("docs/results/replicated".as_ref()).unwrap();
+    for (rtt_ms, label) in [(1.0, "1 ms"), (0.25, "0.25 ms"), (0.0, "loopback")] {
+        run.plan["rtt_ms"] = rtt_ms.into();
+        assert_eq!(run.headline_condition().label(&run).to_string(), label);
+    }
+}

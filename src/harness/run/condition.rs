@@ -32,13 +32,12 @@ impl Condition {
         self.value_of(Parameter::RttMs)
     }
 
-    /// Names the condition among those of its run. Only a run that adds a delay shows its base
-    /// beside other conditions.
-    pub(crate) fn label(self) -> Text {
-        match self.0 {
-            None | Some((Parameter::RttMs, 0.0)) => text!("condition-loopback"),
-            Some((Parameter::RttMs, ms)) => format!("{ms} ms").into(),
-            Some((parameter, value)) => format!("{parameter}={value}").into(),
+    /// Names the condition among those of `run`. The base is named after the run's fixed delay.
+    pub(crate) fn label(self, run: &Run) -> Text {
+        match self.0.unwrap_or((Parameter::RttMs, run.added_rtt_ms(self))) {
+            (Parameter::RttMs, 0.0) => text!("condition-loopback"),
+            (Parameter::RttMs, ms) => format!("{ms} ms").into(),
+            (parameter, value) => format!("{parameter}={value}").into(),
         }
     }
 }

@@ -140,7 +140,7 @@ fn other_condition(run: &Run) -> Option<Text> {
     run.faults
         .iter()
         .any(differs)
-        .then(|| text!("decision-other-condition", condition = condition.label()))
+        .then(|| text!("decision-other-condition", condition = condition.label(run)))
 }
 
 /// Lists what follows from each strategy's design, and is not measured.

@@ -48,7 +48,7 @@ pub(super) fn saturation(run: &Run) -> Option<Section> {
     let headings = conditions
         .iter()
         .map(|condition| match run.varied_parameter() {
-            Some(_) => condition.label(),
+            Some(_) => condition.label(run),
             None => text!("decision-throughput"),
         });
     (!rows.is_empty()).then(|| {

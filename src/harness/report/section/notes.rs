@@ -140,7 +140,7 @@ fn precision(run: &Run) -> Option<Text> {
         return Some(match run.varied_parameter() {
             Some(_) => text!(
                 "summary-at",
-                condition = condition.label(),
+                condition = condition.label(run),
                 statement = note
             ),
             None => note,

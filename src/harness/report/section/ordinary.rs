@@ -36,7 +36,7 @@ pub(super) fn table(run: &Run) -> Table {
 pub(super) fn section(run: &Run) -> Option<Section> {
     run.ordinary().next()?;
     let conditions = run.measured_conditions();
-    let mut headings: Vec<_> = conditions.iter().map(|it| it.label()).collect();
+    let mut headings: Vec<_> = conditions.iter().map(|it| it.label(run)).collect();
     headings.push(text!("round-trips-heading"));
 
     let rows = run.ordinary().map(|row| {

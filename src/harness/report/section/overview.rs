@@ -99,7 +99,7 @@ fn sweep_table(run: &Run, entries: &[Entry]) -> Table {
     let columns = FIELDS.map(|field| [(field, first), (field, last)]).concat();
     let headings = columns
         .iter()
-        .map(|(field, condition)| Text::list([field_label(*field), condition.label()]));
+        .map(|(field, condition)| Text::list([field_label(*field), condition.label(run)]));
     let rows = entries
         .iter()
         .filter(|entry| !entry.rows[0].is_control())

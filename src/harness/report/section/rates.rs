@@ -11,7 +11,7 @@ use crate::harness::text::{Text, text};
 /// Adds the summary's condition to the title of a table, if the run is a sweep.
 pub(super) fn titled(run: &Run, title: Text) -> Text {
     if run.plan["vary"].is_object() {
-        Text::list([title, run.headline_condition().label()])
+        Text::list([title, run.headline_condition().label(run)])
     } else {
         title
     }
@@ -60,7 +60,7 @@ pub(super) fn round_trips_cell(run: &Run, row: &Row) -> Cell {
 pub(super) fn chart_title(run: &Run, subject: Text) -> Text {
     let condition = run.headline_condition();
     let mut subject = vec![subject];
-    subject.extend((condition != Condition::BASE).then(|| condition.label()));
+    subject.extend((condition != Condition::BASE).then(|| condition.label(run)));
     text!("summary-chart", subject = Text::List(subject))
 }
 

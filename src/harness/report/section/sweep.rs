@@ -76,13 +76,13 @@ pub(super) fn section(run: &Run) -> Option<Section> {
 fn table(run: &Run, configurations: &[&Row], conditions: &[Condition]) -> Table {
     let mut headings: Vec<_> = conditions
         .iter()
-        .map(|condition| condition.label())
+        .map(|condition| condition.label(run))
         .collect();
     headings.push(text!("round-trips-heading"));
     headings.extend(
         conditions
             .iter()
-            .map(|it| text!("network-error", condition = it.label())),
+            .map(|it| text!("network-error", condition = it.label(run))),
     );
 
     let rows = configurations.iter().map(|&row| {
