@@ -83,17 +83,18 @@ dist: release
 compare faults demo lab: %: servers-for-% release
 	./target/release/flashlock $@ $(ARGS)
 
-# The parts run one after another even with -j, because each needs the whole machine.
-results:
-	$(MAKE) results-compare
-	$(MAKE) results-mysql
-	$(MAKE) results-replicated
-	$(MAKE) results-replicated-mysql
-	$(MAKE) results-model
-	$(MAKE) results-sale
-	$(MAKE) results-faults
-	$(MAKE) results-incidents
-	$(MAKE) results-libraries
+# The parts run one after another even with -j, because each needs the whole machine. Each rewrites the
+# built-in rates, so without -o the next would compile the binary again.
+results: release
+	$(MAKE) -o release results-compare
+	$(MAKE) -o release results-mysql
+	$(MAKE) -o release results-replicated
+	$(MAKE) -o release results-replicated-mysql
+	$(MAKE) -o release results-model
+	$(MAKE) -o release results-sale
+	$(MAKE) -o release results-faults
+	$(MAKE) -o release results-incidents
+	$(MAKE) -o release results-libraries
 
 # Usage: $(call publish,NAME,RUN,COMMAND). A run replaces the previous one only in the default directory.
 define publish
