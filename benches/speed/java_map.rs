@@ -1,4 +1,5 @@
-//! Runs each named cell of a comparison's map once on the Java reference shop, with that cell's design.
+//! Runs each named or borderline cell of a comparison's map once on the Java reference shop, with
+//! that cell's design. The borderline cells show whether the model needs its margin.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +12,7 @@ use super::{Outcome, Row};
 
 /// The time within which the map promises 99% of the answers.
 const LIMIT_MS: f64 = 1000.0;
-/// The target for the ratio of the shop's p99 to that limit.
+/// The target for the ratio of the shop's p99 to that limit. A borderline cell has none.
 const RATIO_MAX: f64 = 2.0;
 /// A larger sale would mostly test the load generator.
 const BUYERS_PER_S_MAX: f64 = 10_000.0;
@@ -26,7 +27,21 @@ struct Cell {
     units: f64,
     buyers_per_s: f64,
     name: String,
-    holds: Option<bool>,
+    assessment: Assessment,
+}
+
+#[derive(Deserialize)]
+struct Assessment {
+    fit: Fit,
+}
+
+#[derive(Deserialize, PartialEq)]
+#[serde(rename_all = "lowercase")]
+enum Fit {
+    Holds,
+    Marginal,
+    #[serde(other)]
+    Other,
 }
 
 impl Cell {
@@ -39,7 +54,7 @@ pub async fn check(report: Option<&Path>) -> Outcome<Vec<Row>> {
     let report =
         report.ok_or("java-map needs --report, from flashlock compare --database mysql")?;
     let mut cells = serde_json::from_slice::<Report>(&std::fs::read(report)?)?.ordinary_map;
-    cells.retain(|cell| cell.holds == Some(true) && cell.buyers_per_s <= BUYERS_PER_S_MAX);
+    cells.retain(|cell| cell.assessment.fit != Fit::Other && cell.buyers_per_s <= BUYERS_PER_S_MAX);
     cells.sort_by(|a, b| a.buyers_per_s.total_cmp(&b.buyers_per_s));
     if cells.is_empty() {
         return Err("the report's map names no ordinary transaction".into());
@@ -62,10 +77,14 @@ pub async fn check(report: Option<&Path>) -> Outcome<Vec<Row>> {
             cell.buyers_per_s,
             sale.gave_up
         );
+        let ratio_max = match cell.assessment.fit {
+            Fit::Holds => RATIO_MAX,
+            Fit::Marginal | Fit::Other => f64::INFINITY,
+        };
         rows.push(Row::at_most(
             name,
             vec![sale.longer_p99_ms() / LIMIT_MS],
-            RATIO_MAX,
+            ratio_max,
         ));
     }
     Ok(rows)
