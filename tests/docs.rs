@@ -256,3 +256,48 @@ fn the_guide_quotes_the_spring_shop() {
         assert!(readme.contains(&url_parameters(driver)), "{driver}");
     }
 }
+
+/// Returns the cells of each row in the tables of a page.
+fn table_rows(page: &str) -> Vec<Vec<&str>> {
+    page.lines()
+        .filter_map(|line| line.strip_prefix('|'))
+        .map(|row| row.split('|').map(str::trim).collect())
+        .collect()
+}
+
+/// Returns the numbers in table cells as they are printed, apart from percentages.
+fn numbers<'a>(cells: &[&'a str]) -> Vec<&'a str> {
+    cells
+        .iter()
+        .flat_map(|cell| cell.split([' ', '\\']))
+        .filter(|word| word.ends_with(|last: char| last.is_ascii_digit()))
+        .collect()
+}
+
+#[test]
+fn the_readmes_have_the_rates_and_outages_of_the_published_run() {
+    let report = read("docs/results/replicated/report.md");
+    let (summary, _) = report.split_once("\n## Safety").unwrap();
+    let (rates, outages) = summary.split_once("\n## How long").unwrap();
+    let rates = table_rows(rates);
+    let outages = table_rows(outages);
+
+    for path in ["README.md", "README.zh.md"] {
+        let readme = read(path);
+        let rows = table_rows(&readme);
+        for strategy in StrategyKind::iter().filter(|it| *it != StrategyKind::NoLock) {
+            let name = <&str>::from(strategy);
+            let label = format!("`{name}`");
+            let row = rows.iter().find(|row| row[0].ends_with(&label)).unwrap();
+
+            let measured = rates.iter().find(|row| row[0] == name).unwrap();
+            let expected = numbers(&measured[1..3]);
+            assert_eq!(expected.len(), 2, "{name}");
+            assert_eq!(numbers(&row[2..3]), expected, "{path}: {name}");
+
+            let measured = outages.iter().find(|row| row[0] == name);
+            let expected = measured.map(|row| numbers(&row[2..6])).unwrap_or_default();
+            assert_eq!(numbers(&row[4..6]), expected, "{path}: {name}");
+        }
+    }
+}

@@ -47,6 +47,8 @@ pub(crate) use self::files::{StoredJournal, file_error, read_json};
 pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
 pub(crate) use self::model::Model;
 pub use self::outcome::Outcome;
+#[cfg(test)]
+pub(crate) use self::published::load_extract;
 pub(crate) use self::published::{load_built_in, load_run_or_report};
 pub(crate) use self::rates::{Rate, Rates};
 pub use self::row::Row;

@@ -9,7 +9,7 @@ pub(crate) const PROMPT_S: f64 = 1.0;
 /// The margin counts on this share of each measured rate, and adds a service time.
 pub(crate) const USABLE_SHARE: f64 = 0.7;
 /// Ordinary designs are measured in Rust. This is the share with which the margin covers every sale of the Java and
-/// Spring shops, in `docs/results/java-sales.csv`.
+/// Spring shops in `docs/results/java-sales.csv`, given the rates of the same machine.
 pub(crate) const USABLE_SHARE_IN_JAVA: f64 = 0.25;
 pub(crate) const SERVICE_TIME_S: f64 = 0.1;
 /// At the sell-out, each of the shop's request threads may hold a loser who has passed the flag. Such

@@ -57,7 +57,12 @@ pub(crate) fn load_run_or_report(path: &Path) -> io::Result<Run> {
 
 /// Returns the published runs. The first is on a single PostgreSQL.
 pub(crate) fn load_built_in() -> io::Result<Vec<Run>> {
-    let reports: Vec<Report> = serde_json::from_str(BUILT_IN)?;
+    load_extract(BUILT_IN)
+}
+
+/// Reads runs in the format of the built-in rates.
+pub(crate) fn load_extract(json: &str) -> io::Result<Vec<Run>> {
+    let reports: Vec<Report> = serde_json::from_str(json)?;
     reports
         .into_iter()
         .map(|mut report| {

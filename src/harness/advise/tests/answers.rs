@@ -6,10 +6,12 @@ use rand::seq::IndexedRandom;
 
 use super::published::{candidate, random_sale, sale, ticks};
 use super::*;
+use crate::harness::run::load_extract;
 
 /// A row of `docs/results/java-sales.csv`.
 #[derive(Debug, serde::Deserialize)]
 struct JavaSale {
+    cpu: String,
     design: String,
     extra_statements: u8,
     units: f64,
@@ -48,24 +50,51 @@ fn ordinary(toml: &str) -> SaleRequirements {
     sale(&format!("{toml}, transactions = 'ordinary', p99_ms = 1000"))
 }
 
+/// Pairs the MySQL comparison of each machine with the Java sales that ran on it.
+fn java_sales_by_machine() -> Vec<(Run, Vec<JavaSale>)> {
+    let xeon = std::fs::read_to_string("tests/fixtures/a672d4f/mysql-rates.json").unwrap();
+    let mut unpaired = JavaSale::all();
+    let mut machines = Vec::new();
+    for run in [mysql(), load_extract(&xeon).unwrap().remove(0)] {
+        let cpu = run.machine_fact("cpu").unwrap();
+        let sales = Vec::from_iter(unpaired.extract_if(.., |sale| sale.cpu == cpu));
+        assert!(!sales.is_empty(), "no Java sale ran on {cpu}");
+        machines.push((run, sales));
+    }
+    assert!(unpaired.is_empty(), "these have no rates: {unpaired:?}");
+    machines
+}
+
 #[test]
-fn no_limit_that_a_java_shop_has_missed_is_ticked() {
+fn no_limit_that_a_java_shop_has_missed_on_the_same_machine_is_ticked() {
+    for (run, sales) in java_sales_by_machine() {
+        for sale in sales {
+            assert!(
+                !sale.is_ticked(&run, 0.99 * sale.p99_s.unwrap_or(5.0)),
+                "{sale:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_built_in_rates_tick_no_sale_that_missed_one_second_on_any_machine() {
     let run = mysql();
-    for sale in JavaSale::all() {
-        assert!(
-            !sale.is_ticked(&run, 0.99 * sale.p99_s.unwrap_or(5.0)),
-            "{sale:?}"
-        );
+    let mut missed = JavaSale::all();
+    missed.retain(|sale| sale.p99_s.is_none_or(|seconds| seconds > 1.0));
+    assert!(!missed.is_empty());
+    for sale in missed {
+        assert!(!sale.is_ticked(&run, 1.0), "{sale:?}");
     }
 }
 
 #[test]
 fn the_sales_that_took_a_quarter_of_their_limit_mostly_keep_their_tick() {
-    let run = mysql();
-    let mut easy = JavaSale::all();
-    easy.retain(|sale| sale.p99_s.is_some_and(|seconds| seconds < 0.25));
-    let kept = easy.iter().filter(|sale| sale.is_ticked(&run, 1.0)).count();
-    assert!(4 * kept > 3 * easy.len(), "{kept} of {}", easy.len());
+    for (run, mut easy) in java_sales_by_machine() {
+        easy.retain(|sale| sale.p99_s.is_some_and(|seconds| seconds < 0.25));
+        let kept = easy.iter().filter(|sale| sale.is_ticked(&run, 1.0)).count();
+        assert!(4 * kept > 3 * easy.len(), "{kept} of {}", easy.len());
+    }
 }
 
 #[test]
