@@ -1,6 +1,6 @@
 //! What the docs, the dashboard and the alerts say of the code is true.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{read_dir, read_to_string};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -274,6 +274,43 @@ fn numbers<'a>(cells: &[&'a str]) -> Vec<&'a str> {
         .collect()
 }
 
+/// Returns the label of each row of a bar chart, without the mark of fencing.
+fn chart_rows(svg: &str) -> BTreeSet<&str> {
+    svg.lines()
+        .filter_map(|line| line.strip_prefix("<text class='' x='18.0'"))
+        .filter_map(|line| line.strip_suffix("</text>")?.split_once('>'))
+        .map(|(_, label)| label.trim_end_matches(" + fence"))
+        .collect()
+}
+
+/// Returns the rows of a README's table of strategies, by the name that ends their first cell.
+fn strategy_rows(readme: &str) -> BTreeMap<&str, Vec<&str>> {
+    table_rows(readme)
+        .into_iter()
+        .filter_map(|row| {
+            let (_, name) = row[0].strip_suffix('`')?.rsplit_once('`')?;
+            Some((name, row))
+        })
+        .collect()
+}
+
+#[test]
+fn the_readmes_show_the_same_strategies_in_the_chart_and_the_table() {
+    const CHART: &str = "docs/results/replicated/charts/throughput.svg";
+    let svg = read(CHART);
+    let charted = chart_rows(&svg);
+    for strategy in StrategyKind::iter().filter(|it| *it != StrategyKind::NoLock) {
+        assert!(charted.contains(<&str>::from(strategy)), "{strategy:?}");
+    }
+
+    for path in ["README.md", "README.zh.md"] {
+        let readme = read(path);
+        assert!(readme.contains(CHART), "{path}");
+        let tabulated: BTreeSet<_> = strategy_rows(&readme).into_keys().collect();
+        assert_eq!(tabulated, charted, "{path}");
+    }
+}
+
 #[test]
 fn the_readmes_have_the_rates_and_outages_of_the_published_run() {
     let report = read("docs/results/replicated/report.md");
@@ -284,15 +321,15 @@ fn the_readmes_have_the_rates_and_outages_of_the_published_run() {
 
     for path in ["README.md", "README.zh.md"] {
         let readme = read(path);
-        let rows = table_rows(&readme);
-        for strategy in StrategyKind::iter().filter(|it| *it != StrategyKind::NoLock) {
-            let name = <&str>::from(strategy);
-            let label = format!("`{name}`");
-            let row = rows.iter().find(|row| row[0].ends_with(&label)).unwrap();
-
-            let measured = rates.iter().find(|row| row[0] == name).unwrap();
-            let expected = numbers(&measured[1..3]);
-            assert_eq!(expected.len(), 2, "{name}");
+        for (name, row) in strategy_rows(&readme) {
+            // An ordinary transaction has one rate, and a strategy an unbatched and a batched one.
+            let (label, columns) = match name.strip_prefix("ordinary ") {
+                Some(design) => (design, 1..2),
+                None => (name, 1..3),
+            };
+            let measured = rates.iter().find(|row| row[0] == label).unwrap();
+            let expected = numbers(&measured[columns]);
+            assert!(!expected.is_empty(), "{name}");
             assert_eq!(numbers(&row[2..3]), expected, "{path}: {name}");
 
             let measured = outages.iter().find(|row| row[0] == name);
