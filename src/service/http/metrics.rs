@@ -59,7 +59,7 @@ fn describe() {
     );
     describe_counter!(
         "flashlock_orders_closed_total",
-        "Orders closed by cancellation, timeout or refund."
+        "Orders closed by cancellation, timeout, refund, or a payment that found no stock."
     );
     describe_histogram!(
         "flashlock_lock_wait_seconds",
@@ -83,7 +83,7 @@ fn describe() {
     );
     describe_histogram!(
         "flashlock_batch_orders",
-        "Orders per batched transaction, pre-check or Redis gate call."
+        "Items per batch, such as a transaction, a pre-check or a Redis gate call."
     );
     describe_counter!(
         "flashlock_gate_fallbacks_total",

@@ -15,7 +15,8 @@ impl Store {
     /// Does what [`Tx::apply`] does, and commits.
     ///
     /// A booking is one request that commits by itself, so it holds no row lock across a round trip,
-    /// and a process that pauses during it blocks nobody in the database.
+    /// and a process that pauses during it blocks nobody in the database. Behind PgBouncer, `COMMIT`
+    /// is a separate request.
     pub(crate) async fn apply(
         &self,
         activity: &Activity,
