@@ -1,7 +1,8 @@
 //! Serves the local wait queue of one lock.
 //!
 //! The keeper handles one contender at a time. It acquires the lock, renews the lease while the
-//! lock is held, and combines the release with the next contender's first attempt.
+//! lock is held (which Redisson calls a watchdog), and combines the release with the next
+//! contender's first attempt.
 
 use std::sync::Arc;
 use std::time::Duration;
