@@ -322,14 +322,16 @@ fn the_readmes_have_the_rates_and_outages_of_the_published_run() {
     for path in ["README.md", "README.zh.md"] {
         let readme = read(path);
         for (name, row) in strategy_rows(&readme) {
-            // An ordinary transaction has one rate, and a strategy an unbatched and a batched one.
+            // The report lists ordinary transactions without their prefix, and with one rate.
             let (label, columns) = match name.strip_prefix("ordinary ") {
                 Some(design) => (design, 1..2),
                 None => (name, 1..3),
             };
             let measured = rates.iter().find(|row| row[0] == label).unwrap();
             let expected = numbers(&measured[columns]);
-            assert!(!expected.is_empty(), "{name}");
+            let is_always_batched = name == "ordinary batch" || name.ends_with(", async");
+            let count = if is_always_batched { 1 } else { 2 };
+            assert_eq!(expected.len(), count, "{name}");
             assert_eq!(numbers(&row[2..3]), expected, "{path}: {name}");
 
             let measured = outages.iter().find(|row| row[0] == name);
