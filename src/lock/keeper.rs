@@ -1,8 +1,7 @@
 //! Serves the local wait queue of one lock.
 //!
-//! The keeper handles one contender at a time. It acquires the lock, renews the lease while the
-//! lock is held (which Redisson calls a watchdog), and combines the release with the next
-//! contender's first attempt.
+//! The keeper handles one contender at a time. It acquires the lock, acts as the watchdog that
+//! renews the lease, and combines the release with the next contender's first attempt.
 
 use std::sync::Arc;
 use std::time::Duration;
