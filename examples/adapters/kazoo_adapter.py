@@ -49,5 +49,7 @@ if __name__ == "__main__":
         name="kazoo",
         version=version("kazoo"),
         settings="Lock with session timeout = lease, and a state listener",
+        default_lease_s=10,
+        default_settings="Defaults: a waiter watches its predecessor; heartbeats keep the session alive",
         capabilities={"renewal": True, "loss_notification": True, "is_held": True},
     )

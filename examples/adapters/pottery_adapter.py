@@ -37,5 +37,7 @@ if __name__ == "__main__":
         name="pottery",
         version=version("pottery"),
         settings=f"Redlock with auto_release_time = lease, on redis-py {version('redis')}",
+        default_lease_s=10,
+        default_settings="Defaults: a waiter polls after a random delay of up to 200 ms; the lease is not renewed",
         capabilities={"is_held": True, "extend": True},
     )

@@ -102,10 +102,27 @@ class Blocking:
         return waiters[0] if waiters else None
 
 
-def serve(start: Callable[[list[str], float], Acquire], **library: Any) -> None:
-    """Calls `start` with the servers and the lease in seconds, then serves until stdin closes."""
+def serve(
+    start: Callable[[list[str], float], Acquire],
+    default_lease_s: float | None = None,
+    default_settings: str | None = None,
+    **library: Any,
+) -> None:
+    """Calls `start` with the servers and the lease in seconds, then serves until stdin closes.
+
+    `flashlock compare` asks for the library's defaults. `start` then receives `default_lease_s`, if it is
+    given, and the report shows that lease, and `default_settings` in place of `settings`.
+    """
     hello = json.loads(sys.stdin.readline())
-    acquire = start(hello["servers"], hello["lease_ms"] / 1000)
+    lease_s = hello["lease_ms"] / 1000
+    if hello.get("defaults"):
+        if default_lease_s is not None:
+            lease_s = default_lease_s
+            library["lease_ms"] = round(lease_s * 1000)
+        if default_settings is not None:
+            library["settings"] = default_settings
+
+    acquire = start(hello["servers"], lease_s)
     send({"id": hello["id"], "protocol": 1, **library})
     may_repeat_release = library.get("capabilities", {}).get("repeat_release", False)
     attempts: dict[int, Attempt] = {}
