@@ -53,12 +53,22 @@ export function blocking(lock) {
 /**
  * Replies to each request with the result of its operation, and exits when stdin closes.
  * @param {Record<string, (request: any) => object | Promise<object>>} operations
+ * @param {{ lease_ms?: number, settings?: string }} defaults If `flashlock compare` asks for the library's
+ *   defaults, `hello` receives this lease in place of the requested one, and its reply gains these fields.
  */
-export async function serve(operations) {
+export async function serve(operations, defaults = {}) {
+  /** @param {{ defaults?: boolean }} request */
+  async function hello(request) {
+    const overrides = request.defaults ? defaults : {};
+    return { ...(await operations.hello({ ...request, ...overrides })), ...overrides };
+  }
+
+  /** @type {typeof operations} */
+  const handlers = { ...operations, hello, ping: () => ({}) };
   for await (const line of createInterface({ input: process.stdin })) {
     const request = JSON.parse(line);
     Promise.resolve(request)
-      .then(request.op === "ping" ? () => ({}) : operations[request.op])
+      .then(handlers[request.op])
       .catch((error) => ({ error: String(error) }))
       .then((reply) => send({ id: request.id, ...reply }));
   }

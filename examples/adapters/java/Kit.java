@@ -258,7 +258,10 @@ public final class Kit {
     public final String backend;
     /** The addresses of the servers, as docs/verify.md lists them. */
     public final List<String> servers;
+    /** The requested lease. See also {@link #chooseLease}. */
     public final Duration lease;
+    /** Whether the library should run with its default settings, as {@code flashlock compare} requests. */
+    public final boolean defaults;
 
     private final BufferedReader input =
             new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
@@ -266,6 +269,7 @@ public final class Kit {
     private final ObjectNode description;
     private final Map<String, Owner> owners = new HashMap<>();
     private final Map<Long, Hold> holds = new ConcurrentHashMap<>();
+    private String defaultSettings;
 
     /** Reads the first request. From now on, whatever is printed goes to stderr. */
     public Kit() throws IOException {
@@ -274,12 +278,33 @@ public final class Kit {
         backend = hello.get("backend").asText();
         servers = List.of(JSON.treeToValue(hello.get("servers"), String[].class));
         lease = Duration.ofMillis(hello.get("lease_ms").asLong());
+        defaults = hello.path("defaults").asBoolean();
         description = object().put("id", hello.get("id").asLong()).put("protocol", 1);
+    }
+
+    /** Returns the lease to configure: with {@link #defaults} the library's own, which is then reported. */
+    public Duration chooseLease(Duration libraryDefault) {
+        if (!defaults) {
+            return lease;
+        }
+        reportLease(libraryDefault);
+        return libraryDefault;
+    }
+
+    /** Reports the lease in effect with {@link #defaults}, such as a session timeout that the server has chosen. */
+    public void reportLease(Duration actual) {
+        description.put("lease_ms", actual.toMillis());
     }
 
     /** Names the library, whose version is taken from the jar that contains {@code member}. */
     public Kit library(String name, Class<?> member, String settings) throws IOException {
         description.put("name", name).put("version", versionOf(member)).put("settings", settings);
+        return this;
+    }
+
+    /** Says how the library waits and renews with {@link #defaults}. It replaces the settings of {@link #library}. */
+    public Kit defaultSettings(String settings) {
+        defaultSettings = settings;
         return this;
     }
 
@@ -334,6 +359,9 @@ public final class Kit {
 
     /** Serves requests with the handles that {@code locks} creates by name, and then exits. */
     public void serve(Function<String, Handle> locks) throws IOException {
+        if (defaults && defaultSettings != null) {
+            description.put("settings", defaultSettings);
+        }
         output.println(description);
         for (String line; (line = input.readLine()) != null; ) {
             dispatch(JSON.readTree(line), locks);

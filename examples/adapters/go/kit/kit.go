@@ -22,6 +22,10 @@ type Library struct {
 	Module       string
 	Settings     string
 	Capabilities []string
+	// DefaultLease, unless it is zero, replaces the requested lease if UsesDefaults, and is reported.
+	DefaultLease time.Duration
+	// DefaultSettings, unless it is empty, replaces Settings if UsesDefaults.
+	DefaultSettings string
 }
 
 // Attempt is a request to acquire a lock.
@@ -48,14 +52,15 @@ type Hold struct {
 type Acquire func(context.Context, Attempt) (*Hold, error)
 
 type request struct {
-	ID      int64    `json:"id"`
-	Op      string   `json:"op"`
-	Servers []string `json:"servers"`
-	LeaseMs int64    `json:"lease_ms"`
-	Name    string   `json:"name"`
-	Owner   string   `json:"owner"`
-	WaitMs  int64    `json:"wait_ms"`
-	Hold    int64    `json:"hold"`
+	ID       int64    `json:"id"`
+	Op       string   `json:"op"`
+	Servers  []string `json:"servers"`
+	LeaseMs  int64    `json:"lease_ms"`
+	Defaults bool     `json:"defaults"`
+	Name     string   `json:"name"`
+	Owner    string   `json:"owner"`
+	WaitMs   int64    `json:"wait_ms"`
+	Hold     int64    `json:"hold"`
 }
 
 type message map[string]any
@@ -77,14 +82,36 @@ type server struct {
 	output  *json.Encoder
 }
 
-// Serve calls start with the servers and the lease, and then serves requests until stdin closes.
-func Serve(library Library, start func(servers []string, lease time.Duration) (Acquire, error)) {
-	input := json.NewDecoder(os.Stdin)
+var input = json.NewDecoder(os.Stdin)
+
+var readHello = sync.OnceValue(func() request {
 	var hello request
 	if err := input.Decode(&hello); err != nil {
 		log.Fatal(err)
 	}
-	acquire, err := start(hello.Servers, time.Duration(hello.LeaseMs)*time.Millisecond)
+	return hello
+})
+
+// UsesDefaults reports whether the library should run with its default settings, as `flashlock compare`
+// requests. It may be called before Serve.
+func UsesDefaults() bool {
+	return readHello().Defaults
+}
+
+// Serve calls start with the servers and the lease, and then serves requests until stdin closes.
+func Serve(library Library, start func(servers []string, lease time.Duration) (Acquire, error)) {
+	hello := readHello()
+	description := library.describe()
+	lease := time.Duration(hello.LeaseMs) * time.Millisecond
+	if hello.Defaults && library.DefaultLease != 0 {
+		lease = library.DefaultLease
+		description["lease_ms"] = lease.Milliseconds()
+	}
+	if hello.Defaults && library.DefaultSettings != "" {
+		description["settings"] = library.DefaultSettings
+	}
+
+	acquire, err := start(hello.Servers, lease)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -94,7 +121,7 @@ func Serve(library Library, start func(servers []string, lease time.Duration) (A
 		calls:   map[int64]*call{},
 		output:  json.NewEncoder(os.Stdout),
 	}
-	s.reply(hello.ID, library.describe(), nil)
+	s.reply(hello.ID, description, nil)
 
 	for {
 		var next request
