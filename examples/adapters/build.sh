@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs a library, builds its adapter, and prints the path of the program that runs the adapter.
-# The same path with `.reproduce` runs the library's reproductions.
+# The same path with `.reproduce` runs the library's reproductions. For the libraries in java and go, the
+# path with `.compare` runs the adapter for `flashlock compare`: a JVM then has its default compiler and collector.
 # Usage, from the root of the repository: build.sh LIBRARY [VERSION]
 # Exits with 3 if the library cannot be downloaded.
 set -euo pipefail
@@ -25,7 +26,7 @@ build_java() {
     spring-redis-5.*) options+=(-Dlettuce.version=5.1.8.RELEASE) ;;
     spring-redis-6.*) options+=(-Dlettuce.version=6.2.6.RELEASE) ;;
   esac
-  # The processes are short-lived, so the optimizing compiler and a concurrent collector only cost time.
+  # Outside a comparison the processes are short-lived, so the optimizing compiler and a concurrent collector only cost time.
   local jvm=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
   rm -rf "$dir"
   MAVEN_OPTS=${MAVEN_OPTS:-${jvm[*]}} mvn --quiet --batch-mode --file "$here/java" --activate-profiles "$1" "${options[@]}" \
@@ -34,12 +35,13 @@ build_java() {
   javac "${jvm[@]/#/-J}" -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/*" -d "$dir" \
     -sourcepath "$here/java:$here/reproductions" "${sources[@]}"
 
-  local java=(java "${jvm[@]}" -cp "$dir:$dir/*")
+  local runtime=(-cp "$dir:$dir/*")
   # The default codec of these releases reads private fields of the JDK.
   [[ $1-$version != redisson-3.12.* ]] ||
-    java+=(--add-opens=java.{base/java.{lang,math,net,text,util,util.concurrent},sql/java.sql}=ALL-UNNAMED)
-  write_launcher "$program" "${java[@]}" "$2"
-  write_launcher "$program.reproduce" "${java[@]}" "$3"
+    runtime+=(--add-opens=java.{base/java.{lang,math,net,text,util,util.concurrent},sql/java.sql}=ALL-UNNAMED)
+  write_launcher "$program" java "${jvm[@]}" "${runtime[@]}" "$2"
+  write_launcher "$program.reproduce" java "${jvm[@]}" "${runtime[@]}" "$3"
+  write_launcher "$program.compare" java "${runtime[@]}" "$2"
 }
 
 # Usage: build_go PACKAGE MODULE
@@ -49,6 +51,7 @@ build_go() {
   [ -z "$version" ] || go -C "$dir" get "$2@v$version" "./$1" || exit 3
   go -C "$dir" build -buildvcs=false -o "${dir%.d}" "./$1"
   go -C "$dir" build -buildvcs=false -o "${dir%.d}.reproduce" "./reproductions/$1"
+  write_launcher "$program.compare" "${dir%.d}"
 }
 
 # Builds an adapter of older-go in a module of its own, so that the library keeps the dependencies of its time.
@@ -121,6 +124,7 @@ mkdir -p target/peers
 rm -f "$program.built"
 case $library in
   redisson) build_java redisson RedissonAdapter RedissonDefects ;;
+  redisson-fair) build_java redisson RedissonFairAdapter RedissonDefects ;;
   redisson-fenced) build_java redisson RedissonFencedAdapter RedissonDefects ;;
   curator) build_java curator CuratorAdapter CuratorDefects ;;
   curator-semaphore) build_java curator CuratorSemaphoreAdapter CuratorSemaphoreDefects ;;

@@ -7,6 +7,8 @@ public final class CuratorSemaphoreAdapter {
         var client = CuratorAdapter.connectAndWatch(kit);
         kit.library("Curator", InterProcessSemaphoreMutex.class, "InterProcessSemaphoreMutex with session timeout = lease, "
                         + "ExponentialBackoffRetry(1000, 3), and a state listener")
+                .defaultSettings("Defaults, with ExponentialBackoffRetry(1000, 3): a waiter queues for an inner mutex, "
+                        + "and then watches the holder; heartbeats keep the session alive")
                 .capabilities("renewal", "loss_notification", "owners", "cancel", "try_once")
                 .serve(name -> new CuratorAdapter.Mutex(new InterProcessSemaphoreMutex(client, "/curator/" + name)));
     }

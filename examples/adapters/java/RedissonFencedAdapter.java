@@ -40,6 +40,7 @@ public final class RedissonFencedAdapter {
         Kit kit = new Kit();
         RedissonClient client = RedissonAdapter.connect(kit);
         kit.library("Redisson RFencedLock", RFencedLock.class, "tryLockAndGetToken, with lockWatchdogTimeout = lease")
+                .defaultSettings(RedissonAdapter.DEFAULT_SETTINGS)
                 .capabilities("renewal", "fencing_token", "is_held", "owners", "reentrancy", "cancel", "try_once")
                 .serve(name -> new FencedLock(client.getFencedLock(name)));
     }

@@ -10,11 +10,20 @@ final class SpringJdbc {
 
     static DataSource connect(URI server) {
         HikariDataSource database = new HikariDataSource();
-        String product = server.getScheme().equals("postgres") ? "postgresql" : "mysql";
-        database.setJdbcUrl("jdbc:%s://%s%s".formatted(product, server.getHost(), server.getPath()));
-        database.setUsername(server.getUserInfo());
         // Fifteen adapters with the default pool of ten would exceed PostgreSQL's connection limit.
         database.setMaximumPoolSize(4);
+        return open(database, server);
+    }
+
+    static DataSource connectWithDefaultPool(URI server) {
+        return open(new HikariDataSource(), server);
+    }
+
+    private static DataSource open(HikariDataSource database, URI server) {
+        String product = server.getScheme().equals("postgres") ? "postgresql" : "mysql";
+        String port = server.getPort() < 0 ? "" : ":" + server.getPort();
+        database.setJdbcUrl("jdbc:%s://%s%s%s".formatted(product, server.getHost(), port, server.getPath()));
+        database.setUsername(server.getUserInfo());
 
         ResourceDatabasePopulator schema = new ResourceDatabasePopulator(new ClassPathResource(SCHEMA.formatted(product)));
         // Another adapter may have created the tables.

@@ -10,6 +10,8 @@ import org.springframework.integration.redis.util.RedisLockRegistry;
  */
 public final class SpringRedisAdapter {
     private static final int SMALL_CACHE = 100;
+    /** The registry's default, whose constant is private. */
+    private static final Duration DEFAULT_LEASE = Duration.ofSeconds(60);
 
     /** Obtains the lock for each acquire, because the registry rejects one that has left its cache. */
     private static final class RegistryLock implements Kit.Handle {
@@ -36,8 +38,9 @@ public final class SpringRedisAdapter {
 
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
+        Duration lease = kit.chooseLease(DEFAULT_LEASE);
         RedisLockRegistry registry =
-                new RedisLockRegistry(SpringRedis.connect(kit.servers.get(0)), "locks", kit.lease.toMillis());
+                new RedisLockRegistry(SpringRedis.connect(kit.servers.get(0)), "locks", lease.toMillis());
         String settings = "On Lettuce, with expireAfter = lease";
         if (List.of(args).contains("small-cache")) {
             // Old releases lack this method.
@@ -45,6 +48,8 @@ public final class SpringRedisAdapter {
             settings += " and cacheCapacity = " + SMALL_CACHE;
         }
         kit.library("Spring Integration Redis", RedisLockRegistry.class, settings)
+                .defaultSettings("Defaults, on Lettuce: a waiter queues in its process, and then polls every 100 ms; "
+                        + "the lease is not renewed")
                 .capabilities("owners", "reentrancy", "cancel", "try_once")
                 .serve(name -> new RegistryLock(registry, name));
     }

@@ -1,5 +1,6 @@
 import java.net.URI;
 import java.util.concurrent.locks.Lock;
+import javax.sql.DataSource;
 import org.springframework.integration.jdbc.lock.JdbcLockRegistry;
 
 /** Reproduces a takeover by a process whose clock is ahead, with the default time to live. Needs faketime. */
@@ -7,7 +8,8 @@ public final class SpringJdbcDefects {
     private static final int GRANTED = 10;
 
     public static void main(String[] args) throws Exception {
-        Lock lock = new JdbcLockRegistry(SpringJdbcAdapter.connect(URI.create(args[1]))).obtain("reproduction");
+        DataSource database = SpringJdbc.connect(URI.create(args[1]));
+        Lock lock = new JdbcLockRegistry(SpringJdbcAdapter.createRepository(database)).obtain("reproduction");
         if (args[0].equals("contend")) {
             System.out.println("ready");
             System.in.read();

@@ -1,6 +1,7 @@
 // The adapter for the Mutex of etcd's Go client. Run it with `--backend etcd`.
 //
-// Each hold has its own session. With the argument `keep-session`, an owner keeps its session instead.
+// Each hold has its own session. With the argument `keep-session`, and in a comparison, an owner keeps its
+// session instead.
 package main
 
 import (
@@ -17,7 +18,11 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-var keepsSessions = slices.Contains(os.Args, "keep-session")
+// defaultLease is the TTL of a session without options, whose constant is private.
+const defaultLease = 60 * time.Second
+
+// removedKey is the key of a mutex that has removed its entry from the queue.
+const removedKey = "\x00"
 
 // sessions maps each persistent owner to its latest session.
 var sessions sync.Map
@@ -60,6 +65,11 @@ func start(servers []string, lease time.Duration) (kit.Acquire, error) {
 			if errors.Is(err, concurrency.ErrLocked) || ctx.Err() != nil {
 				err = nil
 			}
+			// A wait that ends during its first request may leave an entry, which would block everyone
+			// for as long as the session lives. A verification should find that, but it would stall a comparison.
+			if kit.UsesDefaults() && mutex.Key() != removedKey {
+				end = session.Close
+			}
 			return nil, errors.Join(err, end())
 		}
 
@@ -80,8 +90,11 @@ func main() {
 		Module:       "go.etcd.io/etcd/client/v3",
 		Settings:     "concurrency.Mutex, on a session per hold with TTL = lease",
 		Capabilities: []string{"renewal", "fencing_token", "loss_notification", "is_held", "cancel", "try_once"},
+		DefaultLease: defaultLease,
+		DefaultSettings: "Defaults, with a session per owner: a waiter watches its predecessor; " +
+			"the lease is renewed every third",
 	}
-	if keepsSessions {
+	if slices.Contains(os.Args, "keep-session") || kit.UsesDefaults() {
 		library.Settings = "concurrency.Mutex, on a session per owner with TTL = lease"
 		library.Capabilities = append(library.Capabilities, "owners", "repeat_release")
 	}
