@@ -24,6 +24,8 @@ LIBRARIES_RUN ?= run/results/libraries
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
 	@echo 'make compare   Install the servers that the run needs, build, and compare the strategies'
+	@echo 'make compare-libraries'
+	@echo '               Compare Redisson, Curator, other lock libraries and ours (needs Maven and Go; LOCKS="redisson curator" selects)'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make dist      Build a tarball and a Debian package in target/dist'
 	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -replicated-mysql, -model, -sale, -faults and the next two'
@@ -82,6 +84,13 @@ dist: release
 
 compare faults demo lab: %: servers-for-% release
 	./target/release/flashlock $@ $(ARGS)
+
+.PHONY: compare-libraries servers-for-libraries
+servers-for-libraries:
+	@bash scripts/compare-libraries.sh --install $(ARGS)
+
+compare-libraries: servers-for-libraries release
+	bash scripts/compare-libraries.sh target/release/flashlock $(ARGS)
 
 # The parts run one after another even with -j, because each needs the whole machine. Each rewrites the
 # built-in rates, so without -o the next would compile the binary again.
@@ -283,7 +292,7 @@ lint-js:
 	$(JS_TOOLS)/tsc --project .ci
 	$(JS_TOOLS)/tsc --project examples/adapters
 
-JAVA_ADAPTERS := redisson redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
+JAVA_ADAPTERS := redisson redisson-fair redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
 SPRING_MAVEN := mvn --quiet --batch-mode --file examples/shops/$$shop
 
 # Status 3 means that Maven, or a library, is unavailable.
