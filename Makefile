@@ -4,7 +4,7 @@
 CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
-RELEASED ?= a672d4f
+RELEASED ?= 2a7f1a9
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql

@@ -15,9 +15,10 @@ pub const RELEASE_1BC9CDD: Fixture = Fixture { release: "1bc9cdd" };
 pub const RELEASE_2451D25: Fixture = Fixture { release: "2451d25" };
 pub const RELEASE_2AE70DC: Fixture = Fixture { release: "2ae70dc" };
 pub const RELEASE_A672D4F: Fixture = Fixture { release: "a672d4f" };
+pub const RELEASE_2A7F1A9: Fixture = Fixture { release: "2a7f1a9" };
 
 /// The releases whose data and interfaces this version must support, oldest first.
-pub const RELEASES: [Fixture; 7] = [
+pub const RELEASES: [Fixture; 8] = [
     RELEASE_222D87D,
     RELEASE_A54A5AB,
     RELEASE_850AB16,
@@ -25,6 +26,7 @@ pub const RELEASES: [Fixture; 7] = [
     RELEASE_2451D25,
     RELEASE_2AE70DC,
     RELEASE_A672D4F,
+    RELEASE_2A7F1A9,
 ];
 
 /// The fixtures of one release, named by its commit.

@@ -253,11 +253,9 @@ mod alone {
             let Finished { code, output } = against_baseline(&run, limit);
             assert_eq!(code, Some(4), "{limit}: {output}");
         }
-        // The last release gave batched strategies fewer clients.
         let Finished { output, .. } = against_baseline(&run, throughput);
         assert!(
-            output.contains("db-version has ")
-                && output.contains("skipped for db-version, batch 64"),
+            output.contains("db-version has ") && output.contains("db-version, batch 64 has "),
             "{output}"
         );
 

@@ -9,8 +9,8 @@ use tempfile::TempDir;
 
 use super::assert_includes;
 use crate::service::fixture::{
-    Fixture, RELEASE_1BC9CDD, RELEASE_2AE70DC, RELEASE_222D87D, RELEASE_850AB16, RELEASE_2451D25,
-    RELEASE_A54A5AB, RELEASE_A672D4F,
+    Fixture, RELEASE_1BC9CDD, RELEASE_2A7F1A9, RELEASE_2AE70DC, RELEASE_222D87D, RELEASE_850AB16,
+    RELEASE_2451D25, RELEASE_A54A5AB, RELEASE_A672D4F,
 };
 
 /// A working directory with copies of stored runs, because `report` writes into a run.
@@ -164,6 +164,15 @@ fn a_comparison_of_a672d4f_gives_the_recorded_batches_and_ordinary_map() {
     let page = crate::docs::read(workspace.0.path().join("run/report.md"));
     assert!(page.contains(crate::docs::GUIDE), "{page}");
     assert!(!page.contains("See Batches.buy()"), "{page}");
+}
+
+#[test]
+fn a_comparison_of_2a7f1a9_gives_the_recorded_conclusion() {
+    let workspace = Workspace::with(RELEASE_2A7F1A9, &["run"]);
+    let recorded: Value = RELEASE_2A7F1A9.json("report.json");
+    assert!(recorded["conclusion"]["name"].is_string());
+    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_recorded_violations(RELEASE_2A7F1A9, &workspace);
 }
 
 #[test]
@@ -326,6 +335,7 @@ fn stored_runs_keep_their_exit_codes() {
     assert_recorded_exit_codes(RELEASE_2451D25, &["run", "verify", "audit"]);
     assert_recorded_exit_codes(RELEASE_2AE70DC, &["run", "replicated"]);
     assert_recorded_exit_codes(RELEASE_A672D4F, &["run"]);
+    assert_recorded_exit_codes(RELEASE_2A7F1A9, &["run"]);
 }
 
 fn assert_recorded_exit_codes(release: Fixture, runs: &[&str]) {
@@ -353,6 +363,7 @@ fn stored_comparisons_are_baselines_for_limits() {
         (RELEASE_2451D25, RELEASE_2451D25),
         (RELEASE_2AE70DC, RELEASE_2AE70DC),
         (RELEASE_A672D4F, RELEASE_A672D4F),
+        (RELEASE_2A7F1A9, RELEASE_2A7F1A9),
     ] {
         let workspace = Workspace::with(current, &["run"]);
         let baseline = release.release;
