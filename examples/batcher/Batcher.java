@@ -210,6 +210,9 @@ public final class Batcher<K, R, A> implements AutoCloseable {
     /**
      * Does what {@link #call} does without blocking. The batcher's threads complete the future, so attach slow work
      * with its {@code Async} methods. Cancelling it does not withdraw the request, whose outcome is then unknown.
+     *
+     * <p>Do not return the future from a Spring controller. Spring then skips an interceptor's {@code afterCompletion}
+     * on the request thread, so a thread-local user stays there, and a later request can act in that user's name.
      */
     public CompletableFuture<A> submit(K key, R request) {
         return enqueue(key, request).result;
