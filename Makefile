@@ -33,7 +33,7 @@ help:
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, opening, round-trips, generator, designs, refuse, book, mysql, tls, grow, locks, backlog, console, shop, ordinary, java-spike, java-map, recipes or one-request)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, opening, round-trips, generator, designs, refuse, book, mysql, tls, grow, locks, backlog, console, shop, ordinary, java-spike, java-map, recipes, one-request or adapter)'
 	@echo 'make peers     Fetch the Python, Node, Java and Go lock libraries for examples/adapters and "make bench ARGS=locks"'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'

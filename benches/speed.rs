@@ -3,6 +3,8 @@
 //! Both sides run in alternating rounds, and each result is the median of the per-round ratios, so
 //! background load affects both alike. Run `make bench` or `make bench ARGS="refuse"`.
 
+#[path = "speed/adapter.rs"]
+mod adapter;
 #[path = "speed/backlog.rs"]
 mod backlog;
 #[path = "speed/baseline.rs"]
@@ -101,6 +103,7 @@ enum Benchmark {
     JavaMap,
     Recipes,
     OneRequest,
+    Adapter,
 }
 
 #[derive(Parser)]
@@ -187,6 +190,7 @@ async fn main() -> Outcome<()> {
             Benchmark::JavaMap => java_map::check(options.report.as_deref()).await?,
             Benchmark::Recipes => recipes::recipes(rounds(3)).await?,
             Benchmark::OneRequest => one_request::one_request(rounds(5)).await?,
+            Benchmark::Adapter => adapter::adapter(rounds(5)).await?,
             Benchmark::Backlog => backlog::backlog().await?,
         });
     }

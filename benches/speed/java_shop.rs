@@ -219,9 +219,12 @@ pub fn purchase(product: u64, user: u64) -> String {
 
 /// Builds the reference shop, and returns the path of its launcher.
 async fn build() -> Outcome<String> {
-    let build = Command::new(format!("{DIRECTORY}/build.sh"))
-        .output()
-        .await?;
+    run_build(&format!("{DIRECTORY}/build.sh"), &[]).await
+}
+
+/// Runs a build script, and returns the path that it prints.
+pub async fn run_build(script: &str, arguments: &[&str]) -> Outcome<String> {
+    let build = Command::new(script).args(arguments).output().await?;
     if !build.status.success() {
         return Err(String::from_utf8_lossy(&build.stderr).into());
     }

@@ -33,7 +33,7 @@ const VERSION_ROUNDS_MIN: usize = 5;
 const WARM_UP: Duration = Duration::from_secs(40);
 /// The designs whose rate depends on their round trips alone.
 const SERIAL: [&str; 4] = ["update-first", "update-last", "for-update", "redis-lock"];
-const DELAYS_MS: [f64; 2] = [1.0, 3.0];
+pub const DELAYS_MS: [f64; 2] = [1.0, 3.0];
 /// The clients are those of a comparison.
 const LOAD: Load = Load {
     connections: 64,
@@ -48,7 +48,7 @@ const REQUIREMENTS: &str =
     "stock = 1000\ndatabase = 'mysql'\nrtt_ms = 3\ntransactions = 'ordinary'";
 
 /// Orders per second at each of [`DELAYS_MS`].
-type Rates = [f64; 2];
+pub type Rates = [f64; 2];
 
 /// The slices of one design in the Java shop.
 #[derive(Clone, Default)]
@@ -99,7 +99,7 @@ pub async fn spike_only(rounds: usize) -> Outcome<Vec<Row>> {
 
 /// Returns the shop's median rates. Each round runs all designs in a new random order, so that a
 /// drift of the machine or of the JVM affects them alike.
-async fn measure<'a>(designs: &[&'a str], rounds: usize) -> Outcome<BTreeMap<&'a str, Rates>> {
+pub async fn measure<'a>(designs: &[&'a str], rounds: usize) -> Outcome<BTreeMap<&'a str, Rates>> {
     let servers = Servers::start().await?;
     let mut shops = servers.cold_shops(designs, "").await?;
     let warm_at = Instant::now() + WARM_UP;
@@ -192,7 +192,12 @@ async fn compare(out: &Path, designs: &[&str]) -> Outcome<Value> {
         designs.join(","),
         out.display()
     );
-    flashlock(&options).await?;
+    run_comparison(&options, out).await
+}
+
+/// Runs a comparison on MySQL that writes to `out`, and returns its report.
+pub async fn run_comparison(options: &str, out: &Path) -> Outcome<Value> {
+    flashlock(options).await?;
     let report: Value = serde_json::from_slice(&std::fs::read(out.join("report.json"))?)?;
     if report["environment"]["mariadb"]["tls"] != "on" {
         return Err("the Java shop uses TLS, but the comparison did not".into());
