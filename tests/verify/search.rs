@@ -225,6 +225,50 @@ fn a_replay_injects_two_faults_into_one_release() {
 }
 
 #[test]
+fn a_disconnect_hits_a_waiter_that_has_no_connection_between_its_attempts() {
+    let sequence = file(json!([
+        {"op": "take", "owner": "B", "lock": "first"},
+        {"op": "acquire", "owner": "A", "lock": "first", "wait_ms": 3000},
+        {"op": "disconnect", "ms": 0},
+    ]));
+    let run = replay(&sequence, &["python3", UNUSUAL, "IgnoresErrors"], 1);
+    assert_eq!(run.column("checks", "reason"), ["overlap"]);
+}
+
+#[test]
+fn a_replay_that_misses_a_fault_is_inconclusive() {
+    let take = json!({"op": "take", "owner": "A", "lock": "first"});
+    let release =
+        |faults| json!({"op": "release", "owner": "A", "lock": "first", "faults": faults});
+    let error = |command| json!({"kind": "error-reply", "command": command});
+    for (steps, reason) in [
+        (
+            json!([{"op": "disconnect", "ms": 0}]),
+            "A had no connection to close",
+        ),
+        (
+            json!([release(vec![error(1)])]),
+            "a step with a fault did not apply",
+        ),
+        (
+            json!([take, release(vec![error(9)])]),
+            "the call sent fewer commands this time",
+        ),
+        (
+            json!([take, release(vec![error(1), error(9)])]),
+            "the call sent no command for its second fault",
+        ),
+    ] {
+        let run = replay(&file(steps), &["python3", UNUSUAL, "IgnoresErrors"], 3);
+        assert_eq!(run.column("checks", "reason"), [reason]);
+
+        let mut report = Command::new(FLASHLOCK);
+        let stored = report.arg("report").arg(run.file("")).output().unwrap();
+        assert_eq!(stored.status.code(), Some(3), "{reason}: {stored:?}");
+    }
+}
+
+#[test]
 fn an_invalid_replay_file_is_refused_with_its_reason() {
     let sleep = json!({"op": "sleep", "ms": 15_000});
     let fault = json!([{"kind": "lost-reply", "command": 0}]);

@@ -222,6 +222,9 @@ impl<'a> Execution<'a> {
         let op = step.op;
         let needs_victim = op == Op::Renew || op.owner().is_some_and(Process::is_victim);
         if needs_victim && self.is_victim_gone {
+            if !step.faults.is_empty() {
+                self.note_missed_fault("A was gone before a step with a fault");
+            }
             return Ok(());
         }
         if let Some(process) = op.owner().or(needs_victim.then_some(A)) {
@@ -300,6 +303,10 @@ impl<'a> Execution<'a> {
 
     fn note_action(&self, process: Process, action: Action) {
         self.note(process, Fact::Action(action));
+    }
+
+    fn note_missed_fault(&self, reason: &str) {
+        self.note(A, Fact::MissedFault(reason.to_string()));
     }
 
     /// Records the commands since the last call. A RedLock client may leave out some of the servers.

@@ -128,6 +128,8 @@ pub(super) enum Fact {
     Exited(String),
     /// The sequence could not go on as written, so its result is no better than this.
     Gap(Finding),
+    /// The sequence went on without one of its faults, for this reason.
+    MissedFault(String),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
-use super::history::Contract;
+use super::history::{Contract, Fact, History};
 use super::lane::Lane;
 use super::record::{Check, CheckResult, Finding, Record, Reproduction, Search};
 use super::sequence::Sequence;
@@ -118,7 +118,8 @@ async fn run_until(
         let mut trials = Vec::new();
         while let Some(sequence) = next() {
             let stored = lane.run(contract, &[vec![&sequence]]).await?;
-            let result = stored.result(Check::Search, 0);
+            let mut result = stored.result(Check::Search, 0);
+            require_every_fault(&mut result, &stored.history);
             must_stop.set(must_stop.get() || is_last(&result.finding));
             trials.push(Trial { sequence, result });
         }
@@ -126,4 +127,25 @@ async fn run_until(
     };
     let trials = try_join_all(lanes.iter_mut().map(work)).await?;
     Ok(trials.into_iter().flatten().collect())
+}
+
+/// Makes `result` inconclusive if it would clear the library without the whole sequence having run.
+///
+/// Exploration may try a fault that does not apply, but a replay exists to repeat its faults.
+fn require_every_fault(result: &mut CheckResult, history: &History) {
+    if matches!(
+        result.finding,
+        Finding::Defect(_) | Finding::Inconclusive(_)
+    ) {
+        return;
+    }
+    let omission = history.entries.iter().find_map(|entry| match &entry.fact {
+        Fact::MissedFault(reason) | Fact::Gap(Finding::Untested(reason)) => Some(reason),
+        _ => None,
+    });
+    if let Some(reason) = omission {
+        result.finding = Finding::Inconclusive(reason.clone());
+        // `flashlock report` would otherwise replace this finding with that of the model.
+        result.history = None;
+    }
 }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use futures::future::select_all;
 use rustix::process::Signal;
 use tokio::time::{sleep, timeout};
 
 use super::{Execution, RETRY_DELAY, SETTLE};
 use crate::harness::lab::proxy::{self, Proxy, Side};
-use crate::harness::verify::history::{MS, duration};
+use crate::harness::verify::history::{MS, Micros, duration};
 use crate::harness::verify::record::Process::{A, B};
 use crate::harness::verify::record::{Action, Process};
 use crate::harness::verify::sequence::{Fault, FaultKind, Step};
@@ -48,6 +49,7 @@ impl Execution<'_> {
         let mut held = Box::pin(arm(testbed, step.faults[0]));
         if !self.perform(step.op).await? {
             testbed.proxies.iter().for_each(Proxy::open);
+            self.note_missed_fault("a step with a fault did not apply");
             return Ok(());
         }
 
@@ -57,6 +59,7 @@ impl Execution<'_> {
                 () = self.await_last_command(step.op.owner()) => {
                     testbed.proxies.iter().for_each(Proxy::open);
                     if index > 0 {
+                        self.note_missed_fault("the call sent no command for its second fault");
                         break;
                     }
                     if fault.command > 1 && step.op.owner().is_some_and(|owner| !self.is_busy(owner)) {
@@ -105,6 +108,7 @@ impl Execution<'_> {
         let held = proxy::hold_command(proxies, 0, Side::Reply);
         let Ok(commands) = timeout(duration(self.contract.leases(1.0)), held).await else {
             proxies.iter().for_each(Proxy::open);
+            self.note_missed_fault("A sent no renewal to delay");
             return false;
         };
         self.note_held(&commands, Side::Reply);
@@ -116,16 +120,40 @@ impl Execution<'_> {
     pub(super) async fn disconnect(&mut self, ms: u64) {
         self.deliver().await;
         self.damage = self.damage.max(Damage::Victim);
+        if !self.close_connections(self.contract.leases(1.0)).await {
+            return self.note_missed_fault("A had no connection to close");
+        }
+
         let end = self.recorder.now() + ms * MS;
         loop {
-            self.note_action(A, Action::ConnectionsClosed);
-            self.last_fault = Some(self.recorder.now());
-            self.testbed.proxies.iter().for_each(Proxy::disconnect);
             sleep(RECONNECT_WAIT).await;
-            if self.recorder.now() >= end {
+            let time_left = end.saturating_sub(self.recorder.now());
+            if time_left == 0 {
                 return;
             }
+            if self.testbed.proxies.iter().any(Proxy::has_reconnected) {
+                self.close_connections(time_left).await;
+            }
         }
+    }
+
+    /// Closes the connections of A, and returns whether it had any.
+    ///
+    /// A client that connects for each command has none between its attempts, and its period can match
+    /// ours. So if none is open, this closes the next one that arrives within `patience`.
+    async fn close_connections(&mut self, patience: Micros) -> bool {
+        let proxies = &self.testbed.proxies;
+        let close_open = || proxies.iter().filter(|proxy| proxy.disconnect()).count() > 0;
+        self.note_action(A, Action::ConnectionsClosed);
+
+        let mut has_closed = close_open();
+        if !has_closed {
+            let next = select_all(proxies.iter().map(Proxy::close_next_connection));
+            has_closed = timeout(duration(patience), next).await.is_ok();
+            has_closed |= close_open();
+        }
+        self.last_fault = Some(self.recorder.now());
+        has_closed
     }
 
     /// Notes the `commands` of A, the last of which a proxy holds.

@@ -159,6 +159,7 @@ impl Execution<'_> {
     /// Promotes the replicas while a lock is held. They have received it, unless they are stalled.
     pub(super) async fn fail_over(&mut self) -> Result<(), Stop> {
         if self.holds().is_empty() {
+            self.note_missed_fault("no lock was held at the failover");
             return self.resume_replication().await;
         }
         let is_stale = std::mem::take(&mut self.is_replication_stalled);
