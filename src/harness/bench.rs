@@ -8,6 +8,7 @@
 //! | Choose and run the trials | [`plan`], [`fault`] |
 //! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
 //! | Generate load | [`buyers`], `spike`, [`services`] |
+//! | Repeat a trial during which the run was suspended | `suspension` |
 //! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
 //! | Compute metrics | [`metrics`], [`holds`], [`impact`], [`stats`] |
@@ -46,6 +47,7 @@ pub(crate) mod remote;
 pub(crate) mod run_directory;
 pub(crate) mod spike;
 pub(crate) mod statements;
+pub(crate) mod suspension;
 pub(crate) mod testbed;
 pub(crate) mod topology;
 

@@ -12,7 +12,7 @@
 //! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
 //! | `rates`, `spike` | Give the rates that every answer rests on, and list the real sales |
 //! | `fault`, `timeline` | Describe the result of a fault scenario, and what each process did |
-//! | `coverage`, `outcome` | Compare the run with its plan, and give its overall result |
+//! | `coverage`, `suspension`, `outcome` | Compare the run with its plan, count its suspended trials, and give its overall result |
 
 mod condition;
 mod coverage;
@@ -30,6 +30,7 @@ mod saturation;
 mod significance;
 mod spike;
 mod stall;
+mod suspension;
 pub(crate) mod timeline;
 mod value;
 

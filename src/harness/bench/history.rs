@@ -1,10 +1,12 @@
 //! The history of a trial, with the queries that metrics and checks share.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use crate::harness::bench::journal::Answer::{Booked, Replayed, SoldOut};
 use crate::harness::bench::journal::{
     Answer, Call, Cell, Change, Event, EventKind, Evidence, Phase, REQUIRED, REST, StockWrite,
+    Suspension, WATCH,
 };
 use crate::harness::bench::plan::Trial;
 
@@ -97,11 +99,17 @@ impl<'a> History<'a> {
         counter_samples(self.events, &[by], name).pop()
     }
 
-    /// Returns whether a process exited unexpectedly, which invalidates the measurements.
+    /// Returns whether a process exited unexpectedly or the run was suspended, either of which
+    /// invalidates the measurements.
     pub fn is_void(&self) -> bool {
-        self.events
-            .iter()
-            .any(|Event(_, _, kind)| matches!(kind, EventKind::Died))
+        let is_death = |Event(_, _, kind): &Event| matches!(kind, EventKind::Died);
+        self.events.iter().any(is_death) || self.suspension(Suspension::Void).is_some()
+    }
+
+    /// Returns the longest suspension of the run that had this `effect` on the trial.
+    pub(crate) fn suspension(&self, effect: Suspension) -> Option<Duration> {
+        self.counter(WATCH, effect.into())
+            .map(Duration::from_millis)
     }
 
     /// Returns every purchase attempt with its event index and response time.

@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -102,6 +103,20 @@ pub(crate) enum Evidence {
 
 /// The observer of the entries that [`Journal::require`] adds.
 pub(super) const REQUIRED: &str = "required";
+
+/// What a suspension of the run did to a trial. Its counter holds the longest one, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+pub(crate) enum Suspension {
+    /// An earlier attempt was suspended and discarded.
+    #[strum(serialize = "repeated_after_ms")]
+    Repeated,
+    /// This attempt was suspended.
+    #[strum(serialize = "suspended_ms")]
+    Void,
+}
+
+/// The observer of the entries that [`Journal::add_suspension`] adds.
+pub(super) const WATCH: &str = "watch";
 
 /// The observer of a final state that was read through the API, which does not show the outbox.
 pub(crate) const REST: &str = "rest";
@@ -267,6 +282,12 @@ impl Journal {
     pub(crate) fn require(&self, evidence: Evidence) {
         let name = <&str>::from(evidence).into();
         self.add(REQUIRED, EventKind::Work([(name, 1)].into()));
+    }
+
+    /// Records that the run was suspended for `duration`. The entry is a counter too.
+    pub(crate) fn add_suspension(&self, effect: Suspension, duration: Duration) {
+        let counter = (<&str>::from(effect).into(), duration.as_millis() as u64);
+        self.add(WATCH, EventKind::Work([counter].into()));
     }
 
     /// Returns a copy of the events in insertion order.

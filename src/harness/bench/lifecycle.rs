@@ -11,9 +11,10 @@ use std::{io, slice};
 
 use tokio::time::timeout;
 
-use crate::harness::bench::journal::{Cell, Event, EventKind, Journal, now};
+use crate::harness::bench::journal::{Cell, Event, EventKind, Journal, Suspension, now};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::record::Record;
+use crate::harness::bench::suspension::Watch;
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::{LabError, READY_TIMEOUT};
 
@@ -24,6 +25,8 @@ pub(crate) const FAILURE_PREFIX: &str = "could not run: ";
 /// The time limit for starting or repairing a testbed. It leaves a server time to report why it
 /// did not start.
 const START_TIMEOUT: Duration = READY_TIMEOUT.saturating_add(Duration::from_secs(60));
+/// Scenarios share a busy machine, and their times are measured in seconds.
+const SUSPENSION_MAX: Duration = Duration::from_secs(1);
 
 /// One trial with a testbed to itself.
 pub(crate) struct Scenario {
@@ -80,7 +83,7 @@ pub(crate) enum Ending {
 }
 
 impl Scenario {
-    /// Runs attempts until one is conclusive, and returns how the last one ended.
+    /// Runs attempts until one is conclusive and was not suspended, and returns how the last one ended.
     ///
     /// Every complete journal is kept, because a violation counts even without a confirmed fault.
     pub(crate) async fn run(&self, experiment: &mut impl Experiment) -> io::Result<Ending> {
@@ -93,11 +96,12 @@ impl Scenario {
                 Ending::Failed(error)
             });
 
-            if number >= self.attempts_max || matches!(ending, Ending::Conclusive) {
+            let is_final = matches!(ending, Ending::Conclusive) && !record.was_suspended();
+            if number >= self.attempts_max || is_final {
                 record.write(&self.file)?;
                 return Ok(ending);
             }
-            if matches!(ending, Ending::Unconfirmed) {
+            if !matches!(ending, Ending::Failed(_)) {
                 // This name sorts before that of the last attempt.
                 record.write(&self.file.with_extension(format!("attempt-{number}.jsonl")))?;
             }
@@ -135,7 +139,13 @@ impl Scenario {
             testbed.finish(slice::from_ref(record)).await?;
             Ok(ending)
         };
-        within(self.timeout, steps).await
+
+        let watch = Watch::start()?;
+        let ending = within(self.timeout, steps).await;
+        if let Some(duration) = watch.finish(SUSPENSION_MAX) {
+            record.journal.add_suspension(Suspension::Void, duration);
+        }
+        ending
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::path::Path;
+use std::time::Instant;
 
 use uuid::Uuid;
 
 use crate::harness::bench::history::History;
-use crate::harness::bench::journal::{Event, Journal};
+use crate::harness::bench::journal::{Event, Journal, Suspension};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::services::{Sale, marked_id};
 
@@ -14,6 +15,7 @@ pub(crate) struct Record {
     pub trial: Trial,
     pub activity: Uuid,
     pub journal: Journal,
+    pub started: Instant,
 }
 
 impl Record {
@@ -23,6 +25,7 @@ impl Record {
             activity: marked_id(trial.variant),
             trial,
             journal: Journal::default(),
+            started: Instant::now(),
         }
     }
 
@@ -33,11 +36,17 @@ impl Record {
         }
     }
 
-    /// Computes a metric from the events so far, unless a process died.
+    /// Computes a metric from the events so far, unless the trial is void.
     pub(crate) fn measure(&self, metric: fn(&History) -> Option<f64>) -> Option<f64> {
         let events = self.journal.events();
         let history = History::new(&self.trial, &events);
         metric(&history).filter(|_| !history.is_void())
+    }
+
+    pub(crate) fn was_suspended(&self) -> bool {
+        let events = self.journal.events();
+        let history = History::new(&self.trial, &events);
+        history.suspension(Suspension::Void).is_some()
     }
 
     /// Counts the successful payments.

@@ -22,6 +22,7 @@ use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Limits, SALE_MAX};
+use crate::harness::bench::suspension::repeat_if_suspended;
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::LabError;
 use crate::harness::text::text;
@@ -64,7 +65,7 @@ pub(super) async fn run(
         ("FLASHLOCK_WEBHOOK_SECRET", secret),
     ];
 
-    let (sender, mut deliveries) = watch::channel(Deliveries::new());
+    let (sender, deliveries) = watch::channel(Deliveries::new());
     let routes = Router::new().route("/", post(receive)).with_state(sender);
     let _receiver =
         AbortOnDropHandle::new(tokio::spawn(axum::serve(listener, routes).into_future()));
@@ -76,10 +77,11 @@ pub(super) async fn run(
     }
     let testbed = Testbed::start_on(lab, deployment.testbed.servers.clone(), topology).await?;
 
-    let _warm_up = sell(&testbed, trials[0].clone(), &mut deliveries).await?;
+    let _warm_up = sell(&testbed, trials[0].clone(), deliveries.clone()).await?;
     let mut records = Vec::new();
     for trial in trials {
-        records.push(sell(&testbed, trial, &mut deliveries).await?);
+        let attempt = || sell(&testbed, trial.clone(), deliveries.clone());
+        records.push(repeat_if_suspended(attempt).await?);
         progress.advance();
     }
 
@@ -101,7 +103,7 @@ pub(super) async fn run(
 async fn sell(
     testbed: &Testbed,
     trial: Trial,
-    deliveries: &mut watch::Receiver<Deliveries>,
+    mut deliveries: watch::Receiver<Deliveries>,
 ) -> Result<Record, LabError> {
     let services = &testbed.services;
     let record = Record::new(trial);

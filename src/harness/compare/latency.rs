@@ -6,6 +6,7 @@ use super::slice;
 use crate::harness::bench::metrics::{self, TYPICAL_LOAD_PERCENT};
 use crate::harness::bench::plan::{Arrivals, Trial, UNLIMITED_STOCK};
 use crate::harness::bench::record::Record;
+use crate::harness::bench::suspension::repeat_if_suspended;
 use crate::harness::lab::LabError;
 
 /// The longest duration of a ramp.
@@ -33,7 +34,7 @@ pub(super) async fn ramp(
             rate: Some(contender.rate * fraction),
             ..contender.trial.clone()
         };
-        let record = deployment.sell(ramp).await?;
+        let record = repeat_if_suspended(|| deployment.sell(ramp.clone())).await?;
         let capacity = record.measure(metrics::capacity).filter(|rate| *rate > 0.0);
         if capacity.is_some() || starts.peek().is_none() {
             return Ok((record, capacity));
@@ -59,5 +60,5 @@ pub(super) async fn steady(
         stock: UNLIMITED_STOCK,
         ..contender.trial.clone()
     };
-    deployment.sell(trial).await
+    repeat_if_suspended(|| deployment.sell(trial.clone())).await
 }

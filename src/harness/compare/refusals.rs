@@ -12,6 +12,7 @@ use crate::harness::bench::ordinary::FLAG_LIFETIME;
 use crate::harness::bench::plan::{Front, Trial};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::count_own_cpu;
+use crate::harness::bench::suspension::repeat_if_suspended;
 use crate::harness::bench::{open_files, statements};
 use crate::harness::lab::LabError;
 
@@ -29,6 +30,10 @@ pub(super) async fn run(
     stock: u32,
 ) -> Result<Record, LabError> {
     let trial = plan(slice, stock);
+    repeat_if_suspended(|| attempt(deployment, trial.clone())).await
+}
+
+async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabError> {
     let services = deployment.testbed.services.for_trial(&trial);
     let mut nodes = deployment.nodes_of(&trial);
     nodes.extend(services.processes().iter().map(AsRef::as_ref));

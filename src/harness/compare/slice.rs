@@ -13,6 +13,7 @@ use crate::harness::bench::journal::{EventKind, Phase, REST, now};
 use crate::harness::bench::plan::{Trial, UNLIMITED_STOCK};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{SALE_MAX, Services, count_own_cpu};
+use crate::harness::bench::suspension::repeat_if_suspended;
 use crate::harness::lab::{LabError, Node};
 
 /// Reading the servers' CPU time is slow, so only one in this many blocks does it.
@@ -22,6 +23,10 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Runs a slice, and returns once all its orders are in the database.
 pub(super) async fn run(deployment: &Deployment, trial: Trial) -> Result<Record, LabError> {
+    repeat_if_suspended(|| attempt(deployment, trial.clone())).await
+}
+
+async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabError> {
     let services = deployment.testbed.services.for_trial(&trial);
     let mut nodes = deployment.nodes_of(&trial);
     nodes.extend(services.processes().iter().map(AsRef::as_ref));

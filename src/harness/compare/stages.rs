@@ -20,6 +20,7 @@ use crate::harness::bench::record::Record;
 use crate::harness::bench::services::Limits;
 use crate::harness::bench::statements::Counting;
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
+use crate::harness::bench::suspension::repeat_if_suspended;
 use crate::harness::lab::LabError;
 use crate::harness::run::{self, Run};
 use crate::harness::text::{Text, text};
@@ -159,9 +160,9 @@ impl Comparison<'_> {
             let mut records = Vec::new();
             let selling = self.unless_interrupted(async {
                 self.deployment.testbed.services.revive().await?;
-                let _warm_up = self.deployment.sell(trials[0].clone()).await?;
+                let _warm_up = self.sell_out(&trials[0]).await?;
                 for trial in &trials {
-                    records.push(self.deployment.sell(trial.clone()).await?);
+                    records.push(self.sell_out(trial).await?);
                     progress.advance_within(leg.time_left(share), trials.len() - records.len());
                 }
                 Ok(())
@@ -178,6 +179,10 @@ impl Comparison<'_> {
         }
         progress.finish();
         Ok(())
+    }
+
+    async fn sell_out(&self, trial: &Trial) -> Result<Record, LabError> {
+        repeat_if_suspended(|| self.deployment.sell(trial.clone())).await
     }
 
     async fn run_refusals(&self, leg: &Leg) -> Result<(), LabError> {
@@ -322,12 +327,7 @@ impl Comparison<'_> {
         self.deployment.set_limits(Limits::On);
 
         for (index, trial) in trials.into_iter().enumerate() {
-            self.deployment.reset().await?;
-            let selling = self.unless_interrupted(async {
-                slice::warm_up(&self.deployment, &trial).await?;
-                self.deployment.sell(trial).await
-            });
-            let record = selling.await?;
+            let record = repeat_if_suspended(|| self.run_sale(&trial)).await?;
             let name = match record.trial.block {
                 0 => format!("sale-{index:03}"),
                 block => format!("sale-repeat-{block}-{index}"),
@@ -338,6 +338,15 @@ impl Comparison<'_> {
         self.deployment.set_limits(Limits::Off);
         progress.finish();
         Ok(())
+    }
+
+    async fn run_sale(&self, trial: &Trial) -> Result<Record, LabError> {
+        self.deployment.reset().await?;
+        self.unless_interrupted(async {
+            slice::warm_up(&self.deployment, trial).await?;
+            self.deployment.sell(trial.clone()).await
+        })
+        .await
     }
 
     /// Reads the final state of `records`, and writes their journals.

@@ -120,10 +120,10 @@ impl Throughput<'_> {
         block_name: &str,
         index: usize,
     ) -> Result<(Record, Duration), LabError> {
-        let started = Instant::now();
         let record = slice::run(self.deployment, trial).await?;
         record.write(&journal_file(self.out, block_name, index))?;
-        Ok((record, started.elapsed()))
+        let took = record.started.elapsed();
+        Ok((record, took))
     }
 
     /// Restarts the services on empty tables. Then it opens connections and fills caches, with slices

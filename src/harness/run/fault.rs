@@ -34,7 +34,7 @@ pub(crate) enum Expectation {
     SlowRecovery,
     /// The violated invariants, the oversold units or the response differ from the prediction.
     WrongResult,
-    /// The fault was not confirmed, or a check lacked the data to decide.
+    /// The fault was not confirmed, a check lacked the data to decide, or the run was suspended.
     Undecided,
 }
 

@@ -14,6 +14,7 @@ pub(super) use self::stored::StoredRow;
 use super::fault::{Confirmation, add_violations};
 use super::files::StoredJournal;
 use super::metrics::{ACCEPTANCE, Metrics, Samples, THROUGHPUT};
+use super::suspension::Suspensions;
 use super::timeline::Timeline;
 use super::value::Value;
 use crate::domain::activity::{Booking, Guard};
@@ -59,7 +60,7 @@ pub struct Row {
     pub oversold_in: usize,
     /// The number of trials that sold out, excluding void ones.
     pub sold_out_in: usize,
-    /// The number of trials in which a server died unexpectedly. Metrics exclude these.
+    /// The number of trials in which a server died unexpectedly or the run was suspended. Metrics exclude these.
     pub void: usize,
     /// The number of earlier attempts at a fault scenario that were checked too.
     pub(crate) retries: usize,
@@ -68,9 +69,11 @@ pub struct Row {
     pub(crate) product: Product,
     /// The number of throughput slices.
     pub(crate) slices: usize,
-    /// Whether a server died unexpectedly during a trial or a slice.
+    /// Whether a trial or a slice is void.
     #[serde(skip)]
     pub(crate) is_disturbed: bool,
+    #[serde(skip)]
+    pub(super) suspensions: Suspensions,
     #[serde(rename = "landed")]
     confirmation: Option<Confirmation>,
     /// The response to the request that a fault interrupted, followed by the scenario's reason.
@@ -125,7 +128,7 @@ impl Row {
             || (!is_near_saturation && exceeds("late_p99_ms", delay_max_ms))
     }
 
-    /// Returns whether every trial sold out, apart from those in which a server died.
+    /// Returns whether every trial sold out, apart from the void ones.
     pub fn always_sold_out(&self) -> bool {
         self.sold_out_in + self.void == self.trials
     }
@@ -236,6 +239,7 @@ impl Row {
             product: first.trial.database.into(),
             slices: order_slices,
             is_disturbed: all.iter().any(History::is_void),
+            suspensions: Suspensions::of(retried, &all[retried.len()..]),
             confirmation: Confirmation::of(first),
             fault_note: first.fault().map(String::from),
             scenario: first.cell().cloned(),

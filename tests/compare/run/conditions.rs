@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -97,6 +98,40 @@ fn a_sale_that_cannot_be_run_is_refused() {
         ]);
         assert!(code == Some(2) && output.contains(problem), "{output}");
     }
+}
+
+#[test]
+fn a_slice_during_which_the_run_was_stopped_is_repeated() {
+    let out = tempfile::tempdir().unwrap();
+    let options = "compare --database sqlite --strategies db-conditional-update --stock 20 --crowd 16 \
+        --guards fence --batch-max 4 --blocks 4 --out";
+    let mut command = Command::new(BINARY);
+    command.args(options.split_whitespace()).arg(out.path());
+    let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+
+    // Seven more slices follow this one, with almost no time between them.
+    while !out.path().join("slice-000-00.jsonl").exists() {
+        assert!(child.try_wait().unwrap().is_none());
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    // Even if one stop falls between two slices, the other does not.
+    for _ in 0..2 {
+        kill_process(Pid::from_child(&child), Signal::STOP).unwrap();
+        std::thread::sleep(Duration::from_millis(500));
+        kill_process(Pid::from_child(&child), Signal::CONT).unwrap();
+        std::thread::sleep(Duration::from_millis(50));
+    }
+
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(0));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("The run was suspended"));
+    let report = report_json(out.path());
+    let suspensions = &report["validity"]["suspensions"];
+    assert!(
+        suspensions["repeated_trials"].as_u64() > Some(0),
+        "{suspensions}"
+    );
+    assert_eq!(report["results"][0]["slices"], 4);
 }
 
 #[test]

@@ -702,3 +702,15 @@ fn has_english_phrase(text: &str) -> bool {
     let words: Vec<_> = text.split(' ').collect();
     words.windows(2).any(|pair| pair.iter().all(is_word))
 }
+
+#[test]
+fn a_suspended_fault_scenario_is_inconclusive_instead_of_slow() {
+    let paused = Sale::sold_out("db-version").with_fault("holder_pause");
+    let dir = run_of(&[paused.with_ms_per_order(10_000.0)]);
+    let outcome = || Report::new(dir.path(), Language::En).outcome;
+    assert_eq!(outcome(), Outcome::Violated);
+
+    let suspended = "\"watch\",{\"work\":{\"suspended_ms\":10000}}]\n[0,\"journal\"";
+    replace(dir.path(), "db-version", &[(r#""journal""#, suspended)]);
+    assert_eq!(outcome(), Outcome::Unknown);
+}

@@ -113,6 +113,7 @@ fn validity(run: &Run) -> Json {
         "detectable_difference": run.detectable_difference(Condition::BASE),
         "client_bound": names_where(run, Row::is_client_bound),
         "disturbed": names_where(run, |row| row.is_disturbed),
+        "suspensions": run.suspensions(),
     })
 }
 

@@ -21,6 +21,17 @@ pub(in crate::harness::report) fn busy_machine(run: &Run) -> Option<Text> {
         .then(|| text!("summary-busy-machine", others = others, steal = steal))
 }
 
+/// Says what became of the trials during which the run was suspended, if there were any.
+pub(super) fn suspensions(run: &Run) -> Option<Text> {
+    let suspensions = run.suspensions()?;
+    Some(text!(
+        "summary-suspended",
+        seconds = format!("{:.1}", suspensions.longest_s),
+        repeated = suspensions.repeated_trials,
+        dropped = suspensions.dropped_trials
+    ))
+}
+
 /// Says how far to trust the run. The section on the method has the rest.
 pub(super) fn notes(run: &Run) -> Vec<Text> {
     let notes = [vec![not_run(run)], vec![precision(run), weak_control(run)]];

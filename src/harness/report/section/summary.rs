@@ -37,6 +37,7 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
         .extend(missing_replication(run, &SaleRequirements::of(run)));
     summary.warnings.extend(problems(run));
     summary.warnings.extend(not_started(run, dir));
+    summary.warnings.extend(notes::suspensions(run));
     summary.warnings.extend(notes::omissions(run));
     summary
 }

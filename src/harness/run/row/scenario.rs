@@ -66,11 +66,8 @@ impl Row {
         let Some(confirmation) = self.confirmation else {
             return Expectation::Undecided;
         };
-        if self
-            .checks
-            .values()
-            .any(|finding| finding.verdict == Verdict::Unknown)
-        {
+        let mut verdicts = self.checks.values().map(|finding| finding.verdict);
+        if verdicts.any(|it| it == Verdict::Unknown) || self.suspensions.dropped_trials > 0 {
             return Expectation::Undecided;
         }
 

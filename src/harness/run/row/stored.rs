@@ -11,6 +11,7 @@ use crate::harness::bench::plan::{PROCESSES, Trial};
 use crate::harness::bench::{journal, metrics};
 use crate::harness::run::fault::Confirmation;
 use crate::harness::run::metrics::Samples;
+use crate::harness::run::suspension::Suspensions;
 use crate::harness::run::value::Value;
 
 /// The fields of a row in `report.json`. Earlier releases wrote fewer of them.
@@ -87,6 +88,7 @@ impl StoredRow {
             product: self.trial.database.into(),
             slices: self.slices,
             is_disturbed: self.void > 0,
+            suspensions: Suspensions::default(),
             confirmation: self
                 .landed
                 .map(|(expected_oversold, is_response_expected)| Confirmation {

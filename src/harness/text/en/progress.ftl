@@ -7,6 +7,7 @@ progress-done = done
 progress-time-limit = time limit reached
 progress-stopped = stopped
 progress-defect = Found the defect { $name }.
+progress-suspended = The run was suspended, so this trial is repeated.
 progress-journals-deleted = Deleted the journals, and kept the reports.
 progress-journals-kept = Kept the journals, because they explain this outcome.
 

@@ -29,7 +29,7 @@ fence-rejections = Writes rejected by fencing
 not-significant = no significant difference
 sold-out-heading = Trials sold out
 round-trips-heading = Round trips
-void-trials = { $count } excluded after a server crash
+void-trials = { $count } excluded after a server crash or a suspension
 
 ## Row names. Each message adds one qualifier to $row.
 
@@ -119,6 +119,7 @@ summary-tmpdir-in-memory = TMPDIR names a directory in memory, so the servers' c
 summary-no-disk = Neither /tmp nor /var/tmp is a writable disk, so the servers' commits were in memory, and not durable. Point TMPDIR to a disk.
 starting-on-busy-machine = Warning: this machine is busy. Other work takes { $percent }% of the processor, which will lower the rates.
 summary-busy-machine = Warning: this machine was busy, so the rates may be too low and the advice wrong. Other processes took { $others }% of the processor, and steal time { $steal }%. Repeat the run on an idle machine.
+summary-suspended = The run was suspended for up to { $seconds } s, as by Ctrl-Z or a paused virtual machine. No metric includes that time. Trials repeated: { $repeated }. Trials dropped: { $dropped }.
 summary-open-files = The limit of { $files } open files restricted the load to { $connections } concurrent requests. Raise the hard limit (ulimit -Hn) to measure more.
 summary-gate-not-recorded = Trials whose gate is not recorded, because an earlier release wrote them: { $count }. Their S2 checks only the database.
 summary-client-bound = The load generator limited these results, so the service can do better: { $rows }.
@@ -371,7 +372,7 @@ validity-control = Control trials that oversold
 validity-a-a-ratio = A/A throughput ratio
 validity-blocks = Blocks completed
 validity-client-bound = Limited by the load generator
-validity-disturbed = Affected by a server crash
+validity-disturbed = Affected by a server crash or a suspension
 validity-none = none
 environment-title = Environment
 environment-note = The run's options, and the settings that the machine and the servers reported. A fault scenario can start servers with other timeouts, such as ZooKeeper's tickTime; see docs/faults.md.

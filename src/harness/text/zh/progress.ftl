@@ -7,6 +7,7 @@ progress-done = 完成
 progress-time-limit = 已到时间上限
 progress-stopped = 已停止
 progress-defect = 发现缺陷 { $name }。
+progress-suspended = 运行曾被挂起，因此重做本次试验。
 progress-journals-deleted = 已删除日志，只保留报告。
 progress-journals-kept = 日志可解释本次结果，因此予以保留。
 

@@ -29,7 +29,7 @@ fence-rejections = 防护机制拒绝的写入
 not-significant = 无显著差异
 sold-out-heading = 售罄次数
 round-trips-heading = 往返次数
-void-trials = { $count } 次因服务器崩溃被排除
+void-trials = { $count } 次因服务器崩溃或运行挂起被排除
 
 ## Row names. Each message adds one qualifier to $row.
 
@@ -119,6 +119,7 @@ summary-tmpdir-in-memory = TMPDIR 指向内存中的目录，因此服务器的�
 summary-no-disk = /tmp 和 /var/tmp 都不是可写的磁盘，因此服务器的提交只在内存中，并不持久。请将 TMPDIR 指向磁盘。
 starting-on-busy-machine = 警告：这台机器正忙。其他任务占用了 { $percent }% 的处理器，测得的速率会偏低。
 summary-busy-machine = 警告：本机当时很忙，速率可能偏低，建议可能有误。其他进程占用了 { $others }% 的处理器，窃取时间（steal time）占 { $steal }%。请在空闲的机器上重新运行。
+summary-suspended = 运行曾被挂起（例如 Ctrl-Z 或虚拟机暂停），最长 { $seconds } 秒。各项指标均不含这段时间。重做的试验：{ $repeated } 次。丢弃的试验：{ $dropped } 次。
 summary-open-files = 打开文件数上限为 { $files }，因此负载最多只有 { $connections } 个并发请求。提高硬限制（ulimit -Hn）可测量更高的负载。
 summary-gate-not-recorded = 有 { $count } 项试验由旧版本写入，未记录 Redis 预扣；其 S2 仅检查数据库。
 summary-client-bound = 以下结果受压测客户端限制，服务的实际能力更高：{ $rows }。
@@ -371,7 +372,7 @@ validity-control = 对照组超卖的次数
 validity-a-a-ratio = A/A 吞吐量比值
 validity-blocks = 已完成的区组
 validity-client-bound = 受压测客户端限制
-validity-disturbed = 受服务器崩溃影响
+validity-disturbed = 受服务器崩溃或运行挂起影响
 validity-none = 无
 environment-title = 运行环境
 environment-note = 本次运行的选项，以及机器和服务器报告的配置。故障场景可能以不同的超时设置（如 ZooKeeper 的 tickTime）启动服务器，见 docs/faults.md。

@@ -207,3 +207,38 @@ fn a_slice_that_booked_less_than_it_acknowledged_is_inconclusive() {
     );
     assert_eq!(report(&run).json["outcome"], "unknown");
 }
+
+#[test]
+fn a_suspended_slice_is_in_no_metric_and_the_report_says_so() {
+    let run = run_of(&[Sale::sold_out("db-version"), Sale::oversold("no-lock")]);
+    let slice = Sale {
+        lasts_ms: Some(100),
+        ..Sale::sold_out("db-version")
+    };
+    slice.write(run.path());
+    let undisturbed = report(&run);
+    assert!(undisturbed.json["validity"]["suspensions"].is_null());
+    assert!(!undisturbed.markdown.contains("was suspended"));
+
+    for (block, ms_per_order, counter) in [(1, 5.0, "repeated_after_ms"), (2, 5e3, "suspended_ms")]
+    {
+        let slice = slice.in_block(block).with_ms_per_order(ms_per_order);
+        slice.write(run.path());
+        let marked = format!("\"watch\",{{\"work\":{{\"{counter}\":10000}}}}]\n[0,\"journal\"");
+        let file = format!("db-version-slice-{block}");
+        replace(run.path(), &file, &[(r#""journal""#, &marked)]);
+    }
+    let Report { json, markdown, .. } = report(&run);
+    let rate =
+        |json: &serde_json::Value| json["results"][0]["selling_rate_per_s"]["value"].as_f64();
+    assert_eq!(rate(&json).map(f64::round), Some(133.0));
+    assert_eq!(rate(&undisturbed.json).map(f64::round), Some(133.0));
+    assert_eq!(
+        json["validity"]["suspensions"],
+        serde_json::json!({"repeated_trials": 1, "dropped_trials": 1, "longest_s": 10.0})
+    );
+    assert!(
+        markdown.contains("suspended for up to 10.0 s"),
+        "{markdown}"
+    );
+}
