@@ -7,11 +7,12 @@
 //! |---|---|
 //! | `section`, `incident`, `advice` | Lay out a run, a run of incidents, and advice. `audit` and `verify` each have their own `report` module |
 //! | `export` | One module per format: terminal, HTML, Markdown, SVG, JSON, CSV and JUnit |
-//! | `baseline`, `limit`, `check` | `--against`, `--fail-if`, and the `check` command |
+//! | `comparable`, `baseline`, `limit`, `check` | `--against`, `--fail-if`, and the `check` command |
 
 pub(crate) mod advice;
 mod baseline;
 mod check;
+mod comparable;
 pub(crate) mod excerpt;
 mod export;
 mod incident;
@@ -199,7 +200,7 @@ pub fn compare(
     let mut outcome = run.outcome;
 
     if let Some((baseline, baseline_dir)) = baseline.as_mut().zip(baseline_dir) {
-        baseline::ensure_comparable(&run, baseline).map_err(io::Error::other)?;
+        comparable::ensure_comparable(&run, baseline).map_err(io::Error::other)?;
         // Slices give higher rates than sell-out trials, so both sides must use the same kind.
         if run.has_slices() != baseline.has_slices() {
             run = load_without_slices(dir)?;

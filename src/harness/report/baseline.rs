@@ -6,19 +6,12 @@
 
 use std::collections::HashSet;
 
-use crate::harness::bench::plan::{PROCESSES, Workload};
+use crate::harness::bench::plan::Workload;
 use crate::harness::bench::stats::{self, LogMean};
 use crate::harness::document::{Cell, Section, Table};
-use crate::harness::run::{Difference, Outcome, Row, Run, THROUGHPUT, Value};
-use crate::harness::server;
+use crate::harness::run::{Difference, Row, Run, THROUGHPUT, Value};
 use crate::harness::text::{Text, text};
 
-/// The options that must be equal in both runs.
-const MATCHING_OPTIONS: &[&str] = &[
-    "stock", "crowd", "rate", "arrivals", "database", "vary", "target",
-];
-/// The properties of the machine that must be equal in both runs.
-const MATCHING_HARDWARE: &[&str] = &["cpu", "cores"];
 /// The largest factor that is attributed to drift. Without a bound, a regression in code that all
 /// strategies share would pass as drift.
 const DRIFT_MAX: f64 = 1.1;
@@ -63,79 +56,6 @@ const METRICS: &[Metric] = &[
         better: Difference::Lower,
     },
 ];
-
-/// Fails unless both runs are conclusive and used the same load, hardware and durability.
-pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String> {
-    for (name, run) in [("this run", run), ("the baseline", baseline)] {
-        if run.is_partial() || matches!(run.outcome, Outcome::NotValid | Outcome::Unknown) {
-            return Err(format!(
-                "the runs are not comparable: {name} is partial, invalid or inconclusive"
-            ));
-        }
-    }
-
-    let options = MATCHING_OPTIONS
-        .iter()
-        .filter(|name| run.plan[name] != baseline.plan[name]);
-    let hardware = MATCHING_HARDWARE
-        .iter()
-        .filter(|name| machine_property(run, name) != machine_property(baseline, name));
-    let mut differences: Vec<_> = options.chain(hardware).copied().collect();
-
-    for ((name, own), (_, other)) in
-        std::iter::zip(fixed_conditions(run), fixed_conditions(baseline))
-    {
-        if own != other {
-            differences.push(name);
-        }
-    }
-    if run.is_replicated() != baseline.is_replicated() {
-        differences.push("replicated");
-    }
-    let buyers = |run: &Run| {
-        run.choices()
-            .next()
-            .filter(|_| run.is_own_sale())?
-            .trial
-            .buyers()
-    };
-    if buyers(run) != buyers(baseline) {
-        differences.push("buyers");
-    }
-    if run.product() != baseline.product() && !differences.contains(&"database") {
-        differences.push("database");
-    }
-
-    let durability_differs = run.rows_without_faults().any(|row| {
-        counterpart(row, baseline)
-            .is_some_and(|old| run.durability(row) != baseline.durability(old))
-    });
-    if durability_differs {
-        differences.push("durability");
-    }
-
-    if differences.is_empty() {
-        return Ok(());
-    }
-    Err(format!(
-        "the runs are not comparable: they differ in {}",
-        differences.join(", ")
-    ))
-}
-
-/// Returns the value of each condition, which has its default unless the run fixed it.
-fn fixed_conditions(run: &Run) -> [(&'static str, f64); 4] {
-    let fixed = run.fixed_conditions();
-    [
-        ("rtt_ms", fixed.rtt_ms.unwrap_or_default()),
-        ("hold_ms", fixed.hold_ms.unwrap_or_default()),
-        (
-            "processes",
-            fixed.processes.map_or(PROCESSES as f64, f64::from),
-        ),
-        ("skus", fixed.skus.unwrap_or(1).into()),
-    ]
-}
 
 /// Tabulates the ratio of each metric to its baseline value, and whether it changed significantly.
 pub(super) fn section(run: &Run, baseline: &Run) -> Section {
@@ -218,10 +138,6 @@ pub(super) fn has_other_clients(row: &Row, baseline: &Run) -> bool {
     row.trial.rate.is_none()
         && row.trial.is_batched()
         && baseline.rows_without_faults().any(differs)
-}
-
-fn machine_property<'a>(run: &'a Run, name: &str) -> Option<&'a str> {
-    Some(server::says(run.environment.get("machine")?, name))
 }
 
 fn median_ratio(pairs: &[Pair], metric: &str) -> Option<f64> {

@@ -1,9 +1,7 @@
 //! The conditions under which a run measured its configurations.
 
-use serde::Deserialize;
-
 use super::{Row, Run};
-use crate::harness::bench::plan::{Conditions, FITTED_RTT_MS, Parameter};
+use crate::harness::bench::plan::{FITTED_RTT_MS, Parameter};
 use crate::harness::text::{Text, text};
 
 /// One value of the parameter that a run varies, or the run's fixed conditions alone.
@@ -92,10 +90,6 @@ impl Run {
     /// Returns the parameter that differs between the run's conditions.
     pub(crate) fn varied_parameter(&self) -> Option<Parameter> {
         self.headline_condition().0.map(|(parameter, _)| parameter)
-    }
-
-    pub(crate) fn fixed_conditions(&self) -> Conditions {
-        Conditions::deserialize(&self.plan).unwrap_or_default()
     }
 
     /// Returns whether the run started its servers with replicas.

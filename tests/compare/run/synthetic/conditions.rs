@@ -447,4 +447,12 @@ fn runs_under_different_conditions_are_not_comparable() {
         let Finished { code, output } = flashlock(&["report", run_dir, "--against", baseline_dir]);
         assert_eq!(code, Some(expected_code), "{plan}: {output}");
     }
+
+    write_plan(run.path(), &json!({"extra_statements": 3, "seed": 7}));
+    let Finished { code, output } = flashlock(&["report", run_dir, "--against", baseline_dir]);
+    assert_eq!(code, Some(2), "{output}");
+    assert!(
+        output.ends_with("they differ in extra_statements (--extra-statements)\n"),
+        "{output}"
+    );
 }
