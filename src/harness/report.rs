@@ -27,6 +27,7 @@ use std::{fs, io};
 
 pub use self::check::check;
 use self::export::{csv, html, json, junit, markdown, svg, terminal};
+use self::limit::Findings;
 pub use self::limit::Limit;
 use self::stored::StoredRun;
 use crate::harness::audit;
@@ -186,8 +187,9 @@ fn write_pages(dir: &Path, document: &Document, language: Language) -> io::Resul
 
 /// Prints how the run in `dir` compares with the one in `baseline`, and which `limits` it breaches.
 ///
-/// Returns the run's outcome, or [`Outcome::BeyondLimit`] if a breach is its only problem. Fails if
-/// the runs are not comparable or a limit cannot be evaluated.
+/// Returns the run's outcome, or [`Outcome::BeyondLimit`] if a breach is its only problem, or else
+/// [`Outcome::Unknown`] if a limit could be checked only in part. Fails if the runs are not comparable
+/// or a limit cannot be evaluated at all.
 pub fn compare(
     dir: &Path,
     baseline: Option<&Path>,
@@ -197,7 +199,7 @@ pub fn compare(
     let baseline_dir = baseline;
     let mut run = load(dir)?;
     let mut baseline = baseline_dir.map(load).transpose()?;
-    let mut outcome = run.outcome;
+    let outcome = run.outcome;
 
     if let Some((baseline, baseline_dir)) = baseline.as_mut().zip(baseline_dir) {
         comparable::ensure_comparable(&run, baseline).map_err(io::Error::other)?;
@@ -211,19 +213,24 @@ pub fn compare(
         println!("{}", terminal::section(&section, options.lang));
     }
 
+    let mut is_breached = false;
+    let mut has_gaps = false;
     for limit in limits {
-        let breaches = limit
-            .breaches(&run, baseline.as_ref())
+        let Findings { breaches, gaps } = limit
+            .check(&run, baseline.as_ref())
             .map_err(io::Error::other)?;
-        for breach in breaches {
-            println!("{breach}");
-            // A performance regression must not mask a safety or validity problem.
-            if outcome == Outcome::Held {
-                outcome = Outcome::BeyondLimit;
-            }
+        is_breached |= !breaches.is_empty();
+        has_gaps |= !gaps.is_empty();
+        for message in breaches.iter().chain(&gaps) {
+            println!("{message}");
         }
     }
-    Ok(outcome)
+    // A performance regression must not mask a safety or validity problem.
+    Ok(match outcome {
+        Outcome::Held if is_breached => Outcome::BeyondLimit,
+        Outcome::Held if has_gaps => Outcome::Unknown,
+        other => other,
+    })
 }
 
 /// Returns the default output directory of `command`. The name includes the current time (UTC),

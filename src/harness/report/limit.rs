@@ -35,6 +35,15 @@ enum Threshold {
     TimesBaseline(f64),
 }
 
+/// The result of a [`Limit`] on a run, with one message for each finding.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// The rows that meet the condition, or that lack a metric which their baseline has.
+    pub breaches: Vec<String>,
+    /// The measurements that the run has planned for the condition, and lacks.
+    pub gaps: Vec<String>,
+}
+
 impl FromStr for Limit {
     type Err = String;
 
@@ -66,16 +75,11 @@ impl Limit {
         })
     }
 
-    /// Returns a message for each row that meets the condition, or that lacks a metric which its
-    /// baseline has. Fails if the condition cannot be evaluated.
-    pub(super) fn breaches(
-        &self,
-        run: &Run,
-        baseline: Option<&Run>,
-    ) -> Result<Vec<String>, String> {
+    /// Tests the condition on each row that it names. Fails if it cannot be evaluated at all.
+    pub(super) fn check(&self, run: &Run, baseline: Option<&Run>) -> Result<Findings, String> {
         let source = &self.source;
         let rows = run.results.iter().chain(&run.loads);
-        let mut breaches = Vec::new();
+        let mut findings = Findings::default();
         let mut is_measured = false;
 
         for row in rows.filter(|row| self.applies_to(row)) {
@@ -99,15 +103,25 @@ impl Limit {
             if let Some(new) = new {
                 let bound = self.bound(baseline, old)?;
                 if self.operator.holds(new, bound) {
-                    breaches.push(format!(
+                    findings.breaches.push(format!(
                         "{source}: {name} has {new:.1}, and the limit is {bound:.1}"
                     ));
                 }
             } else if let Some(old) = old {
-                breaches.push(format!(
+                findings.breaches.push(format!(
                     "{source}: {name} has none, and the baseline has {old:.1}"
                 ));
+            } else if row.is_disturbed {
+                findings.gaps.push(format!(
+                    "{source}: not checked for {name}, which lost its trials to a server crash or a suspension"
+                ));
             }
+        }
+        // Even a row that is present may lack blocks, or take its rate from a sell-out trial.
+        if run.is_partial() {
+            findings.gaps.push(format!(
+                "{source}: not checked in full, because this run is partial"
+            ));
         }
 
         if !is_measured && baseline.is_some_and(|baseline| self.is_unplanned(run, baseline)) {
@@ -122,7 +136,7 @@ impl Limit {
             };
             return Err(format!("{source}: {runs} did not measure that metric"));
         }
-        Ok(breaches)
+        Ok(findings)
     }
 
     /// Returns whether only the baseline has the kind of trial that measures the metric, as when
@@ -185,7 +199,8 @@ impl Threshold {
             .partition(|factor| *factor == "baseline");
         let number = match numbers.as_slice() {
             [] => 1.0,
-            [number] => number.parse().ok()?,
+            // No value is above or below NaN, so such a condition would always pass.
+            [number] => number.parse().ok().filter(|it: &f64| !it.is_nan())?,
             _ => return None,
         };
 

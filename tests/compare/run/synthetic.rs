@@ -714,3 +714,35 @@ fn a_suspended_fault_scenario_is_inconclusive_instead_of_slow() {
     replace(dir.path(), "db-version", &[(r#""journal""#, suspended)]);
     assert_eq!(outcome(), Outcome::Unknown);
 }
+
+#[test]
+fn a_limit_that_could_not_be_checked_does_not_pass() {
+    let unbatched = Sale::sold_out("db-version");
+    let batched = Sale {
+        batch_max: 64,
+        ..unbatched
+    };
+    let dir = run_of(&[unbatched, batched, Sale::oversold("no-lock")]);
+    let expect = |bound: &str, expected, message| {
+        let limit = format!("db-version.selling_rate_per_s < {bound}");
+        let Finished { code, output } =
+            flashlock(&["report", dir.path().to_str().unwrap(), "--fail-if", &limit]);
+        assert!(
+            code == Some(expected) && output.contains(message),
+            "{limit}: {code:?} {output}"
+        );
+    };
+    expect("1", 0, "");
+    expect("NaN", 2, "expected a condition");
+
+    let died = (r#"{"phase":"over"}]"#, r#""died"]"#);
+    replace(dir.path(), "db-version, batch 64", &[died]);
+    expect("1", 3, "not checked for db-version, batch 64");
+
+    // This plan ends with expiry trials, which the run lacks.
+    batched.write(dir.path());
+    let plan = r#"{"database": "sqlite", "servers": "lab"}"#;
+    std::fs::write(dir.path().join("plan.json"), plan).unwrap();
+    expect("1", 3, "this run is partial");
+    expect("1000", 4, "the limit is 1000");
+}
