@@ -1,6 +1,10 @@
 //! Describes the servers and service processes of a testbed, and the links between them.
 
+use std::io;
+use std::path::Path;
 use std::time::Duration;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 use crate::harness::bench::services::Limits;
 use crate::harness::lab::Variable;
@@ -143,6 +147,47 @@ impl Default for Service {
             is_proxied: false,
             has_jobs: true,
             env: Vec::new(),
+        }
+    }
+}
+
+/// Returns the URL of the SQLite database in `directory`, which must exist.
+pub(crate) fn sqlite_url(directory: &Path) -> io::Result<String> {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'/')
+        .remove(b'.')
+        .remove(b'-')
+        .remove(b'_');
+
+    // A URL parser would resolve `..` without regard to symbolic links.
+    let file = directory.canonicalize()?.join("sale.db");
+    let path = percent_encode(file.as_os_str().as_encoded_bytes(), ESCAPED);
+    Ok(format!("sqlite:{path}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::store::Store;
+    use crate::service::tls::check_database_url;
+
+    #[tokio::test]
+    async fn sqlite_opens_its_file_in_a_directory_of_any_name() {
+        let parent = tempfile::tempdir().unwrap();
+        for name in [
+            "feature%2Fsale",
+            "why?mode=memory",
+            "#1 at 100%",
+            ":memory:",
+            "秒杀\\",
+        ] {
+            let directory = parent.path().join(name);
+            std::fs::create_dir(&directory).unwrap();
+
+            let url = sqlite_url(&directory).unwrap();
+            check_database_url(&url).unwrap();
+            Store::open(&url, 1).await.expect(name);
+            assert!(directory.join("sale.db").metadata().expect(name).len() > 0);
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::harness::bench::run_directory::{
 use crate::harness::bench::services::{Limits, Purchase, Sale, Services};
 use crate::harness::bench::statements::Counting;
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
-use crate::harness::bench::topology::{Server, Service, Topology};
+use crate::harness::bench::topology::{Server, Service, Topology, sqlite_url};
 use crate::harness::bench::{spike, statements};
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::ServerKind;
@@ -278,9 +278,7 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
         topology.has_latency = options.sets(Parameter::RttMs);
     }
     if *product == Product::Sqlite {
-        let file = std::path::absolute(out)?.join("sale.db");
-        let url = format!("sqlite:{}", file.display());
-        topology.external.push((DATABASE_URL, url));
+        topology.external.push((DATABASE_URL, sqlite_url(out)?));
     }
     Ok(topology)
 }

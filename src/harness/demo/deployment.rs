@@ -8,7 +8,7 @@ use crate::domain::strategy::{Feature, StrategyKind};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::plan::{Database, servers_of};
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
-use crate::harness::bench::topology::{Server, Service, Topology};
+use crate::harness::bench::topology::{Server, Service, Topology, sqlite_url};
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::{mariadb::MARIADB, postgres::POSTGRES};
 use crate::service::logging::print_notice;
@@ -59,8 +59,9 @@ impl Deployment {
             ..Topology::default()
         };
         if database == Database::Sqlite {
-            let url = format!("sqlite:{}", lab.dir.join("sale.db").display());
-            topology.external.push((DATABASE_URL, url));
+            topology
+                .external
+                .push((DATABASE_URL, sqlite_url(&lab.dir)?));
         }
 
         Ok(Self {
