@@ -37,6 +37,7 @@ pub mod stats;
 
 pub(crate) mod installed;
 pub(crate) mod lifecycle;
+pub(crate) mod machine;
 mod metric;
 pub(crate) mod open_files;
 pub(crate) mod progress;

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::harness::bench::journal;
 use crate::harness::bench::plan::Product;
+use crate::harness::bench::{journal, machine};
 use crate::harness::lab::usage::Interference;
 use crate::harness::lab::{LabError, Node};
 use crate::harness::server::mariadb::MARIADB;
 use crate::harness::server::mysql::MYSQL;
-use crate::harness::server::{self, Facts, ServerKind};
+use crate::harness::server::{Facts, ServerKind};
 
 /// The field of `environment.json` that holds a server's durability class.
 pub(crate) const DURABILITY_FIELD: &str = "an answer survives";
@@ -119,12 +119,7 @@ pub(crate) async fn describe_with(
     mut environment: Environment,
 ) -> Result<(), LabError> {
     environment.retain(|_, facts| !facts.is_empty());
-    let machine = tokio::process::Command::new("bash")
-        .args(["-c", server::MACHINE])
-        .current_dir(out)
-        .output()
-        .await?;
-    let machine = server::facts(&String::from_utf8_lossy(&machine.stdout));
+    let machine = machine::describe(out).await?;
     environment.entry("machine").or_default().extend(machine);
     for nodes in servers {
         let facts = nodes[0].shown().await;

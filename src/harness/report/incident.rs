@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::section::{finding_cell, shell_word};
+use super::section::{finding_cell, setup, shell_word};
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::document::{Cell, Chapter, Document, Section, Status, Summary, Table};
 use crate::harness::incident::{Conclusion, IncidentResult, Measurement, Results, Version};
@@ -56,6 +56,7 @@ fn setup(results: &Results) -> Text {
     facts.extend(fact("machine", "cpu").map(|cpu| cpu.as_str().into()));
     facts
         .extend(fact("machine", "cores").map(|cores| text!("setup-cores", count = cores.as_str())));
+    facts.extend(results.environment.get("machine").and_then(setup::version));
     text!(
         "labelled",
         label = "flashlock incident",

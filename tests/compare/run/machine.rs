@@ -232,6 +232,35 @@ fn the_users_umask_tmpdir_and_pgoptions_do_not_reach_the_servers() {
 }
 
 #[test]
+fn a_run_in_the_users_repository_names_our_version_and_the_cores_that_it_can_use() {
+    // The name of the repository also needs escaping in the URL of SQLite.
+    let on_one_core_in_a_repository = r#"unset ${!GIT_@}; export GIT_CONFIG_GLOBAL=/dev/null
+        mkdir 'feature%2Fsale? #1' && ln -s 'feature%2Fsale? #1/run' run && cd feature* && git init -q &&
+        git config user.name test && git config user.email test@example.com &&
+        git commit -qm first --allow-empty && git tag -am release v9.9.9 &&
+        exec taskset -c $(taskset -cp $$ | grep -o '[0-9]*$') "$0" "$@""#;
+    let machine = Machine::new(&[
+        "OMP_NUM_THREADS=16",
+        "bash",
+        "-c",
+        on_one_core_in_a_repository,
+    ]);
+    let output = machine.run(
+        &format!("{SMALL} --database sqlite --strategies db-conditional-update"),
+        0,
+    );
+
+    let version = finish(Command::new(BINARY).arg("--version")).output;
+    let version = version.trim().replace("flashlock", "version");
+    assert!(output.contains(&version), "{version}: {output}");
+    let report = machine.report();
+    let facts = &report["environment"]["machine"];
+    assert_eq!(facts["harness_version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(facts["cores"], "1");
+    assert!(!report.to_string().contains("v9.9.9"));
+}
+
+#[test]
 fn a_full_disk_is_named() {
     // The first is full from the start, and the second fills while the server initializes.
     for size in ["SIZE=1m", "SIZE=20m"] {

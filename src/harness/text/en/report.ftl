@@ -143,6 +143,7 @@ condition-loopback = loopback
 setup-clients = { $count } clients
 setup-rate = { $rate } buyers/s
 setup-cores = { $count } shared cores
+setup-version = version { $version }
 setup-stand-in = { $database } standing in for MySQL
 chart-unsafe = unsafe
 chart-strategies = Strategies

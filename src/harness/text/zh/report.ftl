@@ -143,6 +143,7 @@ setup-process = 1 个服务进程
 setup-clients = { $count } 个并发客户端
 setup-rate = 每秒 { $rate } 名买家
 setup-cores = 共用 { $count } 核
+setup-version = 版本 { $version }
 setup-stand-in = { $database }（代替 MySQL）
 chart-unsafe = 不安全
 chart-strategies = 各策略
