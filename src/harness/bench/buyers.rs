@@ -13,6 +13,7 @@ use futures::{Stream, StreamExt, stream};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use crate::domain::activity::Guard;
 use crate::harness::bench::journal::{Answer, Change, EventKind, Phase, now};
 use crate::harness::bench::open_files;
 use crate::harness::bench::ordinary::FLAG_LIFETIME;
@@ -40,7 +41,7 @@ pub(crate) const NON_PAYER_EVERY: u32 = 4;
 pub(super) const POLLS_MAX: usize = 8;
 /// The pause between product page requests during the selling phase.
 const PAGE_VIEW_INTERVAL: Duration = Duration::from_millis(5);
-/// The time limit of the control. By then it has oversold or, with fencing, is in a livelock.
+/// The time limit of a control that has oversold or, with fencing, is in a livelock.
 const CONTROL_MAX: Duration = Duration::from_secs(3);
 /// The load stops once this multiple of the stock is sold, which bounds the reported oversell.
 pub(crate) const RUNAWAY_FACTOR: u32 = 2;
@@ -123,16 +124,12 @@ impl<'a> Buyers<'a> {
     /// Buys the initial stock while sampling the latency of the product page.
     pub(crate) async fn sell_initial_stock(&self) {
         let started = now();
-        let time_max = match self.trial.lasts_ms {
-            Some(duration_ms) => Duration::from_millis(duration_ms),
-            None if self.trial.strategy == CONTROL => CONTROL_MAX,
-            None => SALE_MAX,
-        };
-
         let is_done = AtomicBool::new(false);
         let purchases = async {
-            self.generate_load(|| !self.should_stop_selling() && elapsed(started) < time_max)
-                .await;
+            self.generate_load(|| {
+                !self.should_stop_selling() && elapsed(started) < self.time_max()
+            })
+            .await;
             is_done.store(true, Ordering::Relaxed);
         };
         let page_views = async {
@@ -142,6 +139,17 @@ impl<'a> Buyers<'a> {
             }
         };
         join(purchases, page_views).await;
+    }
+
+    /// The unguarded control gets the time of any other strategy to oversell, however slow its orders are.
+    fn time_max(&self) -> Duration {
+        let has_oversold = self.sold.load(Ordering::Relaxed) > self.trial.stock;
+        let is_decided = has_oversold || !self.trial.has_guard(Guard::None);
+        match self.trial.lasts_ms {
+            Some(duration_ms) => Duration::from_millis(duration_ms),
+            None if self.trial.strategy == CONTROL && is_decided => CONTROL_MAX,
+            None => SALE_MAX,
+        }
     }
 
     fn should_stop_selling(&self) -> bool {
@@ -398,4 +406,31 @@ pub(super) fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<
 
 fn elapsed(since: u64) -> Duration {
     Duration::from_nanos(now() - since)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::harness::bench::record::Record;
+
+    #[test]
+    fn the_unguarded_control_is_not_stopped_early_before_it_has_oversold() {
+        let services = Services::of(Vec::new()).unwrap();
+        for (guard, sold, expected) in [
+            ("none", 100, SALE_MAX),
+            ("none", 101, CONTROL_MAX),
+            ("fence", 0, CONTROL_MAX),
+        ] {
+            let record = Record::new(Trial {
+                strategy: CONTROL.to_string(),
+                guard: guard.to_string(),
+                stock: 100,
+                ..Trial::default()
+            });
+            let sale = record.sale();
+            let buyers = Buyers::new(&services, &sale, &record.trial);
+            buyers.sold.store(sold, Ordering::Relaxed);
+            assert_eq!(buyers.time_max(), expected, "{guard}, {sold}");
+        }
+    }
 }

@@ -168,6 +168,19 @@ fn an_interrupt_keeps_the_finished_trials_of_the_first_block() {
     assert!(report["recommendation"].is_null());
 }
 
+#[test]
+fn the_control_oversells_in_a_run_whose_buyers_hardly_ever_meet() {
+    let (report, _) = compare(
+        "--database sqlite --strategies db-conditional-update --rate 20 --arrivals constant \
+        --stock 20 --crowd 1 --batch-max 1 --guards fence --blocks 1",
+        None,
+    );
+    assert_eq!(
+        report["validity"]["control_oversold"],
+        serde_json::json!([1, 1])
+    );
+}
+
 fn assert_conditions_combine(database: &str) {
     let options = format!(
         "--database {database} --strategies db-buckets,redis-set-nx --guards fence --batch-max 1 \

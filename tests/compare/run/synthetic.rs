@@ -309,6 +309,17 @@ fn a_run_is_valid_only_if_the_control_oversells_in_every_trial() {
     assert!(Report::of(&[lock]).markdown.contains("not proven"));
     assert!(!Report::of(&[lock, control]).markdown.contains("not proven"));
 
+    let at_a_fixed_rate = run_of(&[lock, control]);
+    replace(
+        at_a_fixed_rate.path(),
+        "redis-set-nx",
+        &[(r#""rate":null"#, r#""rate":5.0"#)],
+    );
+    let Report {
+        outcome, markdown, ..
+    } = Report::new(at_a_fixed_rate.path(), Language::En);
+    assert!(outcome == Outcome::Held && markdown.contains("not proven"));
+
     let unsafe_lock = Sale::oversold("redis-set-nx");
     assert_eq!(Report::of(&[unsafe_lock]).outcome, Outcome::Violated);
 }

@@ -444,6 +444,20 @@ mod tests {
     }
 
     #[test]
+    fn only_the_control_has_concurrent_clients_at_a_fixed_rate() {
+        for (arguments, clients) in [("--rate 60", 64), ("--rate 0.1 --crowd 1", 16)] {
+            let trials = options(arguments).sell_outs(0).into_iter();
+            let (controls, others): (Vec<_>, Vec<_>) =
+                trials.partition(|it| it.strategy == CONTROL);
+            assert!(!controls.is_empty());
+            for control in controls {
+                assert_eq!((control.rate, control.crowd), (None, clients));
+            }
+            assert!(others.iter().all(|trial| trial.rate.is_some()));
+        }
+    }
+
+    #[test]
     fn contradictions_are_refused() {
         for arguments in [
             "--ordinary lua --database sqlite",

@@ -71,6 +71,9 @@ pub(super) fn method(run: &Run) -> Section {
     if run.has_slices() {
         note.insert(0, text!("method-slices"));
     }
+    if run.plan["rate"].is_number() && control.is_some_and(|row| row.trial.rate.is_none()) {
+        note.push(text!("method-closed-control"));
+    }
     if is_selective(run) {
         note.push(text!("method-selection"));
     }

@@ -63,8 +63,10 @@ fn is_listed(row: &Row) -> bool {
 }
 
 fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
-    // Unless the control oversold, the load may be too weak to expose races in an unguarded lock.
-    let is_unproven = overselling_control.is_none()
+    // Unless the control oversold under the same load, that may be too weak to expose races in an
+    // unguarded lock.
+    let is_unproven = overselling_control
+        .is_none_or(|control| control.trial.rate != row.trial.rate)
         && row.is_unguarded_lock()
         && !row.is_control()
         && row.trial.fault.is_none();

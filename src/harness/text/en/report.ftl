@@ -361,6 +361,7 @@ validity-title = Method
 validity-note = A block runs each configuration once, in random order. The first strategy runs twice (an A/A run) to check the method: if the two differ, no difference counts as significant. Among the safe designs that hold a sale, the one with the fewest extra servers is chosen, and then the simplest.
 method-slices = Sell-out trials check safety and fairness. Throughput and CPU time come from slices: short bursts of purchases on warm services, each timed until its last order is in the database.
 method-selection = Every configuration gets five blocks, unless it is far behind, and some get more.
+method-closed-control = The control runs with concurrent clients instead of the arrival rate, so that it shows its race at any rate.
 method-faults = In a fault scenario, a proxy holds one request at a chosen step while the fault is injected. The scenario counts only if an independent observation confirms the fault.
 method-own-sale = Each candidate runs the sale on empty tables and warm services, with the default rate limits. The best two run it again if noise could decide between them. Among those that hold the sale and meet the requirements, the one with the fewest extra servers is chosen, and then the simplest.
 limitations-local = The load generator and the service share one machine, by default with all servers, so ratios carry over to production better than absolute rates.

@@ -9,6 +9,8 @@ use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 
 /// The stock of the control that accompanies a reader's own sale.
 const CONTROL_STOCK: u32 = 100;
+/// This many clients always race, whatever `--crowd` is in a run that does not use it.
+const CONTROL_CLIENTS_MIN: u16 = 16;
 /// A batch has at most the clients of its process. This many times `--crowd` fill the service's two batches, or an
 /// ordinary shop's request threads.
 const BATCH_CROWDS_PER_PROCESS: usize = 2;
@@ -53,7 +55,12 @@ impl CompareOptions {
             for control in &mut trials {
                 control.stock = CONTROL_STOCK;
                 control.batch_max = 1;
-                control.rate = None;
+            }
+        }
+        // In a slow open loop, two purchases seldom meet, and the control would oversell only by chance.
+        for control in trials.iter_mut().filter(|it| it.strategy == CONTROL) {
+            if control.rate.take().is_some() {
+                control.crowd = control.crowd.max(CONTROL_CLIENTS_MIN);
             }
         }
         self.admit(trials)
