@@ -103,6 +103,9 @@ pub const LATENCY: &[Metric] = &[
     row("refused_p50_ms", "Rejection p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, SoldOut, |call| call.due))
     }),
+    row("late_p50_ms", "Send delay p50 (ms)", |history| {
+        Mean(Some(stats::quantile(history.late(), 0.50)))
+    }),
     row("late_p99_ms", "Send delay p99 (ms)", |history| {
         Mean(Some(stats::quantile(history.late(), 0.99)))
     }),

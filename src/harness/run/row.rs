@@ -1,5 +1,6 @@
 //! Aggregates the repetitions of a trial into one row of results.
 
+mod generator;
 mod scenario;
 mod stored;
 
@@ -24,24 +25,13 @@ use crate::harness::bench::fault::{PAUSE_UNDER_LOAD, is_standalone};
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{self, Answer, Event, EventKind};
 use crate::harness::bench::lifecycle::FAILURE_PREFIX;
-use crate::harness::bench::metrics::{self, TYPICAL_LOAD_PERCENT};
-use crate::harness::bench::plan::{CONTROL, Product, Trial, Workload};
+use crate::harness::bench::metrics;
+use crate::harness::bench::plan::{CONTROL, Product, Trial};
 use crate::harness::bench::stats;
 use crate::harness::text::Text;
 
 /// The id of the invariant that no more units are sold than were in stock.
 pub(crate) const NO_OVERSELLING: &str = "S1";
-
-/// The load generator runs on one core. Above this utilization, it is the bottleneck.
-const CLIENT_CORES_MAX: f64 = 0.85;
-/// If the load generator sends requests later than this at p99, its delay distorts latencies.
-const SEND_DELAY_MAX_MS: f64 = 1.0;
-/// Latencies include that delay, so a longer one is harmless while it is this small a part of p99.
-const SEND_DELAY_SHARE_MAX: f64 = 0.25;
-/// A reader's own sale did not get its load if buyers came later than by this share of its arrival
-/// time, or by this many milliseconds in a short sale.
-const SCHEDULE_SLIP_SHARE_MAX: f64 = 0.1;
-const SCHEDULE_SLIP_MS: f64 = 100.0;
 
 /// The aggregated results of trials that differ only in their block (their repetition).
 #[derive(Debug, Serialize)]
@@ -109,25 +99,6 @@ pub(crate) struct Point {
 }
 
 impl Row {
-    /// Returns whether the load generator, rather than the service, limited the results.
-    pub fn is_client_bound(&self) -> bool {
-        let exceeds = |name, max| self.figure(name).is_some_and(|value| value > max);
-        // Near saturation, requests are always sent late, so the delay is not evidence there.
-        let is_near_saturation = match self.trial.workload() {
-            Workload::Latency { percent } => percent > TYPICAL_LOAD_PERCENT,
-            other => other.is_slice() || other.is_load_test(),
-        };
-
-        let p99_ms = self.worst_p99_ms().or(self.figure("booked_p99_ms"));
-        let delay_max_ms = SEND_DELAY_MAX_MS.max(p99_ms.unwrap_or_default() * SEND_DELAY_SHARE_MAX);
-        let arrivals_ms = self.trial.lasts_ms.unwrap_or_default() as f64;
-        let slip_max_ms = SCHEDULE_SLIP_MS.max(arrivals_ms * SCHEDULE_SLIP_SHARE_MAX);
-
-        exceeds("buyers_cores", CLIENT_CORES_MAX)
-            || (self.trial.workload().is_sale() && exceeds("late_p99_ms", slip_max_ms))
-            || (!is_near_saturation && exceeds("late_p99_ms", delay_max_ms))
-    }
-
     /// Returns whether every trial sold out, apart from the void ones.
     pub fn always_sold_out(&self) -> bool {
         self.sold_out_in + self.void == self.trials

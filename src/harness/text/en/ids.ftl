@@ -38,6 +38,7 @@ metric-service_p50_ms = Service time p50 (ms)
 metric-service_p99_ms = Service time p99 (ms)
 metric-accepted_p50_ms = Acceptance p50 (ms)
 metric-refused_p50_ms = Rejection p50 (ms)
+metric-late_p50_ms = Send delay p50 (ms)
 metric-late_p99_ms = Send delay p99 (ms)
 metric-paid_per_s = Paid orders/s
 metric-delivery_p50_ms = Event delivery p50 (ms)

@@ -38,6 +38,7 @@ metric-service_p50_ms = 不含排队 p50 毫秒
 metric-service_p99_ms = 不含排队 p99 毫秒
 metric-accepted_p50_ms = 已受理 p50 毫秒
 metric-refused_p50_ms = 被拒绝 p50 毫秒
+metric-late_p50_ms = 发送延迟 p50 毫秒
 metric-late_p99_ms = 发送延迟 p99 毫秒
 metric-paid_per_s = 已支付单/秒
 metric-delivery_p50_ms = 事件投递 p50 毫秒
