@@ -4,6 +4,7 @@
 //! `compare`, `faults`, `incident`, `audit` and `verify` store what they observe in a run directory.
 //! Verdicts, reports and advice are computed from that directory alone.
 
+mod adapter;
 pub mod advise;
 pub(crate) mod audit;
 pub mod bench;

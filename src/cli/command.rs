@@ -25,7 +25,7 @@ use crate::harness::report;
 use crate::harness::run::load_run_or_report;
 use crate::harness::server::{self, named::ServerOptions};
 use crate::harness::verify;
-use crate::harness::verify::adapter::AdapterLock;
+use crate::harness::verify::service_lock::AdapterLock;
 use crate::service::config::{self, LogFormat, Options};
 use crate::service::legacy;
 use crate::service::logging;

@@ -5,15 +5,14 @@
 //!
 //! | Stage | Modules | Job |
 //! |---|---|---|
-//! | Start | `plan`, `servers`, `adapter`, `testbed` | Start the backend's servers, and three adapter processes with their proxies. `builtin` is the adapter of our own locks |
+//! | Start | `plan`, `servers`, `testbed` | Start the backend's servers, and three adapter processes with their proxies. `builtin` is the adapter of our own locks |
 //! | Load | `load` | Measures the library without faults or proxies |
 //! | Choose | `sequence`, `checks`, `trace`, `coverage`, `generator` | Define the scripted sequences, learn the library's commands, and derive the explored sequences |
 //! | Run | `schedule`, `lane`, `execution`, `recorder`, `history` | Run batches of sequences on several testbeds, and store their histories |
 //! | Check | `model`, `verdict`, `search` | Apply the rules of a leased lock to a history, build a failure's timeline, and shrink its sequence |
-//! | Sell | `faults` | Runs fault scenarios of `bench` with the adapter in place of the service's lock |
+//! | Sell | `faults`, `service_lock` | Runs fault scenarios of `bench` with the adapter in place of the service's lock |
 //! | Present | `record`, `results`, `report` | Write `verify.json`, compute the verdicts of a stored run, and lay them out |
 
-pub(crate) mod adapter;
 pub(crate) mod builtin;
 mod checks;
 mod clock;
@@ -37,6 +36,7 @@ mod schedule;
 mod search;
 mod sequence;
 mod servers;
+pub(crate) mod service_lock;
 mod storage;
 mod testbed;
 mod trace;
@@ -48,11 +48,11 @@ use std::path::Path;
 
 use tokio::time::{Instant, timeout_at};
 
-use self::adapter::Launch;
 use self::clock::Clock;
 use self::lane::{LANES, Lane, Log};
 pub(crate) use self::plan::VerifyPlan;
 use self::record::{Group, Record};
+use crate::harness::adapter::Launch;
 use crate::harness::bench::plan::Product;
 use crate::harness::bench::run_directory::{begin, describe};
 use crate::harness::lab::Lab;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sqlx::any::AnyPoolOptions;
 use tokio::sync::mpsc;
 
-use crate::harness::verify::adapter::protocol::{
+use crate::harness::adapter::protocol::{
     Acquired, Backend, Capabilities, Done, Hello, HoldState, Library, Notification, Operation,
     Request, VERSION,
 };

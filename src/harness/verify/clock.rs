@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::adapter::{Adapter, Launch};
+use crate::harness::adapter::{Adapter, Launch};
 use crate::harness::lab::Lab;
 
 pub(super) struct Clock {

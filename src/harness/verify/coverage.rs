@@ -6,7 +6,6 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use strum::IntoEnumIterator;
 
-use super::adapter::protocol::Backend;
 use super::history::Contract;
 use super::patterns::{INTERRUPTED_WAIT_MS, PATIENT_WAIT_MS, Patterns, REACTION_MS, State};
 use super::record::Process::{A, A2, B};
@@ -14,6 +13,7 @@ use super::record::{LockOperation, Position};
 use super::sequence::FaultKind::{DroppedRequest, ErrorReply, LateReply, LateRequest, LostReply};
 use super::sequence::steps::{acquire, await_return, extend, notice, release, sleep, take};
 use super::sequence::{ATTEMPT_WAIT_MS, FaultKind, Op, Sequence, Step};
+use crate::harness::adapter::protocol::Backend;
 
 const CHURN_NAMES: usize = 2000;
 const CHURN_MS: u64 = 10_000;
@@ -189,7 +189,7 @@ pub(super) fn pairs(contract: Contract, positions: &[Position], seed: u64) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::verify::adapter::protocol::Capabilities;
+    use crate::harness::adapter::protocol::Capabilities;
 
     #[test]
     fn every_sequence_can_be_replayed_with_the_declared_capabilities() {

@@ -21,7 +21,6 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::adapter::{AdapterError, Problem};
 use super::history::{CallId, Contract, Fact, History, Key, LockId, Micros};
 use super::model;
 use super::patterns::SETTLE_MS;
@@ -30,6 +29,7 @@ use super::record::{Action, Finding, Process};
 use super::recorder::Recorder;
 use super::sequence::{Name, Op, Sequence, Step};
 use super::testbed::{AdapterTestbed, Damage, Stop};
+use crate::harness::adapter::{AdapterError, Problem};
 use crate::harness::lab::proxy::{Proxy, Side};
 
 const SETTLE: Duration = Duration::from_millis(SETTLE_MS);

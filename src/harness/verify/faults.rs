@@ -16,14 +16,15 @@ use tokio::time::sleep;
 pub(crate) use self::catalogue::{Risk, Scenario, scenarios};
 use self::scenario::Runner;
 use crate::domain::activity::Guard;
+use crate::harness::adapter::Launch;
+use crate::harness::adapter::protocol::Backend;
 use crate::harness::bench::fault::{FaultTestbed, Setup, topology};
 use crate::harness::bench::plan::Trial;
 use crate::harness::bench::progress::Progress;
 use crate::harness::bench::topology::Layout;
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::text::text;
-use crate::harness::verify::adapter::protocol::Backend;
-use crate::harness::verify::adapter::{FAILURE_FILE, Launch};
+use crate::harness::verify::service_lock::FAILURE_FILE;
 use crate::harness::verify::{replicas, servers};
 use crate::service::logging::print_notice;
 
@@ -129,7 +130,7 @@ async fn start(lab: &Lab, backend: Backend, scenario: &Scenario) -> Result<Fault
     let database = servers::database(backend);
     let mut topology = topology(lab, database, &subject, scenario.fault.setup)?;
     if backend.has_replicas() {
-        topology.servers[1].layout = Layout::Nodes(servers::kind(backend));
+        topology.servers[1].layout = Layout::Nodes(backend.kind());
     }
     // Adapters can be slow to start.
     topology.keeps_running = true;

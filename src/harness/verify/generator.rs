@@ -4,11 +4,11 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::adapter::protocol::{Backend, Capabilities};
 use super::history::Contract;
 use super::record::Process::{A, A2, B};
 use super::record::{LockOperation, Position, Process};
 use super::sequence::{ATTEMPT_WAIT_MS, FAULTS_MAX, Fault, FaultKind, Name, Op, Sequence, Step};
+use crate::harness::adapter::protocol::{Backend, Capabilities};
 
 const STEPS: std::ops::RangeInclusive<usize> = 3..=9;
 /// The most time that a sequence sleeps, in leases. Sleeping is what limits the search's speed.

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::adapter::protocol::{Backend, Capabilities};
 use super::record::{Action, Finding, Process, Record};
+use crate::harness::adapter::protocol::{Backend, Capabilities};
 use crate::harness::json_lines::{Damaged, JsonLines};
 use crate::harness::run::file_error;
 

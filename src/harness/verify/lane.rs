@@ -5,13 +5,13 @@ use std::error::Error;
 use std::io;
 use std::path::Path;
 
-use super::adapter::Problem;
 use super::execution::{self, Run};
 use super::history::{Contract, Entry, Fact, History};
 use super::record::{Check, CheckResult, Finding, Process, Source};
 use super::sequence::{Op, Sequence};
 use super::testbed::{AdapterTestbed, Setup, Site, Stop};
 use super::verdict;
+use crate::harness::adapter::Problem;
 
 /// The number of testbeds. They spend most of their time waiting for leases.
 pub(super) const LANES: usize = 5;

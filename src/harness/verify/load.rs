@@ -8,14 +8,14 @@ use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::adapter::protocol::{Acquired, Done, HoldState, Operation};
-use super::adapter::{Adapter, AdapterError, Launch};
 use super::execution::Run;
 use super::history::{Contract, Fact, History, LockId, MS, Micros, duration};
 use super::lane::Log;
 use super::record::Process::{A, B};
 use super::record::{Check, Finding, Group, Performance, Process, Record};
 use super::recorder::Recorder;
+use crate::harness::adapter::protocol::{Acquired, Done, HoldState, Operation};
+use crate::harness::adapter::{Adapter, AdapterError, Launch};
 
 const CLIENTS_PER_PROCESS: usize = 4;
 const WARM_UP: Micros = 300 * MS;

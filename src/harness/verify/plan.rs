@@ -1,8 +1,8 @@
 //! The options of `flashlock verify`.
 
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{env, io};
 
 use serde::Serialize;
 use strum::{IntoEnumIterator, VariantNames};
@@ -12,8 +12,8 @@ use super::record::{Defect, Group};
 use super::schedule::{self, Exploration};
 use super::search;
 use super::sequence::Sequence;
-use crate::harness::verify::adapter::Launch;
-use crate::harness::verify::adapter::protocol::{Backend, Capabilities, Hello, VERSION};
+use crate::harness::adapter::Launch;
+use crate::harness::adapter::protocol::{Backend, Capabilities, Hello, VERSION};
 use crate::harness::verify::faults::{self, Scenario};
 
 /// The shortest lease that etcd grants.
@@ -90,24 +90,17 @@ impl VerifyPlan {
     /// Validates the options, and returns how to start the adapter, without server addresses.
     pub(super) fn launch(&self) -> io::Result<Launch> {
         self.check_names()?;
-        let environment = env::vars_os()
-            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        Ok(Launch {
-            program: self.command[0].clone(),
-            arguments: self.command[1..].to_vec(),
-            directory: env::current_dir()?,
-            environment: environment.collect(),
-            hello: Hello {
-                protocol: VERSION,
-                backend: self.backend,
-                servers: Vec::new(),
-                lease_ms: match self.backend {
-                    Backend::Zookeeper => ZOOKEEPER_LEASE_MS,
-                    _ => LEASE_MS,
-                },
+        let hello = Hello {
+            protocol: VERSION,
+            backend: self.backend,
+            servers: Vec::new(),
+            lease_ms: match self.backend {
+                Backend::Zookeeper => ZOOKEEPER_LEASE_MS,
+                _ => LEASE_MS,
             },
-            timeout: Duration::from_secs(self.reply_timeout_s),
-        })
+        };
+        let timeout = Duration::from_secs(self.reply_timeout_s);
+        Launch::new(&self.command[0], &self.command[1..], hello, timeout)
     }
 
     /// Returns the selected groups of checks that apply to the library.

@@ -15,8 +15,8 @@ pub(crate) use self::check::{
 pub(crate) use self::event::{Action, Event, Process};
 pub(crate) use self::result::{CheckResult, Defect, Finding, Limit, Source};
 use crate::domain::activity::Guard;
+use crate::harness::adapter::protocol::{Backend, Library};
 use crate::harness::run::file_error;
-use crate::harness::verify::adapter::protocol::{Backend, Library};
 use crate::harness::verify::faults::{Risk, Scenario};
 
 const FILE: &str = "verify.json";

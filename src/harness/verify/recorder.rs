@@ -8,14 +8,14 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::adapter::protocol::{Acquired, Done, Extended, HoldState, Operation};
-use super::adapter::{Adapter, AdapterError, Pending, Problem};
 use super::history::{
     Answer, Call, CallId, Contract, Entry, Fact, History, LockId, Micros, Reply, Request,
     SAMPLE_INTERVAL, duration,
 };
 use super::record::{Action, Process};
 use super::sequence::ATTEMPT_WAIT_MS;
+use crate::harness::adapter::protocol::{Acquired, Done, Extended, HoldState, Operation};
+use crate::harness::adapter::{Adapter, AdapterError, Pending, Problem};
 use crate::harness::bench::journal::now;
 
 /// A handle to one history, and to the adapters of A, B and C.

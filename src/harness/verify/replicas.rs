@@ -1,6 +1,6 @@
 //! Stalls and promotes the replicas of Redis, whether it runs alone, under Sentinel or as a cluster.
 
-use super::adapter::protocol::Backend;
+use crate::harness::adapter::protocol::Backend;
 use crate::harness::lab::{LabError, Node};
 
 /// Lists the addresses of the nodes by their current role.

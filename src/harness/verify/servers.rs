@@ -1,16 +1,15 @@
 //! The servers of each backend, and the addresses at which adapters reach them.
 
 use std::io;
-use std::net::Ipv4Addr;
 
-use super::adapter::Launch;
-use super::adapter::protocol::Backend;
 use super::replicas;
+use crate::harness::adapter::Launch;
+use crate::harness::adapter::protocol::Backend;
 use crate::harness::bench::plan::Product;
 use crate::harness::lab::proxy::{Aliases, Proxy};
 use crate::harness::lab::{Lab, LabError, Node};
+use crate::harness::server::mysql;
 use crate::harness::server::redis::SENTINEL_PORT;
-use crate::harness::server::{ServerKind, etcd, mariadb, mysql, postgres, redis, zookeeper};
 
 /// Returns the database that holds the sale, and with a SQL backend the locks too.
 pub(super) fn database(backend: Backend) -> Product {
@@ -21,40 +20,10 @@ pub(super) fn database(backend: Backend) -> Product {
     }
 }
 
-pub(super) fn kind(backend: Backend) -> &'static ServerKind {
-    match backend {
-        Backend::Redis => &redis::REDIS,
-        Backend::RedisReplica => &redis::PAIR,
-        Backend::RedisSentinel => &redis::SENTINEL,
-        Backend::RedisCluster => &redis::REPLICATED,
-        Backend::Redlock => &redis::REDLOCK,
-        Backend::Zookeeper => &zookeeper::ZOOKEEPER,
-        Backend::Etcd => &etcd::ETCD,
-        Backend::Postgres => &postgres::POSTGRES,
-        Backend::Mysql if database(backend) == Product::Mysql => &mysql::MYSQL,
-        Backend::Mysql => &mariadb::MARIADB,
-    }
-}
-
 pub(super) async fn start(lab: &Lab, backend: Backend) -> Result<Vec<Node>, LabError> {
-    let nodes = lab.start(kind(backend), &[]).await?;
+    let nodes = lab.start(backend.kind(), &[]).await?;
     replicas::prevent_spontaneous_failover(backend, &nodes).await?;
     Ok(nodes)
-}
-
-/// Returns the form in which an adapter receives the address of `node`, or of its proxy at `ip`.
-fn address(backend: Backend, node: &Node, ip: Ipv4Addr) -> String {
-    let port = node.address().port();
-    match backend {
-        Backend::Redis | Backend::RedisReplica | Backend::RedisCluster | Backend::Redlock => {
-            format!("redis://{ip}:{port}")
-        }
-        Backend::RedisSentinel => node.expand(&format!("redis://{ip}:$SENTINEL_PORT"), &[]),
-        Backend::Zookeeper => format!("{ip}:{port}"),
-        Backend::Etcd => format!("http://{ip}:{port}"),
-        Backend::Postgres => format!("postgres://flashlock@{ip}:{port}/flashlock?sslmode=disable"),
-        Backend::Mysql => format!("mysql://root@{ip}:{port}/flashlock"),
-    }
 }
 
 /// Returns a copy of `launch` that connects to `servers` directly.
@@ -63,7 +32,7 @@ pub(super) fn direct(launch: &Launch, servers: &[Node]) -> Launch {
     let backend = launch.hello.backend;
     launch.hello.servers = servers
         .iter()
-        .map(|node| address(backend, node, node.ip))
+        .map(|node| backend.address(node, node.ip))
         .collect();
     launch
 }
@@ -87,11 +56,11 @@ pub(super) async fn proxied(
     let mut launch = direct(launch, &[]);
     let mut proxies = Vec::new();
     for (node, &(server, entry)) in servers.iter().zip(&routes) {
-        proxies.push(Proxy::by_command(lab, entry, server, kind(backend).port, &aliases).await?);
+        proxies.push(Proxy::by_command(lab, entry, server, backend.kind().port, &aliases).await?);
         if backend == Backend::RedisSentinel {
             Proxy::by_command(lab, entry, server, SENTINEL_PORT, &aliases).await?;
         }
-        launch.hello.servers.push(address(backend, node, entry));
+        launch.hello.servers.push(backend.address(node, entry));
     }
     Ok((launch, proxies))
 }

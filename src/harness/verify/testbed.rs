@@ -6,12 +6,12 @@ use std::sync::Arc;
 use futures::{FutureExt, try_join};
 use tokio::sync::Mutex;
 
-use super::adapter::{Adapter, AdapterError, Launch};
 use super::clock::Clock;
 use super::history::Contract;
 use super::record::{Finding, Process};
 use super::recorder::Recorder;
 use super::servers::{self, direct, proxied};
+use crate::harness::adapter::{Adapter, AdapterError, Launch};
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{Lab, LabError, Node};
 

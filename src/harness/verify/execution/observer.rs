@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::{Execution, Progress, RETRY_DELAY, SETTLE, join};
-use crate::harness::verify::adapter::AdapterError;
+use crate::harness::adapter::AdapterError;
 use crate::harness::verify::history::{Answer, CallId, ERRORS_MAX, LockId, MS, Micros};
 use crate::harness::verify::record::Process;
 use crate::harness::verify::record::Process::{A, B, C};

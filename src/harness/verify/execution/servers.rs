@@ -8,8 +8,8 @@ use tokio::time::{sleep, timeout};
 
 use super::observer::{acquire_until, probe};
 use super::{Execution, Progress, RETRY_DELAY};
+use crate::harness::adapter::protocol::Backend;
 use crate::harness::lab::proxy::Proxy;
-use crate::harness::verify::adapter::protocol::Backend;
 use crate::harness::verify::history::{Fact, Key, MS, Micros, duration};
 use crate::harness::verify::record::Process::{A, B, C};
 use crate::harness::verify::record::{Action, Process};

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::Execution;
 use super::observer::probe;
-use crate::harness::verify::adapter::AdapterError;
+use crate::harness::adapter::AdapterError;
 use crate::harness::verify::history::{CallId, MS, duration};
 use crate::harness::verify::sequence::ATTEMPT_WAIT_MS;
 use crate::harness::verify::testbed::Stop;

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::observer::probe;
 use super::{Execution, RETRY_DELAY};
-use crate::harness::verify::adapter::AdapterError;
+use crate::harness::adapter::AdapterError;
 use crate::harness::verify::history::{Answer, CallId, LockId, MS, Micros, duration};
 use crate::harness::verify::record::Process;
 use crate::harness::verify::record::Process::{A, A2};

@@ -8,13 +8,13 @@ use zookeeper_client::Client;
 
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
+use crate::harness::adapter::protocol::{Backend, Capabilities};
 use crate::harness::bench::fault::catalogue::{
     clock, consensus, database, network, process, redis_data, redis_nodes,
 };
 use crate::harness::bench::fault::{Fault, FaultTestbed};
 use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{self, Proxy};
-use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
 use crate::harness::verify::znodes;
 
 /// One fault with one guard.

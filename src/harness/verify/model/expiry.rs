@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::evidence::{Fault, FaultKind, Hold, Lock, Violation, intersect};
-use crate::harness::verify::adapter::protocol::Backend;
+use crate::harness::adapter::protocol::Backend;
 use crate::harness::verify::history::{Call, Fact, Key, MS, Micros, NEVER, Request};
 use crate::harness::verify::record::{Action, Defect, Limit, Process};
 

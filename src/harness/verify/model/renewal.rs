@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::evidence::{Fault, FaultKind, Hold, Lock, Violation};
-use crate::harness::verify::adapter::protocol::Backend;
+use crate::harness::adapter::protocol::Backend;
 use crate::harness::verify::history::{CallId, Fact, NEVER, NOTICE_WAIT, Request};
 use crate::harness::verify::record::{Defect, Finding, Limit, Process};
 use crate::harness::verify::sequence::{FAULTS_MAX, Name};

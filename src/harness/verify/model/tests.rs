@@ -4,7 +4,7 @@ mod catches;
 mod thresholds;
 
 use super::check;
-use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
+use crate::harness::adapter::protocol::{Backend, Capabilities};
 use crate::harness::verify::history::{
     Answer, Call, CallId, Contract, Entry, Fact, History, Key, LockId, MS, Reply, Request,
 };

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use strum::IntoEnumIterator;
 
 use super::event::Process;
-use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
+use crate::harness::adapter::protocol::{Backend, Capabilities};
 
 /// Related checks, which `--only` selects together and the summary shows as one row.
 #[derive(

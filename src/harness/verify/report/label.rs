@@ -1,10 +1,10 @@
 //! The wording of checks, findings and timeline events.
 
 use crate::domain::activity::Guard;
+use crate::harness::adapter::protocol::Capabilities;
 use crate::harness::document::{Cell, Status};
 use crate::harness::run::format_number;
 use crate::harness::text::{Text, by_id, text};
-use crate::harness::verify::adapter::protocol::Capabilities;
 use crate::harness::verify::record::{
     Action, Check, CheckResult, Defect, Event, Finding, Group, Limit, LockState, Position, Process,
     Replicas, WaiterFault,

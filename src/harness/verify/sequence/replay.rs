@@ -7,8 +7,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::{FAULTS_MAX, Op, Sequence, Step};
+use crate::harness::adapter::protocol::{Backend, Capabilities};
 use crate::harness::run::file_error;
-use crate::harness::verify::adapter::protocol::{Backend, Capabilities};
 use crate::harness::verify::record::Process;
 
 const FORMAT: u64 = 1;

@@ -1,11 +1,4 @@
-//! Runs another lock library behind the [`Lock`] trait of the service.
-//!
-//! An *adapter* is a child process that wraps the library and speaks the protocol of
-//! `docs/verify.md`. Waiting, retries and renewal are left to the library.
-
-mod client;
-mod group;
-pub(crate) mod protocol;
+//! Puts an adapter behind the [`Lock`] trait of the service, for the fault scenarios.
 
 use std::sync::Arc;
 
@@ -13,10 +6,10 @@ use async_trait::async_trait;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
-pub(crate) use self::client::{Adapter, AdapterError, Launch, Pending, Problem};
-use self::protocol::{Acquired, Done, HoldState, Operation};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
+use crate::harness::adapter::protocol::{Acquired, Done, HoldState, Operation};
+use crate::harness::adapter::{Adapter, AdapterError, Pending, Problem};
 use crate::service::strategy::locked::journal::LockJournal;
 use crate::service::strategy::locked::record::{Step, now};
 use crate::service::strategy::locked::{Held, Lock};

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
+use std::{env, io};
 
 use rustix::process::Signal;
 use serde::de::DeserializeOwned;
@@ -17,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::group::ProcessGroup;
 use super::protocol::{Hello, Library, Notification, Operation, Request, VERSION};
-use crate::harness::bench::journal::now;
+use crate::service::strategy::locked::record::now;
 
 const LINE_BYTES_MAX: usize = 64 * 1024;
 /// The length of the end of stderr that errors quote.
@@ -40,6 +41,27 @@ pub(crate) struct Launch {
     pub hello: Hello,
     /// The time allowed for a reply, in addition to the wait of an `acquire`.
     pub timeout: Duration,
+}
+
+impl Launch {
+    /// Runs `program` in the working directory and the environment of this process.
+    pub(crate) fn new(
+        program: &str,
+        arguments: &[String],
+        hello: Hello,
+        timeout: Duration,
+    ) -> io::Result<Self> {
+        let environment = env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        Ok(Self {
+            program: program.to_string(),
+            arguments: arguments.to_vec(),
+            directory: env::current_dir()?,
+            environment: environment.collect(),
+            hello,
+            timeout,
+        })
+    }
 }
 
 #[derive(Debug, Clone, thiserror::Error)]
