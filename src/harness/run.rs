@@ -64,7 +64,7 @@ use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
 pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
 use crate::harness::bench::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
-use crate::harness::bench::plan::{Database, Product, Purpose, Variant, Workload};
+use crate::harness::bench::plan::{Database, Listing, Product, Purpose, Variant, Workload};
 use crate::harness::bench::run_directory::FAILED_SECTION;
 use crate::harness::server::{Durability, Facts};
 
@@ -146,15 +146,14 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
         if row.trial.database == Database::Mariadb {
             row.product = in_mysql_family.unwrap_or(row.product);
         }
-        let is_ordinary = row.trial.is_ordinary();
-        let group = match row.trial.workload() {
-            Workload::Fault => &mut run.faults,
-            Workload::Sale(Purpose::Own) if is_ordinary || row.trial.variant.is_none() => {
-                &mut run.results
-            }
-            other if other.is_load_test() || is_ordinary || only_fits => &mut run.loads,
+        let subject = row.trial.subject();
+        let group = match (row.trial.workload(), subject.listing()) {
+            (Workload::Fault, _) => &mut run.faults,
+            (Workload::Sale(Purpose::Own), _) if subject.is_main() => &mut run.results,
+            (_, Listing::Ordinary) => &mut run.loads,
+            (workload, _) if workload.is_load_test() || only_fits => &mut run.loads,
             _ if row.trial.varied.is_some() => &mut run.curves,
-            Workload::SellOut if row.trial.variant.is_none() => &mut run.results,
+            (Workload::SellOut, Listing::Results) => &mut run.results,
             _ => &mut run.loads,
         };
         group.push(row);

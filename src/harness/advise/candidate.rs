@@ -12,7 +12,7 @@ use crate::harness::bench::check::Verdict;
 use crate::harness::bench::fault::catalogue::outage::{NODE_FREEZE, NODE_LOSS};
 use crate::harness::bench::metrics::outage::LONGEST_GAP;
 use crate::harness::bench::ordinary::FLAG_LIFETIME;
-use crate::harness::bench::plan::{Complexity, Front};
+use crate::harness::bench::plan::{Complexity, Front, Transactions};
 use crate::harness::bench::queueing::PROMPT_S;
 use crate::harness::run::{Condition, Expectation, Outcome, Row, Run, format_number};
 use crate::harness::server::Durability;
@@ -77,7 +77,7 @@ impl<'a> Candidate<'a> {
             .survived_faults(self.row)
             .filter_map(Row::fault_label)
             .collect();
-        if self.row.trial.is_ordinary() {
+        if self.row.trial.transactions() == Transactions::Ordinary {
             reasons.push(text!("reason-audit"));
         } else if survived.is_empty() {
             reasons.push(text!("reason-no-fault"));

@@ -169,7 +169,8 @@ fn with_batched_strategies<'a>(run: &'a Run, mut designs: Vec<&'a Row>) -> Vec<&
 /// The strategies without a gate share the code that refuses buyers. Only noise in their measured
 /// refusals could therefore favour one that books more slowly.
 fn supersedes(run: &Run, simpler: &Row, row: &Row) -> bool {
-    let refuses_alike = |row: &Row| !row.trial.is_ordinary() && !row.trial.has_gate();
+    let refuses_alike =
+        |row: &Row| row.trial.transactions() == Transactions::Flashlock && !row.trial.has_gate();
     let rate = |row| Some(run.at(row, run.headline_condition())?.throughput()?.value);
     refuses_alike(simpler)
         && refuses_alike(row)
@@ -194,7 +195,9 @@ fn cell<'a>(
     let holding = ranked.iter().filter(|it| it.assess().fit == Fit::Holds);
     // The ranking alone orders the ordinary transactions.
     let best = holding
-        .min_by_key(|it| (!it.row.trial.is_ordinary()).then(|| Effort::of(it.row)))
+        .min_by_key(|it| {
+            (it.row.trial.transactions() == Transactions::Flashlock).then(|| Effort::of(it.row))
+        })
         .or_else(|| ranked.iter().min_by_key(|it| it.assess().fit))?;
 
     let checks = ranked.iter().filter_map(|it| {

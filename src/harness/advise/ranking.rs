@@ -5,7 +5,7 @@
 
 use super::candidate::{Assessment, Candidate, Fit};
 use super::requirements::SaleRequirements;
-use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter};
+use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Parameter, Transactions};
 use crate::harness::run::{Condition, Row, Run};
 use crate::harness::text::{Text, by_id, text};
 
@@ -42,9 +42,10 @@ impl Field {
     }
 
     pub(crate) fn contains(self, run: &Run, row: &Row) -> bool {
+        let transactions = row.trial.transactions();
         match self {
-            Self::Ordinary => row.trial.is_ordinary(),
-            _ if row.trial.is_ordinary() => false,
+            Self::Ordinary => transactions == Transactions::Ordinary,
+            _ if transactions != Transactions::Flashlock => false,
             Self::All => true,
             Self::Unbatched => !row.is_batched(),
             Self::Batched => row.is_batched(),

@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use super::candidate::Candidate;
 use super::ranking::{Field, Ranking, SIMILAR_WAIT, best_first};
 use super::requirements::SaleRequirements;
+use crate::harness::bench::plan::Transactions;
 use crate::harness::run::{Condition, Row, Run, Standing};
 
 const LOSER_P99: &str = "loser_p99_ms";
@@ -60,7 +61,7 @@ pub(crate) fn add_to_report(report: &mut Json, run: &Run) {
 pub(crate) fn add_to_advice(advice: &mut Json, run: &Run, sale: &SaleRequirements) {
     let comparison = redis_in_front(run).into_iter().find(|it| {
         if sale.is_ordinary() {
-            it.with.trial.is_ordinary()
+            it.with.trial.transactions() == Transactions::Ordinary
         } else {
             it.with.is_batched() && sale.batching != Some(false)
         }
@@ -132,7 +133,7 @@ impl<'a> Ranking<'a> {
 /// Returns a comparison for each kind of transaction in the spike, if the run is ranked.
 fn redis_in_front(run: &Run) -> Vec<RedisInFront<'_>> {
     let spikes = run.spikes();
-    let kinds = spikes.chunk_by(|a, b| a.trial.is_ordinary() == b.trial.is_ordinary());
+    let kinds = spikes.chunk_by(|a, b| a.trial.transactions() == b.trial.transactions());
     kinds
         .filter(|_| run.is_ranked())
         .filter_map(RedisInFront::among)

@@ -9,6 +9,7 @@ use strum::IntoEnumIterator;
 
 use super::{lenient, prompt};
 use crate::domain::strategy::Server;
+pub(crate) use crate::harness::bench::plan::Transactions;
 use crate::harness::bench::plan::{Conditions, EXTRA_STATEMENTS_MAX, Product};
 use crate::harness::bench::queueing::{ARRIVALS_S, Demand, PROMPT_S};
 use crate::harness::run::file_error;
@@ -121,17 +122,6 @@ pub(crate) struct SaleRequirements {
     /// Whether `batch` sends each extra statement once for all of its orders. No file can set this.
     #[serde(skip)]
     pub are_statements_batched: bool,
-}
-
-/// How a team writes the transaction of a purchase.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
-#[serde(rename_all = "lowercase")]
-#[strum(serialize_all = "lowercase")]
-pub(crate) enum Transactions {
-    /// One statement per round trip, and one order per transaction.
-    Ordinary,
-    /// As flashlock's service does, with as few requests as possible.
-    Flashlock,
 }
 
 fn is_zero(count: &u8) -> bool {

@@ -25,7 +25,7 @@ use self::strategies::Strategies::{self, Except, Matching, Only, With};
 use self::workload::Workload;
 use crate::domain::activity::Guard::{self, Fence, None as Unguarded};
 use crate::domain::strategy::{Spec, StrategyKind};
-use crate::harness::bench::plan::{Database, Variant, guard_name};
+use crate::harness::bench::plan::{Database, Subject, Variant, guard_name};
 use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{ABORTED, Point};
 
@@ -169,7 +169,7 @@ pub struct Cell {
 impl Cell {
     /// Returns the unique name, such as `holder_pause.redis-set-nx.fence.write`.
     pub fn name(&self) -> String {
-        let strategy = Variant::qualify(self.strategy, self.variant());
+        let strategy = Subject::of(self.strategy, self.variant()).name();
         [self.fault.name, &strategy, self.guard, self.of.at.name].join(".")
     }
 

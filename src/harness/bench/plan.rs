@@ -11,6 +11,7 @@ mod ordinary;
 mod product;
 mod spike;
 mod stages;
+mod subject;
 mod target;
 mod trial;
 mod variant;
@@ -38,6 +39,7 @@ pub(crate) use self::options::{
 pub(crate) use self::ordinary::EXTRA_STATEMENTS_MAX;
 pub(crate) use self::product::Product;
 pub(crate) use self::stages::UNLIMITED_STOCK;
+pub(crate) use self::subject::{Listing, Subject, Transactions};
 pub(crate) use self::target::{Target, TargetOptions, parse_url};
 pub(crate) use self::trial::Complexity;
 pub use self::trial::Trial;

@@ -12,7 +12,8 @@ use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::final_state::execute;
 use crate::harness::bench::journal::{Journal, now};
 use crate::harness::bench::plan::{
-    CompareOptions, Database, Parameter, Plan, Product, Servers, Trial, kinds_of, servers_of,
+    CompareOptions, Database, Parameter, Plan, Product, Servers, Transactions, Trial, kinds_of,
+    servers_of,
 };
 use crate::harness::bench::record::Record;
 use crate::harness::bench::run_directory::{
@@ -173,7 +174,7 @@ impl Deployment {
         let nodes = self.nodes_of(&record.trial);
         if record.trial.workload().is_sale() {
             // An ordinary shop has no such settings, so its first buyers must not wait for them.
-            if record.trial.is_ordinary() {
+            if record.trial.transactions() == Transactions::Ordinary {
                 load_activity(&services, record.activity).await;
             }
             spike::run(&services, &record, &nodes).await;

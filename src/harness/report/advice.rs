@@ -14,6 +14,7 @@ use crate::harness::advise::{
     released, unmeasured, variations, with_batched_statements,
 };
 use crate::harness::bench::metrics::refusal;
+use crate::harness::bench::plan::Transactions;
 use crate::harness::bench::queueing::Waits;
 use crate::harness::document::{Cell, Conclusion, Summary, Table};
 use crate::harness::run::{Outcome, Run};
@@ -227,10 +228,9 @@ fn table(ranking: &Ranking) -> Table {
         .take(RANKED_MAX)
         .map(|(_, candidate)| {
             vec![
-                Cell::Text(if candidate.row.trial.is_ordinary() {
-                    candidate.row.design_label()
-                } else {
-                    candidate.row.label()
+                Cell::Text(match candidate.row.trial.transactions() {
+                    Transactions::Ordinary => candidate.row.design_label(),
+                    Transactions::Flashlock => candidate.row.label(),
                 }),
                 candidate
                     .speed()
@@ -248,7 +248,8 @@ fn table(ranking: &Ranking) -> Table {
 /// Says why the simplest few of the configurations that are ruled out fail.
 fn objections(run: &Run, ranking: &Ranking) -> Vec<Text> {
     let is_shortlisted = |it: &&Candidate| {
-        it.row.trial.is_ordinary() || shortlist(run).any(|row| row.name == it.row.name)
+        it.row.trial.transactions() == Transactions::Ordinary
+            || shortlist(run).any(|row| row.name == it.row.name)
     };
     let mut ruled_out: Vec<_> = ranking.ruled_out.iter().filter(is_shortlisted).collect();
     // The table shows those that are only too slow.

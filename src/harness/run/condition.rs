@@ -1,7 +1,7 @@
 //! The conditions under which a run measured its configurations.
 
 use super::{Row, Run};
-use crate::harness::bench::plan::{FITTED_RTT_MS, Parameter};
+use crate::harness::bench::plan::{FITTED_RTT_MS, Listing, Parameter};
 use crate::harness::text::{Text, text};
 
 /// One value of the parameter that a run varies, or the run's fixed conditions alone.
@@ -118,8 +118,11 @@ impl Run {
 
     fn main_rows(&self) -> impl Iterator<Item = &Row> {
         let others = self.loads.iter().filter(|row| {
-            !row.trial.workload().is_load_test()
-                && (row.trial.is_ordinary() || row.trial.varied.is_some())
+            let is_main = match row.trial.subject().listing() {
+                Listing::Ordinary => true,
+                Listing::Results | Listing::Loads => row.trial.varied.is_some(),
+            };
+            is_main && !row.trial.workload().is_load_test()
         });
         self.results.iter().chain(&self.curves).chain(others)
     }

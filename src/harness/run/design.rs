@@ -3,7 +3,7 @@
 use super::{Row, Run, format_number};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::Verdict;
-use crate::harness::bench::plan::{Trial, Variant};
+use crate::harness::bench::plan::{Subject, Trial, Variant};
 use crate::harness::text::{Text, text};
 
 /// The results with and without a design, under the same load.
@@ -21,7 +21,7 @@ impl Run {
     }
 
     fn design_rows(&self) -> impl Iterator<Item = &Row> {
-        let is_design = |row: &&Row| row.trial.variant.is_some() && !row.trial.is_ordinary();
+        let is_design = |row: &&Row| matches!(row.trial.subject(), Subject::Variant(..));
         let variants = self.loads.iter().filter(is_design);
         self.choices().chain(variants)
     }

@@ -4,7 +4,7 @@ use super::fault::Expectation;
 use super::row::Row;
 use super::value::format_number;
 use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX, Guard};
-use crate::harness::bench::plan::{Purpose, Workload};
+use crate::harness::bench::plan::{Purpose, Subject, Workload};
 use crate::harness::text::{Text, by_id, text};
 
 impl Row {
@@ -76,9 +76,9 @@ impl Row {
 
     /// Names the design of an ordinary transaction, where the context says that it is one.
     pub(crate) fn design_label(&self) -> Text {
-        match self.trial.variant.filter(|design| design.is_ordinary()) {
-            Some(design) => design.to_string().into(),
-            None => self.short_label(),
+        match self.trial.subject() {
+            Subject::Ordinary(design) => design.to_string().into(),
+            Subject::Strategy(_) | Subject::Variant(..) => self.short_label(),
         }
     }
 

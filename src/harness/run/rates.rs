@@ -3,7 +3,7 @@
 use super::{ACCEPTANCE, Condition, Row, Run};
 use crate::harness::bench::metrics::SATURATION_GAIN_MIN;
 use crate::harness::bench::ordinary::CONNECTIONS_MAX;
-use crate::harness::bench::plan::Parameter;
+use crate::harness::bench::plan::{Parameter, Transactions};
 use crate::harness::bench::stats;
 
 /// What a configuration does per second, under one condition.
@@ -209,7 +209,7 @@ impl Run {
 
 /// Returns whether an ordinary transaction had a client for each of its connections.
 fn fills_pools(row: &Row) -> bool {
-    row.trial.is_ordinary()
+    row.trial.transactions() == Transactions::Ordinary
         && usize::from(row.trial.crowd) >= row.processes * CONNECTIONS_MAX
         && !row.is_client_bound()
 }

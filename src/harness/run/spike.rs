@@ -11,7 +11,7 @@ impl Run {
             .iter()
             .filter(|row| row.trial.workload() == Workload::Sale(Purpose::Spike))
             .collect();
-        rows.sort_by_key(|row| (!row.trial.is_ordinary(), row.trial.complexity()));
+        rows.sort_by_key(|row| (row.trial.transactions(), row.trial.complexity()));
         rows
     }
 

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::Candidate;
 use crate::harness::advise::requirements::SaleRequirements;
-use crate::harness::bench::plan::Front;
+use crate::harness::bench::plan::{Front, Transactions};
 use crate::harness::bench::queueing::{Margin, Queue, Waits};
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
 use crate::harness::run::{Condition, Rate, Rates, Row};
@@ -73,7 +73,9 @@ impl Assessment<'_> {
 impl<'a> Candidate<'a> {
     pub(crate) fn assess(&self) -> Assessment<'a> {
         let measured = self.assess_measured_code();
-        if !self.row.trial.is_ordinary() || self.row.trial.workload().is_own_sale() {
+        if self.row.trial.transactions() == Transactions::Flashlock
+            || self.row.trial.workload().is_own_sale()
+        {
             return measured;
         }
         let readers = self.predict(Margin::readers_code(

@@ -2,7 +2,7 @@
 
 use super::Candidate;
 use super::fit::{Assessment, Fit, WAIT_MAX_S, gave_up, sell_out_s};
-use crate::harness::bench::plan::{Front, Product};
+use crate::harness::bench::plan::{Front, Product, Transactions};
 use crate::harness::bench::spike::time_limit;
 use crate::harness::run::{Row, format_number};
 use crate::harness::text::{Text, by_id, text};
@@ -26,7 +26,7 @@ impl Candidate<'_> {
             .concat(),
             (None, None) => self.describe_prediction(assessment),
         };
-        if self.row.trial.is_ordinary() && assessment.waits.is_some() {
+        if self.row.trial.transactions() == Transactions::Ordinary && assessment.waits.is_some() {
             reasons.push(if self.run.is_own_sale() {
                 text!("reason-rust-sale")
             } else {
@@ -141,7 +141,9 @@ impl Candidate<'_> {
                 ),
                 None => text!("objection-default-wait", wait = wait, seconds = WAIT_MAX_S),
             });
-            if !self.run.choices().any(Row::is_batched) && !self.row.trial.is_ordinary() {
+            if !self.run.choices().any(Row::is_batched)
+                && self.row.trial.transactions() == Transactions::Flashlock
+            {
                 sentences.push(text!("objection-unbatched"));
             }
         } else {

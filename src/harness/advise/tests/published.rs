@@ -112,7 +112,8 @@ fn the_design_of_each_cell_gets_a_tick_at_the_rate_of_the_summary() {
         for MapCell { demand, design, .. } in cells {
             let sale = SaleRequirements {
                 rtt_ms: Some(run.added_rtt_ms(run.headline_condition())),
-                transactions: design.trial.is_ordinary().then_some(Transactions::Ordinary),
+                transactions: (design.trial.transactions() == Transactions::Ordinary)
+                    .then_some(Transactions::Ordinary),
                 tolerated_loss: Loss::Second,
                 ..requirements(demand.units, demand.buyers_per_s)
             };
@@ -278,9 +279,9 @@ fn a_map_is_about_one_kind_of_code() {
         let cells = map(&run);
         assert!(!cells.is_empty(), "{name}");
         assert!(
-            cells
-                .iter()
-                .all(|it| it.design.trial.is_ordinary() == has_ordinary),
+            cells.iter().all(
+                |it| (it.design.trial.transactions() == Transactions::Ordinary) == has_ordinary
+            ),
             "{name}"
         );
     }

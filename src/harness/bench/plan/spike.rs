@@ -41,7 +41,7 @@ impl CompareOptions {
         finalists.retain(is_finalist);
         let has_rival = |trial: &&Trial| {
             finalists.iter().any(|other| {
-                other.is_ordinary() == trial.is_ordinary() && other.server() != trial.server()
+                other.transactions() == trial.transactions() && other.server() != trial.server()
             })
         };
         let sales: Vec<_> = finalists

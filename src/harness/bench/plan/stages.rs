@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use strum::IntoEnumIterator;
 
 use super::{Parameter, Plan, Profile, Trial, Variant};
 use crate::domain::activity::Guard;
@@ -49,8 +48,8 @@ impl Plan {
                 ..base
             })
         };
-        Variant::iter()
-            .filter(|variant| !variant.is_ordinary() && self.includes(*variant))
+        Variant::of_strategies()
+            .filter(|variant| self.includes(*variant))
             .filter_map(trial)
             .collect()
     }
@@ -202,7 +201,7 @@ mod tests {
         assert!(variants(&["--profile=standard", "--strategies=db-version"]).is_empty());
         assert_eq!(
             variants(&["--profile=standard"]).len(),
-            Variant::iter().count() - Variant::ordinary().count()
+            Variant::of_strategies().count()
         );
         assert_eq!(
             variants(&["--vary=skus=1,4"]),

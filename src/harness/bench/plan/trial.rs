@@ -172,21 +172,12 @@ impl Trial {
 
     /// Returns the name of the strategy, with that of the variant.
     pub(crate) fn qualified_strategy(&self) -> String {
-        Variant::qualify(&self.strategy, self.variant)
+        self.subject().name()
     }
 
     /// Returns the server that the trial needs in addition to the database.
     pub(crate) fn server(&self) -> Option<Server> {
-        let redis = self
-            .variant
-            .is_some_and(Variant::needs_redis)
-            .then_some(Server::Redis);
-        self.kind().spec().server.or(redis)
-    }
-
-    /// Returns whether an ordinary transaction sells in place of the strategy.
-    pub(crate) fn is_ordinary(&self) -> bool {
-        self.variant.is_some_and(Variant::is_ordinary)
+        self.subject().server()
     }
 
     pub(crate) fn design(&self) -> Option<Design> {

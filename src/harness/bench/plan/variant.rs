@@ -163,13 +163,14 @@ impl Variant {
         self.facts().design
     }
 
-    pub(crate) fn is_ordinary(self) -> bool {
-        self.design().is_some()
-    }
-
     /// Returns the designs of ordinary transactions.
     pub(crate) fn ordinary() -> impl Iterator<Item = Self> {
-        Self::iter().filter(|variant| variant.is_ordinary())
+        Self::iter().filter(|variant| variant.design().is_some())
+    }
+
+    /// Returns the optional designs of strategies, and their baselines.
+    pub(super) fn of_strategies() -> impl Iterator<Item = Self> {
+        Self::iter().filter(|variant| variant.design().is_none())
     }
 
     /// Returns the ordinary transactions of a default run: each deduction alone, `update-last` behind
@@ -196,15 +197,5 @@ impl Variant {
 
     pub(crate) fn has_several_skus(self) -> bool {
         matches!(self, Self::ActivityLock | Self::SkuLocks)
-    }
-
-    /// Returns the name of `strategy` with `variant` in reports and scenarios, such as
-    /// `db-version+gate` or `ordinary update-last`.
-    pub(crate) fn qualify(strategy: &str, variant: Option<Self>) -> String {
-        match variant {
-            None => strategy.to_string(),
-            Some(design) if design.is_ordinary() => format!("ordinary {design}"),
-            Some(variant) => format!("{strategy}+{variant}"),
-        }
     }
 }

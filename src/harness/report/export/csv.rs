@@ -5,7 +5,7 @@ use std::io;
 use serde::{Serialize, Serializer};
 
 use crate::domain::activity::Booking;
-use crate::harness::bench::plan::{Database, Purpose, Workload};
+use crate::harness::bench::plan::{Database, Listing, Purpose, Workload};
 use crate::harness::run::Run;
 
 #[derive(Serialize)]
@@ -54,7 +54,11 @@ pub(in crate::harness::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
                     group: match row.trial.workload() {
                         Workload::Sale(Purpose::MapCheck) => "map_checks",
                         Workload::Sale(Purpose::Spike) => "spike",
-                        _ if group == "loads" && row.trial.is_ordinary() => "ordinary",
+                        _ if group == "loads"
+                            && row.trial.subject().listing() == Listing::Ordinary =>
+                        {
+                            "ordinary"
+                        }
                         _ => group,
                     },
                     name: Inert(&row.name),

@@ -7,6 +7,7 @@ use crate::harness::advise::{
 };
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::metrics::outage;
+use crate::harness::bench::plan::Listing;
 use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
@@ -24,7 +25,7 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         .loads
         .iter()
         .filter(|row| !row.trial.workload().checks_model())
-        .partition(|row| row.trial.is_ordinary());
+        .partition(|row| row.trial.subject().listing() == Listing::Ordinary);
     let ordinary: Json = ordinary.iter().map(|row| result(run, row)).collect();
 
     let mut report = json!({

@@ -17,11 +17,10 @@ use crate::harness::text::{Text, by_id, text};
 
 pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
     let mut reasons = vec![text!("map-rule", arrivals = ARRIVALS_S, limit = PROMPT_S)];
-    let is_ordinary = cells.iter().all(|cell| cell.design.trial.is_ordinary());
-    reasons.push(if is_ordinary {
-        text!("map-ordinary")
-    } else {
-        text!("map-service")
+    let transactions = transactions(cells);
+    reasons.push(match transactions {
+        Transactions::Ordinary => text!("map-ordinary"),
+        Transactions::Flashlock => text!("map-service"),
     });
     if cells.iter().any(|cell| cell.assessment.ignores_losers) {
         reasons.push(text!("map-losers-unknown"));
@@ -34,7 +33,7 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
         .collect();
     holding.sort_by_key(|row| {
         (
-            (!is_ordinary).then(|| Effort::of(row)),
+            (transactions == Transactions::Flashlock).then(|| Effort::of(row)),
             row.trial.complexity(),
         )
     });
@@ -45,7 +44,7 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
             .map(|(label, content)| text!("labelled", label = label, content = content)),
     );
     notes.push(method(cells));
-    if is_ordinary {
+    if transactions == Transactions::Ordinary {
         notes.extend(service_reach(run));
     }
 
@@ -54,6 +53,12 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
         notes,
         ..Conclusion::new(text!("map-question"), reasons)
     }
+}
+
+/// Returns the kind of code that a map is about, which all its cells share.
+fn transactions(cells: &[MapCell]) -> Transactions {
+    let first = cells.first();
+    first.map_or(Transactions::Flashlock, |it| it.design.trial.transactions())
 }
 
 /// Recommends the design that the map names most often.
@@ -68,10 +73,9 @@ pub(super) fn advice(cells: &[MapCell]) -> Text {
 
     let design = largest.design;
     let mut sentences = vec![
-        if design.trial.is_ordinary() {
-            text!("answer-build", design = name(design))
-        } else {
-            text!("answer-use", design = name(design))
+        match transactions(cells) {
+            Transactions::Ordinary => text!("answer-build", design = name(design)),
+            Transactions::Flashlock => text!("answer-use", design = name(design)),
         },
         description(design),
         text!(
@@ -159,7 +163,7 @@ pub(super) fn wait(sale: &Row) -> Text {
 fn name(design: &Row) -> Text {
     match Effort::of(design) {
         Effort::Transaction => design.design_label(),
-        Effort::Batching if design.trial.is_ordinary() => design.design_label(),
+        Effort::Batching if design.trial.is_ordinary_batch() => design.design_label(),
         Effort::Batching if design.kind() == StrategyKind::DbConditionalUpdate => {
             text!("map-batching")
         }
@@ -181,11 +185,11 @@ fn gap(fit: Fit) -> Option<(Text, Text)> {
 /// Says what a design does, what to beware of, and where its code is.
 fn explain_design(run: &Run, row: &Row) -> Text {
     let mut sentences = vec![description(row)];
-    if row.is_batched() && !row.trial.is_ordinary() {
-        sentences.push(text!("map-strategy", row = row.short_label()));
-    }
     sentences.extend((row.trial.front() == Some(Front::Flag)).then(flag_caveat));
-    if !row.trial.is_ordinary() {
+    if row.trial.transactions() == Transactions::Flashlock {
+        if row.is_batched() {
+            sentences.push(text!("map-strategy", row = row.short_label()));
+        }
         let server = row.servers().pop().map(by_id::server);
         sentences.extend(server.map(|server| text!("reason-extra-servers", servers = server)));
         if run.confirmed_faults(row).next().is_none() && !run.is_remote() {
@@ -209,7 +213,7 @@ fn method(cells: &[MapCell]) -> Text {
         percent = (USABLE_SHARE * 100.0).round(),
         seconds = SERVICE_TIME_S
     )];
-    if cells.iter().any(|cell| cell.design.trial.is_ordinary()) {
+    if transactions(cells) == Transactions::Ordinary {
         sentences.push(text!(
             "map-margin-java",
             percent = (USABLE_SHARE_IN_JAVA * 100.0).round()

@@ -8,6 +8,7 @@ use super::{distinct, notes, ordinary, setup};
 use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
 use crate::harness::bench::metrics::refusal;
+use crate::harness::bench::plan::Transactions;
 use crate::harness::document::{Cell, Chart, Conclusion, Section, Status, Table};
 use crate::harness::run::{Condition, Row, Run};
 use crate::harness::text::{Text, by_id, text};
@@ -137,7 +138,7 @@ pub(super) fn measurements(run: &Run, field: Field) -> Vec<&Row> {
 /// Charts each strategy unbatched and batched, together with the design that the summary recommends.
 pub(super) fn first_chart(run: &Run, recommended: Option<&Row>) -> Option<Chart> {
     let mut rows = FIELDS.map(|field| measurements(run, field)).concat();
-    let ordinary = recommended.filter(|row| row.trial.is_ordinary());
+    let ordinary = recommended.filter(|row| row.trial.transactions() == Transactions::Ordinary);
     rows.extend(ordinary.and_then(|row| run.at(row, run.headline_condition())));
     let id = if main_field(run) == Field::Batched {
         "batched"
@@ -179,11 +180,7 @@ fn chart(
     explanation: Text,
 ) -> Option<Section> {
     let bars = bars(run, rows.iter().copied(), |row| {
-        if row.trial.is_ordinary() {
-            row.configuration_label()
-        } else {
-            row.with_booking(row.strategy_label())
-        }
+        row.with_booking(row.strategy_label())
     })?;
     let mut caption = vec![explanation];
     caption.extend(setup::async_exception(rows.iter().copied()));

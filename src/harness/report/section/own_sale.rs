@@ -9,7 +9,7 @@ use crate::harness::advise::{
     Candidate, Fit, Ranking, SaleRequirements, assumption, best_first, flag_caveat, variations,
 };
 use crate::harness::bench::metrics::{LATENCY, OWN_SALE};
-use crate::harness::bench::plan::Front;
+use crate::harness::bench::plan::{Front, Transactions};
 use crate::harness::bench::queueing::Demand;
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
 use crate::harness::document::{
@@ -300,7 +300,7 @@ fn risks(run: &Run, row: &Row) -> Text {
         risks.push(text!("risk-gate"));
     }
     // The API does not show which database a target has.
-    if row.trial.is_ordinary() {
+    if row.trial.transactions() == Transactions::Ordinary {
         risks.push(text!("risk-ordinary"));
     } else if !run.is_remote() {
         risks.push(text!(

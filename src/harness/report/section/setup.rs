@@ -1,9 +1,11 @@
 //! The line above every summary, which states the conditions of all numbers below it.
 
+use std::cmp::Reverse;
+
 use crate::domain::activity::Booking;
 use crate::harness::bench::machine::{COMMIT_FIELD, VERSION_FIELD};
 use crate::harness::bench::metrics::{COMMIT, ROUND_TRIP};
-use crate::harness::bench::plan::{Parameter, Product};
+use crate::harness::bench::plan::{Parameter, Product, Transactions};
 use crate::harness::bench::run_directory::{FSYNC_FIELD, TLS_FIELD};
 use crate::harness::run::{Condition, Row, Run, format_number};
 use crate::harness::server::Facts;
@@ -57,11 +59,12 @@ pub(super) fn batch_clients(run: &Run) -> Option<Text> {
     let others = run
         .rows_at(condition)
         .filter(|it| it.trial.crowd > usual && it.trial.rate.is_none());
-    let trial = &others.min_by_key(|row| row.trial.is_ordinary())?.trial;
-    Some(if trial.is_ordinary() {
-        text!("ordinary-batch-clients", count = trial.crowd)
-    } else {
-        text!("batched-clients", count = trial.crowd)
+    let trial = &others
+        .min_by_key(|row| Reverse(row.trial.transactions()))?
+        .trial;
+    Some(match trial.transactions() {
+        Transactions::Ordinary => text!("ordinary-batch-clients", count = trial.crowd),
+        Transactions::Flashlock => text!("batched-clients", count = trial.crowd),
     })
 }
 

@@ -3,7 +3,8 @@
 use super::{CompareOptions, PROCESSES};
 use crate::domain::activity::{Booking, Guard};
 use crate::harness::bench::plan::{
-    CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Product, Servers, Trial,
+    CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Product, Servers,
+    Transactions, Trial,
 };
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 
@@ -102,8 +103,7 @@ impl CompareOptions {
         }
         let mut slices = self.slices(0);
         slices.retain(|trial| {
-            let is_main = trial.variant.is_none() || trial.is_ordinary();
-            is_main
+            trial.subject().is_main()
                 && !trial.is_twin
                 && !self.plan.is_secondary(trial)
                 && trial.varied.is_some() == self.adds_cross_zone_rows()
@@ -113,7 +113,9 @@ impl CompareOptions {
             let sizes = &self.plan.batch_max;
             let turn = sizes[usize::from(block) % sizes.len()];
             slices.retain(|it| {
-                it.is_ordinary() || it.booking == Booking::Async || it.batch_max == turn
+                it.transactions() == Transactions::Ordinary
+                    || it.booking == Booking::Async
+                    || it.batch_max == turn
             });
         }
         self.plan.slices(slices, block)
@@ -123,7 +125,7 @@ impl CompareOptions {
     fn delayed(&self, slices: &[Trial], rtt_ms: f64) -> Vec<Trial> {
         slices
             .iter()
-            .filter(|trial| trial.variant.is_none() || trial.is_ordinary())
+            .filter(|trial| trial.subject().is_main())
             .filter(|trial| self.adds_cross_zone_rows() && !self.plan.is_secondary(trial))
             .map(|trial| Trial {
                 rtt_ms,
@@ -141,7 +143,9 @@ impl CompareOptions {
         let buyers = f64::from(sale.buyers);
         let lasts_ms = (buyers / rate * 1e3).ceil();
         let mut trials = self.admit(self.trials(0));
-        trials.retain(|trial| trial.is_ordinary() || self.ordinary.is_empty());
+        trials.retain(|trial| {
+            trial.transactions() == Transactions::Ordinary || self.ordinary.is_empty()
+        });
         trials.retain(|trial| trial.strategy != CONTROL && !trial.is_twin);
         for trial in &mut trials {
             trial.lasts_ms = Some(lasts_ms as u64);
