@@ -15,7 +15,7 @@ use super::help;
 use crate::harness::advise::{SaleRequirements, built_in_run};
 use crate::harness::audit;
 use crate::harness::bench;
-use crate::harness::bench::ordinary::Ordinary;
+use crate::harness::bench::ordinary::{LibraryLock, Ordinary};
 use crate::harness::bench::run_directory::record_in;
 use crate::harness::demo::Demo;
 use crate::harness::incident;
@@ -408,7 +408,10 @@ async fn run_service(options: Options, role: Role) -> Result<(), Box<dyn std::er
         if !options.config.allow_control {
             return Err("--ordinary-statements needs --allow-control".into());
         }
-        let ordinary = Ordinary::new(&options.config.database_url, extra_statements)?;
+        let mut ordinary = Ordinary::new(&options.config.database_url, extra_statements)?;
+        if let Some(setup) = &options.ordinary_lock {
+            ordinary.library = Some(LibraryLock::start(setup).await?);
+        }
         instruments.substitute = Some(Arc::new(ordinary));
     }
     serve::run_with(options, role, instruments).await

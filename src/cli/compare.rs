@@ -27,6 +27,7 @@ pub(super) struct Compare {
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = [
         "profile", "stock", "rate", "arrivals", "vary", "blocks", "capacity_blocks", "batch_max", "guards", "time_max_s", "booking", "crowd",
+        "lock", "latency_rate",
     ])]
     requirements: Option<PathBuf>,
     /// Confirm that the deployment in --target may receive real orders and send their events

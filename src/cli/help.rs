@@ -11,10 +11,11 @@ Examples:
 
 pub(super) const COMPARE: &str = "\
 Examples:
-  flashlock compare                               # 7 to 9 minutes
+  flashlock compare                               # 10 to 12 minutes
   flashlock compare --database mysql --rtt-ms 2   # your database and your network
   flashlock compare --replicated                  # with replicas, and through failures
   flashlock compare --requirements sale.toml      # your own sale
+  flashlock compare --lock my redis ./adapter     # your lock library
 
 `flashlock help compare` also explains each possible value.";
 
@@ -43,11 +44,11 @@ Examples:
 pub(super) fn group_compare_option(option: Arg) -> Arg {
     let heading = match option.get_long().unwrap_or_default() {
         "profile" | "requirements" | "strategies" | "ordinary" | "guards" | "booking"
-        | "batch-max" => "What to compare",
+        | "batch-max" | "lock" | "reply-timeout-s" => "What to compare",
         "database" | "rtt-ms" | "hold-ms" | "processes" | "skus" | "extra-statements" | "vary"
         | "replicated" => "Conditions",
         "servers" | "server" | "database-durability" | "lock-durability" => "Servers",
-        "stock" | "crowd" | "rate" | "arrivals" => "Load",
+        "stock" | "crowd" | "rate" | "arrivals" | "latency-rate" => "Load",
         "blocks" | "capacity-blocks" | "time-max-s" | "seed" => "Repetitions",
         "target" | "operator-token" | "create-real-orders" => "A running deployment",
         _ => "Output",

@@ -2,7 +2,7 @@
 //!
 //! Sell-out trials check safety, slices measure orders and refusals per second, and the finalists are
 //! driven to saturation. Depending on the options, whole-flow trials, latency trials, and the spike or the
-//! reader's own sale follow. Faults and expiry trials come last, which is how a report knows that a
+//! reader's own sale follow, and then the libraries of `--lock` and the steady load. Faults and expiry trials come last, which is how a report knows that a
 //! run is complete. Within a stage, all strategies share the same service processes.
 
 mod deployment;
@@ -11,12 +11,14 @@ mod external;
 mod flow;
 mod latency;
 mod leg;
+mod locks;
 mod pause;
 mod probe;
 mod refusals;
 mod saturation;
 mod slice;
 mod stages;
+mod steady;
 mod tables;
 mod throughput;
 
@@ -84,7 +86,7 @@ pub(crate) async fn compare_with(
             (Err(error), Err(left_open)) if !error.is_interrupt() => {
                 return Err(LabError::other(format!("{error}; {left_open}")));
             }
-            (measured, closed) => closed.and(measured)?,
+            (measured, closed) => closed.and(measured.map(drop))?,
         }
         return Ok(write_plan(out, &options.to_json())?);
     }
@@ -92,11 +94,15 @@ pub(crate) async fn compare_with(
     let lab = comparison.deployment.local.as_ref().map(|local| &local.lab);
     let ensure_space = || lab.map_or(Ok(()), |lab| lab::ensure_space(&lab.dir));
     ensure_space()?;
-    measured?;
+    let applications = measured?;
     if let Some(interference) = usage.and_then(Usage::finish) {
         record_interference(out, &interference)?;
     }
-    let finished = unless_interrupted(interrupt, run_last_stage(&comparison, faults)).await;
+    let finished = unless_interrupted(interrupt, async {
+        applications.crash().await?;
+        run_last_stage(&comparison, faults).await
+    });
+    let finished = finished.await;
     ensure_space()?;
     finished
 }
@@ -245,6 +251,10 @@ async fn run_last_stage(
         deployment,
         ..
     } = comparison;
+    // A run of libraries alone has no strategy to pause.
+    if options.defaults().is_empty() {
+        return Ok(());
+    }
     if let Some((faults, local)) = faults.zip(deployment.local.as_ref()) {
         // Expiry trials and faults mostly wait, so they can run concurrently.
         let faults = fault::play_on(

@@ -10,7 +10,7 @@
 //! | `files`, `published` | Read a run directory, or restore a run from its `report.json` alone |
 //! | `row`, `metrics`, `value` | Aggregate trials into rows, whose metrics have confidence intervals |
 //! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
-//! | `rates`, `spike` | Give the rates that every answer rests on, and list the real sales |
+//! | `rates`, `spike`, `locks` | Give the rates that every answer rests on, and list the real sales and the libraries |
 //! | `fault`, `timeline` | Describe the result of a fault scenario, and what each process did |
 //! | `coverage`, `suspension`, `outcome` | Compare the run with its plan, count its suspended trials, and give its overall result |
 
@@ -20,6 +20,7 @@ mod design;
 mod fault;
 mod files;
 mod label;
+mod locks;
 mod metrics;
 mod model;
 mod outcome;
@@ -64,8 +65,10 @@ use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
 pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
 use crate::harness::bench::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
-use crate::harness::bench::plan::{Database, Listing, Product, Purpose, Variant, Workload};
-use crate::harness::bench::run_directory::FAILED_SECTION;
+use crate::harness::bench::plan::{
+    Database, Listing, Product, Purpose, Subject, Variant, Workload,
+};
+use crate::harness::bench::run_directory::{FAILED_SECTION, LibraryFacts};
 use crate::harness::server::{Durability, Facts};
 
 /// Above this share of the cores, work waits for a processor. The kernel uses much of the rest.
@@ -86,7 +89,7 @@ pub struct Run {
     pub results: Vec<Row>,
     /// The steps towards saturation, the capacity ramps, and the latency, whole-flow and order
     /// expiry trials. The variants and the ordinary transactions are here too, and so are the slices
-    /// that only serve to fit the round trips, and the sales of the spike.
+    /// that only serve to fit the round trips, the sales of the spike, and the libraries of `--lock`.
     pub loads: Vec<Row>,
     /// The trials of the parameter sweep (`--vary`), or those with added latency in a default run.
     pub curves: Vec<Row>,
@@ -150,7 +153,7 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
         let group = match (row.trial.workload(), subject.listing()) {
             (Workload::Fault, _) => &mut run.faults,
             (Workload::Sale(Purpose::Own), _) if subject.is_main() => &mut run.results,
-            (_, Listing::Ordinary) => &mut run.loads,
+            (_, Listing::Ordinary | Listing::Locks) => &mut run.loads,
             (workload, _) if workload.is_load_test() || only_fits => &mut run.loads,
             _ if row.trial.varied.is_some() => &mut run.curves,
             (Workload::SellOut, Listing::Results) => &mut run.results,
@@ -290,7 +293,10 @@ impl Run {
                     .as_str(),
             )
         };
-        let lock = row.servers().first().and_then(|server| class_of(server));
+        let lock = match row.trial.subject() {
+            Subject::Library { label, .. } => class_of(&LibraryFacts::section_name(label)),
+            _ => row.servers().first().and_then(|server| class_of(server)),
+        };
         let database = match row.trial.database {
             // The service opens SQLite with `synchronous = FULL`.
             Database::Sqlite => "fsync",

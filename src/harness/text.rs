@@ -38,6 +38,7 @@ const FILES: &[Messages] = &[
     translations!("audit.ftl"),
     translations!("designs.ftl"),
     translations!("incident.ftl"),
+    translations!("locks.ftl"),
     translations!("progress.ftl"),
     translations!("report.ftl"),
     translations!("verify.ftl"),

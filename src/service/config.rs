@@ -69,6 +69,14 @@ pub(crate) struct Options {
     /// run this many extra statements. Requires --allow-control.
     #[arg(long, env = "FLASHLOCK_ORDINARY_STATEMENTS", hide = true)]
     pub ordinary_statements: Option<u8>,
+    /// Take the lock of those transactions from the library that this JSON describes.
+    #[arg(
+        long,
+        env = "FLASHLOCK_ORDINARY_LOCK",
+        hide = true,
+        requires = "ordinary_statements"
+    )]
+    pub ordinary_lock: Option<String>,
     #[command(flatten)]
     pub queue: QueueOptions,
     #[command(flatten)]
@@ -86,6 +94,7 @@ impl From<Config> for Options {
             lock_adapter: None,
             flaw: None,
             ordinary_statements: None,
+            ordinary_lock: None,
             amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
             kafka_brokers: None,
             kafka_topic: DEFAULT_KAFKA_TOPIC.to_string(),

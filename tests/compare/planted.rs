@@ -1,6 +1,7 @@
 //! Seeds anomalies into a valid history and tests that the right checks detect them.
 
 mod designs;
+mod holds;
 
 use flashlock::bench::check::{CHECKS, Verdict};
 use flashlock::bench::explain::explain;

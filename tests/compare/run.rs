@@ -3,6 +3,7 @@
 mod conditions;
 mod faults;
 mod incident;
+mod locks;
 mod machine;
 mod ordinary;
 mod recorded;

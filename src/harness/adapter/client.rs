@@ -164,7 +164,10 @@ impl Adapter {
         if library.capabilities.reentrancy && !library.capabilities.owners {
             return Err(adapter.reject("declares reentrancy, which needs owners"));
         }
+        let lease_ms = library.lease_ms.filter(|_| launch.hello.defaults);
+        adapter.lease = lease_ms.map_or(adapter.lease, Duration::from_millis);
         adapter.library = Library {
+            lease_ms,
             name: shorten(&library.name),
             version: shorten(&library.version),
             settings: shorten(&library.settings),

@@ -1,6 +1,6 @@
 //! The messages of the adapter protocol, which `docs/verify.md` specifies.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 pub(crate) const VERSION: u64 = 1;
@@ -97,6 +97,9 @@ pub(crate) struct Hello {
     pub backend: Backend,
     pub servers: Vec<String>,
     pub lease_ms: u64,
+    /// Asks for the library's own settings, whose lease then replaces `lease_ms`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub defaults: bool,
 }
 
 /// The reply to `hello`.
@@ -109,6 +112,16 @@ pub(crate) struct Library {
     pub settings: String,
     #[serde(default)]
     pub capabilities: Capabilities,
+    /// The library's default lease, if the adapter has followed [`Hello::defaults`].
+    #[serde(default, deserialize_with = "positive_number")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
+}
+
+/// Ignores any other value, because an older adapter may use the field for something of its own.
+fn positive_number<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
+    let number = serde_json::Value::deserialize(field)?.as_f64();
+    Ok(number.filter(|it| *it >= 1.0).map(|it| it as u64))
 }
 
 /// Unknown fields are rejected, because a misspelt capability would skip its checks.

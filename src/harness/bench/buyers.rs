@@ -383,7 +383,7 @@ pub fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
 /// Yields the scheduled time of each purchase when that time arrives.
 ///
 /// The schedule runs on a dedicated thread, because Tokio's timers can be a millisecond late.
-pub(super) fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
+pub(crate) fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
     let (sender, receiver) = mpsc::unbounded();
     std::thread::spawn(move || {
         let mut rng = StdRng::seed_from_u64(seed);

@@ -3,7 +3,7 @@
 //! Every check is shown to fail on a seeded defect:
 //!
 //! - On real servers, the control, the unguarded locks and the seeded bugs violate S1, S2 and L3.
-//! - `tests/compare/planted.rs` edits journals so that they violate S2 to S7, L4, L7 and A1.
+//! - `tests/compare/planted.rs` edits journals so that they violate S2 to S7, L1, L4, L7 and A1.
 //! - A fault that has no effect, and a journal without its evidence, must give *unknown*.
 //! - A property test compares the checks with brute-force implementations on random journals (`tests/compare/oracle.rs`).
 
@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Evidence, FIRST_EVENT_LINE};
+use crate::harness::bench::plan::Trial;
 use crate::harness::text::{Text, text};
 
 /// An invariant and the function that checks it.
@@ -145,11 +146,28 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
-/// The only invariant that applies to a slice, which does not record the final orders.
+/// The further invariant of the libraries of `--lock`. Their stock update is conditional, so no other
+/// check would notice a lock that is granted twice. Our own locks protect an absolute write, and some of
+/// their fault scenarios are meant to have two holders.
+pub(crate) const MUTUAL_EXCLUSION: Check = Check {
+    id: "L1",
+    promise: "One holder at a time",
+    evidence: Some(Evidence::LockEvents),
+    evaluate: lock::overlapping_holds,
+};
+
 const API_CONTRACT: &str = "A1";
+/// The invariants that apply to a slice, which does not record the final orders.
+const SLICE_INVARIANTS: [&str; 2] = [MUTUAL_EXCLUSION.id, API_CONTRACT];
 
 /// The most events or names that a finding lists.
 const SHOWN_MAX: usize = 6;
+
+/// Returns the invariants that `trial` is held to.
+pub(crate) fn checks_of(trial: &Trial) -> impl Iterator<Item = &'static Check> + use<> {
+    let is_library = trial.subject().is_library();
+    CHECKS.iter().chain(is_library.then_some(&MUTUAL_EXCLUSION))
+}
 
 impl Check {
     /// Checks the invariant. The verdict for an incomplete journal is [`Verdict::Unknown`].
@@ -161,7 +179,7 @@ impl Check {
         if !history.is_whole() {
             return Evaluation::new(Verdict::Unknown, text!("finding-incomplete"));
         }
-        if history.trial.workload().is_slice() && self.id != API_CONTRACT {
+        if history.trial.workload().is_slice() && !SLICE_INVARIANTS.contains(&self.id) {
             // Without the final orders, a slice cannot tell a lost order from a late one.
             return if history.is_slice_balanced() {
                 Evaluation::new(Verdict::NotTried, Text::EMPTY)
@@ -233,6 +251,12 @@ impl Evaluation {
     }
 }
 
+/// Returns whether a slice is incomplete or unbalanced, or violates an invariant that applies to it.
+pub(crate) fn is_faulty_slice(slice: &History) -> bool {
+    let mut checks = checks_of(slice.trial).filter(|it| SLICE_INVARIANTS.contains(&it.id));
+    !slice.is_slice_balanced() || checks.any(|it| it.judge(slice).verdict >= Verdict::Unknown)
+}
+
 /// Lists the first few names and the number of the remaining ones.
 fn abbreviate(names: impl IntoIterator<Item = impl ToString>) -> Text {
     Text::abbreviated(names.into_iter().map(|name| name.to_string()), SHOWN_MAX)
@@ -252,7 +276,7 @@ pub(crate) fn worst_evaluations<'a>(
 ) -> BTreeMap<&'static str, Evaluation> {
     let mut worst = BTreeMap::new();
     for history in trials {
-        for check in CHECKS {
+        for check in checks_of(history.trial) {
             let evaluation = check.evaluation(history);
             if worst
                 .get(check.id)

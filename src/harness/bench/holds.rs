@@ -1,6 +1,6 @@
 //! Reconstructs the intervals in which clients believed that they held a lock.
 //!
-//! Overlapping intervals are a metric and not a violation: fencing does not stop a stale holder
+//! For our own locks, overlapping intervals are a metric and not a violation: fencing does not stop a stale holder
 //! from believing that it has the lock, only from writing.
 
 use std::collections::{BTreeMap, HashMap};
@@ -77,7 +77,10 @@ pub fn holds(history: &History) -> Vec<Hold> {
 
 /// Returns the holds of each lock. Locks of different SKUs may overlap, and count their own tokens.
 pub(super) fn holds_by_lock(history: &History) -> Vec<Vec<Hold>> {
-    let has_sku_locks = history.trial.variant == Some(Variant::SkuLocks);
+    let has_sku_locks = matches!(
+        history.trial.variant,
+        Some(Variant::SkuLocks | Variant::Library)
+    );
     let mut locks: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (at, step) in lock_steps(history) {
         locks

@@ -195,7 +195,8 @@ impl Ending {
     }
 }
 
-fn record_failure(journal: &Journal, error: &LabError) {
+/// Notes why a trial has no final state.
+pub(crate) fn record_failure(journal: &Journal, error: &LabError) {
     let note = format!("{FAILURE_PREFIX}{error}");
     journal.add(HARNESS, EventKind::Fault(note.into()));
 }

@@ -7,6 +7,7 @@ pub(crate) mod outage;
 pub(crate) mod own_sale;
 pub(crate) mod refusal;
 pub(crate) mod slice;
+pub(crate) mod steady;
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -154,6 +155,8 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
         LATENCY,
         &[CAPACITY, ROUND_TRIP, COMMIT, HARNESS_CORES],
         refusal::METRICS,
+        slice::METRICS,
+        steady::METRICS,
         COST,
         ANSWERS,
         IMPACT,
@@ -315,7 +318,7 @@ mod tests {
 
     /// Builds a history from rows of user, scheduled time, response time and outcome. Times are in
     /// milliseconds.
-    fn sale(answers: &[(u64, u64, u64, Answer)]) -> Vec<Event> {
+    pub(super) fn sale(answers: &[(u64, u64, u64, Answer)]) -> Vec<Event> {
         let call = |&(user, due, at, answer): &(u64, u64, u64, Answer)| {
             let due = due * 1_000_000;
             let user = format!("u{user}");

@@ -11,6 +11,7 @@ mod buyer_set;
 mod deduction;
 mod flag;
 mod front;
+mod library;
 mod pool;
 mod transaction;
 
@@ -25,6 +26,7 @@ pub(crate) use self::batches::EXTRA_STATEMENTS_TIME;
 pub(super) use self::buyer_set::write_stock_back;
 pub(crate) use self::flag::FLAG_LIFETIME;
 use self::flag::Flags;
+pub(crate) use self::library::{LibraryLock, LibraryReports, LibrarySetup, OWNERS};
 pub(crate) use self::pool::CONNECTIONS_MAX;
 use self::pool::{Pool, wait_for};
 use self::transaction::{Outcome, Transaction};
@@ -32,7 +34,7 @@ use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::plan::{Deduction, Design, Front, Variant};
+use crate::harness::bench::plan::{Deduction, Design, Front};
 use crate::harness::bench::services::design_of;
 use crate::service::store::Store;
 use crate::service::strategy::{Applied, Servers, Substitute};
@@ -48,6 +50,8 @@ pub(crate) struct Ordinary {
     flags: Flags,
     batches: Arc<Batches>,
     extra_statements: u8,
+    /// The lock that replaces ours in the design `redis-lock`.
+    pub library: Option<LibraryLock>,
 }
 
 type Booked = Result<Outcome, Refusal>;
@@ -62,6 +66,7 @@ impl Ordinary {
             pool,
             flags: Flags::default(),
             extra_statements,
+            library: None,
         })
     }
 }
@@ -82,8 +87,7 @@ impl Substitute for Ordinary {
         if order.units() != 1 {
             return Err(Refusal::invalid("an ordinary transaction sells one unit"));
         }
-        let design = design_of(activity.id).and_then(Variant::design);
-        let Design { front, deduction } = design.ok_or(Refusal::Internal)?;
+        let Design { front, deduction } = design_of(activity.id).ok_or(Refusal::Internal)?;
         let purchase = Purchase {
             deduction,
             shop: self,
@@ -105,8 +109,7 @@ impl Substitute for Ordinary {
 
     /// The activity's strategy has returned the unit to the database, but not to the front.
     async fn cancelled(&self, servers: &Servers, order: &Order) -> Result<(), Refusal> {
-        let design = design_of(order.activity_id).and_then(Variant::design);
-        match design.map(|it| it.front) {
+        match design_of(order.activity_id).map(|it| it.front) {
             Some(Front::Lua) => {
                 buyer_set::remove(servers.redis(StrategyKind::RedisLua)?, order).await?;
             }

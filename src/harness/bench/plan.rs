@@ -33,6 +33,8 @@ use crate::harness::server::zookeeper::ZOOKEEPER;
 
 pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS};
 pub(crate) use self::design::{Contention, Deduction, Design, Front};
+pub(crate) use self::options::locks::{LOCKS_FIELD, NamedLock};
+pub(crate) use self::options::steady::{LATENCY_RATE_FIELD, STEADY_BLOCKS, STEADY_BUYERS};
 pub(crate) use self::options::{
     ALPHA_FIELD, CompareOptions, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, OwnSale, PROCESSES,
 };
@@ -83,10 +85,10 @@ pub(super) fn guard_name(guard: Guard) -> &'static str {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Safety, and throughput with and without batching, on loopback and at 1 ms; takes 7 to 9 minutes
+    /// Safety, latency, and throughput with and without batching, on loopback and at 1 ms; takes 10 to 12 minutes
     #[default]
     Quick,
-    /// Adds latency, the whole flow and the optional designs; takes 13 minutes
+    /// Adds capacity, the whole flow and the optional designs; takes 16 minutes
     Standard,
     /// Like standard, with narrower confidence intervals; takes an hour
     Thorough,

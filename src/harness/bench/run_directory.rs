@@ -138,12 +138,59 @@ pub(crate) async fn describe_with(
 
 /// Adds `interference` to the `environment.json` in `out`.
 pub(crate) fn record_interference(out: &Path, interference: &Interference) -> io::Result<()> {
+    let percents = [
+        (OTHER_PROCESSES_FIELD, interference.other_processes_percent),
+        (STEAL_FIELD, interference.steal_percent),
+    ];
+    let facts = percents.map(|(name, percent)| (name.to_string(), percent.to_string()));
+    add_to_environment(out, "machine", facts.into())
+}
+
+/// Adds `facts` to a section of the `environment.json` in `out`.
+pub(crate) fn add_to_environment(out: &Path, section: &str, facts: Facts) -> io::Result<()> {
     let file = out.join("environment.json");
-    let mut environment: serde_json::Value = serde_json::from_slice(&std::fs::read(&file)?)?;
-    let machine = &mut environment["machine"];
-    machine[OTHER_PROCESSES_FIELD] = interference.other_processes_percent.to_string().into();
-    machine[STEAL_FIELD] = interference.steal_percent.to_string().into();
+    let mut environment: BTreeMap<String, Facts> = serde_json::from_slice(&std::fs::read(&file)?)?;
+    (environment.entry(section.to_string()).or_default()).extend(facts);
     std::fs::write(file, serde_json::to_vec_pretty(&environment)?)
+}
+
+/// What the adapter of a lock has said about its library. Its section of `environment.json` also has the
+/// settings of the lock's server.
+#[derive(Debug, Serialize)]
+pub(crate) struct LibraryFacts {
+    pub name: String,
+    pub version: String,
+    pub settings: String,
+    pub lease_ms: u64,
+    /// If this is false, the adapter has used the lease that the comparison requested.
+    pub is_default_lease: bool,
+}
+
+impl LibraryFacts {
+    pub(crate) fn section_name(label: &str) -> String {
+        format!("lock {label}")
+    }
+
+    pub(crate) fn to_section(&self) -> Facts {
+        let fields = [
+            ("library", self.name.clone()),
+            ("library_version", self.version.clone()),
+            ("library_settings", self.settings.clone()),
+            ("lease_ms", self.lease_ms.to_string()),
+            ("is_default_lease", self.is_default_lease.to_string()),
+        ];
+        fields.map(|(name, value)| (name.to_string(), value)).into()
+    }
+
+    pub(crate) fn from_section(section: &Facts) -> Option<Self> {
+        Some(Self {
+            name: section.get("library")?.clone(),
+            version: section.get("library_version")?.clone(),
+            settings: section.get("library_settings")?.clone(),
+            lease_ms: section.get("lease_ms")?.parse().ok()?,
+            is_default_lease: section.get("is_default_lease")?.parse().ok()?,
+        })
+    }
 }
 
 /// Returns the section of `environment.json` that describes a server. That of a database is named

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use strum::IntoEnumIterator;
 use uuid::Uuid;
 
 use self::connection::Connections;
@@ -20,9 +21,9 @@ use self::response::{
     Attempt, Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
 };
 use self::terms::activity_terms;
-pub(super) use self::terms::sku_name;
+pub(crate) use self::terms::sku_name;
 use crate::harness::bench::journal::{Answer, Call, Change, Event, EventKind, Journal, now, then};
-use crate::harness::bench::plan::{Trial, Variant};
+use crate::harness::bench::plan::{Design, Trial, Variant};
 use crate::harness::bench::remote::Remote;
 use crate::harness::lab::{Lab, LabError, Node, Variable};
 use crate::harness::server::flashlock::FLASHLOCK;
@@ -487,10 +488,13 @@ pub(super) fn marked_id(variant: Option<Variant>) -> Uuid {
 }
 
 /// Returns the design of the ordinary transaction that [`marked_id`] put into `activity`.
-pub(super) fn design_of(activity: Uuid) -> Option<Variant> {
+pub(super) fn design_of(activity: Uuid) -> Option<Design> {
     let bytes = activity.as_bytes();
     let is_marked = bytes[10..14] == ID_MARKER.to_be_bytes();
-    Variant::ordinary().find(|design| is_marked && *design as u8 == bytes[14])
+    match Variant::iter().find(|variant| is_marked && *variant as u8 == bytes[14])? {
+        Variant::Library => Variant::RedisLock.design(),
+        variant => variant.design(),
+    }
 }
 
 fn has_timed_out(since: u64) -> bool {

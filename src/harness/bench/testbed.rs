@@ -1,5 +1,6 @@
 //! Starts a topology, creates the activities of trials, and reads their final state.
 
+mod blocked;
 mod hold;
 mod recorder;
 pub(super) mod replication;
@@ -9,7 +10,9 @@ use std::sync::Arc;
 
 use futures::future::{join_all, try_join_all};
 
+pub(crate) use self::blocked::blocked_transactions;
 use self::recorder::Recorder;
+pub(crate) use self::recorder::{collect_lock_events, lock_events};
 pub use self::servers::replace_ip;
 pub(crate) use self::servers::{DATABASE_URL, Servers};
 use crate::harness::bench::journal::Evidence;

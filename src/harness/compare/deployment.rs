@@ -2,12 +2,14 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use uuid::Uuid;
 
 use super::external;
 use super::probe::{self, Link};
 use super::tables::Tables;
+use crate::domain::strategy;
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::final_state::execute;
 use crate::harness::bench::journal::{Journal, now};
@@ -24,6 +26,7 @@ use crate::harness::bench::statements::Counting;
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
 use crate::harness::bench::topology::{Server, Service, Topology, sqlite_url};
 use crate::harness::bench::{spike, statements};
+use crate::harness::lab::distance::Distance;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::ServerKind;
 use crate::harness::server::redis::REDIS;
@@ -35,9 +38,17 @@ pub(super) struct Deployment {
     pub(super) local: Option<Local>,
 }
 
+/// What a stage runs on, and where it writes its journals.
+#[derive(Clone, Copy)]
+pub(super) struct Site<'a> {
+    pub options: &'a CompareOptions,
+    pub out: &'a Path,
+    pub deployment: &'a Deployment,
+}
+
 /// What a comparison has if it starts the services itself.
 pub(super) struct Local {
-    pub(super) lab: Lab,
+    pub(super) lab: Arc<Lab>,
     pub(super) tables: Tables,
     /// `None` for SQLite.
     link: Option<Link>,
@@ -59,13 +70,13 @@ impl Deployment {
         }
 
         let plan = &options.plan;
-        let lab = Lab::new()?;
+        let lab = Arc::new(Lab::new()?);
         let topology = topology(options, out)?;
         if plan.servers == Servers::Config {
             // This comes before the services start, because they create tables and run jobs.
             let url = value_of(&topology.external, DATABASE_URL);
             check_scheme(plan.database, &url)?;
-            let tables = Tables::new(plan.database, &url)?;
+            let tables = Tables::new(plan, &url)?;
             tables.ensure_disposable().await?;
 
             for kind in required_servers(options) {
@@ -109,8 +120,46 @@ impl Deployment {
         describe_with(out, &testbed.servers.nodes, environment).await?;
         let local = Local {
             lab,
-            tables: Tables::new(plan.database, &testbed.servers.database_url())?,
+            tables: Tables::new(plan, &testbed.servers.database_url())?,
             link,
+        };
+        Ok(Self {
+            testbed,
+            local: Some(local),
+        })
+    }
+
+    pub(super) fn lab(&self) -> Result<&Lab, LabError> {
+        Ok(&self.local()?.lab)
+    }
+
+    fn local(&self) -> Result<&Local, LabError> {
+        let local = self.local.as_ref();
+        local.ok_or_else(|| LabError::other("a target has no servers of this run"))
+    }
+
+    /// Starts as many copies of `service` as this deployment has processes. They share its database and
+    /// any other `server`, have a delay of their own, and keep running between trials.
+    pub(super) async fn beside(
+        &self,
+        service: Service,
+        server: Option<strategy::Server>,
+    ) -> Result<Self, LabError> {
+        let Local { lab, tables, .. } = self.local()?;
+        let topology = Topology {
+            services: vec![service; self.testbed.processes.len()],
+            keeps_running: true,
+            ..self.testbed.topology.clone()
+        };
+        let mut servers = self.testbed.servers.clone();
+        servers.nodes.retain(|nodes| is_used(&nodes[0], server));
+        servers.distance = Distance::default();
+
+        let testbed = Testbed::start_on(lab, servers, topology).await?;
+        let local = Local {
+            lab: Arc::clone(lab),
+            tables: tables.clone(),
+            link: link(&testbed)?,
         };
         Ok(Self {
             testbed,
@@ -210,13 +259,15 @@ impl Deployment {
 
     /// Returns the server nodes that `trial` uses.
     pub(super) fn nodes_of(&self, trial: &Trial) -> Vec<&Node> {
-        let kinds = kinds_of(trial.server());
-        let is_used = |node: &&Node| {
-            node.kind.option == DATABASE_URL || kinds.iter().any(|kind| kind.name == node.kind.name)
-        };
         let nodes = self.testbed.servers.nodes.iter().flatten();
-        nodes.filter(is_used).collect()
+        nodes.filter(|node| is_used(node, trial.server())).collect()
     }
+}
+
+/// Returns whether `node` belongs to the database or to `server`.
+fn is_used(node: &Node, server: Option<strategy::Server>) -> bool {
+    let mut kinds = kinds_of(server).iter();
+    node.kind.option == DATABASE_URL || kinds.any(|kind| kind.name == node.kind.name)
 }
 
 /// Makes each process cache the settings of `activity`, by a purchase of a SKU that it does not have.
@@ -264,7 +315,9 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
         has_latency: options.conditions.rtt_ms > Some(0.0),
         counts_statements: true,
         has_hold: options.sets(Parameter::HoldMs),
-        ordinary_statements: (!options.ordinary.is_empty()).then_some(options.extra_statements),
+        ordinary_statements: options
+            .has_ordinary_transactions()
+            .then_some(options.extra_statements),
         ..Topology::default()
     };
     for kind in required_servers(options) {

@@ -1,5 +1,5 @@
 //! Measures throughput in a *slice*: a short closed loop of purchases on warm services, with more
-//! stock than it can sell.
+//! stock than it can sell. A slice with an arrival rate is an open loop, and measures latency.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,9 @@ use futures::{StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use super::deployment::Deployment;
+use crate::harness::bench::buyers::arrivals;
 use crate::harness::bench::journal::{EventKind, Phase, REST, now};
-use crate::harness::bench::plan::{Trial, UNLIMITED_STOCK};
+use crate::harness::bench::plan::{STEADY_BUYERS, Trial, UNLIMITED_STOCK};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{SALE_MAX, Services, count_own_cpu};
 use crate::harness::bench::suspension::repeat_if_suspended;
@@ -42,7 +43,10 @@ async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabErr
     sample_cpu(&record, &nodes);
     count_own_cpu(journal);
     journal.add("buyers", EventKind::Phase(Phase::Selling));
-    sold += buy_for(&services, &record, warm_up).await;
+    sold += match record.trial.rate {
+        Some(rate) => buy_at(&services, &record, warm_up, rate).await,
+        None => buy_for(&services, &record, warm_up).await,
+    };
     count_own_cpu(journal);
 
     finish(deployment, &record, sold, &nodes).await?;
@@ -58,6 +62,18 @@ pub(super) async fn buy_for(services: &Services, record: &Record, first: usize) 
     let first_wave = first + usize::from(record.trial.crowd);
     let buyers = (first..).take_while(|buyer| *buyer < first_wave || started.elapsed() < duration);
     buy(services, record, buyers).await
+}
+
+/// Lets the buyers of a steady load arrive at `rate`, from number `first` on, and returns their orders.
+async fn buy_at(services: &Services, record: &Record, first: usize, rate: f64) -> usize {
+    arrivals(record.trial.arrivals, rate, record.trial.seed)
+        .take(STEADY_BUYERS)
+        .enumerate()
+        .map(|(number, due)| buy_one(services, record, first + number, due))
+        .buffer_unordered(STEADY_BUYERS)
+        .filter_map(ready)
+        .count()
+        .await
 }
 
 /// Records the final stock and the state of `nodes`, and restarts any service that has died.
@@ -98,7 +114,7 @@ pub(super) async fn buy(
     buyers: impl Iterator<Item = usize>,
 ) -> usize {
     stream::iter(buyers)
-        .map(|buyer| buy_one(services, record, buyer))
+        .map(|buyer| buy_one(services, record, buyer, now()))
         .buffer_unordered(record.trial.crowd.into())
         .filter_map(ready)
         .count()
@@ -106,11 +122,11 @@ pub(super) async fn buy(
 }
 
 /// Returns the id of the order, if the purchase was booked or accepted.
-async fn buy_one(services: &Services, record: &Record, buyer: usize) -> Option<String> {
+async fn buy_one(services: &Services, record: &Record, buyer: usize, due: u64) -> Option<String> {
     let user = format!("u{buyer}");
     let sku = buyer % usize::from(record.trial.skus.max(1));
     let (_, order) = services
-        .buy_sku(&record.sale(), buyer, &user, 0, now(), sku)
+        .buy_sku(&record.sale(), buyer, &user, 0, due, sku)
         .await;
     order
 }

@@ -9,10 +9,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::deployment::{Deployment, write_block};
+use super::deployment::{Deployment, Site, write_block};
 use super::leg::{Leg, unless_interrupted};
+use super::locks::Applications;
 use super::throughput::Throughput;
-use super::{flow, latency, refusals, saturation, slice};
+use super::{flow, latency, refusals, saturation, slice, steady};
 use crate::harness::advise::follow_up;
 use crate::harness::bench::plan::{CompareOptions, Parameter, Profile, Trial};
 use crate::harness::bench::progress::Progress;
@@ -44,8 +45,8 @@ pub(super) struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// Runs every stage that comes before the pauses and the expiry trials.
-    pub(super) async fn measure(&mut self) -> Result<(), LabError> {
+    /// Runs every stage that comes before the faults, and returns the rows that await their crash.
+    pub(super) async fn measure(&mut self) -> Result<Applications, LabError> {
         let trials = [
             self.options.sell_outs(0),
             self.options.slices(0),
@@ -56,7 +57,7 @@ impl Comparison<'_> {
         legs.retain(|has_latency| trials.iter().any(|it| (it.rtt_ms > 0.0) == *has_latency));
 
         let budget = Duration::from_secs(self.options.plan.time_max_s)
-            .saturating_sub(self.options.spike_time());
+            .saturating_sub(self.options.spike_time() + self.options.steady_time());
         let started = Instant::now();
         let mut results = None;
         for (index, &has_latency) in legs.iter().enumerate() {
@@ -76,7 +77,23 @@ impl Comparison<'_> {
         let mut spikes = self.options.spikes();
         spikes.extend(results.iter().flat_map(|run| self.map_checks(run)));
         self.run_sales(spikes, text!("progress-spike")).await?;
-        self.deployment.reroute(legs.first() == Some(&true)).await
+        let applications = self
+            .unless_interrupted(self.run_locks_and_steady_load())
+            .await?;
+        self.deployment.reroute(legs.first() == Some(&true)).await?;
+        Ok(applications)
+    }
+
+    async fn run_locks_and_steady_load(&self) -> Result<Applications, LabError> {
+        let site = Site {
+            options: self.options,
+            out: self.out,
+            deployment: &self.deployment,
+        };
+        let mut applications = Applications::start(site).await?;
+        applications.measure(self.options).await?;
+        steady::run(site, &mut applications).await?;
+        Ok(applications)
     }
 
     /// Returns the sales at the map's boundaries, apart from those of the spike.
@@ -227,6 +244,9 @@ impl Comparison<'_> {
             });
             contenders.extend(others);
         }
+        if contenders.is_empty() {
+            return Ok(());
+        }
         let progress = leg.progress(text!("progress-saturation"), contenders.len());
         // The finalists come first, and only a time budget that was named can skip them.
         let required = if self.options.is_budget_named {
@@ -337,7 +357,7 @@ impl Comparison<'_> {
         }
         self.deployment.set_limits(Limits::Off);
         progress.finish();
-        Ok(())
+        self.deployment.count_statements(Counting::Off).await
     }
 
     async fn run_sale(&self, trial: &Trial) -> Result<Record, LabError> {

@@ -7,7 +7,7 @@ use sqlx::{AnyPool, AssertSqlSafe, Row};
 use uuid::Uuid;
 
 use crate::harness::bench::final_state::driver_url;
-use crate::harness::bench::plan::Database;
+use crate::harness::bench::plan::{Database, Plan, Servers};
 use crate::harness::bench::services::ID_MARKER;
 use crate::service::store::text;
 
@@ -32,21 +32,25 @@ const SCHEMA_TABLE: &str = "schema_compatibility";
 /// The service's tables that hold no sale data.
 const BOOKKEEPING_TABLES: [&str; 3] = [SCHEMA_TABLE, "_sqlx_migrations", "lock_lease"];
 
+#[derive(Clone)]
 pub(super) struct Tables {
     pool: AnyPool,
     database: Database,
+    /// In a database that the run has started, other tables are those of its lock libraries.
+    servers: Servers,
 }
 
 impl Tables {
     /// Connects on first use, because a SQLite file exists only once the service has started.
-    pub(super) fn new(database: Database, url: &str) -> io::Result<Self> {
+    pub(super) fn new(plan: &Plan, url: &str) -> io::Result<Self> {
         sqlx::any::install_default_drivers();
         let pool = AnyPoolOptions::new()
             .max_connections(1)
             .connect_lazy(&driver_url(url)?);
         Ok(Self {
             pool: pool.map_err(database_error)?,
-            database,
+            database: plan.database,
+            servers: plan.servers,
         })
     }
 
@@ -112,7 +116,9 @@ impl Tables {
 
     /// Deletes all sales, unless there is foreign data. The services must have stopped.
     pub(super) async fn clear(&self) -> io::Result<()> {
-        self.ensure_disposable().await?;
+        if self.servers == Servers::Config {
+            self.ensure_disposable().await?;
+        }
         let command = match self.database {
             Database::Postgres | Database::Mariadb => "TRUNCATE TABLE",
             Database::Sqlite => "DELETE FROM",

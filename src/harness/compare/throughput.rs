@@ -47,6 +47,9 @@ impl Throughput<'_> {
             RANKED_BLOCKS_MIN as u16
         };
         let warm_ups = leg.select(options.warm_up_slices());
+        if warm_ups.is_empty() {
+            return Ok(());
+        }
 
         let mut first_slices = HashMap::new();
         let progress = leg.progress(text!("progress-throughput"), blocks.into());

@@ -6,7 +6,8 @@
 
 use std::collections::HashSet;
 
-use crate::harness::bench::plan::Workload;
+use crate::harness::bench::metrics::{outage, steady};
+use crate::harness::bench::plan::{Subject, Workload};
 use crate::harness::bench::stats::{self, LogMean};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Difference, Row, Run, THROUGHPUT, Value};
@@ -52,6 +53,18 @@ const METRICS: &[Metric] = &[
         better: Difference::Lower,
     },
     Metric {
+        name: steady::P50,
+        better: Difference::Lower,
+    },
+    Metric {
+        name: steady::P99,
+        better: Difference::Lower,
+    },
+    Metric {
+        name: outage::OUTAGE,
+        better: Difference::Lower,
+    },
+    Metric {
         name: "cpu_us",
         better: Difference::Lower,
     },
@@ -74,7 +87,7 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
         .flat_map(|metric| pairs.iter().filter_map(|pair| pair.estimate(metric.name)));
     let alpha = stats::bonferroni(tests.count());
 
-    let strategies: HashSet<_> = pairs.iter().map(|pair| &pair.new.trial.strategy).collect();
+    let strategies: HashSet<_> = pairs.iter().map(Pair::implementation).collect();
     let mut rows = Vec::new();
     for metric in METRICS {
         let drift = median_ratio(&pairs, metric.name)
@@ -99,6 +112,10 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
         .any(|row| has_other_clients(row, baseline))
     {
         note.push(text!("baseline-other-clients"));
+    }
+
+    if run.loads.iter().any(|row| has_other_rate(row, baseline)) {
+        note.push(text!("steady-other-rate"));
     }
 
     let headings = [
@@ -128,7 +145,13 @@ pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
     baseline
         .rows_without_faults()
         .find(|old| old.name == row.name)
-        .filter(|_| !has_other_clients(row, baseline))
+        .filter(|_| !has_other_clients(row, baseline) && !has_other_rate(row, baseline))
+}
+
+/// Returns whether `baseline` ran the steady load of `row` at another rate, on which latency depends.
+pub(super) fn has_other_rate(row: &Row, baseline: &Run) -> bool {
+    let differs = |old: &Row| old.name == row.name && old.trial.rate != row.trial.rate;
+    row.trial.workload() == Workload::Steady && baseline.loads.iter().any(differs)
 }
 
 /// Returns whether `baseline` ran the closed loop of `row` with another number of clients, as earlier releases did
@@ -151,6 +174,14 @@ fn bounded(ratio: f64) -> f64 {
 }
 
 impl Pair<'_> {
+    /// Names the code that the rows measure: a library, or else a strategy.
+    fn implementation(&self) -> &str {
+        match self.new.trial.subject() {
+            Subject::Library { label, .. } => label,
+            _ => &self.new.trial.strategy,
+        }
+    }
+
     fn ratio(&self, metric: &str) -> Option<f64> {
         Some(self.new.figure(metric)? / self.old.figure(metric)?)
     }

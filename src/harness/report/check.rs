@@ -7,7 +7,7 @@ use super::export::terminal;
 use super::stored::StoredRun;
 use super::{incident, section};
 use crate::harness::audit;
-use crate::harness::bench::check::{CHECKS, Verdict};
+use crate::harness::bench::check::{Verdict, checks_of};
 use crate::harness::bench::explain::explain;
 use crate::harness::run::{Outcome, Row, StoredJournal};
 use crate::harness::text::{Language, Text, by_id, text};
@@ -78,7 +78,7 @@ fn print_problems(journal: &StoredJournal) {
             )
         );
     }
-    for check in CHECKS {
+    for check in checks_of(history.trial) {
         let finding = check.judge(&history);
         if finding.verdict == Verdict::Violated {
             println!("{}", explain(&history, check, &finding, &journal.path));

@@ -6,7 +6,8 @@ use serde_json::Value as Json;
 
 use super::baseline::counterpart;
 use crate::harness::bench::plan::{
-    ALPHA_FIELD, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, PROCESSES,
+    ALPHA_FIELD, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, LATENCY_RATE_FIELD, LOCKS_FIELD,
+    PROCESSES,
 };
 use crate::harness::bench::run_directory::RUNNING_FIELD;
 use crate::harness::run::{Outcome, Run};
@@ -21,7 +22,7 @@ const MAY_DIFFER: &[&str] = &[
     "booking",
     "batch_max",
     "ordinary",
-    "locks",
+    LOCKS_FIELD,
     "only",
     // These decide how often and for how long the rows are measured.
     "profile",
@@ -32,6 +33,8 @@ const MAY_DIFFER: &[&str] = &[
     DEFAULT_BUDGET_FIELD,
     INTERLEAVED_FIELD,
     RUNNING_FIELD,
+    // Latencies are compared only if the rates that the runs used are equal.
+    LATENCY_RATE_FIELD,
     // The durability that the servers reported is compared instead.
     "database_durability",
     "lock_durability",

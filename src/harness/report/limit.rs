@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use super::baseline::{counterpart, has_other_clients};
-use crate::harness::bench::metrics;
+use super::baseline::{counterpart, has_other_clients, has_other_rate};
+use crate::harness::bench::metrics::{self, outage, steady};
 use crate::harness::bench::plan::{Purpose, Workload};
 use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
 use crate::service::logging::print_notice;
@@ -59,7 +59,7 @@ impl FromStr for Limit {
 impl Limit {
     fn parse(source: &str) -> Option<Self> {
         let (left, right) = source.split_once(['<', '>'])?;
-        let (subject, metric) = left.trim().split_once('.')?;
+        let (subject, metric) = left.trim().rsplit_once('.')?;
         let operator = if source.contains('<') {
             Operator::Below
         } else {
@@ -96,10 +96,22 @@ impl Limit {
                     ));
                     is_measured = true;
                 }
+                if baseline.is_some_and(|run| has_other_rate(row, run)) {
+                    findings.gaps.push(format!(
+                        "{source}: not checked for {name}, whose baseline had another --latency-rate"
+                    ));
+                    is_measured = true;
+                }
                 continue;
             }
             is_measured |= new.or(old).is_some();
 
+            // The percentiles of an overloaded row only reflect the length of its trials.
+            if row.trial.workload() == Workload::Steady && !run.sustains(row) {
+                findings.gaps.push(format!(
+                    "{source}: not checked in full for {name}, which could not sustain its load"
+                ));
+            }
             if let Some(new) = new {
                 let bound = self.bound(baseline, old)?;
                 if self.operator.holds(new, bound) {
@@ -159,9 +171,13 @@ impl Limit {
             }
             // A ramp ends in overload, so its other metrics are not representative.
             Workload::Ramp => self.metric == metrics::CAPACITY.name && trial.varied.is_none(),
-            Workload::Slice | Workload::SaturationStep | Workload::Sale(_) | Workload::Expiry => {
-                false
-            }
+            Workload::Steady => steady::METRICS.iter().any(|it| it.name == self.metric),
+            Workload::Crash => self.metric == outage::OUTAGE,
+            Workload::Slice
+            | Workload::LongSlice
+            | Workload::SaturationStep
+            | Workload::Sale(_)
+            | Workload::Expiry => false,
         };
         let matches_strategy = trial.qualified_strategy() == self.subject && is_representative;
         !trial.is_twin && (matches_strategy || row.name == self.subject)

@@ -6,6 +6,7 @@ mod designs;
 mod explanation;
 pub(super) mod faults;
 mod latency;
+mod locks;
 mod map;
 mod method;
 mod notes;
@@ -17,6 +18,7 @@ mod rates;
 mod safety;
 pub(super) mod setup;
 mod spike;
+mod steady;
 mod summary;
 mod sweep;
 
@@ -50,6 +52,7 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
     ];
 
     let mut chapters = vec![
+        chapter("locks", text!("chapter-locks"), locks::sections(run)),
         chapter("safety", text!("chapter-safety"), safety),
         chapter(
             "timelines",
@@ -90,6 +93,9 @@ fn performance_sections(run: &Run) -> Vec<Section> {
     if run.is_own_sale() {
         return own_sale::details(run).into_iter().collect();
     }
+    if run.has_only_locks() {
+        return steady::section(run).into_iter().collect();
+    }
     let sections = [
         overview::batched_chart(run),
         ordinary::section(run),
@@ -98,6 +104,7 @@ fn performance_sections(run: &Run) -> Vec<Section> {
         spike::checks(run),
         spike::section(run),
         sweep::section(run),
+        steady::section(run),
         latency::saturation(run),
         latency::latency(run),
         performance::whole_flow(run),

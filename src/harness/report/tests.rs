@@ -32,6 +32,8 @@ fn every_id_has_a_message_that_matches_its_definition() {
         metrics::OWN_SALE,
         metrics::outage::METRICS,
         metrics::refusal::METRICS,
+        metrics::slice::METRICS,
+        metrics::steady::METRICS,
     ]
     .concat()
     {

@@ -120,6 +120,7 @@ impl Run {
         let others = self.loads.iter().filter(|row| {
             let is_main = match row.trial.subject().listing() {
                 Listing::Ordinary => true,
+                Listing::Locks => false,
                 Listing::Results | Listing::Loads => row.trial.varied.is_some(),
             };
             is_main && !row.trial.workload().is_load_test()

@@ -82,7 +82,7 @@ impl Run {
         };
         let lacks_faults = self.faults.len() < self.recorded_scenarios().unwrap_or_else(unrecorded);
 
-        self.results.is_empty() || lacks_expiry_trials || lacks_faults
+        self.results.is_empty() || lacks_expiry_trials || lacks_faults || self.lacks_crashes()
     }
 
     /// Returns how many scenarios `plan` selected when it ran. The matrix may have grown since.

@@ -3,7 +3,7 @@
 use super::fault::Expectation;
 use super::row::Row;
 use super::value::format_number;
-use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX, Guard};
+use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use crate::harness::bench::plan::{Purpose, Subject, Workload};
 use crate::harness::text::{Text, by_id, text};
 
@@ -32,10 +32,13 @@ impl Row {
             Workload::Latency { percent } => Text::list([label, format!("{percent} %").into()]),
             Workload::WholeFlow => text!("row-flow", row = label),
             Workload::Ramp => text!("row-ramp", row = label),
+            Workload::Steady => text!("row-steady", row = label),
+            Workload::Crash => text!("row-crash", row = label),
             Workload::Expiry => text!("row-unpaid", row = label),
             Workload::Sale(Purpose::Own)
             | Workload::SellOut
             | Workload::Slice
+            | Workload::LongSlice
             | Workload::Fault => label,
         };
         if let Some((parameter, value)) = &trial.varied {
@@ -67,10 +70,10 @@ impl Row {
 
     /// Names the strategy, its variant and its guard.
     pub(crate) fn strategy_label(&self) -> Text {
-        if self.has_guard(Guard::None) {
-            self.trial.qualified_strategy().into()
-        } else {
-            format!("{} + {}", self.trial.qualified_strategy(), self.trial.guard).into()
+        let name = self.trial.qualified_strategy();
+        match self.trial.named_guard() {
+            Some(guard) => format!("{name} + {guard}").into(),
+            None => name.into(),
         }
     }
 
@@ -78,7 +81,9 @@ impl Row {
     pub(crate) fn design_label(&self) -> Text {
         match self.trial.subject() {
             Subject::Ordinary(design) => design.to_string().into(),
-            Subject::Strategy(_) | Subject::Variant(..) => self.short_label(),
+            Subject::Strategy(_) | Subject::Variant(..) | Subject::Library { .. } => {
+                self.short_label()
+            }
         }
     }
 

@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 
 use super::value::Value;
 use crate::harness::bench::history::History;
-use crate::harness::bench::metrics::{self, Metric, Part, refusal, slice};
-use crate::harness::bench::plan::Trial;
+use crate::harness::bench::metrics::{self, Metric, Part, outage, refusal, slice, steady};
+use crate::harness::bench::plan::{Trial, Workload};
 use crate::harness::bench::stats;
 
 /// The name of the metric for orders per second under closed-loop load.
 pub(crate) const THROUGHPUT: &str = "selling_rate_per_s";
 /// The name of the metric for purchases per second that async booking accepts.
 pub(crate) const ACCEPTANCE: &str = "accepted_per_s";
+
+/// The quantiles that are taken over the buyers of all blocks together.
+const POOLED: [&str; 3] = [steady::P50, steady::P99, slice::LONGEST_WAIT];
 
 /// The measurements of one metric, by block.
 pub(super) type Samples = BTreeMap<u16, f64>;
@@ -47,7 +50,12 @@ impl Metrics {
             .collect();
 
         self.samples.insert(metric.name, samples);
-        if let Some(value) = Value::aggregate(parts.into_iter()) {
+        let value = if POOLED.contains(&metric.name) {
+            Value::pool(parts)
+        } else {
+            Value::aggregate(parts.into_iter())
+        };
+        if let Some(value) = value {
             self.values.insert(metric.name, value);
         }
     }
@@ -73,6 +81,11 @@ fn sample(part: &Part) -> Option<f64> {
 
 /// Returns whether the load of `trial` can measure `metric`.
 fn is_meaningful(metric: &Metric, trial: &Trial) -> bool {
+    match trial.workload() {
+        Workload::Steady => return steady::measures(metric),
+        Workload::Crash => return metric.name == outage::OUTAGE,
+        _ => {}
+    }
     // The buyers' time at the checkout would determine the throughput.
     if trial.has_checkout() && metric.name == THROUGHPUT {
         return false;

@@ -35,6 +35,12 @@ struct Report {
     spike: Vec<StoredRow>,
     #[serde(default)]
     map_checks: Vec<StoredRow>,
+    #[serde(default)]
+    locks: Vec<StoredRow>,
+    #[serde(default)]
+    latency: Vec<StoredRow>,
+    #[serde(default)]
+    crashes: Vec<StoredRow>,
 }
 
 #[derive(Deserialize)]
@@ -97,6 +103,9 @@ fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
         report.ordinary,
         report.spike,
         report.map_checks,
+        report.locks,
+        report.latency,
+        report.crashes,
         report.curves,
         report.faults,
     ];

@@ -23,7 +23,7 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
 use crate::harness::bench::fault::{PAUSE_UNDER_LOAD, is_standalone};
 use crate::harness::bench::history::History;
-use crate::harness::bench::journal::{self, Answer, Event, EventKind};
+use crate::harness::bench::journal::{self, Event, EventKind};
 use crate::harness::bench::lifecycle::FAILURE_PREFIX;
 use crate::harness::bench::metrics;
 use crate::harness::bench::plan::{CONTROL, Product, Trial};
@@ -179,15 +179,15 @@ impl Row {
             metrics::outage::sales_s(first).unwrap_or_else(|| metrics::own_sale::sales_s(first));
 
         // Most invariants do not apply to a slice, so it counts only if something is wrong with it.
-        let faulty_slices = slices.iter().filter(|slice| {
-            !slice.is_whole() || !slice.is_slice_balanced() || slice.answers(Answer::Unexpected) > 0
-        });
+        let faulty_slices = slices.iter().filter(|slice| check::is_faulty_slice(slice));
         let mut evaluations = check::worst_evaluations(histories.iter().chain(faulty_slices));
         add_violations(&mut evaluations, retried, first);
         let (checks, descriptions) = evaluations
             .into_iter()
             .map(|(id, worst)| ((id, worst.finding), (id, worst.description)))
             .unzip();
+        let mut notes = histories.iter().map(History::fault);
+        let failure = notes.find(|note| failure_of(*note).is_some()).flatten();
         let damaged_journals = std::iter::zip(&journals, &all)
             .filter(|(_, history)| !history.is_whole() && failure_of(history.fault()).is_none())
             .filter_map(|(journal, _)| Some(journal.path.file_name()?.display().to_string()));
@@ -212,7 +212,7 @@ impl Row {
             is_disturbed: all.iter().any(History::is_void),
             suspensions: Suspensions::of(retried, &all[retried.len()..]),
             confirmation: Confirmation::of(first),
-            fault_note: first.fault().map(String::from),
+            fault_note: failure.or(first.fault()).map(String::from),
             scenario: first.cell().cloned(),
             timeline: Timeline::of(first).filter(|_| has_injection_point(first)),
             processes: count_processes(first),
@@ -336,7 +336,7 @@ impl Row {
         self.is_control() && self.has_guard(Guard::None) && self.oversold_in == self.trials
     }
 
-    /// Returns why the row's fault scenario could not be run, if it could not.
+    /// Returns why the row's fault scenario or library could not be run, if it could not.
     pub(crate) fn failure(&self) -> Option<&str> {
         failure_of(self.fault_note.as_deref())
     }

@@ -92,6 +92,11 @@ impl Run {
 
     /// Returns the configuration that ran twice under `condition`, and its repeat.
     pub(crate) fn a_a_run(&self, condition: Condition) -> Option<(&Row, &Row)> {
+        let is_repeat = |row: &&Row| row.trial.is_twin && row.trial.subject().is_library();
+        if let Some(repeat) = self.loads.iter().find(is_repeat) {
+            let mut libraries = self.libraries().into_iter();
+            return Some((libraries.find(|it| it.has_setting_of(repeat))?, repeat));
+        }
         let repeat = self.rows_at(condition).find(|row| row.trial.is_twin)?;
         Some((self.at(repeat, condition)?, repeat))
     }
@@ -117,7 +122,10 @@ impl Run {
     }
 
     fn corrected_alpha(&self) -> f64 {
-        let of_fixed_blocks = || stats::bonferroni(self.choices().count().saturating_sub(1));
+        let of_fixed_blocks = || {
+            let rows = self.choices().count() + self.lock_rows().len();
+            stats::bonferroni(rows.saturating_sub(1))
+        };
         self.plan[ALPHA_FIELD]
             .as_f64()
             .unwrap_or_else(of_fixed_blocks)

@@ -65,6 +65,32 @@ impl Value {
         })
     }
 
+    /// Returns a quantile of the samples of all blocks, or `None` if a block has not measured it.
+    ///
+    /// The interval is that of *sectioning*: its width comes from the spread of the blocks' own
+    /// quantiles, which allows for the correlation of neighbouring samples. A maximum has none.
+    pub(super) fn pool(parts: Vec<Part>) -> Option<Self> {
+        let mut all = Vec::new();
+        let mut per_block = Vec::new();
+        let mut quantile = None;
+        for part in parts {
+            let Part::Quantile(q, samples) = part else {
+                return None;
+            };
+            quantile = Some(q);
+            all.extend(&samples);
+            per_block.push(stats::quantile(samples, q));
+        }
+        let q = quantile.filter(|_| !all.is_empty())?;
+        let value = stats::quantile(all, q);
+        let scale = value / stats::mean(&per_block);
+        let interval = stats::interval(&per_block).filter(|_| q < 1.0);
+        Some(Self {
+            value,
+            interval: interval.map(|ends| ends.map(|end| end * scale)),
+        })
+    }
+
     /// Combines one metric's measurements from all trials of a row.
     ///
     /// Returns `None` if any trial lacks a mean, or if a quantile has too few samples in total.

@@ -17,7 +17,7 @@ use crate::lock::database::Database;
 use crate::lock::etcd::{ConnectOptions, Etcd};
 use crate::lock::redis::{Master, Redis, RedisCluster};
 use crate::lock::redlock::RedLock;
-use crate::lock::zookeeper::ZooKeeper;
+use crate::lock::zookeeper::{SESSION_TIMEOUT, ZooKeeper};
 use crate::lock::{AcquireError, LockClient, LockGuard, LockOptions};
 
 const PREFIX: &str = "verify:";
@@ -42,12 +42,17 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
     else {
         return Err("the first request must be hello; see `flashlock verify --help`".into());
     };
+    let lease = if hello.defaults {
+        LockOptions::default().ttl
+    } else {
+        Duration::from_millis(hello.lease_ms)
+    };
     let session = Arc::new(Session {
         client: connect(&hello).await?,
-        lease: Duration::from_millis(hello.lease_ms),
+        lease,
         holds: Mutex::default(),
     });
-    reply(id, json!(describe(hello.backend)));
+    reply(id, json!(describe(&hello, lease)));
 
     for request in requests {
         session.dispatch(request?);
@@ -82,12 +87,19 @@ async fn connect(hello: &Hello) -> Result<LockClient, Box<dyn Error>> {
     })
 }
 
-fn describe(backend: Backend) -> Library {
+fn describe(hello: &Hello, ttl: Duration) -> Library {
+    let backend = hello.backend;
+    let lease = match backend {
+        Backend::Zookeeper => SESSION_TIMEOUT,
+        _ => ttl,
+    };
     Library {
         protocol: VERSION,
         name: "flashlock".to_string(),
         version: env!("CARGO_PKG_VERSION").to_string(),
+        lease_ms: hello.defaults.then_some(lease.as_millis() as u64),
         settings: match backend {
+            _ if hello.defaults => "Defaults: waiters queue in their process, and only the first waits at the server; the lease is renewed",
             Backend::Zookeeper => "LockClient with ttl = lease; the session timeout is always 4 s",
             _ => "LockClient with ttl = lease",
         }

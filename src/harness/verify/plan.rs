@@ -98,6 +98,7 @@ impl VerifyPlan {
                 Backend::Zookeeper => ZOOKEEPER_LEASE_MS,
                 _ => LEASE_MS,
             },
+            defaults: false,
         };
         let timeout = Duration::from_secs(self.reply_timeout_s);
         Launch::new(&self.command[0], &self.command[1..], hello, timeout)

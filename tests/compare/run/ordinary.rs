@@ -95,7 +95,7 @@ fn a_design_that_is_too_slow_to_rank_is_not_recommended() {
     let out = tempfile::tempdir().unwrap();
     compare(
         "--strategies db-conditional-update --batch-max 1 --ordinary version,buckets,lua \
-         --stock 20 --crowd 32 --rtt-ms 6",
+         --stock 20 --crowd 32 --rtt-ms 6 --latency-rate 0",
         out.path(),
     );
     let report = report_json(out.path());

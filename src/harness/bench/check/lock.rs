@@ -1,10 +1,10 @@
-//! The invariants on fencing tokens and lock deadlines.
+//! The invariants on mutual exclusion, fencing tokens and lock deadlines.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::{Verdict, Violations};
 use crate::harness::bench::history::History;
-use crate::harness::bench::holds::{holds_by_lock, overtaking};
+use crate::harness::bench::holds::{Hold, holds_by_lock, overtaking};
 use crate::harness::bench::journal::{Event, EventKind, LockStep, Step};
 use crate::harness::text::text;
 
@@ -18,6 +18,45 @@ struct AcquireCall<'a> {
     deadline: u64,
 }
 
+/// L1: a library grants no lock that another owner holds within its lease.
+pub(super) fn overlapping_holds(history: &History) -> Result<Violations, Verdict> {
+    let locks = holds_by_lock(history);
+    if locks.is_empty() {
+        return Err(Verdict::NotTried);
+    }
+
+    let mut count = 0;
+    let mut times = HashSet::new();
+    for holds in locks {
+        // Of the earlier holds, this is the one that ends last.
+        let mut holder: Option<Hold> = None;
+        for hold in holds {
+            if let Some(holder) = holder.filter(|it| hold.granted < it.ended) {
+                count += 1;
+                times.extend([holder.granted, hold.granted, holder.ended]);
+            }
+            if !hold.is_late && holder.is_none_or(|it| it.ended < hold.ended) {
+                holder = Some(hold);
+            }
+        }
+    }
+    Ok(Violations {
+        count,
+        summary: text!("finding-overlapping-holds", count = count),
+        events: lock_events_at(history, &times),
+    })
+}
+
+/// Returns the indices of the lock events at `times`.
+fn lock_events_at(history: &History, times: &HashSet<u64>) -> Vec<usize> {
+    let is_evidence =
+        |Event(at, _, kind): &Event| matches!(kind, EventKind::Lock(_)) && times.contains(at);
+    let indices = 0..history.events.len();
+    indices
+        .filter(|n| is_evidence(&history.events[*n]))
+        .collect()
+}
+
 /// L3: fencing tokens increase from one holder to the next.
 pub(super) fn non_monotonic_tokens(history: &History) -> Result<Violations, Verdict> {
     let locks = holds_by_lock(history);
@@ -26,16 +65,12 @@ pub(super) fn non_monotonic_tokens(history: &History) -> Result<Violations, Verd
     }
 
     let out_of_order: Vec<_> = locks.iter().flat_map(|holds| overtaking(holds)).collect();
-    let is_evidence = |Event(at, _, kind): &Event| {
-        matches!(kind, EventKind::Lock(_)) && out_of_order.iter().any(|hold| hold.granted == *at)
-    };
+    let grants = out_of_order.iter().map(|hold| hold.granted).collect();
     let summary = text!("finding-token-order", count = out_of_order.len());
     Ok(Violations {
         count: out_of_order.len() as i64,
         summary,
-        events: (0..history.events.len())
-            .filter(|n| is_evidence(&history.events[*n]))
-            .collect(),
+        events: lock_events_at(history, &grants),
     })
 }
 

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use crate::harness::bench::history::History;
 use crate::harness::bench::impact::struck;
-use crate::harness::bench::journal::Answer::Booked;
+use crate::harness::bench::journal::Answer::{Booked, SoldOut};
+use crate::harness::bench::journal::{Event, EventKind};
 use crate::harness::bench::metric::Part::Mean;
 use crate::harness::bench::metric::{Metric, row};
-use crate::harness::bench::plan::Trial;
+use crate::harness::bench::plan::{Trial, Workload};
 
 pub(crate) const LONGEST_GAP: &str = "longest_gap_ms";
+pub(crate) const OUTAGE: &str = "outage_ms";
 pub(crate) const FAILED_BUYERS: &str = "failed_buyers_percent";
 
 /// How long a steady sale runs before its fault.
@@ -53,7 +55,32 @@ pub(crate) const METRICS: &[Metric] = &[
     row(FAILED_BUYERS, "First requests that failed (%)", |history| {
         Mean(failed_buyers_percent(history))
     }),
+    row(OUTAGE, "Outage after a crash (ms)", |history| {
+        Mean(outage_ms(history))
+    }),
 ];
+
+/// Returns the longest time without an order from a crash to the sell-out. It is infinite if the sale
+/// did not get that far.
+fn outage_ms(history: &History) -> Option<f64> {
+    let mut events = history.events.iter();
+    let Event(killed, ..) = events.find(|it| matches!(it.2, EventKind::Struck))?;
+    if history.trial.workload() != Workload::Crash || !history.is_whole() {
+        return None;
+    }
+    if history.answers(SoldOut) == 0 {
+        return Some(f64::INFINITY);
+    }
+    let orders = history
+        .calls()
+        .filter(|(_, at, call)| at > killed && call.order.is_some());
+    let times = Vec::from_iter([*killed].into_iter().chain(orders.map(|(_, at, _)| at)));
+    let longest_ns = times
+        .windows(2)
+        .map(|it| it[1].saturating_sub(it[0]))
+        .max()?;
+    Some(longest_ns as f64 / 1e6)
+}
 
 /// Returns the times of the injection and of the end of the load. Only an open loop has them, because
 /// the other scenarios leave gaps of their own.
@@ -113,7 +140,7 @@ pub(crate) fn sales_s(history: &History) -> Option<Vec<f64>> {
 mod tests {
     use super::*;
     use crate::harness::bench::journal::Answer::{self, Busy, Open, Replayed};
-    use crate::harness::bench::journal::{Call, Event, EventKind};
+    use crate::harness::bench::journal::Call;
 
     /// Measures a sale whose fault lasts from second 20 to 40. Each response has the second at which
     /// its buyer arrived, which also names the buyer, and its own second.

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::transaction::{Outcome, Transaction};
 use super::{Booked, Purchase};
+use crate::domain::activity::sku_lock_id;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::Deduction;
@@ -98,8 +99,14 @@ impl Purchase<'_> {
         Ok(Outcome::SoldOut)
     }
 
-    /// The update stays conditional, because a pause can give the lock to two buyers.
     async fn redis_lock(&self) -> Booked {
+        if let Some(library) = &self.shop.library {
+            let name = sku_lock_id(self.activity.id, &self.order.lines[0].sku);
+            return library
+                .run_under(name, CONTENTION_WAIT, self.under_lock())
+                .await;
+        }
+
         let name = format!("ordinary-{}-{}", self.activity.id, self.order.lines[0].sku);
         let name = name
             .parse::<LockName>()
@@ -111,17 +118,19 @@ impl Purchase<'_> {
         let client = self.servers.lock(StrategyKind::RedisSetNx)?.with(options);
         let lock = client.acquire(&name).await.map_err(|_busy| Refusal::Busy)?;
 
-        let under_lock = async {
-            let mut tx = self.begin().await?;
-            let is_in_stock = matches!(tx.read(READ_STOCK).await?, Some([(1..), _]));
-            if !is_in_stock || !tx.update(TAKE_UNIT, &[]).await? {
-                return tx.finish(Outcome::SoldOut).await;
-            }
-            self.insert_and_commit(tx).await
-        };
-        let booked = under_lock.await;
+        let booked = self.under_lock().await;
         let _expires_otherwise = lock.release().await;
         booked
+    }
+
+    /// The update stays conditional, because a pause can give the lock to two buyers.
+    async fn under_lock(&self) -> Booked {
+        let mut tx = self.begin().await?;
+        let is_in_stock = matches!(tx.read(READ_STOCK).await?, Some([(1..), _]));
+        if !is_in_stock || !tx.update(TAKE_UNIT, &[]).await? {
+            return tx.finish(Outcome::SoldOut).await;
+        }
+        self.insert_and_commit(tx).await
     }
 
     async fn insert(&self, tx: &mut Transaction<'_>) -> Booked {

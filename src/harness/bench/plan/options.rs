@@ -2,20 +2,27 @@
 //!
 //! [`Plan`] is released and cannot gain fields, so the newer options are kept beside it.
 
+pub(super) mod locks;
+pub(super) mod steady;
 mod trials;
 
+use std::time::Duration;
+
 use clap::builder::TypedValueParser;
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use serde_json::{Value as Json, json};
 
+use self::locks::{LOCKS_FIELD, LockOptions, NamedLock, RIVALS};
+use self::steady::{LATENCY_RATE_FIELD, SteadyOptions};
 use super::ordinary::{NONE, OrdinaryOptions};
 use super::{
     CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Plan, Product, Profile, Servers, Target,
     TargetOptions, Variant,
 };
 use crate::domain::activity::Guard;
-use crate::domain::strategy::Server;
+use crate::domain::strategy::{Server, StrategyKind};
 use crate::harness::bench::stats::bonferroni;
 
 /// The id of [`Plan::database`] among the arguments.
@@ -50,6 +57,11 @@ pub(crate) struct CompareOptions {
     /// Whether `--ordinary` was given. The default yields to the servers that the run has.
     pub is_ordinary_named: bool,
     pub extra_statements: u8,
+    pub locks: Vec<NamedLock>,
+    /// The time that the adapter of a lock may take to reply, in addition to a requested wait.
+    pub reply_timeout: Duration,
+    /// The named rate of the steady load. Zero skips that stage.
+    pub latency_rate: Option<f64>,
     /// The most clients that the run may choose by itself, given the limit of open files.
     pub clients_max: u16,
     pub own_sale: Option<OwnSale>,
@@ -79,6 +91,9 @@ impl CompareOptions {
             ordinary: Vec::new(),
             is_ordinary_named: false,
             extra_statements: 0,
+            locks: Vec::new(),
+            reply_timeout: Duration::ZERO,
+            latency_rate: None,
             clients_max: u16::MAX,
             own_sale: None,
             target: None,
@@ -90,6 +105,12 @@ impl CompareOptions {
         let varied = self.plan.varied_parameter();
         if let Some((both, _)) = self.conditions.fixed().find(|(it, _)| Some(*it) == varied) {
             return Err(format!("{both} cannot be both fixed and varied"));
+        }
+
+        self.validate_locks()?;
+        let is_single_rate = self.plan.vary.is_none() && self.plan.rate.is_none();
+        if self.latency_rate > Some(0.0) && !is_single_rate {
+            return Err("--latency-rate cannot be combined with --vary or --rate".to_string());
         }
 
         let is_lab = self.plan.servers == Servers::Lab && self.target.is_none();
@@ -115,7 +136,7 @@ impl CompareOptions {
                 "ordinary transactions need a database server, and no --target".to_string(),
             );
         }
-        if self.extra_statements > 0 && self.ordinary.is_empty() {
+        if self.extra_statements > 0 && !self.has_ordinary_transactions() {
             return Err("--extra-statements needs designs in --ordinary".to_string());
         }
         if self.plan.stock < self.conditions.skus.map_or(0, u32::from) {
@@ -148,6 +169,23 @@ impl CompareOptions {
         self.conditions.replicated && self.plan.profile == Profile::Quick
     }
 
+    pub(crate) fn has_ordinary_transactions(&self) -> bool {
+        !self.ordinary.is_empty() || !self.locks.is_empty()
+    }
+
+    /// Makes the run about its locks, as far as the other options leave that open.
+    fn focus_on_locks(&mut self) {
+        self.conditions.rtt_ms.get_or_insert(CROSS_ZONE_RTT_MS);
+        if !self.is_ordinary_named {
+            self.ordinary = RIVALS.to_vec();
+        }
+        if !self.has_named_strategies {
+            self.plan.strategies = vec![StrategyKind::NoLock];
+            self.plan.blocks = self.long_slice_blocks();
+            self.is_blocks_named = true;
+        }
+    }
+
     fn can_run_ordinary(&self) -> bool {
         self.product != Product::Sqlite && self.target.is_none()
     }
@@ -170,7 +208,7 @@ impl CompareOptions {
         let trials = self.plan.trials(1).into_iter();
         let candidates =
             trials.filter(|it| it.varied.is_none() && !it.is_twin && it.strategy != CONTROL);
-        bonferroni(candidates.count().saturating_sub(1))
+        bonferroni((candidates.count() + self.lock_rows().len()).saturating_sub(1))
     }
 
     /// Returns whether slow configurations get fewer slices than fast ones.
@@ -225,6 +263,12 @@ impl CompareOptions {
         if self.extra_statements > 0 {
             json["extra_statements"] = self.extra_statements.into();
         }
+        if !self.locks.is_empty() {
+            json[LOCKS_FIELD] = json!(self.locks);
+        }
+        if let Some(rate) = self.latency_rate {
+            json[LATENCY_RATE_FIELD] = rate.into();
+        }
         if let Some(sale) = &self.own_sale {
             json["requirements"] = sale.requirements.clone();
         }
@@ -241,6 +285,7 @@ impl Args for CompareOptions {
             argument.value_parser(Product::parser(|_| true).map(Product::family))
         });
         let command = OrdinaryOptions::augment_args(Conditions::augment_args(command));
+        let command = SteadyOptions::augment_args(LockOptions::augment_args(command));
         TargetOptions::augment_args(command)
     }
 
@@ -268,7 +313,12 @@ impl FromArgMatches for CompareOptions {
                 .filter(|design| is_whole && has_time_for(design))
                 .collect()
         };
+        let locks = LockOptions::from_arg_matches(matches)?;
+        let invalid = |reason| clap::Error::raw(ErrorKind::ValueValidation, reason);
         let mut options = Self {
+            locks: locks.locks().map_err(invalid)?,
+            reply_timeout: Duration::from_secs(locks.reply_timeout_s),
+            latency_rate: SteadyOptions::from_arg_matches(matches)?.latency_rate,
             product: named.unwrap_or(defaults.product),
             is_product_named: is_named(DATABASE_ARGUMENT),
             is_budget_named: is_named("time_max_s"),
@@ -282,6 +332,9 @@ impl FromArgMatches for CompareOptions {
         // The pause scenarios still show what a lock does without a guard.
         if options.favours_outages() && !is_named("guards") {
             options.plan.guards = vec![Guard::Fence.to_string()];
+        }
+        if !options.locks.is_empty() {
+            options.focus_on_locks();
         }
         options.retain_default_ordinary();
         Ok(options)
@@ -298,10 +351,14 @@ mod tests {
     use super::*;
     use crate::harness::bench::plan::Trial;
 
-    fn options(arguments: &str) -> CompareOptions {
+    pub(super) fn try_options(arguments: &str) -> Result<CompareOptions, clap::Error> {
         let command = CompareOptions::augment_args(Command::new("compare").no_binary_name(true));
-        let matches = command.try_get_matches_from(arguments.split_whitespace());
-        CompareOptions::from_arg_matches(&matches.unwrap()).unwrap()
+        let matches = command.try_get_matches_from(arguments.split_whitespace())?;
+        CompareOptions::from_arg_matches(&matches)
+    }
+
+    pub(super) fn options(arguments: &str) -> CompareOptions {
+        try_options(arguments).unwrap()
     }
 
     #[test]

@@ -12,7 +12,7 @@ pub(crate) const EXTRA_STATEMENTS_MAX: u8 = 50;
 #[derive(clap::Args)]
 pub(super) struct OrdinaryOptions {
     /// Designs to measure as ordinary transactions, which send one statement per round trip. A
-    /// deduction can follow a front, as in flag-buckets (default: 13 designs, or 4 in a quick replicated run, unless --strategies or --rate is given)
+    /// deduction can follow a front, as in flag-buckets (default: 13 designs, or 4 in a quick replicated run, unless --strategies, --rate or --lock is given)
     #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = names())]
     pub ordinary: Vec<String>,
     /// Number of statements that an ordinary transaction runs in addition for each order, just before its inserts
@@ -37,14 +37,18 @@ impl OrdinaryOptions {
 impl Plan {
     /// Returns the sell-out trials of `design` in a block, including those of a sweep.
     pub(super) fn ordinary_trials(&self, design: Variant, block: u16) -> Vec<Trial> {
-        let trial = Trial {
+        let trial = self.ordinary_trial(design, block);
+        let swept = self.vary.iter().flat_map(|vary| vary.sweep(&trial));
+        swept.chain([trial.clone()]).collect()
+    }
+
+    pub(super) fn ordinary_trial(&self, design: Variant, block: u16) -> Trial {
+        Trial {
             strategy: design.strategy().to_string(),
             variant: Some(design),
             guard: Guard::None.to_string(),
             batch_max: 1,
             ..self.workload(block)
-        };
-        let swept = self.vary.iter().flat_map(|vary| vary.sweep(&trial));
-        swept.chain([trial.clone()]).collect()
+        }
     }
 }

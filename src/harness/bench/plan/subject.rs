@@ -1,9 +1,14 @@
 //! What a trial measures. [`Trial`] is released and cannot gain a field, so its other fields encode it.
 
+use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use super::{Trial, Variant};
+use crate::domain::activity::Guard;
 use crate::domain::strategy::{Server, StrategyKind};
+use crate::harness::adapter::protocol::Backend;
+
+const BACKEND_SEPARATOR: &str = " on ";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Subject<'a> {
@@ -13,6 +18,8 @@ pub(crate) enum Subject<'a> {
     Variant(&'a str, Variant),
     /// A design that sends one statement per round trip, in place of the service's strategy.
     Ordinary(Variant),
+    /// The ordinary `redis-lock`, with the lock of an adapter in place of ours.
+    Library { label: &'a str, backend: Backend },
 }
 
 /// How the application sends a transaction to its database.
@@ -29,12 +36,12 @@ pub(crate) enum Transactions {
 }
 
 /// Where a report lists the main row of a subject. Each is an array of `report.json`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
-#[strum(serialize_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Listing {
     Results,
     Loads,
     Ordinary,
+    Locks,
 }
 
 impl<'a> Subject<'a> {
@@ -46,12 +53,24 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// Returns the value of [`Trial::guard`] that encodes a library, such as `redisson on redis`.
+    pub(super) fn library_guard(label: &str, backend: Backend) -> String {
+        format!("{label}{BACKEND_SEPARATOR}{backend}")
+    }
+
+    fn library(guard: &'a str) -> Option<Self> {
+        let (label, backend) = guard.rsplit_once(BACKEND_SEPARATOR)?;
+        let backend = Backend::from_str(backend, false).ok()?;
+        Some(Self::Library { label, backend })
+    }
+
     /// Returns the name in reports and scenarios, such as `db-version+gate` or `ordinary update-last`.
     pub(crate) fn name(self) -> String {
         match self {
             Self::Strategy(strategy) => strategy.to_string(),
             Self::Variant(strategy, variant) => format!("{strategy}+{variant}"),
             Self::Ordinary(design) => format!("ordinary {design}"),
+            Self::Library { label, .. } => label.to_string(),
         }
     }
 
@@ -63,6 +82,16 @@ impl<'a> Subject<'a> {
             Self::Strategy(strategy) => server_of(strategy),
             Self::Variant(strategy, variant) => server_of(strategy).or(redis_for(variant)),
             Self::Ordinary(design) => redis_for(design),
+            Self::Library { backend, .. } => match backend {
+                Backend::Redis
+                | Backend::RedisReplica
+                | Backend::RedisSentinel
+                | Backend::RedisCluster => Some(Server::Redis),
+                Backend::Redlock => Some(Server::Redlock),
+                Backend::Zookeeper => Some(Server::Zookeeper),
+                Backend::Etcd => Some(Server::Etcd),
+                Backend::Postgres | Backend::Mysql => None,
+            },
         }
     }
 
@@ -71,13 +100,14 @@ impl<'a> Subject<'a> {
             Self::Strategy(_) => Listing::Results,
             Self::Variant(..) => Listing::Loads,
             Self::Ordinary(_) => Listing::Ordinary,
+            Self::Library { .. } => Listing::Locks,
         }
     }
 
     pub(crate) fn transactions(self) -> Transactions {
         match self {
             Self::Strategy(_) | Self::Variant(..) => Transactions::Flashlock,
-            Self::Ordinary(_) => Transactions::Ordinary,
+            Self::Ordinary(_) | Self::Library { .. } => Transactions::Ordinary,
         }
     }
 
@@ -85,11 +115,23 @@ impl<'a> Subject<'a> {
     pub(crate) fn is_main(self) -> bool {
         matches!(self, Self::Strategy(_) | Self::Ordinary(_))
     }
+
+    pub(crate) fn is_library(self) -> bool {
+        matches!(self, Self::Library { .. })
+    }
 }
 
 impl Trial {
     pub(crate) fn subject(&self) -> Subject<'_> {
-        Subject::of(&self.strategy, self.variant)
+        let is_library = self.variant == Some(Variant::Library);
+        let library = is_library.then(|| Subject::library(&self.guard)).flatten();
+        library.unwrap_or_else(|| Subject::of(&self.strategy, self.variant))
+    }
+
+    /// Returns the guard that the trial's name shows.
+    pub(crate) fn named_guard(&self) -> Option<&str> {
+        let is_unguarded = self.has_guard(Guard::None) || self.subject().is_library();
+        (!is_unguarded).then_some(&self.guard)
     }
 
     pub(crate) fn transactions(&self) -> Transactions {

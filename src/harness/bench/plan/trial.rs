@@ -17,7 +17,7 @@ pub struct Trial {
     pub block: u16,
     /// The name of a [`StrategyKind`].
     pub strategy: String,
-    /// The name of a [`Guard`].
+    /// The name of a [`Guard`]. With [`Variant::Library`], it names the lock and its backend instead.
     pub guard: String,
     /// The database that stores the orders.
     pub database: Database,
@@ -90,11 +90,8 @@ impl Trial {
 
     /// Returns a label for the configuration: strategy, guard, batch size and booking mode.
     pub fn way(&self) -> String {
-        let guard = if self.has_guard(Guard::None) {
-            String::new()
-        } else {
-            format!(" + {}", self.guard)
-        };
+        let guard = self.named_guard();
+        let guard = guard.map(|it| format!(" + {it}")).unwrap_or_default();
         let batch = if self.batch_max > 1 {
             format!(", batch {}", self.batch_max)
         } else {
@@ -123,9 +120,12 @@ impl Trial {
             Workload::Latency { percent } => format!(", {percent} %"),
             Workload::WholeFlow => ", whole flow".to_string(),
             Workload::Ramp => ", stairs".to_string(),
+            Workload::Steady => ", steady".to_string(),
+            Workload::Crash => ", crash".to_string(),
             Workload::Sale(Purpose::Own)
             | Workload::SellOut
             | Workload::Slice
+            | Workload::LongSlice
             | Workload::Expiry
             | Workload::Fault => String::new(),
         };

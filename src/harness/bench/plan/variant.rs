@@ -90,6 +90,8 @@ pub enum Variant {
     LuaRedisLock,
     /// The buyers who wait for a product share one read, and the winners one [`Self::UpdateLast`].
     Batch,
+    /// [`Self::RedisLock`] with the lock of another library, which [`Trial::guard`](super::Trial::guard) names.
+    Library,
 }
 
 struct Facts {
@@ -121,7 +123,7 @@ impl Variant {
             Self::ActivityLock | Self::SkuLocks => option_of(StrategyKind::RedisSetNx),
             Self::Gate => option_in_redis(StrategyKind::DbVersion),
             Self::SharedLimits => option_in_redis(StrategyKind::DbConditionalUpdate),
-            Self::DeductOnOrder | Self::DeductOnPayment => {
+            Self::DeductOnOrder | Self::DeductOnPayment | Self::Library => {
                 option_of(StrategyKind::DbConditionalUpdate)
             }
             Self::UpdateFirst => ordinary(Front::None, Deduction::UpdateFirst),
@@ -170,7 +172,7 @@ impl Variant {
 
     /// Returns the optional designs of strategies, and their baselines.
     pub(super) fn of_strategies() -> impl Iterator<Item = Self> {
-        Self::iter().filter(|variant| variant.design().is_none())
+        Self::iter().filter(|variant| variant.design().is_none() && *variant != Self::Library)
     }
 
     /// Returns the ordinary transactions of a default run: each deduction alone, `update-last` behind

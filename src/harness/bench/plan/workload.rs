@@ -4,6 +4,9 @@ use super::{Arrivals, Trial};
 
 // The values of `Trial::load_percent` that are marks, and not shares of a capacity.
 const SATURATION_MARK: u8 = 100;
+const CRASH_MARK: u8 = 251;
+const STEADY_MARK: u8 = 252;
+const LONG_SLICE_MARK: u8 = 253;
 const MAP_CHECK_MARK: u8 = 254;
 const SPIKE_MARK: u8 = 255;
 
@@ -13,6 +16,8 @@ pub(crate) enum Workload {
     SellOut,
     /// A short closed loop, which measures a rate of the sell-out trial with the same name.
     Slice,
+    /// A slice of several seconds, which can measure a lock that polls.
+    LongSlice,
     /// A slice with more clients, in the search for the highest rate.
     SaturationStep,
     /// An open loop whose rate rises until it finds the capacity.
@@ -21,6 +26,10 @@ pub(crate) enum Workload {
     Latency {
         percent: u8,
     },
+    /// An open loop at the rate that all rows of a run share.
+    Steady,
+    /// A process is killed inside its transaction, and another sells the rest.
+    Crash,
     /// A fixed number of buyers compete for a limited stock in an open loop.
     Sale(Purpose),
     /// A sell-out with rate limits, payments and event delivery.
@@ -45,6 +54,9 @@ impl Workload {
     pub(crate) fn load_percent(self) -> Option<u8> {
         match self {
             Self::SaturationStep => Some(SATURATION_MARK),
+            Self::LongSlice => Some(LONG_SLICE_MARK),
+            Self::Steady => Some(STEADY_MARK),
+            Self::Crash => Some(CRASH_MARK),
             Self::Latency { percent } => Some(percent),
             Self::Sale(Purpose::Spike) => Some(SPIKE_MARK),
             Self::Sale(Purpose::MapCheck) => Some(MAP_CHECK_MARK),
@@ -58,8 +70,12 @@ impl Workload {
         }
     }
 
+    /// Returns whether the trial ends with its stock count, and without reading its orders.
     pub(crate) fn is_slice(self) -> bool {
-        matches!(self, Self::Slice | Self::SaturationStep)
+        matches!(
+            self,
+            Self::Slice | Self::LongSlice | Self::SaturationStep | Self::Steady
+        )
     }
 
     pub(crate) fn is_sale(self) -> bool {
@@ -79,7 +95,7 @@ impl Workload {
     pub(crate) fn is_load_test(self) -> bool {
         matches!(
             self,
-            Self::SaturationStep | Self::Ramp | Self::Latency { .. }
+            Self::SaturationStep | Self::Ramp | Self::Latency { .. } | Self::Steady | Self::Crash
         ) || self.checks_model()
     }
 }
@@ -90,6 +106,8 @@ impl Trial {
             Workload::Fault
         } else if self.lasts_ms.is_some() {
             self.timed_workload()
+        } else if self.load_percent == Some(CRASH_MARK) {
+            Workload::Crash
         } else if self.is_whole_flow {
             Workload::WholeFlow
         } else if self.pay_window_s.is_some() {
@@ -102,7 +120,9 @@ impl Trial {
     fn timed_workload(&self) -> Workload {
         match (self.rate, self.load_percent) {
             (None, Some(SATURATION_MARK)) => Workload::SaturationStep,
+            (None, Some(LONG_SLICE_MARK)) => Workload::LongSlice,
             (None, _) => Workload::Slice,
+            (Some(_), Some(STEADY_MARK)) => Workload::Steady,
             (Some(_), Some(SPIKE_MARK)) => Workload::Sale(Purpose::Spike),
             (Some(_), Some(MAP_CHECK_MARK)) => Workload::Sale(Purpose::MapCheck),
             (Some(_), Some(percent)) => Workload::Latency { percent },

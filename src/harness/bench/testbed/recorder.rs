@@ -2,7 +2,7 @@
 
 mod mysql;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use sqlx::{AnyPool, Row};
 
@@ -64,8 +64,7 @@ impl Recorder {
     pub(super) async fn collect(&self, record: &Record) -> Result<(), LabError> {
         let Record { trial, journal, .. } = record;
         if trial.kind().has_lock() {
-            journal.require(Evidence::LockEvents);
-            self.collect_lock_events(record)?;
+            collect_lock_events(&self.lock_journal, record)?;
         }
 
         journal.require(Evidence::StockWrites);
@@ -90,22 +89,6 @@ impl Recorder {
         Ok(())
     }
 
-    fn collect_lock_events(&self, record: &Record) -> Result<(), LabError> {
-        let locks: Vec<_> = (0..record.trial.skus.into())
-            .filter_map(|sku| sku_name(sku).try_into().ok())
-            .map(|sku| sku_lock_id(record.activity, &sku))
-            .chain([record.activity])
-            .map(|id| id.to_string())
-            .collect();
-        for line in std::fs::read_to_string(&self.lock_journal)?.lines() {
-            if locks.iter().any(|lock| line.contains(lock)) {
-                let event = serde_json::from_str(line).map_err(LabError::other)?;
-                record.journal.add_event(event);
-            }
-        }
-        Ok(())
-    }
-
     async fn postgres_writes(&self, record: &Record) -> sqlx::Result<Vec<RecordedWrite>> {
         let query = sqlx::query(POSTGRES_WRITES).bind(record.activity.to_string());
         let mut writes = Vec::new();
@@ -119,4 +102,28 @@ impl Recorder {
         }
         Ok(writes)
     }
+}
+
+/// Copies the events of a trial's locks from the lock journal `file` into its own journal.
+pub(crate) fn collect_lock_events(file: &Path, record: &Record) -> Result<(), LabError> {
+    record.journal.require(Evidence::LockEvents);
+    for event in lock_events(file, record)? {
+        record.journal.add_event(event);
+    }
+    Ok(())
+}
+
+/// Reads the events of a trial's locks from the lock journal `file`.
+pub(crate) fn lock_events(file: &Path, record: &Record) -> Result<Vec<Event>, LabError> {
+    let locks: Vec<_> = (0..record.trial.skus.into())
+        .filter_map(|sku| sku_name(sku).try_into().ok())
+        .map(|sku| sku_lock_id(record.activity, &sku))
+        .chain([record.activity])
+        .map(|id| id.to_string())
+        .collect();
+    std::fs::read_to_string(file)?
+        .lines()
+        .filter(|line| locks.iter().any(|lock| line.contains(lock)))
+        .map(|line| serde_json::from_str(line).map_err(LabError::other))
+        .collect()
 }

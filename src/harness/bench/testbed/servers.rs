@@ -96,16 +96,25 @@ impl Servers {
     fn address_of(&self, lab: &Lab, topology: &Topology, nodes: &[Node]) -> io::Result<Variable> {
         let mut address = lab::option(nodes);
         for node in nodes {
-            // Sentinels name the master by the address at which they reach it, which has the latency.
-            let port = if node.kind.has_sentinels() {
-                SENTINEL_PORT
-            } else {
-                node.kind.port
-            };
-            let entry = self.entry(lab, topology, node.ip, lab.port(port))?;
-            reroute(&mut address, node, entry);
+            reroute(&mut address, node, self.entry_of(lab, topology, node)?);
         }
         Ok(address)
+    }
+
+    /// Returns the address at which a client reaches `node`, or its sentinel if it has one.
+    pub(crate) fn entry_of(
+        &self,
+        lab: &Lab,
+        topology: &Topology,
+        node: &Node,
+    ) -> io::Result<Ipv4Addr> {
+        // Sentinels name the master by the address at which they reach it, which has the latency.
+        let port = if node.kind.has_sentinels() {
+            SENTINEL_PORT
+        } else {
+            node.kind.port
+        };
+        self.entry(lab, topology, node.ip, lab.port(port))
     }
 
     /// Returns the address at which a service reaches `ip`, with any latency of the topology.

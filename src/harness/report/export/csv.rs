@@ -4,8 +4,9 @@ use std::io;
 
 use serde::{Serialize, Serializer};
 
+use super::json::group_of;
 use crate::domain::activity::Booking;
-use crate::harness::bench::plan::{Database, Listing, Purpose, Workload};
+use crate::harness::bench::plan::Database;
 use crate::harness::run::Run;
 
 #[derive(Serialize)]
@@ -51,15 +52,10 @@ pub(in crate::harness::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
         for row in rows {
             for (metric, value) in &row.figures {
                 writer.serialize(Record {
-                    group: match row.trial.workload() {
-                        Workload::Sale(Purpose::MapCheck) => "map_checks",
-                        Workload::Sale(Purpose::Spike) => "spike",
-                        _ if group == "loads"
-                            && row.trial.subject().listing() == Listing::Ordinary =>
-                        {
-                            "ordinary"
-                        }
-                        _ => group,
+                    group: if group == "loads" {
+                        group_of(row)
+                    } else {
+                        group
                     },
                     name: Inert(&row.name),
                     strategy: Inert(&row.trial.strategy),

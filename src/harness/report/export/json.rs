@@ -6,8 +6,8 @@ use crate::harness::advise::{
     Assessment, Effort, MapCell, Transactions, map, map_of, mixed_map, most_named, released,
 };
 use crate::harness::bench::check::{CHECKS, Verdict};
-use crate::harness::bench::metrics::outage;
-use crate::harness::bench::plan::Listing;
+use crate::harness::bench::metrics::{outage, steady};
+use crate::harness::bench::plan::{Listing, Purpose, Workload};
 use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
@@ -21,12 +21,10 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         .map(|row| result(run, row))
         .collect();
     let curves: Json = run.curves.iter().map(|row| result(run, row)).collect();
-    let (ordinary, loads): (Vec<_>, Vec<_>) = run
-        .loads
-        .iter()
-        .filter(|row| !row.trial.workload().checks_model())
-        .partition(|row| row.trial.subject().listing() == Listing::Ordinary);
-    let ordinary: Json = ordinary.iter().map(|row| result(run, row)).collect();
+    let loads = |group| run.loads.iter().filter(move |row| group_of(row) == group);
+    let ordinary: Json = loads("ordinary").map(|row| result(run, row)).collect();
+    let locks: Json = run.libraries().iter().map(|row| lock(run, row)).collect();
+    let latency: Json = loads("latency").map(|row| steady_load(run, row)).collect();
 
     let mut report = json!({
         "schema": SCHEMA_VERSION,
@@ -41,12 +39,57 @@ pub(in crate::harness::report) fn report(run: &Run) -> Json {
         "map": mixed_map(run).iter().map(map_cell).collect::<Json>(),
         "ordinary_map": map_of(run, Transactions::Ordinary).iter().map(map_cell).collect::<Json>(),
         "map_checks": run.map_checks(),
-        "loads": loads,
+        "locks": locks,
+        "latency": latency,
+        "crashes": Vec::from_iter(loads("crashes")),
+        "loads": Vec::from_iter(loads("loads")),
         "curves": curves,
         "faults": run.faults,
     });
     released::add_to_report(&mut report, run);
     report
+}
+
+/// Returns the array of `report.json` that has a row of [`Run::loads`].
+pub(super) fn group_of(row: &Row) -> &'static str {
+    match (row.trial.workload(), row.trial.subject().listing()) {
+        (Workload::Sale(Purpose::MapCheck), _) => "map_checks",
+        (Workload::Sale(Purpose::Spike), _) => "spike",
+        (Workload::Steady, _) => "latency",
+        (Workload::Crash, _) => "crashes",
+        (_, Listing::Ordinary) => "ordinary",
+        (_, Listing::Locks) if !row.trial.is_twin => "locks",
+        (_, Listing::Results | Listing::Loads | Listing::Locks) => "loads",
+    }
+}
+
+/// Returns the fields of a library's main row, extended by the results of its other trials.
+fn lock(run: &Run, row: &Row) -> Json {
+    let figure = |workload, name| run.with_workload(row, workload)?.metric(name);
+    let plan = run
+        .planned_locks()
+        .into_iter()
+        .find(|it| it.label == row.name);
+    let load = run.with_workload(row, Workload::Steady);
+    let slower = Vec::from_iter(run.slower_locks(row).into_iter().map(|it| &it.name));
+    let summary = json!({
+        "backend": plan.map(|it| it.backend),
+        "library": run.library_facts(row),
+        "verdict": run.lock_verdict(row),
+        "failure": run.all_workloads(row).find_map(Row::failure),
+        "selling_rate_per_s": row.throughput(),
+        "is_processor_bound": run.is_processor_bound(row),
+        "faster_than": slower,
+        (steady::P50): figure(Workload::Steady, steady::P50),
+        (steady::P99): figure(Workload::Steady, steady::P99),
+        "is_sustained": load.map(|load| run.sustains(load)),
+        (outage::OUTAGE): figure(Workload::Crash, outage::OUTAGE),
+    });
+    extended(row, summary)
+}
+
+fn steady_load(run: &Run, row: &Row) -> Json {
+    extended(row, json!({"is_sustained": run.sustains(row)}))
 }
 
 /// Returns the content of `faults.json`. A journal that does not name its scenario yields `null`.
@@ -177,7 +220,10 @@ fn result(run: &Run, row: &Row) -> Json {
             "phantom_orders": worst_count("S5"),
         },
     });
+    extended(row, summary)
+}
 
+fn extended(row: &Row, summary: Json) -> Json {
     let mut result = json!(row);
     if let Json::Object(fields) = &mut result
         && let Json::Object(summary) = summary

@@ -5,7 +5,9 @@ use serde_json::{Value as Json, json};
 use super::{notes, shell_word};
 use crate::domain::activity::Guard;
 use crate::harness::advise::SaleRequirements;
-use crate::harness::bench::plan::{ALPHA_FIELD, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD};
+use crate::harness::bench::plan::{
+    ALPHA_FIELD, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, LOCKS_FIELD,
+};
 use crate::harness::bench::run_directory::{REQUIREMENTS_FILE, RUNNING_FIELD};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
@@ -235,6 +237,13 @@ fn to_argument(name: &str, value: &Json) -> Option<String> {
         Json::Bool(true) => Some(flag),
         Json::Number(_) | Json::String(_) => Some(format!("{flag} {}", argument_value(value))),
         Json::Array(values) if values.is_empty() => None,
+        Json::Array(locks) if name == LOCKS_FIELD => {
+            let words = |lock: &Json| ["label", "backend", "command"].map(|it| lock[it].clone());
+            let options = locks
+                .iter()
+                .map(|it| format!("--lock {}", join(&words(it), " ")));
+            Some(Vec::from_iter(options).join(" "))
+        }
         Json::Array(values) if name == POSITIONAL_FIELD => Some(join(values, " ")),
         Json::Array(values) => Some(format!("{flag} {}", join(values, ","))),
         // The only object in a plan is the value of `--vary`.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::decision::{safety_problem, stall_label, worst_stall};
 use super::rates::{bars, chart_title, latency_cell, orders_cell, rate, refusals_cell, titled};
-use super::{distinct, notes, ordinary, setup};
+use super::{distinct, notes, ordinary, setup, steady};
 use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
 use crate::harness::bench::metrics::refusal;
@@ -31,12 +31,14 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
         table(run, text!("summary-alternatives"), &alternatives),
         sweep_table(run, &entries),
         ordinary::table(run),
+        steady::table(run),
     ];
     let mut cells = tables.iter().flat_map(|table| &table.rows).flatten();
     let has_star = cells.any(|cell| matches!(cell, Cell::Starred(_)));
 
     let mut notes = Vec::from_iter(has_star.then(|| text!("summary-processor-bound")));
     notes.push(text!("summary-columns"));
+    notes.extend(steady::note(run).filter(|_| run.planned_locks().is_empty()));
     notes.extend(worst_stall(run));
     notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
     notes.extend(setup::batch_clients(run));

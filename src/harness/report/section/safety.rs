@@ -1,7 +1,7 @@
 //! The sections on invariants.
 
 use crate::domain::activity::Guard;
-use crate::harness::bench::check::{CHECKS, Finding, Verdict};
+use crate::harness::bench::check::{CHECKS, Check, Finding, MUTUAL_EXCLUSION, Verdict};
 use crate::harness::document::{Cell, Section, Status, Table};
 use crate::harness::run::{Expectation, NO_OVERSELLING, Outcome, Row, Run};
 use crate::harness::text::{by_id, text};
@@ -45,8 +45,7 @@ pub(super) fn invariants(run: &Run) -> Section {
     let rows = all_rows(run)
         .filter(|row| is_listed(row))
         .map(|row| invariants_row(row, control));
-    let headings = CHECKS
-        .iter()
+    let headings = all_checks()
         .map(|check| by_id::invariant_with_id(check.id))
         .chain([text!("fence-rejections")]);
     Section::new(
@@ -72,8 +71,11 @@ fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
         && row.trial.fault.is_none();
 
     let mut cells = vec![Cell::Text(row.label())];
-    for check in CHECKS {
-        let finding = &row.checks[check.id];
+    for check in all_checks() {
+        let Some(finding) = row.checks.get(check.id) else {
+            cells.push(Cell::Missing);
+            continue;
+        };
         if is_unproven && check.id == NO_OVERSELLING && finding.verdict == Verdict::Ok {
             cells.push(Cell::Text(text!("verdict-unproven")));
         } else {
@@ -99,6 +101,10 @@ pub(in crate::harness::report) fn finding_cell(finding: &Finding) -> Cell {
             text!("verdict-violated-count", count = finding.count),
         ),
     }
+}
+
+fn all_checks() -> impl Iterator<Item = &'static Check> {
+    CHECKS.iter().chain([&MUTUAL_EXCLUSION])
 }
 
 fn all_rows(run: &Run) -> impl Iterator<Item = &Row> {

@@ -1,7 +1,7 @@
 //! The first screen of a report on a comparison or a fault run.
 
 use super::decision::{self, shortlist};
-use super::{answer, faults, map, notes, overview, own_sale, setup};
+use super::{answer, faults, locks, map, notes, overview, own_sale, setup};
 use crate::harness::advise::{
     Field, MapCell, Ranking, SaleRequirements, missing_replication, most_named,
 };
@@ -19,6 +19,8 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
         of_faults(run)
     } else if run.is_own_sale() {
         own_sale::summary(run, dir)
+    } else if run.has_only_locks() {
+        of_locks(run)
     } else {
         of_comparison(run, cells)
     };
@@ -36,6 +38,7 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
         .warnings
         .extend(missing_replication(run, &SaleRequirements::of(run)));
     summary.warnings.extend(problems(run));
+    summary.warnings.extend(locks::failures(run));
     summary.warnings.extend(not_started(run, dir));
     summary.warnings.extend(notes::suspensions(run));
     summary.warnings.extend(notes::omissions(run));
@@ -48,6 +51,19 @@ fn of_faults(run: &Run) -> Summary {
     Summary {
         tables: vec![faults::totals(run)],
         ..Summary::new(setup::header(run), faults::predictions(run), reasons)
+    }
+}
+
+fn of_locks(run: &Run) -> Summary {
+    Summary {
+        alert: None,
+        setup: setup::header(run),
+        conclusions: locks::conclusions(run),
+        warnings: Vec::new(),
+        tables: Vec::new(),
+        lines_max: usize::MAX,
+        notes: notes::notes(run),
+        next: None,
     }
 }
 
@@ -75,6 +91,7 @@ fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
     conclusions[0].chart =
         overview::first_chart(run, most_named(cells).last().map(|cell| cell.design));
     conclusions.extend(decision::conclusion(run));
+    conclusions.extend(locks::conclusions(run));
     Summary {
         alert: None,
         setup: setup::header(run),
@@ -125,7 +142,9 @@ fn not_started(run: &Run, dir: &str) -> Option<Text> {
 fn problems(run: &Run) -> Vec<Text> {
     let trials = run
         .rows_without_faults()
-        .filter(|row| !row.is_control() && row.worst() >= Verdict::Unknown)
+        .filter(|row| {
+            !row.is_control() && row.worst() >= Verdict::Unknown && row.failure().is_none()
+        })
         .map(Row::label);
     let scenarios = run
         .faults

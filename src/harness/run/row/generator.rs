@@ -1,7 +1,7 @@
 //! Decides whether the load generator limited a row's results.
 
 use super::Row;
-use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
+use crate::harness::bench::metrics::{TYPICAL_LOAD_PERCENT, steady};
 use crate::harness::bench::plan::Workload;
 
 /// The load generator runs on one core. Above this utilization, it is the bottleneck.
@@ -24,6 +24,7 @@ impl Row {
         // Near saturation, requests are always sent late, so the delay is not evidence there.
         let is_near_saturation = match workload {
             Workload::Latency { percent } => percent > TYPICAL_LOAD_PERCENT,
+            Workload::Steady => false,
             other => other.is_slice() || other.is_load_test(),
         };
 
@@ -40,7 +41,8 @@ impl Row {
 
     fn has_delayed_latencies(&self) -> bool {
         let p99_ms = self.worst_p99_ms().or(self.figure("booked_p99_ms"));
-        let latency_ms = p99_ms.or(self.figure("booked_p50_ms"));
+        let p50_ms = self.figure("booked_p50_ms").or(self.figure(steady::P50));
+        let latency_ms = p99_ms.or(p50_ms);
         let delay_max_ms =
             SEND_DELAY_MAX_MS.max(latency_ms.unwrap_or_default() * SEND_DELAY_SHARE_MAX);
 

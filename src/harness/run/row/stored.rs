@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::Row;
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::check::{CHECKS, Finding, Verdict};
+use crate::harness::bench::check::{Finding, Verdict, checks_of};
 use crate::harness::bench::plan::{PROCESSES, Trial};
 use crate::harness::bench::{journal, metrics};
 use crate::harness::run::fault::Confirmation;
@@ -60,8 +60,7 @@ impl StoredRow {
             Some((name, Value { value, interval }))
         });
         let samples = names().filter_map(|name| Some((name, self.samples.remove(name)?)));
-        let checks: BTreeMap<_, _> = CHECKS
-            .iter()
+        let checks: BTreeMap<_, _> = checks_of(&self.trial)
             .map(|check| {
                 (
                     check.id,

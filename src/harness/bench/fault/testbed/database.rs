@@ -8,17 +8,8 @@ use tokio::time::sleep;
 
 use super::FaultTestbed;
 use crate::harness::bench::plan::Product;
+use crate::harness::bench::testbed::blocked_transactions;
 use crate::harness::lab::LabError;
-
-/// Counts the transactions that wait for a stock row or an advisory lock.
-const POSTGRES_BLOCKED: &str = "SELECT CONCAT(COUNT(*), '') FROM pg_stat_activity
-    WHERE pg_blocking_pids(pid) <> '{}' AND query SIMILAR TO '%(activity_sku|_bucket|advisory)%'";
-const MYSQL_BLOCKED: &str = "SELECT CONCAT(COUNT(*) +
-        (SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'), '')
-    FROM information_schema.innodb_trx
-    WHERE trx_state = 'LOCK WAIT' AND (trx_query LIKE '%activity_sku%' OR trx_query LIKE '%_bucket%')";
-/// InnoDB refreshes its table of transactions only if nobody has read it for 100 ms.
-const INNODB_CACHE_IDLE: Duration = Duration::from_millis(110);
 
 /// Locks the leases' rows until a renewal blocks on one, and then terminates that renewal's session.
 const POSTGRES_END_RENEWAL: &str = "DO $$ BEGIN
@@ -53,13 +44,7 @@ impl FaultTestbed {
 
     /// Counts the transactions that wait for a stock row or an advisory lock.
     pub(crate) async fn blocked_transactions(&self) -> Result<i64, LabError> {
-        let count = if self.is_postgres() {
-            self.ask(POSTGRES_BLOCKED).await?
-        } else {
-            sleep(INNODB_CACHE_IDLE).await;
-            self.ask(MYSQL_BLOCKED).await?
-        };
-        count.parse().map_err(LabError::other)
+        blocked_transactions(&self.sql, self.is_postgres()).await
     }
 
     /// Returns a description that changes whenever the server starts.

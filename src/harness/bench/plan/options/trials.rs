@@ -17,12 +17,17 @@ const CONTROL_CLIENTS_MIN: u16 = 16;
 const BATCH_CROWDS_PER_PROCESS: usize = 2;
 
 impl CompareOptions {
-    /// Returns the trials of the plan, followed by the ordinary transactions.
+    /// Returns the trials of the plan, followed by the ordinary transactions unless those are in the
+    /// table of locks.
     fn trials(&self, block: u16) -> Vec<Trial> {
         let mut trials = self.plan.trials(block);
-        for design in &self.ordinary {
+        for design in self.ordinary.iter().filter(|_| self.locks.is_empty()) {
             trials.extend(self.plan.ordinary_trials(*design, block));
         }
+        self.with_batch_clients(trials)
+    }
+
+    pub(super) fn with_batch_clients(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
         for trial in trials
             .iter_mut()
             .filter(|it| it.is_batched() && it.strategy != CONTROL)
@@ -186,7 +191,7 @@ impl CompareOptions {
 
     /// Applies the conditions, and leaves out what must not run on somebody's deployment: trials
     /// that are meant to oversell, and trials that pay.
-    fn admit(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
+    pub(super) fn admit(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
         if self.target.is_some() {
             trials.retain(|trial| {
                 let is_unguarded = trial.kind().has_lock() && trial.has_guard(Guard::None);

@@ -1,0 +1,350 @@
+//! The table of locks: the libraries of `--lock`, beside ordinary transactions without one.
+
+use super::rates::rate;
+use super::{distinct, setup, steady};
+use crate::harness::bench::check::Verdict;
+use crate::harness::bench::metrics::outage::OUTAGE;
+use crate::harness::bench::metrics::slice::{FAILED_CALLS, LONGEST_WAIT};
+use crate::harness::bench::metrics::steady::{P50, P99};
+use crate::harness::bench::ordinary::OWNERS;
+use crate::harness::bench::plan::{Subject, Variant, Workload};
+use crate::harness::document::{
+    Bar, BarKind, Cell, Chart, Conclusion, Plot, Section, Status, Table,
+};
+use crate::harness::run::{Condition, Outcome, Row, Run, Value, format_number};
+use crate::harness::text::{Text, by_id, text};
+
+/// Returns the answer and its tables, if the run has any locks.
+pub(super) fn conclusions(run: &Run) -> Vec<Conclusion> {
+    if run.planned_locks().is_empty() {
+        return Vec::new();
+    }
+    let mut notes = vec![method(run)];
+    notes.extend(steady::note(run));
+    notes.push(text!("locks-outage-note"));
+    let has_requested_lease = |row: &&Row| {
+        let facts = run.library_facts(row);
+        facts.is_some_and(|facts| !facts.is_default_lease)
+    };
+    if run.libraries().iter().any(has_requested_lease) {
+        notes.push(text!("locks-requested-lease-note"));
+    }
+    notes.extend(library_notes(run));
+    let have_passed = (have_all_passed(run) && !run.is_partial()).then(|| text!("locks-passed"));
+    let tables = Conclusion {
+        tables: vec![main_table(run), waits_table(run)],
+        notes,
+        ..Conclusion::new(text!("locks-question"), Vec::from_iter(have_passed))
+    };
+    vec![answer(run), tables]
+}
+
+/// Says why each row that could not be measured has failed.
+pub(super) fn failures(run: &Run) -> Vec<Text> {
+    let describe = |row: &Row| {
+        let reason = run.all_workloads(row).find_map(Row::failure)?;
+        let lock = row.design_label();
+        Some(text!("locks-failed", lock = lock, reason = reason))
+    };
+    run.lock_rows().into_iter().filter_map(describe).collect()
+}
+
+pub(super) fn sections(run: &Run) -> Vec<Section> {
+    let sections = [latency_chart(run), differences(run)];
+    sections.into_iter().flatten().collect()
+}
+
+/// Returns those of `rows` whose checks have passed, the fastest first.
+fn passed<'a>(run: &Run, mut rows: Vec<&'a Row>) -> Vec<&'a Row> {
+    rows.retain(|row| run.lock_verdict(row) == Verdict::Ok && rate(row) > 0.0);
+    rows.sort_by(|a, b| rate(b).total_cmp(&rate(a)));
+    rows
+}
+
+/// Returns the p99 of a row that sustained the steady load.
+fn p99(run: &Run, row: &Row) -> Option<Value> {
+    let load = run.with_workload(row, Workload::Steady)?;
+    let p99 = load.metric(P99).filter(|it| it.value.is_finite());
+    p99.filter(|_| run.sustains(load))
+}
+
+fn answer(run: &Run) -> Conclusion {
+    let locks = passed(run, run.libraries());
+    let [fastest, others @ ..] = &locks[..] else {
+        return Conclusion::new(text!("locks-none"), vec![run.outcome.summary()]);
+    };
+    if run.outcome == Outcome::NotValid {
+        return Conclusion::new(run.outcome.summary(), Vec::new());
+    }
+    let speed = |row: &Row| format_number(rate(row));
+    let headline = match others.last() {
+        None => text!(
+            "locks-one",
+            lock = fastest.design_label(),
+            rate = speed(fastest)
+        ),
+        Some(slowest) => text!(
+            "locks-range",
+            low = speed(slowest),
+            slowest = slowest.design_label(),
+            high = speed(fastest),
+            fastest = fastest.design_label()
+        ),
+    };
+    let reasons = [
+        close_to(run, fastest, others),
+        latency_range(run, &locks),
+        without_lock(run, fastest),
+        (run.outcome != Outcome::Held).then(|| run.outcome.summary()),
+    ];
+    Conclusion {
+        chart: chart(run, "locks", text!("locks-chart"), Row::throughput),
+        ..Conclusion::new(headline, reasons.into_iter().flatten().collect())
+    }
+}
+
+fn close_to(run: &Run, fastest: &Row, others: &[&Row]) -> Option<Text> {
+    if run.passes_a_a_check(Condition::BASE) != Some(true) {
+        return None;
+    }
+    let slower = run.slower_locks(fastest);
+    let is_close = |row: &&&Row| !slower.iter().any(|it| it.name == row.name);
+    let close = Vec::from_iter(others.iter().filter(is_close).map(|it| it.design_label()));
+    let lock = fastest.design_label();
+    (!close.is_empty()).then(|| text!("locks-close", lock = lock, others = Text::List(close)))
+}
+
+fn latency_range(run: &Run, locks: &[&Row]) -> Option<Text> {
+    let measured = |row: &&Row| Some((row.design_label(), p99(run, row)?.value));
+    let mut latencies = Vec::from_iter(locks.iter().filter_map(measured));
+    latencies.sort_by(|(_, a), (_, b)| a.total_cmp(b));
+    let [(best, low), .., (worst, high)] = &latencies[..] else {
+        return None;
+    };
+    Some(text!(
+        "locks-latency-range",
+        rate = steady::rate(run)?,
+        low = format_number(*low),
+        best = best.clone(),
+        high = format_number(*high),
+        worst = worst.clone()
+    ))
+}
+
+fn without_lock(run: &Run, fastest: &Row) -> Option<Text> {
+    let rows = passed(run, run.lock_rows());
+    let update = (rows.iter()).find(|row| row.trial.variant == Some(Variant::UpdateLast))?;
+    Some(text!(
+        "locks-without",
+        rate = format_number(rate(update)),
+        ratio = format!("{:.1}", rate(update) / rate(fastest)),
+        lock = fastest.design_label()
+    ))
+}
+
+/// Lists the libraries and then the designs, each from the fastest unless the run is partial.
+fn ordered(run: &Run) -> Vec<&Row> {
+    let mut rows = run.lock_rows();
+    if !run.is_partial() {
+        rows.sort_by(|a, b| rate(b).total_cmp(&rate(a)));
+        rows.sort_by_key(|row| !row.trial.subject().is_library());
+    }
+    rows
+}
+
+/// Returns whether every row has passed its checks, which one sentence then says instead of a column.
+fn have_all_passed(run: &Run) -> bool {
+    let rows = run.lock_rows();
+    (rows.iter()).all(|row| run.lock_verdict(row) == Verdict::Ok)
+}
+
+fn main_table(run: &Run) -> Table {
+    let rows = ordered(run).into_iter().map(|row| {
+        let load = run.with_workload(row, Workload::Steady);
+        // The trials before a failure may already have suffered from it.
+        let unless_failed = |cell| match row.failure() {
+            Some(_) => Cell::Missing,
+            None => cell,
+        };
+        vec![
+            Cell::Text(row.design_label()),
+            unless_failed(rate_cell(run, row)),
+            unless_failed(steady::cell(run, load, P50)),
+            unless_failed(steady::cell(run, load, P99)),
+            outage_cell(run, row),
+            lease_cell(run, row),
+            verdict_cell(run, row),
+        ]
+    });
+    let headings = [
+        text!("decision-throughput"),
+        by_id::metric(P50),
+        by_id::metric(P99),
+        text!("locks-outage"),
+        text!("locks-lease"),
+        text!("locks-checks"),
+    ];
+    Table::new(headings, rows)
+}
+
+fn rate_cell(run: &Run, row: &Row) -> Cell {
+    match row.throughput() {
+        Some(rate) if run.is_processor_bound(row) => Cell::text(rate.with_margin() + "*"),
+        Some(rate) => Cell::Rate(rate),
+        None => Cell::Missing,
+    }
+}
+
+fn outage_cell(run: &Run, row: &Row) -> Cell {
+    let crash = run.with_workload(row, Workload::Crash);
+    match crash.and_then(|crash| crash.figure(OUTAGE)) {
+        None => Cell::Missing,
+        Some(f64::INFINITY) => Cell::status(Status::Bad, text!("locks-no-recovery")),
+        Some(ms) => Cell::number(Some(ms / 1e3)),
+    }
+}
+
+fn lease_cell(run: &Run, row: &Row) -> Cell {
+    let Some(facts) = run.library_facts(row) else {
+        return Cell::Missing;
+    };
+    let seconds = facts.lease_ms as f64 / 1e3;
+    if facts.is_default_lease {
+        Cell::number(Some(seconds))
+    } else {
+        Cell::Text(text!("locks-requested-lease", seconds = seconds))
+    }
+}
+
+fn verdict_cell(run: &Run, row: &Row) -> Cell {
+    let checks = run.all_workloads(row).flat_map(|load| &load.checks);
+    let violated = checks.filter(|(_, finding)| finding.verdict == Verdict::Violated);
+    let violated = distinct(violated.map(|(id, _)| by_id::invariant(id)));
+    match run.lock_verdict(row) {
+        _ if have_all_passed(run) => Cell::Missing,
+        Verdict::Ok | Verdict::NotTried => Cell::status(Status::Good, text!("verdict-ok")),
+        Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
+        Verdict::Violated => Cell::status(
+            Status::Bad,
+            text!("locks-violated", invariants = Text::List(violated)),
+        ),
+    }
+}
+
+/// Shows what the throughput hides: the calls that gave up, and the buyer who waited longest.
+fn waits_table(run: &Run) -> Table {
+    let mut rows = ordered(run);
+    rows.retain(|row| row.failure().is_none() && row.slices > 0);
+    let rows = rows.into_iter().map(|row| {
+        let backend = match row.trial.subject() {
+            Subject::Library { backend, .. } => Cell::text(backend.to_string()),
+            Subject::Strategy(_) | Subject::Variant(..) | Subject::Ordinary(_) => Cell::Missing,
+        };
+        vec![
+            Cell::Text(row.design_label()),
+            backend,
+            Cell::number(row.figure(FAILED_CALLS)),
+            Cell::number(row.figure(LONGEST_WAIT)),
+        ]
+    });
+    let headings = [
+        text!("locks-backend"),
+        by_id::metric(FAILED_CALLS),
+        by_id::metric(LONGEST_WAIT),
+    ];
+    let mut table = Table::new(headings, rows);
+    table.headings[0] = text!("locks-saturated");
+    table
+}
+
+fn method(run: &Run) -> Text {
+    let mut sentences = vec![text!("locks-method", owners = OWNERS)];
+    sentences.extend(setup::batch_clients(run));
+    let rows = run.lock_rows();
+    if rows.iter().any(|row| run.is_processor_bound(row)) {
+        sentences.push(text!("summary-processor-bound"));
+    }
+    Text::Sentences(sentences)
+}
+
+/// States the name, the version and the settings that the adapters have reported, once for the rows
+/// that share them.
+fn library_notes(run: &Run) -> Vec<Text> {
+    let describe = |row: &Row| {
+        let facts = run.library_facts(row)?;
+        let name = format!("{} {}", facts.name, facts.version);
+        Some(
+            Vec::from_iter(
+                [name, facts.settings]
+                    .into_iter()
+                    .filter(|it| !it.is_empty()),
+            )
+            .join(". "),
+        )
+    };
+    let rows = run.libraries();
+    let descriptions = distinct(rows.iter().filter_map(|row| describe(row)));
+    let note = |description: String| {
+        let alike = rows
+            .iter()
+            .filter(|row| describe(row).as_ref() == Some(&description));
+        let labels = Text::list(alike.map(|row| row.design_label()));
+        text!("labelled", label = labels, content = description)
+    };
+    descriptions.into_iter().map(note).collect()
+}
+
+fn latency_chart(run: &Run) -> Option<Section> {
+    let title = text!("locks-latency-chart", rate = steady::rate(run)?);
+    let chart = chart(run, "locks-latency", title.clone(), |row| p99(run, row))?;
+    Some(Section {
+        chart: Some(chart),
+        ..Section::new(title, Text::EMPTY, Table::default())
+    })
+}
+
+/// Plots one value of the unbatched rows. Batching would dwarf the locks.
+fn chart(run: &Run, id: &str, title: Text, value: impl Fn(&Row) -> Option<Value>) -> Option<Chart> {
+    let rows = passed(run, run.lock_rows()).into_iter();
+    let bars = rows.filter(|row| !row.is_batched()).filter_map(|row| {
+        Some(Bar {
+            label: row.design_label(),
+            value: value(row)?,
+            is_unsafe: row.can_oversell(),
+            kind: BarKind {
+                is_lock: row.trial.subject().is_library()
+                    || row.trial.variant == Some(Variant::RedisLock),
+                is_batched: false,
+            },
+        })
+    });
+    let mut bars = Vec::from_iter(bars);
+    bars.sort_by(|a, b| b.value.value.total_cmp(&a.value.value));
+    (!bars.is_empty() && !run.is_partial()).then(|| Chart {
+        id: id.to_string(),
+        title,
+        caption: setup::statement_with_load(run, &[Condition::BASE], Vec::new()),
+        plot: Plot::Bars(bars),
+    })
+}
+
+/// Lists the rows that each row is significantly faster than.
+fn differences(run: &Run) -> Option<Section> {
+    let rows = passed(run, run.lock_rows());
+    let cells = rows.iter().map(|row| {
+        let slower = passed(run, run.slower_locks(row));
+        vec![
+            Cell::Text(row.design_label()),
+            Cell::value(row.throughput()),
+            Cell::list(slower.into_iter().map(Row::design_label).collect()),
+        ]
+    });
+    let headings = [text!("decision-throughput"), text!("locks-faster-than")];
+    (rows.len() > 1 && !run.is_partial()).then(|| {
+        Section::new(
+            text!("locks-differences"),
+            text!("locks-differences-note"),
+            Table::new(headings, cells),
+        )
+    })
+}
