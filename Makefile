@@ -15,6 +15,8 @@ SALE_RUN ?= run/results/sale
 BATCHED_SALE_RUN ?= run/results/batched-sale
 FAULTS_RUN ?= run/results/faults
 INCIDENTS_RUN ?= run/results/incidents
+LOCKS_RUN ?= run/results/locks
+LOCKS_MYSQL_RUN ?= run/results/locks-mysql
 LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python semver peers soak lab deps lint-js
@@ -28,7 +30,7 @@ help:
 	@echo '               Compare Redisson, Curator, other lock libraries and ours (needs Maven and Go; LOCKS="redisson curator" selects)'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make dist      Build a tarball and a Debian package in target/dist'
-	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -replicated-mysql, -model, -sale, -faults and the next two'
+	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -replicated-mysql, -model, -sale, -locks, -locks-mysql, -faults and the next two'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
@@ -101,6 +103,8 @@ results: release
 	$(MAKE) -o release results-replicated-mysql
 	$(MAKE) -o release results-model
 	$(MAKE) -o release results-sale
+	$(MAKE) -o release results-locks
+	$(MAKE) -o release results-locks-mysql
 	$(MAKE) -o release results-faults
 	$(MAKE) -o release results-incidents
 	$(MAKE) -o release results-libraries
@@ -139,6 +143,21 @@ results-model: release
 results-sale: mysql release
 	$(call publish,sale,$(SALE_RUN),compare --requirements examples/sale.toml)
 	$(call publish,batched-sale,$(BATCHED_SALE_RUN),compare --requirements examples/batched-sale.toml)
+
+# Usage: $(call publish_locks,NAME,RUN,OPTIONS). The rate is fixed, so that all runs have comparable latencies.
+define publish_locks
+	bash docs/results/publish.sh --check
+	$(RM) -r $(filter run/results/$1,$2)
+	$(MAKE) -o release compare-libraries ARGS='--latency-rate 25 $3 --out $2 $(ARGS)'
+	bash docs/results/publish.sh target/release/flashlock $1=$2
+endef
+
+.PHONY: results-locks results-locks-mysql
+results-locks: release
+	$(call publish_locks,locks,$(LOCKS_RUN))
+
+results-locks-mysql: release
+	$(call publish_locks,locks-mysql,$(LOCKS_MYSQL_RUN),--database mysql)
 
 results-faults: release
 	$(call publish,faults,$(FAULTS_RUN),faults --profile full)
