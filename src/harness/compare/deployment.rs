@@ -31,6 +31,11 @@ use crate::harness::lab::{self, Lab, LabError, Node, Variable};
 use crate::harness::server::ServerKind;
 use crate::harness::server::redis::REDIS;
 
+/// The connections that a comparison may need without any locks.
+const CONNECTIONS_BASE: usize = 300;
+/// This covers the pool of the transactions, that of a library, and the service's own connections.
+const CONNECTIONS_PER_LOCK_PROCESS: usize = 40;
+
 /// The testbed of a comparison.
 pub(super) struct Deployment {
     pub(super) testbed: Testbed,
@@ -326,6 +331,9 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
             Servers::Lab => topology.servers.push(with_durability(plan, kind)),
         }
     }
+    if let Some(database) = topology.servers.first_mut() {
+        make_room_for_locks(database, options);
+    }
     if options.conditions.replicated {
         topology.replicate();
         // Unlike the services, the nodes cannot be rerouted when a sweep comes to its delays.
@@ -335,6 +343,19 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
         topology.external.push((DATABASE_URL, sqlite_url(out)?));
     }
     Ok(topology)
+}
+
+/// Raises the database's limit of connections, because the processes of all locks stay connected.
+fn make_room_for_locks(database: &mut Server, options: &CompareOptions) {
+    let processes = options.lock_rows().len() * options.processes();
+    if processes == 0 {
+        return;
+    }
+    let limit = CONNECTIONS_BASE + processes * CONNECTIONS_PER_LOCK_PROCESS;
+    database.add_options(&match options.product {
+        Product::Postgres => format!("-c max_connections={limit}"),
+        Product::Mariadb | Product::Mysql | Product::Sqlite => format!("--max-connections={limit}"),
+    });
 }
 
 pub(super) fn required_servers(options: &CompareOptions) -> Vec<&'static ServerKind> {

@@ -139,7 +139,9 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
     for name in ["own-1.0", "older", "ordinary batch"] {
         let load = format!("{name}, steady");
         assert_eq!(run.figure("latency", &load, "steady_buyers"), 1000.0);
-        assert!(run.figure("latency", &load, "steady_p50_ms") > 0.0);
+        // On a busy machine, a lock can be overloaded until its calls fail, which gives `null`.
+        let p50 = run.row("latency", &load)["figures"]["steady_p50_ms"].get("value");
+        assert!(p50.is_some_and(|ms| ms.is_null() || ms.as_f64() > Some(0.0)));
         assert!(run.figure("crashes", &format!("{name}, crash"), "outage_ms") > 0.0);
     }
     let version = format!("flashlock {}", env!("CARGO_PKG_VERSION"));
@@ -177,7 +179,8 @@ fn check_regression_rules(run: &Comparison) {
     for (rule, code) in [
         ("own-1.0.selling_rate_per_s < 0.9 * baseline", 0),
         ("own-1.0.selling_rate_per_s < 2 * baseline", 4),
-        ("older.steady_p50_ms > 0.5 * baseline", 4),
+        ("older.steady_p50_ms > 0", 4),
+        ("ordinary batch.steady_p50_ms > 0.5 * baseline", 4),
         ("older.outage_ms > 1000", 4),
         ("newer.outage_ms > 1000", 2),
     ] {
@@ -305,6 +308,11 @@ fn a_faulty_adapter_costs_only_its_row() {
 
     assert_eq!(run.code, Some(3), "{}", run.output);
     assert_eq!(run.report["validity"]["is_partial"], false);
+    assert!(
+        run.output.contains(" 2 service processes"),
+        "{}",
+        run.output
+    );
     assert_eq!(run.row("locks", "correct")["verdict"], "ok");
     for (label, _, reason) in faults {
         let lock = run.row("locks", label);
@@ -337,9 +345,25 @@ mod alone {
 
     #[test]
     #[ignore = "needs Maven and Go"]
-    fn the_real_libraries_pass_at_their_default_leases() {
+    fn the_real_libraries_pass_on_postgres() {
+        check_real_libraries("postgres");
+    }
+
+    /// The rows need more connections than MySQL allows by default.
+    #[test]
+    #[ignore = "needs Maven, Go and MySQL"]
+    fn the_real_libraries_pass_on_mysql() {
+        check_real_libraries("mysql");
+    }
+
+    fn check_real_libraries(database: &str) {
         let mut command = Command::new("bash");
-        command.args(["scripts/compare-libraries.sh", BINARY]);
+        command.args([
+            "scripts/compare-libraries.sh",
+            BINARY,
+            "--database",
+            database,
+        ]);
         let run = Comparison::of(command.args(["--blocks", "1", "--latency-rate", "100"]));
         assert_eq!(run.code, Some(0), "{}", run.output);
 

@@ -185,6 +185,7 @@ fn representatives<'a>(run: &'a Run, conditions: &[Condition]) -> Vec<&'a Row> {
         let rows = run.rows_at(*condition);
         rows.min_by_key(|row| {
             (
+                row.failure().is_some(),
                 row.is_control(),
                 row.trial.variant.is_some(),
                 row.trial.crowd,

@@ -21,7 +21,7 @@ pub(crate) const LOCKS_FIELD: &str = "locks";
 /// The designs without a lock that accompany the libraries, unless `--ordinary` names others.
 pub(super) const RIVALS: [Variant; 2] = [Variant::UpdateLast, Variant::Batch];
 
-/// Each lock has processes of its own, whose connections must fit into the database's limit.
+/// Each lock has processes of its own, which all stay up until the end of the run.
 const LOCKS_MAX: usize = 20;
 const LABEL_CHARS_MAX: usize = 32;
 /// This is many times the interval at which libraries poll.
