@@ -25,7 +25,14 @@ pub(super) fn chart(run: &Run, contenders: &[Contender]) -> Option<Chart> {
         unbatched(text!("chart-own-code"), Group::OwnCode),
         unbatched(text!("chart-service-locks"), Group::ServiceWithLock),
         unbatched(text!("chart-service-others"), Group::ServiceWithoutLock),
-        batching(run, contenders),
+        if is_about_own_batching(run, contenders) {
+            own_batching(run, contenders)
+        } else {
+            Panel {
+                title: text!("chart-batching"),
+                bars: batched_bars(run, contenders.iter()),
+            }
+        },
     ];
     let mut bars = panels.iter().flat_map(|panel| &panel.bars);
     let title = match steady::rate(run).filter(|_| bars.any(|bar| bar.p99_ms.is_some())) {
@@ -47,26 +54,34 @@ pub(super) fn chart(run: &Run, contenders: &[Contender]) -> Option<Chart> {
     })
 }
 
-/// Shows batching in the reader's code beside the update that it improves, or else in the service.
-fn batching(run: &Run, contenders: &[Contender]) -> Panel {
-    let mut batched = Vec::from_iter(contenders.iter().filter_map(|it| Some((it, it.batched?))));
-    let has_own_code = batched.iter().any(|(it, _)| it.group == Group::OwnCode);
-    let title = if has_own_code && overview::main_field(run) == Field::Unbatched
-        || run.has_only_locks()
-    {
-        batched.retain(|(it, _)| it.group == Group::OwnCode);
-        let unbatched = contenders.iter().filter_map(|it| Some((it, it.unbatched?)));
-        let update = unbatched.filter(|(_, row)| row.trial.variant == Some(Variant::UpdateLast));
-        batched.extend(update.filter(|_| has_own_code));
-        text!("chart-own-batching")
-    } else {
-        text!("chart-batching")
-    };
-    let bars = batched.into_iter();
-    Panel {
-        title,
-        bars: bars.filter_map(|(it, row)| bar_of(run, it, row)).collect(),
+/// Returns whether the last panel shows the reader's code. It shows the service instead if that
+/// code did not batch, or if the service's strategies have no other panel.
+fn is_about_own_batching(run: &Run, contenders: &[Contender]) -> bool {
+    let mut own_code = contenders.iter().filter(|it| it.group == Group::OwnCode);
+    let has_own_batches = own_code.any(|it| it.batched.is_some());
+    let has_service_panel = overview::main_field(run) == Field::Unbatched;
+    run.has_only_locks() || (has_own_batches && has_service_panel)
+}
+
+/// Shows batching in the reader's code beside the update that it improves.
+fn own_batching(run: &Run, contenders: &[Contender]) -> Panel {
+    let own_code = contenders.iter().filter(|it| it.group == Group::OwnCode);
+    let mut bars = batched_bars(run, own_code);
+    if !bars.is_empty() {
+        bars.extend(contenders.iter().find_map(|it| {
+            let is_update = |row: &&Row| row.trial.variant == Some(Variant::UpdateLast);
+            bar_of(run, it, it.unbatched.filter(is_update)?)
+        }));
     }
+    Panel {
+        title: text!("chart-own-batching"),
+        bars,
+    }
+}
+
+fn batched_bars<'a>(run: &Run, contenders: impl Iterator<Item = &'a Contender<'a>>) -> Vec<Bar> {
+    let bars = contenders.filter_map(|it| bar_of(run, it, it.batched?));
+    bars.collect()
 }
 
 fn bar_of(run: &Run, contender: &Contender, row: &Row) -> Option<Bar> {
