@@ -308,6 +308,18 @@ fn figure_tables(readme: &str) -> [BTreeMap<&str, Vec<&str>>; 2] {
     tables.try_into().unwrap()
 }
 
+/// Returns the ratios of the conditional update's rate to the fastest lock's and to Redisson's.
+fn ratios_of_the_update(report: &str) -> [String; 2] {
+    let (before, _) = report.split_once(" times the rate of").unwrap();
+    let (_, to_fastest) = before.rsplit_once(' ').unwrap();
+    let rate = |name| {
+        let printed = published(report, name, "Orders/s").unwrap();
+        printed.parse::<f64>().unwrap()
+    };
+    let to_redisson = rate("update-last") / rate("redisson");
+    [to_fastest.to_string(), format!("{to_redisson:.1}")]
+}
+
 #[test]
 fn the_readmes_have_the_figures_and_the_chart_of_the_published_libraries() {
     const CHART: &str = "docs/results/locks/charts/locks.svg";
@@ -317,8 +329,8 @@ fn the_readmes_have_the_figures_and_the_chart_of_the_published_libraries() {
         Some(text)
     }));
     let report = read("docs/results/locks/report.md");
-    let (before, _) = report.split_once(" times the rate of").unwrap();
-    let (_, ratio) = before.rsplit_once(' ').unwrap();
+    let on_mysql = read("docs/results/locks-mysql/report.md");
+    let ratios = [&report, &on_mysql].map(|report| ratios_of_the_update(report));
 
     for path in READMES {
         let readme = read(path);
@@ -333,11 +345,12 @@ fn the_readmes_have_the_figures_and_the_chart_of_the_published_libraries() {
             assert!(charted.windows(3).any(|it| it == bars), "{bars:?}");
         }
 
-        let rate = |name: &str| libraries[name][2].parse::<f64>().unwrap();
-        let to_redisson = format!("{:.1}", rate("update-last") / rate("redisson"));
         let (opening, _) = readme.split_once("\n## ").unwrap();
-        for ratio in [ratio, &to_redisson] {
-            assert!(opening.contains(&format!(" {ratio} ")), "{path}: {ratio}");
+        for ratio in ratios.as_flattened() {
+            let mut words = opening
+                .split_whitespace()
+                .map(|it| it.trim_end_matches('.'));
+            assert!(words.any(|word| word == ratio), "{path}: {ratio}");
         }
         assert!(readme.contains(CHART), "{path}");
     }
