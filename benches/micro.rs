@@ -5,15 +5,18 @@
 use std::time::Duration;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use flashlock::activity::UserId;
-use flashlock::bench::check::CHECKS;
-use flashlock::bench::journal::{Answer, Call, Event, What};
-use flashlock::bench::{plan::Trial, seen::Seen};
-use flashlock::lab::{Lab, Node};
+use flashlock::domain::activity::UserId;
+use flashlock::domain::order::OrderId;
+use flashlock::harness::bench::check::CHECKS;
+use flashlock::harness::bench::history::History;
+use flashlock::harness::bench::journal::{Answer, Call, Event, What};
+use flashlock::harness::bench::plan::Trial;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
 use flashlock::lock::{LockClient, redis::Redis};
-use flashlock::order::OrderId;
-use flashlock::server::{ServerKind, postgres::POSTGRES, redis::REDIS};
-use flashlock::store::Store;
+use flashlock::service::store::Store;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 
@@ -78,7 +81,7 @@ fn pure(criterion: &mut Criterion) {
         .measurement_time(Duration::from_secs(10));
     group.bench_function("check a million events", |bench| {
         bench.iter(|| {
-            let history = Seen::new(&trial, &events);
+            let history = History::new(&trial, &events);
             CHECKS
                 .iter()
                 .map(|check| check.judge(&history).count)

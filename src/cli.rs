@@ -4,3 +4,5 @@ pub mod command;
 mod compare;
 mod doctor;
 mod help;
+mod live_check;
+mod report;

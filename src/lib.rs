@@ -21,28 +21,17 @@
 pub mod lock;
 
 #[cfg(feature = "service")]
-mod cli;
+pub mod cli;
 #[cfg(feature = "service")]
-mod domain;
+mod demo;
 #[cfg(feature = "service")]
-mod harness;
+pub mod domain;
 #[cfg(feature = "service")]
-mod service;
-
+pub mod harness;
 #[cfg(feature = "service")]
-pub use {
-    cli::command,
-    domain::{activity, error, order},
-    harness::{advise, lab, report, server},
-    service::{app, config, gate, http, serve, store, strategy, tls},
-};
-
-/// Load generation, fault injection and checking for `flashlock compare` and `flashlock faults`.
+pub mod platform;
 #[cfg(feature = "service")]
-pub mod bench {
-    pub use crate::harness::bench::*;
-    pub use crate::harness::compare;
-}
+pub mod service;
 
 /// Compiles the examples in the READMEs.
 #[cfg(all(doctest, feature = "lock-redis"))]

@@ -23,5 +23,5 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
-    flashlock::command::main()
+    flashlock::cli::command::main()
 }

@@ -6,10 +6,18 @@ use std::path::Path;
 use crate::docs::{files, read};
 
 /// Each layer, and the layers that it may import.
-const LAYERS: [(&str, &[&str]); 5] = [
-    ("cli", &["harness", "service", "domain", "lock"]),
-    ("harness", &["service", "domain", "lock"]),
-    ("service", &["domain", "lock"]),
+const LAYERS: [(&str, &[&str]); 7] = [
+    (
+        "cli",
+        &["demo", "harness", "service", "domain", "platform", "lock"],
+    ),
+    (
+        "demo",
+        &["harness", "service", "domain", "platform", "lock"],
+    ),
+    ("harness", &["service", "domain", "platform", "lock"]),
+    ("service", &["domain", "platform", "lock"]),
+    ("platform", &[]),
     ("domain", &[]),
     ("lock", &[]),
 ];

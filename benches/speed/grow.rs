@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use flashlock::activity::Activity;
-use flashlock::store::Store;
+use flashlock::domain::activity::Activity;
+use flashlock::service::store::Store;
 use serde_json::{Value, json};
 use sqlx::Connection;
 

@@ -10,9 +10,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::lab::distance::Distance;
-use flashlock::lab::{Lab, Node};
-use flashlock::server::{mysql::MYSQL, redis::REDIS};
+use flashlock::harness::lab::distance::Distance;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::redis::REDIS;
 use tokio::process::{Child, Command};
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};

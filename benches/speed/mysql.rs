@@ -6,9 +6,10 @@
 
 use std::time::Instant;
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::{mariadb::MARIADB, mysql::MYSQL};
-use flashlock::store::Store;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::service::store::Store;
 use futures::future::try_join_all;
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Connection, Executor, MySqlConnection};

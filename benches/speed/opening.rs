@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::bench::stats::quantile;
-use flashlock::server::mysql::MYSQL;
+use flashlock::harness::bench::stats::quantile;
+use flashlock::harness::server::mysql::MYSQL;
 use rand::seq::SliceRandom;
 use serde_json::json;
 use tokio::sync::watch;
@@ -57,7 +57,7 @@ struct Series<'a> {
 
 pub async fn opening(options: &OpeningOptions, binary: &str, rounds: usize) -> Outcome<Vec<Row>> {
     // This raises the limit on open files, which the spike's connections would exceed.
-    flashlock::http::ConnectionLimit::of_process();
+    flashlock::service::http::ConnectionLimit::of_process();
 
     let pools = &options.connections;
     let names = [binary]

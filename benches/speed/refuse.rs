@@ -3,7 +3,7 @@
 
 use axum::Router;
 use axum::routing::post;
-use flashlock::error::Refusal;
+use flashlock::domain::error::Refusal;
 use serde_json::{Value, json};
 
 use super::{Outcome, Row, Testbed};
@@ -12,11 +12,11 @@ use super::{Outcome, Row, Testbed};
 pub async fn serve() -> Outcome<()> {
     #[derive(clap::Parser)]
     enum Command {
-        Serve(flashlock::config::Config),
+        Serve(flashlock::service::config::Config),
     }
-    let Command::Serve(config) = flashlock::config::parse();
+    let Command::Serve(config) = flashlock::service::config::parse();
     let refusal = async |_body: axum::body::Bytes| Refusal::Busy;
-    flashlock::serve::run(config, Router::new().route("/no-op", post(refusal))).await
+    flashlock::service::serve::run(config, Router::new().route("/no-op", post(refusal))).await
 }
 
 /// An activity that rejects purchases for one particular reason.

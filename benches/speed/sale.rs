@@ -4,9 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::lab::distance::Distance;
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::{flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS};
+use flashlock::harness::lab::distance::Distance;
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
 use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 
@@ -76,7 +78,9 @@ impl Sale {
         setup.terms["skus"] = (0..skus)
             .map(|n| json!({"sku": format!("tea{n}"), "stock": 100_000_000}))
             .collect();
-        let http = flashlock::tls::http_client().no_proxy().build()?;
+        let http = flashlock::platform::http::http_client()
+            .no_proxy()
+            .build()?;
         let activity = create_activity(&http, &service, setup.terms).await?;
         // Resuming loads the stock into Redis now, instead of within a second.
         let resume = format!("{}/v1/activities/{activity}/resume", service.url());

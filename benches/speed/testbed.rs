@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use flashlock::activity::Activity;
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::{flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS};
-use flashlock::store::Store;
+use flashlock::domain::activity::Activity;
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
+use flashlock::service::store::Store;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, Row};
 use tokio::process::Command;
@@ -58,7 +60,9 @@ impl Testbed {
             postgres,
             redis,
             service: lab.start(&FLASHLOCK, &env).await?.remove(0),
-            http: flashlock::tls::http_client().no_proxy().build()?,
+            http: flashlock::platform::http::http_client()
+                .no_proxy()
+                .build()?,
             rounds,
             orders,
         })

@@ -12,26 +12,23 @@ use clap_complete::Shell;
 use super::compare::Compare;
 use super::doctor::Doctor;
 use super::help;
+use super::report::{self, new_folder};
+use crate::cli::live_check;
+use crate::demo::Demo;
 use crate::harness::advise::{SaleRequirements, built_in_run};
-use crate::harness::audit;
-use crate::harness::bench;
 use crate::harness::bench::ordinary::{LibraryLock, Ordinary};
 use crate::harness::bench::run_directory::record_in;
-use crate::harness::demo::Demo;
-use crate::harness::incident;
-use crate::harness::lab;
-use crate::harness::live_check;
-use crate::harness::report;
+use crate::harness::document::{Presentation, progress};
+use crate::harness::report::{Limit, advice, compare};
 use crate::harness::run::load_run_or_report;
-use crate::harness::server::{self, named::ServerOptions};
-use crate::harness::verify;
+use crate::harness::server::named::ServerOptions;
 use crate::harness::verify::service_lock::AdapterLock;
+use crate::harness::{audit, bench, incident, lab, server, verify};
+use crate::platform::print_notice;
 use crate::service::config::{self, LogFormat, Options};
-use crate::service::legacy;
-use crate::service::logging;
 use crate::service::serve::{self, Role};
 use crate::service::store::Migrator;
-use crate::service::tls;
+use crate::service::{legacy, logging, tls};
 
 /// The exit status of a command that could not run. Status 1 is reserved for a failed check.
 const EXIT_ERROR: u8 = 2;
@@ -61,10 +58,10 @@ enum Command {
         #[command(flatten)]
         servers: ServerOptions,
         /// A new directory for the history and the report
-        #[arg(long, default_value_os_t = report::new_folder("audit"))]
+        #[arg(long, default_value_os_t = new_folder("audit"))]
         out: PathBuf,
         #[command(flatten)]
-        presentation: report::Presentation,
+        presentation: Presentation,
     },
     /// Check a lock for known mistakes with leases and ownership, and sell under it with faults
     ///
@@ -78,10 +75,10 @@ enum Command {
         #[command(flatten)]
         servers: ServerOptions,
         /// A new directory for the journals and the report
-        #[arg(long, default_value_os_t = report::new_folder("verify"))]
+        #[arg(long, default_value_os_t = new_folder("verify"))]
         out: PathBuf,
         #[command(flatten)]
-        presentation: report::Presentation,
+        presentation: Presentation,
     },
     /// Inject faults during a purchase and check for overselling
     #[command(after_help = help::FAULTS)]
@@ -91,7 +88,7 @@ enum Command {
         #[command(flatten)]
         servers: ServerOptions,
         /// A new directory for the journals and the report
-        #[arg(long, default_value_os_t = report::new_folder("faults"))]
+        #[arg(long, default_value_os_t = new_folder("faults"))]
         out: PathBuf,
         /// Run only the scenarios that could not be run in this earlier run of compare or faults,
         /// and complete its report
@@ -99,7 +96,7 @@ enum Command {
         #[arg(conflicts_with_all = ["out", "only", "strategies", "profile", "database"])]
         repeat: Option<PathBuf>,
         #[command(flatten)]
-        presentation: report::Presentation,
+        presentation: Presentation,
     },
     /// Race strategies and break locks in a browser
     ///
@@ -127,14 +124,15 @@ enum Command {
     ///
     /// Each incident takes less than a minute. Exits with status 5 if a failure did not reproduce,
     /// 3 if a result is inconclusive, and 1 if a fix failed.
+    #[command(mut_arg("verbose", |always_on| always_on.hide(true)))]
     Incident {
         #[command(flatten)]
         plan: incident::IncidentPlan,
         /// A new directory for the journals and the report
-        #[arg(long, default_value_os_t = report::new_folder("incident"))]
+        #[arg(long, default_value_os_t = new_folder("incident"))]
         out: PathBuf,
         #[command(flatten)]
-        options: report::Options,
+        presentation: Presentation,
     },
     /// Act as the adapter of flashlock's own locks for `flashlock verify`
     #[command(hide = true)]
@@ -164,9 +162,9 @@ enum Command {
         /// Exit with status 4 if this condition holds, such as 'redis-lua.selling_rate_per_s < 0.9
         /// * baseline'
         #[arg(long, value_name = "LIMIT")]
-        fail_if: Vec<report::Limit>,
+        fail_if: Vec<Limit>,
         #[command(flatten)]
-        presentation: report::Presentation,
+        presentation: Presentation,
     },
     /// Recommend a strategy for your requirements, from a stored run or the published rates
     Advise {
@@ -183,7 +181,7 @@ enum Command {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        presentation: report::Presentation,
+        presentation: Presentation,
     },
     /// Check a stored run's invariants and show the events that violate them
     ///
@@ -216,7 +214,7 @@ pub async fn main() -> ExitCode {
     match run(config::parse_from(&legacy::arguments())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            logging::print_notice(format_args!("flashlock: {error}"));
+            print_notice(format_args!("flashlock: {error}"));
             ExitCode::from(EXIT_ERROR)
         }
     }
@@ -238,10 +236,8 @@ impl Command {
 
     /// Applies the options that hold for the whole process.
     fn apply_settings(&self) -> Result<(), String> {
-        let (servers, options) = match self {
-            Self::Compare(compare) => {
-                (Some(&compare.programs), Some(&compare.presentation.options))
-            }
+        let (servers, presentation) = match self {
+            Self::Compare(compare) => (Some(&compare.programs), Some(&compare.presentation)),
             Self::Faults {
                 servers,
                 presentation,
@@ -256,13 +252,13 @@ impl Command {
                 servers,
                 presentation,
                 ..
-            } => (Some(servers), Some(&presentation.options)),
-            Self::Incident { options, .. } => (None, Some(options)),
+            } => (Some(servers), Some(presentation)),
+            Self::Incident { presentation, .. } => (None, Some(presentation)),
             Self::Lab { servers, .. } => (Some(servers), None),
             _ => (None, None),
         };
-        if let Some(options) = options {
-            bench::progress::set_language(options.lang);
+        if let Some(presentation) = presentation {
+            progress::set_language(presentation.lang);
         }
         servers.map_or(Ok(()), ServerOptions::apply)
     }
@@ -314,9 +310,13 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             .await?;
             report::present(&out, &presentation)?.exit();
         }
-        Command::Incident { plan, out, options } => {
+        Command::Incident {
+            plan,
+            out,
+            presentation,
+        } => {
             record_in(&out, incident::run(&plan, &out)).await?;
-            report::report(&out, &options)?.exit();
+            report::present(&out, &presentation)?.exit();
         }
         Command::Verify {
             plan,
@@ -351,7 +351,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             against,
             fail_if,
             presentation,
-        } => report::compare(&dir, against.as_deref(), &fail_if, &presentation.options)?.exit(),
+        } => compare(&dir, against.as_deref(), &fail_if, presentation.lang)?.exit(),
         Command::Advise {
             run,
             faults,
@@ -370,16 +370,15 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
                     );
                 }
             }
-            let requirements =
-                SaleRequirements::read(requirements.as_deref(), presentation.options.lang)?
-                    .or_else(|| run.as_ref().map(SaleRequirements::of))
-                    .unwrap_or_default();
+            let requirements = SaleRequirements::read(requirements.as_deref(), presentation.lang)?
+                .or_else(|| run.as_ref().map(SaleRequirements::of))
+                .unwrap_or_default();
             let mut run = run.map_or_else(|| built_in_run(&requirements), Ok)?;
             run.faults.extend(scenarios);
             if json {
-                println!("{:#}", report::advice::json(&run, &requirements));
+                println!("{:#}", advice::json(&run, &requirements));
             } else {
-                report::advice::print(&run, &requirements, &presentation);
+                advice::print(&run, &requirements, &presentation);
             }
         }
         Command::Check {

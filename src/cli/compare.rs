@@ -12,9 +12,10 @@ use crate::harness::advise::plan_own_sale;
 use crate::harness::bench::plan::CompareOptions;
 use crate::harness::bench::run_directory::{has_journals, record_in};
 use crate::harness::compare::compare_with;
+use crate::harness::document::Presentation;
 use crate::harness::report;
 use crate::harness::server::named::ServerOptions;
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 /// The status with which a shell reports a command that Ctrl-C ended.
 const EXIT_INTERRUPTED: i32 = 130;
@@ -34,7 +35,7 @@ pub(super) struct Compare {
     #[arg(long, requires = "target")]
     create_real_orders: bool,
     /// A new directory for the journals and the report
-    #[arg(long, default_value_os_t = report::new_folder("compare"))]
+    #[arg(long, default_value_os_t = super::report::new_folder("compare"))]
     out: PathBuf,
     /// Delete the journals once the reports are written, unless a check failed. `advise` still
     /// works on such a run, but `report` and `check` do not
@@ -43,7 +44,7 @@ pub(super) struct Compare {
     #[command(flatten)]
     pub(super) programs: ServerOptions,
     #[command(flatten)]
-    pub(super) presentation: report::Presentation,
+    pub(super) presentation: Presentation,
 }
 
 impl Compare {

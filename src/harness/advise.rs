@@ -40,10 +40,11 @@ pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
 pub use self::requirements::{Loss, Requirements};
 pub(crate) use self::requirements::{SaleRequirements, Transactions};
 use crate::domain::strategy::Server;
-use crate::harness::bench::plan::Product;
 use crate::harness::bench::queueing::ARRIVALS_S;
-use crate::harness::run::{Outcome, Row, Run, format_number, load_built_in};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Outcome, format_number};
+use crate::harness::run::{Row, Run, load_built_in};
+use crate::harness::server::Product;
 
 /// A run's configurations, ranked for a set of requirements.
 #[derive(Debug, Serialize)]
@@ -238,7 +239,7 @@ pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text
 impl Advice {
     /// Prints the advice to standard output, in English.
     pub fn print(&self) {
-        println!("{}", self.outcome.says());
+        println!("{}", self.outcome.summary());
         print_choices(text!("advice-ranked"), &self.ranked);
         print_choices(text!("advice-ruled-out"), &self.ruled_out);
 

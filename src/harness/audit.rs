@@ -63,9 +63,9 @@ use self::secrets::Secrets;
 use self::selection::Selection;
 use self::testbed::Testbed;
 use self::trial::{Experiment, Flow};
-use crate::harness::bench::machine;
-use crate::harness::run::Outcome;
-use crate::service::logging::print_notice;
+use crate::harness::document::Outcome;
+use crate::harness::machine;
+use crate::platform::print_notice;
 
 /// The error of a failed start, beside its logs. Another run may replace those.
 const ERROR_FILE: &str = "audit-error.log";

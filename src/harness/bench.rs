@@ -37,22 +37,19 @@ pub mod stats;
 
 pub(crate) mod installed;
 pub(crate) mod lifecycle;
-pub(crate) mod machine;
 mod metric;
 pub(crate) mod open_files;
-pub(crate) mod progress;
 pub(crate) mod queueing;
 pub(crate) mod record;
-mod released;
 pub(crate) mod remote;
 pub(crate) mod run_directory;
 pub(crate) mod spike;
 pub(crate) mod statements;
+pub(crate) mod stored;
 pub(crate) mod suspension;
 pub(crate) mod testbed;
 pub(crate) mod topology;
 
-pub use self::released::{figure, rest, seen, shop, stage};
 pub(crate) use self::run_directory::{
     DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, STAND_IN_FIELD,
 };

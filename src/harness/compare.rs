@@ -36,19 +36,19 @@ use crate::harness::bench::fault::catalogue::outage;
 use crate::harness::bench::fault::{self, FaultPlan};
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::open_files;
-use crate::harness::bench::plan::{CompareOptions, Database, Plan, Servers, Target};
-use crate::harness::bench::progress::{Progress, announce};
+use crate::harness::bench::plan::{CompareOptions, Plan, Servers, Target};
 use crate::harness::bench::remote::Remote;
 use crate::harness::bench::run_directory::{
     Environment, REQUIREMENTS_FILE, RUNNING_FIELD, planned_scenarios, record_in,
     record_interference, write_plan,
 };
-use crate::harness::lab::usage::{INTERFERENCE_PERCENT_MAX, Usage};
-use crate::harness::lab::{self, LabError};
-use crate::harness::text::text;
-
 pub use crate::harness::bench::run_directory::{begin, describe};
 pub use crate::harness::bench::testbed::replace_ip;
+use crate::harness::document::progress::{Progress, announce};
+use crate::harness::document::text::text;
+use crate::harness::lab::usage::{INTERFERENCE_PERCENT_MAX, Usage};
+use crate::harness::lab::{self, LabError};
+use crate::harness::server::Database;
 
 /// Runs the plan and writes one journal per trial to `out`, which must be empty or absent.
 ///

@@ -1,8 +1,20 @@
 //! The content of a report, independent of language and output format.
 
-use crate::harness::run::timeline::Timeline;
-use crate::harness::run::{Point, Value};
-use crate::harness::text::{Language, Text};
+pub(crate) mod citation;
+pub(crate) mod export;
+mod outcome;
+mod presentation;
+pub(crate) mod progress;
+pub mod text;
+pub(crate) mod timeline;
+mod value;
+
+pub use self::outcome::Outcome;
+pub use self::presentation::Presentation;
+use self::text::{Language, Text};
+use self::timeline::Timeline;
+pub use self::value::Value;
+pub(crate) use self::value::format_number;
 
 /// The placeholder for a value that was not measured or does not apply.
 pub(crate) const MISSING: &str = "–";
@@ -161,6 +173,13 @@ pub(crate) struct Series {
     pub points: Vec<Point>,
     /// The measurements, if the line is only fitted to them or connects a few of them.
     pub marks: Vec<Point>,
+}
+
+/// A point on a curve.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Point {
+    pub x: f64,
+    pub y: f64,
 }
 
 /// The results of a run as tests, for a CI server.

@@ -20,12 +20,12 @@ pub(crate) use self::result::{Conclusion, IncidentResult, Measurement, Results};
 use self::sale::IncidentSale;
 use crate::harness::bench::installed::Selection;
 use crate::harness::bench::open_files;
-use crate::harness::bench::progress::Progress;
 use crate::harness::bench::run_directory::{begin, describe};
 use crate::harness::bench::testbed::Servers;
 use crate::harness::bench::topology::{Server, Topology};
+use crate::harness::document::progress::Progress;
 use crate::harness::lab::{Lab, LabError};
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 /// Runs the plan in a new lab and writes its journals to `out`, which must be empty or absent.
 pub(crate) async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError> {

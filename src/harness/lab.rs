@@ -29,11 +29,6 @@ mod shell;
 pub(crate) mod usage;
 pub(crate) mod version;
 
-/// The earlier name of [`proxy`].
-pub mod tap {
-    pub use super::proxy::{NOTHING, Point, Proxy as Tap};
-}
-
 use std::collections::HashMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};

@@ -6,124 +6,44 @@
 //! | Modules | Job |
 //! |---|---|
 //! | `section`, `incident`, `advice` | Lay out a run, a run of incidents, and advice. `audit` and `verify` each have their own `report` module |
-//! | `export` | One module per format: terminal, HTML, Markdown, SVG, JSON, CSV and JUnit |
+//! | `export` | Write the data files, as JSON and CSV |
 //! | `comparable`, `baseline`, `limit`, `check` | `--against`, `--fail-if`, and the `check` command |
 
 pub(crate) mod advice;
 mod baseline;
-mod check;
+pub(crate) mod check;
 mod comparable;
 pub(crate) mod excerpt;
 mod export;
-mod incident;
+pub(crate) mod incident;
 mod limit;
 mod section;
-mod stored;
 #[cfg(test)]
 mod tests;
 
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::io;
+use std::path::Path;
 
-pub use self::check::check;
-use self::export::{csv, html, json, junit, markdown, svg, terminal};
+use self::export::{csv, json};
 use self::limit::Findings;
 pub use self::limit::Limit;
-use self::stored::StoredRun;
-use crate::harness::audit;
-use crate::harness::bench::progress::announce;
 use crate::harness::bench::run_directory::{delete_journals, has_journals};
-use crate::harness::document::{CHARTS_DIRECTORY, Document};
-pub use crate::harness::run::{Outcome, Row, Run, Value, load};
-use crate::harness::run::{file_error, load_run_or_report, load_without_slices};
-pub use crate::harness::text::Language;
-use crate::harness::text::text;
-use crate::harness::verify;
+use crate::harness::document::export::terminal;
+use crate::harness::document::progress::announce;
+use crate::harness::document::text::{Language, text};
+use crate::harness::document::{Outcome, Presentation};
+use crate::harness::run::{Run, load, load_run_or_report, load_without_slices};
+use crate::platform::files::{write, write_json};
 
-/// The presentation options of a report.
-#[derive(Debug, Clone, Default, clap::Args)]
-pub struct Options {
-    /// Language of the report and of the progress lines: English or Chinese
-    #[arg(long, value_enum, default_value_t)]
-    pub lang: Language,
-}
-
-/// The report's command-line options. [`Options`] is public API and cannot gain fields.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Presentation {
-    #[command(flatten)]
-    pub options: Options,
-    /// Print the whole report instead of one screen
-    #[arg(long)]
-    pub verbose: bool,
-}
-
-/// Prints a summary of the run in `dir`, and writes `report.html`, `report.md`, `report.json`,
-/// `report.csv`, `faults.json` and `charts/` there, replacing earlier versions.
-pub fn report(dir: &Path, options: &Options) -> io::Result<Outcome> {
-    present(
-        dir,
-        &Presentation {
-            options: options.clone(),
-            verbose: false,
-        },
-    )
-}
-
-/// Reports like [`report`], optionally with the full tables.
-pub(crate) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
-    let language = presentation.options.lang;
-    let mut is_detailed = presentation.verbose;
-    let mut evidence = Vec::new();
-
-    // The files come first, so that they exist even if standard output is closed early.
-    let (document, outcome) = match StoredRun::load(dir)? {
-        StoredRun::Verify(results) => {
-            write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
-            let suite = verify::report::test_suite(&results);
-            write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
-            evidence = verify::report::evidence(&results);
-            (verify::report::document(&results), results.outcome)
-        }
-        StoredRun::Audit(results) => {
-            write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
-            let suite = audit::report::test_suite(&results, dir);
-            write(dir, "junit.xml", junit::render(&suite, language).as_bytes())?;
-            for (name, trial) in results.replay_files() {
-                write(dir, name, &serde_json::to_vec_pretty(trial)?)?;
-            }
-            (audit::report::document(&results, dir), results.outcome)
-        }
-        StoredRun::Incident(results) => {
-            write(dir, "report.json", &serde_json::to_vec_pretty(&results)?)?;
-            is_detailed = true;
-            (incident::document(&results, dir), results.outcome)
-        }
-        StoredRun::Journals => {
-            refuse_to_erase_results(dir)?;
-            let run = load(dir)?;
-            write_data(dir, &run)?;
-            (section::document(&run, dir), run.outcome)
-        }
-    };
-    write_pages(dir, &document, language)?;
-
-    if is_detailed {
-        print!("{}", terminal::details(&document, language));
-    } else {
-        for section in &evidence {
-            println!("{}", terminal::section(section, language));
-        }
-    }
-    let brief = document.brief.as_ref().filter(|_| !is_detailed);
-    let summary = brief.unwrap_or(&document.summary);
-    print!("{}", terminal::summary(summary, language));
-    if summary.next.is_none() {
-        println!();
-    }
-    let path = dir.join("report.html").display().to_string();
-    println!("{}", text!("summary-path", path = path).render(language));
-    Ok(outcome)
+/// Writes the reports of the comparison or fault run in `dir`, replacing earlier ones, and prints its summary.
+pub fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
+    refuse_to_erase_results(dir)?;
+    let run = load(dir)?;
+    write_json(dir, "report.json", &json::report(&run))?;
+    write_json(dir, "faults.json", &json::faults(&run))?;
+    write(dir, "report.csv", csv::render(&run)?)?;
+    presentation.present(dir, &section::document(&run, dir), &[])?;
+    Ok(run.outcome)
 }
 
 /// Deletes the journals of the run in `dir`, unless they are needed to explain its `outcome`.
@@ -149,44 +69,6 @@ fn refuse_to_erase_results(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn write(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    let path = dir.join(name);
-    fs::write(&path, content).map_err(|error| file_error(&path, error))
-}
-
-fn write_data(dir: &Path, run: &Run) -> io::Result<()> {
-    write(
-        dir,
-        "report.json",
-        &serde_json::to_vec_pretty(&json::report(run))?,
-    )?;
-    write(
-        dir,
-        "faults.json",
-        &serde_json::to_vec_pretty(&json::faults(run))?,
-    )?;
-    write(dir, "report.csv", &csv::render(run)?)
-}
-
-fn write_pages(dir: &Path, document: &Document, language: Language) -> io::Result<()> {
-    write(
-        dir,
-        "report.md",
-        markdown::render(document, language).as_bytes(),
-    )?;
-    write(
-        dir,
-        "report.html",
-        html::render(document, language).as_bytes(),
-    )?;
-
-    fs::create_dir_all(dir.join(CHARTS_DIRECTORY))?;
-    for chart in document.charts() {
-        write(dir, &chart.path(), svg::file(chart, language).as_bytes())?;
-    }
-    Ok(())
-}
-
 /// Prints how the run in `dir` compares with the one in `baseline`, and which `limits` it breaches.
 ///
 /// Returns the run's outcome, or [`Outcome::BeyondLimit`] if a breach is its only problem, or else
@@ -196,7 +78,7 @@ pub fn compare(
     dir: &Path,
     baseline: Option<&Path>,
     limits: &[Limit],
-    options: &Options,
+    language: Language,
 ) -> io::Result<Outcome> {
     let baseline_dir = baseline;
     let mut run = load(dir)?;
@@ -209,10 +91,10 @@ pub fn compare(
         if run.has_slices() != baseline.has_slices() {
             run = load_without_slices(dir)?;
             *baseline = load_without_slices(baseline_dir)?;
-            println!("{}\n", text!("baseline-no-slices").render(options.lang));
+            println!("{}\n", text!("baseline-no-slices").render(language));
         }
         let section = baseline::section(&run, baseline);
-        println!("{}", terminal::section(&section, options.lang));
+        println!("{}", terminal::section(&section, language));
     }
 
     let mut is_breached = false;
@@ -233,11 +115,4 @@ pub fn compare(
         Outcome::Held if has_gaps => Outcome::Unknown,
         other => other,
     })
-}
-
-/// Returns the default output directory of `command`. The name includes the current time (UTC),
-/// because runs cannot share a directory. The directory is not created.
-pub fn new_folder(command: &str) -> PathBuf {
-    let now = jiff::Timestamp::now();
-    PathBuf::from(format!("run/{}-{command}", now.strftime("%Y%m%d-%H%M%S")))
 }

@@ -7,7 +7,7 @@
 //!
 //! | Modules | Job |
 //! |---|---|
-//! | `files`, `published` | Read a run directory, or restore a run from its `report.json` alone |
+//! | `published` | Restores a run from its `report.json` alone |
 //! | `row`, `metrics`, `value` | Aggregate trials into rows, whose metrics have confidence intervals |
 //! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
 //! | `rates`, `spike`, `locks` | Give the rates that every answer rests on, and list the real sales and the libraries |
@@ -18,7 +18,6 @@ mod condition;
 mod coverage;
 mod design;
 mod fault;
-mod files;
 mod label;
 mod locks;
 mod metrics;
@@ -45,31 +44,30 @@ use serde_json::Value as Json;
 pub(crate) use self::condition::Condition;
 pub(crate) use self::design::Design;
 pub(crate) use self::fault::{Expectation, FaultVerdict};
-pub(crate) use self::files::{StoredJournal, file_error, read_json};
 pub(crate) use self::metrics::{ACCEPTANCE, THROUGHPUT};
 pub(crate) use self::model::Model;
-pub use self::outcome::Outcome;
+pub(crate) use self::outcome::outcome_of;
 #[cfg(test)]
 pub(crate) use self::published::load_extract;
 pub(crate) use self::published::{load_built_in, load_run_or_report};
 pub(crate) use self::rates::{Rate, Rates};
+pub(crate) use self::row::NO_OVERSELLING;
 pub use self::row::Row;
-pub(crate) use self::row::{NO_OVERSELLING, Point};
 pub(crate) use self::significance::{Incomparable, Standing};
 pub(crate) use self::stall::Stall;
-pub use self::value::Value;
-pub(crate) use self::value::{Difference, format_number};
+pub(crate) use self::value::Difference;
 use crate::domain::activity::{Booking, Guard};
 pub(crate) use crate::harness::bench::DURABILITY_FIELD;
 use crate::harness::bench::STAND_IN_FIELD;
 use crate::harness::bench::check::Verdict;
 pub(crate) use crate::harness::bench::metrics::TYPICAL_LOAD_PERCENT;
 use crate::harness::bench::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
-use crate::harness::bench::plan::{
-    Database, Listing, Product, Purpose, Subject, Variant, Workload,
-};
+use crate::harness::bench::plan::{Listing, Purpose, Subject, Variant, Workload};
 use crate::harness::bench::run_directory::{FAILED_SECTION, LibraryFacts};
-use crate::harness::server::{Durability, Facts};
+use crate::harness::document::{Outcome, Value};
+use crate::harness::server::{Database, Durability, Product};
+use crate::platform::facts::Facts;
+use crate::platform::files::read_json;
 
 /// Above this share of the cores, work waits for a processor. The kernel uses much of the rest.
 const BUSY_SHARE_MIN: f64 = 0.7;
@@ -121,14 +119,14 @@ pub(crate) fn load_without_slices(dir: &Path) -> io::Result<Run> {
 }
 
 fn from_rows(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
-    let plan = files::read_json(&dir.join("plan.json"))?;
-    let environment = files::read_json(&dir.join("environment.json"))?;
+    let plan = read_json(&dir.join("plan.json"))?;
+    let environment = read_json(&dir.join("environment.json"))?;
     Ok(assemble(plan, environment, rows))
 }
 
 fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) -> Run {
     let mut run = Run {
-        outcome: Outcome::of(&rows),
+        outcome: outcome_of(&rows),
         plan,
         environment,
         results: Vec::new(),

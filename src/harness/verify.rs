@@ -53,11 +53,10 @@ use self::lane::{LANES, Lane, Log};
 pub(crate) use self::plan::VerifyPlan;
 use self::record::{Group, Record};
 use crate::harness::adapter::Launch;
-use crate::harness::bench::plan::Product;
 use crate::harness::bench::run_directory::{begin, describe};
 use crate::harness::lab::Lab;
-use crate::harness::server::mysql;
-use crate::service::logging::print_notice;
+use crate::harness::server::{Product, mysql};
+use crate::platform::print_notice;
 
 /// Runs `plan` and stores the observations in `out`, which must be empty or absent.
 ///

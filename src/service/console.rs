@@ -12,11 +12,6 @@ use axum::routing::{MethodRouter, get};
 
 pub(crate) use self::text::Messages;
 
-/// The colour themes and the classes of charts. Reports use them too.
-pub(crate) const CHART_STYLE: &str = include_str!("console/assets/chart.css");
-/// The typography and tables. Reports use them too.
-pub(crate) const BASE_STYLE: &str = include_str!("console/assets/base.css");
-
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
     frame-ancestors 'none'";

@@ -1,7 +1,6 @@
 //! Logging to stderr. A log that cannot be written never stops the process.
 
-use std::fmt::Display;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
@@ -62,9 +61,4 @@ pub(crate) fn start(
         }
         tracing::error!("{panic}");
     }));
-}
-
-/// Writes a plain line to stderr. Unlike `eprintln!`, it does not panic if that fails.
-pub(crate) fn print_notice(line: impl Display) {
-    let _nowhere_to_report = writeln!(io::stderr(), "{line}");
 }

@@ -2,8 +2,8 @@
 
 use std::process::Stdio;
 
-use flashlock::lab::Lab;
-use flashlock::server::postgres::POSTGRES;
+use flashlock::harness::lab::Lab;
+use flashlock::harness::server::postgres::POSTGRES;
 
 use super::{PYTHON_SHOP, Variant, audit, command, wait_until};
 use crate::docs::read;

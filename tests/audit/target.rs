@@ -4,9 +4,9 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::postgres::POSTGRES;
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
 
 use super::{FLASHLOCK, PYTHON_SHOP, Variant, audit};
 

@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
-use flashlock::bench::journal::{Answer, Call, Cell, Journal, Phase, What};
-use flashlock::bench::plan::{Database, Trial};
-use flashlock::report::{Options, Outcome, report};
+use flashlock::harness::bench::journal::{Answer, Call, Cell, Journal, Phase, What};
+use flashlock::harness::bench::plan::Trial;
+use flashlock::harness::document::{Outcome, Presentation};
+use flashlock::harness::report::present;
+use flashlock::harness::server::Database;
 use serde_json::Value;
 
 /// Returns the history of a sale of two units in which each user in `sold` has a confirmed order.
@@ -102,7 +104,7 @@ fn report_on(write: impl Fn(&Path)) -> Reported {
     std::fs::write(dir.path().join("plan.json"), "{}").unwrap();
     std::fs::write(dir.path().join("environment.json"), "{}").unwrap();
     write(dir.path());
-    let outcome = report(dir.path(), &Options::default()).unwrap();
+    let outcome = present(dir.path(), &Presentation::default()).unwrap();
     let json = |name: &str| {
         serde_json::from_slice(&std::fs::read(dir.path().join(name)).unwrap()).unwrap()
     };

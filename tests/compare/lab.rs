@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use flashlock::lab::{self, Lab, LabError};
-use flashlock::server::{self, ServerKind};
+use flashlock::harness::lab::{self, Lab, LabError};
+use flashlock::harness::server::{self, ServerKind};
 use futures::future::join_all;
 use tokio::time::sleep;
 

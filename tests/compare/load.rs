@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use flashlock::bench::buyers::Buyers;
-use flashlock::bench::journal::Journal;
-use flashlock::bench::plan::Trial;
-use flashlock::bench::seen::Seen;
-use flashlock::bench::shop::{Sale, Shop};
-use flashlock::lab::{self, Lab};
-use flashlock::server::postgres::POSTGRES;
+use flashlock::harness::bench::buyers::Buyers;
+use flashlock::harness::bench::history::History;
+use flashlock::harness::bench::journal::Journal;
+use flashlock::harness::bench::plan::Trial;
+use flashlock::harness::bench::services::{Sale, Services};
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::postgres::POSTGRES;
 use futures::join;
 use tokio::time::sleep;
 
@@ -20,7 +20,7 @@ use super::binary;
 async fn open_loop_latency_reveals_a_stall() {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.unwrap();
-    let shop = Shop::start(lab, 1, &[lab::option(&postgres), binary()])
+    let shop = Services::start(lab, 1, &[lab::option(&postgres), binary()])
         .await
         .unwrap();
     let stall = async || {
@@ -55,7 +55,7 @@ async fn open_loop_latency_reveals_a_stall() {
                 .write(&out.path().join("sale.jsonl"), &trial)
                 .unwrap();
         }
-        Seen::new(&trial, &events)
+        History::new(&trial, &events)
             .waits()
             .iter()
             .filter(|wait_ms| **wait_ms > 500.0)
@@ -68,7 +68,7 @@ async fn open_loop_latency_reveals_a_stall() {
     for file in ["plan.json", "environment.json"] {
         std::fs::write(out.path().join(file), "{}").unwrap();
     }
-    let run = flashlock::report::load(out.path()).unwrap();
+    let run = flashlock::harness::run::load(out.path()).unwrap();
     let p90_ms = run
         .results
         .iter()

@@ -1,12 +1,12 @@
 //! Compares each check with a brute-force implementation of its invariant, on random histories.
 
-use flashlock::bench::check::{CHECKS, Verdict};
-use flashlock::bench::journal::Answer::{
+use flashlock::harness::bench::check::{CHECKS, Verdict};
+use flashlock::harness::bench::history::History;
+use flashlock::harness::bench::journal::Answer::{
     AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
-use flashlock::bench::journal::{Call, Change, Event, LockStep, Step, StockWrite, What};
-use flashlock::bench::plan::Trial;
-use flashlock::bench::seen::Seen;
+use flashlock::harness::bench::journal::{Call, Change, Event, LockStep, Step, StockWrite, What};
+use flashlock::harness::bench::plan::Trial;
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -403,7 +403,7 @@ proptest! {
     #[test]
     fn checks_agree_with_the_oracle(events in journal()) {
         let trial = Trial::default();
-        let history = Seen::new(&trial, &events);
+        let history = History::new(&trial, &events);
         for check in CHECKS {
             let finding = check.judge(&history);
             let found = match finding.verdict {

@@ -3,14 +3,16 @@
 mod designs;
 mod holds;
 
-use flashlock::bench::check::{CHECKS, Verdict};
-use flashlock::bench::explain::explain;
-use flashlock::bench::journal::Answer::{
+use flashlock::harness::bench::check::{CHECKS, Verdict};
+use flashlock::harness::bench::explain::explain;
+use flashlock::harness::bench::history::History;
+use flashlock::harness::bench::journal::Answer::{
     AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
-use flashlock::bench::journal::{Answer, Call, Change, Event, LockStep, Step, StockWrite, What};
-use flashlock::bench::plan::Trial;
-use flashlock::bench::seen::Seen;
+use flashlock::harness::bench::journal::{
+    Answer, Call, Change, Event, LockStep, Step, StockWrite, What,
+};
+use flashlock::harness::bench::plan::Trial;
 
 fn call(at: u64, user: &str, key: u8, answer: Answer, order: Option<&str>) -> Event {
     let order = order.map(|id| format!("activity.{id}"));
@@ -145,7 +147,7 @@ fn failed_checks(events: &[Event]) -> String {
 }
 
 fn failed_checks_of(trial: &Trial, events: &[Event]) -> String {
-    let history = Seen::new(trial, events);
+    let history = History::new(trial, events);
     let failed_checks = CHECKS
         .iter()
         .filter_map(|check| match check.judge(&history).verdict {
@@ -367,7 +369,7 @@ fn a_lost_update_is_explained() {
     events.extend(more);
 
     let trial = Trial::default();
-    let history = Seen::new(&trial, &events);
+    let history = History::new(&trial, &events);
     let finding = CHECKS[0].judge(&history);
     assert!(
         finding

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::lab::{Lab, Node};
+use flashlock::harness::lab::{Lab, Node};
 use flashlock::lock::database::Database;
 use flashlock::lock::{AcquireError, LockClient, LockGuard, LockName, LockOptions};
 use futures::future::select;

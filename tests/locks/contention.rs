@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flashlock::lab::process::Process;
+use flashlock::harness::lab::process::Process;
 use flashlock::lock::{LockName, LockOptions};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, sleep, timeout};

@@ -1,7 +1,7 @@
 //! Seeded ids, made of what SQL, templates and lock servers treat specially, pass every write path unchanged.
 
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::CLUSTER;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::CLUSTER;
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

@@ -6,14 +6,14 @@ mod proxy;
 use std::sync::Arc;
 
 use clap::Parser;
-use flashlock::activity::{Activity, ActivityState, Guard};
-use flashlock::config::{Config, Servers};
-use flashlock::error::Refusal;
-use flashlock::order::{
+use flashlock::domain::activity::{Activity, ActivityState, Guard};
+use flashlock::domain::error::Refusal;
+use flashlock::domain::order::{
     Change, CloseReason, Correction, CorrectionKind, Line, NewOrder, Order, OrderId, Payment,
     RefundedUnits,
 };
-use flashlock::store::Store;
+use flashlock::service::config::{Config, Servers};
+use flashlock::service::store::Store;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};

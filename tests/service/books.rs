@@ -2,12 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
+use flashlock::harness::server::zookeeper::ZOOKEEPER;
 use futures::future::join_all;
 use serde_json::json;
 
 use super::shop::{DATABASES, Shop, eventually, everywhere, final_answer};
-use flashlock::lab::{self, Lab};
-use flashlock::server::{redis::REDIS, zookeeper::ZOOKEEPER};
 
 /// Two processes find the same difference, and it is corrected and recorded once.
 #[tokio::test(flavor = "multi_thread")]
@@ -172,7 +173,7 @@ async fn a_large_sale_is_audited_and_an_order_without_a_deduction_is_found_by_th
 mod alone {
     use std::time::Duration;
 
-    use flashlock::server::mysql::MYSQL;
+    use flashlock::harness::server::mysql::MYSQL;
     use tokio::time::{sleep, timeout};
 
     use super::*;
@@ -197,7 +198,7 @@ mod alone {
             "{}/v1/activities/{activity}/reconciliation",
             shop.services[1].url()
         );
-        let client = flashlock::tls::http_client().build().unwrap();
+        let client = flashlock::platform::http::http_client().build().unwrap();
         let report: serde_json::Value = client.get(url).send().await.unwrap().json().await.unwrap();
         assert_eq!(report["stock"][0]["held"], 1_000_000, "{report}");
 

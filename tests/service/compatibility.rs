@@ -13,8 +13,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -11,9 +11,9 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use flashlock::http::{self, ConnectionLimit};
-use flashlock::lab::Lab;
-use flashlock::server::postgres::POSTGRES;
+use flashlock::harness::lab::Lab;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::service::http::{self, ConnectionLimit};
 use futures::future::join_all;
 use reqwest::{Method, StatusCode};
 use rustix::process::{Pid, Signal, kill_process};
@@ -130,7 +130,9 @@ impl Service {
         token: &str,
         body: Value,
     ) -> (StatusCode, Value) {
-        let http = flashlock::tls::http_client().build().expect("a client");
+        let http = flashlock::platform::http::http_client()
+            .build()
+            .expect("a client");
         let request = http
             .request(method, format!("http://{}{path}", self.address))
             .bearer_auth(token);

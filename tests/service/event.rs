@@ -8,6 +8,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
 use futures::{StreamExt, stream};
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::{Value, json};
@@ -15,8 +17,6 @@ use sha2::Sha256;
 use sqlx::Row;
 
 use super::shop::{DATABASES, Shop, eventually, text};
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::REDIS;
 
 const KEY: &[u8] = b"a key of 24 bytes or more";
 /// In place of a status: the receiver takes the event, and never answers.

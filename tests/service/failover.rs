@@ -1,8 +1,8 @@
 //! A Redis failover behind one address, as with a load balancer or a DNS name. Existing connections
 //! stay open, but lead to a replica.
 
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
 use serde_json::json;
 
 use super::link::Link;

@@ -4,20 +4,20 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use flashlock::strategy::{Renewal, StrategyKind};
+use flashlock::harness::bench::journal::{Event, Step, What};
+use flashlock::harness::lab::proxy::{Point, Proxy};
+use flashlock::harness::lab::{self, Lab, Node, Variable};
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::{REDIS, REPLICATED, SENTINEL};
+use flashlock::harness::server::zookeeper::ZOOKEEPER;
+use flashlock::service::gate::share;
+use flashlock::service::strategy::{Renewal, StrategyKind};
 use futures::future::{join_all, try_join_all};
 use serde_json::json;
 
 use super::link::{Break, Link};
 use super::shop::{Shop, eventually, final_answer, strategies};
-use flashlock::bench::journal::{Event, Step, What};
-use flashlock::gate::share;
-use flashlock::lab::tap::{Point, Tap};
-use flashlock::lab::{self, Lab, Node, Variable};
-use flashlock::server::mariadb::MARIADB;
-use flashlock::server::postgres::POSTGRES;
-use flashlock::server::redis::{REDIS, REPLICATED, SENTINEL};
-use flashlock::server::zookeeper::ZOOKEEPER;
 
 /// Orders are being written; and after that, the end of their transaction.
 pub const INSERT: &[&str] = &["/* insert_orders */"];
@@ -25,11 +25,11 @@ const COMMIT: &[&str] = &["/* insert_orders */", "COMMIT"];
 
 /// One more service of a shop, whose only way to the database leads through a tap. It leaves
 /// the jobs to others.
-pub async fn start_victim(shop: &mut Shop) -> (usize, Tap) {
+pub async fn start_victim(shop: &mut Shop) -> (usize, Proxy) {
     start_tapped(shop, "--allow-control --without-jobs --lock-journal locks").await
 }
 
-pub async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Tap) {
+pub async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Proxy) {
     let lab = Lab::of_process();
     let url = shop.database_url();
     let (kind, query) = if url.starts_with("postgres") {
@@ -39,7 +39,7 @@ pub async fn start_tapped(shop: &mut Shop, options: &str) -> (usize, Tap) {
     };
     let server = lab.shared(kind).await.expect("a database")[0].ip;
     let at = lab.address().expect("an address");
-    let tap = Tap::start(at, server, kind.port).await.expect("a tap");
+    let tap = Proxy::start(at, server, kind.port).await.expect("a tap");
     let url = url.replace(&server.to_string(), &at.to_string()) + query;
     let options = ("OPTIONS", options.to_string());
     shop.start_service(&[(POSTGRES.option, url), options]).await;

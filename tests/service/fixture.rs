@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use flashlock::lab::Variable;
+use flashlock::harness::lab::Variable;
 use serde::de::DeserializeOwned;
 use sqlx::{AnyConnection, AssertSqlSafe, Connection};
 

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use flashlock::bench::plan::Variant;
-use flashlock::lab::{Lab, process::Process};
-use flashlock::server::{
-    ServerKind, mariadb::MARIADB, mysql::MYSQL, postgres::POSTGRES, redis::REDIS,
-};
+use flashlock::harness::bench::plan::Variant;
+use flashlock::harness::lab::Lab;
+use flashlock::harness::lab::process::Process;
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use serde_json::json;
 use sqlx::Connection;

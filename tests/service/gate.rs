@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use reqwest::Method;
@@ -10,8 +12,6 @@ use serde_json::{Value, json};
 use sqlx::AssertSqlSafe;
 
 use super::shop::{Shop, eventually, text};
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::REDIS;
 
 const GATES: [&str; 2] = ["redis-lua", "redis-watch"];
 

@@ -2,9 +2,9 @@
 
 use std::process::{Output, Stdio};
 
-use flashlock::lab::{self, Lab};
-use flashlock::order::OrderId;
-use flashlock::server::redis::REDIS;
+use flashlock::domain::order::OrderId;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Row};
 use tokio::io::{AsyncBufReadExt, BufReader};

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use flashlock::lab::{Lab, Node};
-use flashlock::order::{Line, NewOrder, OrderId};
-use flashlock::server::postgres::POSTGRES;
-use flashlock::store::Store;
+use flashlock::domain::order::{Line, NewOrder, OrderId};
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::service::store::Store;
 use serde_json::json;
 use uuid::Uuid;
 

@@ -1,8 +1,8 @@
 //! What a comparison says about the safety of an ordinary transaction is true.
 
-use flashlock::bench::plan::Variant;
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::bench::plan::Variant;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use serde_json::json;
 

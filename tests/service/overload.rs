@@ -162,9 +162,9 @@ async fn a_full_gate_without_stock_reports_sold_out() {
 mod alone {
     use std::time::Duration;
 
-    use flashlock::lab::Lab;
-    use flashlock::lab::distance::Distance;
-    use flashlock::server::redis::REDIS;
+    use flashlock::harness::lab::Lab;
+    use flashlock::harness::lab::distance::Distance;
+    use flashlock::harness::server::redis::REDIS;
     use tokio::time::sleep;
 
     use super::*;

@@ -3,9 +3,9 @@
 mod busy;
 mod cancellation;
 
-use flashlock::gate::shard;
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::redis::REDIS;
+use flashlock::service::gate::shard;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use jiff::{SignedDuration, Timestamp};

@@ -9,7 +9,9 @@ mod plans;
 mod script;
 mod timeouts;
 
-use flashlock::server::{ServerKind, mariadb::MARIADB, postgres::POSTGRES};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
 
 use self::explorer::{EXTRA_COLUMNS, Explorer, Outcome, STORED_TOKEN};
 use self::guide::{Guide, send};

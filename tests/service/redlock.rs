@@ -5,8 +5,8 @@ mod alone {
     use std::cell::Cell;
     use std::time::Duration;
 
-    use flashlock::lab::{self, Lab, Node};
-    use flashlock::server::redis::REDLOCK;
+    use flashlock::harness::lab::{self, Lab, Node};
+    use flashlock::harness::server::redis::REDLOCK;
     use futures::future::join_all;
     use serde_json::json;
     use tokio::time::{sleep, timeout};

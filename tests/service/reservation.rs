@@ -1,8 +1,8 @@
 //! Reservations in Redis end with their purchases, and return only units that exist.
 
-use flashlock::gate::shard;
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::redis::REDIS;
+use flashlock::service::gate::shard;
 use serde_json::json;
 
 use super::operations::refund;

@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use flashlock::lab::{self, Lab, Node, Variable};
-use flashlock::server::redis::{REDIS, REDLOCK};
-use flashlock::server::{
-    etcd::ETCD, flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER,
-};
-use flashlock::strategy::{Family, Feature, StrategyKind};
+use flashlock::harness::lab::{self, Lab, Node, Variable};
+use flashlock::harness::server::etcd::ETCD;
+use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::{REDIS, REDLOCK};
+use flashlock::harness::server::zookeeper::ZOOKEEPER;
+use flashlock::service::strategy::{Family, Feature, StrategyKind};
 use futures::future::join_all;
 use reqwest::{Client, Method, header::HeaderMap};
 use serde_json::{Value, json};
@@ -152,7 +154,7 @@ impl Shop {
             pool: AnyPool::connect_lazy(&url).expect("a URL"),
             env,
             // The service closes idle connections, which would race with their reuse.
-            http: flashlock::tls::http_client()
+            http: flashlock::platform::http::http_client()
                 .pool_idle_timeout(Duration::from_secs(5))
                 .build()
                 .expect("a client"),

@@ -3,13 +3,13 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use flashlock::lab::{Lab, Node, Variable};
+use flashlock::harness::lab::{Lab, Node, Variable};
+use flashlock::harness::server::etcd::ETCD;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDLOCK;
 use flashlock::lock::LockClient;
 use flashlock::lock::database::Database;
-use flashlock::server::etcd::ETCD;
-use flashlock::server::mariadb::MARIADB;
-use flashlock::server::postgres::POSTGRES;
-use flashlock::server::redis::REDLOCK;
 use futures::future::join_all;
 use serde_json::json;
 use sqlx::any::AnyPoolOptions;

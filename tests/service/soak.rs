@@ -7,6 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::{CLUSTER, REDIS};
+use flashlock::harness::server::zookeeper::ZOOKEEPER;
 use futures::future::{join_all, try_join_all};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -17,9 +22,6 @@ use super::change::patch;
 use super::link::{Break, Link};
 use super::operations::{balance, refund, units};
 use super::shop::{Answer, Shop, designs, eventually};
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::{CLUSTER, REDIS};
-use flashlock::server::{ServerKind, postgres::POSTGRES, zookeeper::ZOOKEEPER};
 
 const BUYERS: usize = 24;
 const STOCK: i64 = 6;

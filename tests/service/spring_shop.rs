@@ -7,10 +7,13 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Stdio};
 
-use flashlock::lab::{Lab, process::Process};
-use flashlock::server::{
-    ServerKind, mariadb::MARIADB, mysql::MYSQL, postgres::POSTGRES, redis::REDIS,
-};
+use flashlock::harness::lab::Lab;
+use flashlock::harness::lab::process::Process;
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -126,7 +129,7 @@ impl SpringShop {
             .stdout(Stdio::null());
         let shop = Self {
             address,
-            http: flashlock::tls::http_client()
+            http: flashlock::platform::http::http_client()
                 .timeout(WAIT_MAX)
                 .build()
                 .unwrap(),

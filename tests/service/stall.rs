@@ -1,8 +1,8 @@
 //! Background work makes progress, or raises an alarm.
 
 use axum::http::{StatusCode, Uri};
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
 use futures::{StreamExt, stream};
 use serde_json::json;
 

@@ -3,8 +3,10 @@
 mod certificates;
 mod verify_ca;
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::{mariadb::MARIADB, postgres::POSTGRES, redis::REDIS};
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
@@ -15,7 +17,7 @@ pub use self::certificates::write_certificates;
 use super::edge::{Service, refusal};
 use super::shop::eventually;
 
-pub async fn start(kind: &'static flashlock::server::ServerKind) -> Node {
+pub async fn start(kind: &'static flashlock::harness::server::ServerKind) -> Node {
     let node = Lab::of_process()
         .start(kind, &[])
         .await

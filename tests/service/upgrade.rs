@@ -8,8 +8,8 @@ mod runs;
 
 use std::collections::BTreeMap;
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use redis::AsyncTypedCommands;
 use redis::aio::MultiplexedConnection;

@@ -4,9 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::lab::distance::Distance;
-use flashlock::lab::{Lab, Node, Variable};
-use flashlock::server::{ServerKind, flashlock::FLASHLOCK, redis::REDIS};
+use flashlock::harness::lab::distance::Distance;
+use flashlock::harness::lab::{Lab, Node, Variable};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock::harness::server::redis::REDIS;
 use futures::future::try_join_all;
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::Value;
@@ -57,7 +59,9 @@ impl Deployment {
             services,
             database,
             redis,
-            http: flashlock::tls::http_client().no_proxy().build()?,
+            http: flashlock::platform::http::http_client()
+                .no_proxy()
+                .build()?,
         })
     }
 

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::group::ProcessGroup;
 use super::protocol::{Hello, Library, Notification, Operation, Request, VERSION};
-use crate::service::strategy::locked::record::now;
+use crate::platform::clock::now;
 
 const LINE_BYTES_MAX: usize = 64 * 1024;
 /// The length of the end of stderr that errors quote.

@@ -3,9 +3,10 @@
 use super::candidate::{Candidate, Fit};
 use super::ranking::Ranking;
 use super::requirements::SaleRequirements;
-use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, Product};
+use crate::harness::bench::plan::CROSS_ZONE_RTT_MS;
+use crate::harness::document::text::{Text, text};
 use crate::harness::run::Run;
-use crate::harness::text::{Text, text};
+use crate::harness::server::Product;
 
 impl<'a> Ranking<'a> {
     /// Returns the simplest design that holds the sale, or else the closest. There is one whenever a ranked

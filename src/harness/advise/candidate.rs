@@ -5,6 +5,8 @@ mod rate;
 mod round_trips;
 mod speed;
 
+pub(crate) use self::fit::{Assessment, Fit};
+pub(crate) use self::rate::{Basis, Speed};
 use super::requirements::{Loss, SaleRequirements};
 use crate::domain::activity::Booking;
 use crate::domain::strategy::Ordering;
@@ -14,12 +16,11 @@ use crate::harness::bench::metrics::outage::LONGEST_GAP;
 use crate::harness::bench::ordinary::FLAG_LIFETIME;
 use crate::harness::bench::plan::{Complexity, Front, Transactions};
 use crate::harness::bench::queueing::PROMPT_S;
-use crate::harness::run::{Condition, Expectation, Outcome, Row, Run, format_number};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Outcome, format_number};
+use crate::harness::run::{Condition, Expectation, Row, Run};
 use crate::harness::server::Durability;
-use crate::harness::text::{Text, by_id, text};
-
-pub(crate) use self::fit::{Assessment, Fit};
-pub(crate) use self::rate::{Basis, Speed};
 
 /// The faults that measure how long sales stop when a server fails.
 const NODE_FAULTS: [&str; 2] = [NODE_LOSS.name, NODE_FREEZE.name];

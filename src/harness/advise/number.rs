@@ -2,8 +2,8 @@
 //!
 //! Much of the world writes 2.500 for 2,500, and 0,250 for 0.25.
 
-use crate::harness::run::format_number;
-use crate::harness::text::{Text, text};
+use crate::harness::document::format_number;
+use crate::harness::document::text::{Text, text};
 
 /// The most units, and the most buyers. Each buyer leaves several lines in a journal, which is kept in memory.
 pub(super) const COUNT_MAX: u32 = 1_000_000;

@@ -11,10 +11,12 @@ use super::requirements::SaleRequirements;
 use crate::domain::activity::{DEFAULT_BATCH_MAX, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{
-    CROSS_ZONE_RTT_MS, CompareOptions, Conditions, OwnSale, Product, Servers, Variant,
+    CROSS_ZONE_RTT_MS, CompareOptions, Conditions, OwnSale, Servers, Variant,
 };
 use crate::harness::bench::spike::SALE_LIMIT;
-use crate::harness::run::{Run, file_error};
+use crate::harness::run::Run;
+use crate::harness::server::Product;
+use crate::platform::files::file_error;
 
 /// Makes `options` run the sale that `file` describes.
 pub(crate) fn plan_own_sale(options: &mut CompareOptions, file: &Path) -> io::Result<()> {

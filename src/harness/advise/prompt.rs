@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Write};
 use serde_json::json;
 
 use super::number::Quantity;
-use crate::harness::text::{Language, Text, text};
+use crate::harness::document::text::{Language, Text, text};
 
 const ORDINARY: &str = "ordinary";
 

@@ -6,8 +6,9 @@
 use super::candidate::{Assessment, Candidate, Fit};
 use super::requirements::SaleRequirements;
 use crate::harness::bench::plan::{Parameter, Transactions};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::run::{Condition, Row, Run};
-use crate::harness::text::{Text, by_id, text};
 
 /// Among configurations that miss the target, a simpler one may be slower by this factor.
 pub(super) const SIMILAR_WAIT: f64 = 1.25;

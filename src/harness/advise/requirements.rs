@@ -10,10 +10,11 @@ use strum::IntoEnumIterator;
 use super::{lenient, prompt};
 use crate::domain::strategy::Server;
 pub(crate) use crate::harness::bench::plan::Transactions;
-use crate::harness::bench::plan::{Conditions, EXTRA_STATEMENTS_MAX, Product};
+use crate::harness::bench::plan::{Conditions, EXTRA_STATEMENTS_MAX};
 use crate::harness::bench::queueing::{ARRIVALS_S, Demand, PROMPT_S};
-use crate::harness::run::file_error;
-use crate::harness::text::Language;
+use crate::harness::document::text::Language;
+use crate::harness::server::Product;
+use crate::platform::files::file_error;
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// The buyers per unit if the requirements do not say.

@@ -7,8 +7,9 @@ use serde_json::{Value as Json, json};
 
 use super::*;
 use crate::harness::bench::check::CHECKS;
-use crate::harness::bench::plan::{Product, Variant};
+use crate::harness::bench::plan::Variant;
 use crate::harness::run::load_run_or_report;
+use crate::harness::server::Product;
 
 /// Each design with its orders and refusals per second.
 const RATES: [(Variant, f64, f64); 5] = [

@@ -22,7 +22,7 @@ use super::file::template::{self, Context, Variables, percent_encode, text_of};
 use super::history::Answer;
 use super::secrets::Secrets;
 use super::statement::shorten;
-use crate::harness::bench::remote::root_cause;
+use crate::platform::http::root_cause;
 
 const BODY_BYTES_MAX: usize = 8 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -71,7 +71,7 @@ impl Client {
         urls: Vec<String>,
         secrets: Rc<Secrets>,
     ) -> reqwest::Result<Self> {
-        let http = crate::service::tls::http_client()
+        let http = crate::platform::http::http_client()
             .no_proxy()
             .redirect(Policy::none())
             .pool_max_idle_per_host(0)

@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use self::table::Table;
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 const MYSQL_SYSTEM_SCHEMAS: &str = "('mysql', 'sys', 'information_schema', 'performance_schema')";
 const POSTGRES_LOCK_TIMEOUT: &str = "55P03";
@@ -78,7 +78,7 @@ impl Database {
             Some(("mysql" | "mariadb", _)) => Product::Mysql,
             _ => return Err("expected a URL that starts with postgres:// or mysql://".to_string()),
         };
-        crate::service::tls::check_database_trust(url)?;
+        crate::platform::tls::check_database_trust(url)?;
         Self::open(product, url, true).await
     }
 

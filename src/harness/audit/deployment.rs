@@ -29,11 +29,11 @@ use super::history::Lane;
 use super::logs::Logs;
 use super::secrets::Secrets;
 use super::traffic::{Origin, Traffic};
-use crate::harness::bench::plan::Product;
 use crate::harness::lab::Lab;
 use crate::harness::lab::port::Port;
 use crate::harness::lab::proxy::recorder;
-use crate::service::logging::print_notice;
+use crate::harness::server::Product;
+use crate::platform::print_notice;
 
 /// A restart counts as hung after this many times the duration of the first start, and at least [`HUNG_AFTER_MIN`].
 const HUNG_AFTER_STARTS: u32 = 3;

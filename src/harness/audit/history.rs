@@ -12,7 +12,7 @@ pub(super) use self::command::{Access, Assignment, Command, Reply, ReplyKind, Ve
 pub(super) use self::entry::{BrokenInvariant, Change, Entry, Progress};
 pub(super) use self::file::Writer;
 use super::trial::{Experiment, Flow, Position, Trial};
-use crate::harness::server::Facts;
+use crate::platform::facts::Facts;
 
 /// The format of new histories. Those of 1bc9cdd have no number, and lack the fields with defaults.
 pub(super) const FORMAT: u32 = 5;

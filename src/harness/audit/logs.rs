@@ -9,7 +9,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use super::secrets::Secrets;
-use crate::harness::run::file_error;
+use crate::platform::files::file_error;
 
 const BYTES_MAX: u64 = 256 << 10;
 const LINES_SHOWN: usize = 20;

@@ -9,7 +9,8 @@ use strum::IntoEnumIterator;
 
 use super::invariant::Symptom;
 use super::trial::{Experiment, Trial};
-use crate::harness::bench::plan::{Product, parse_url};
+use crate::harness::server::Product;
+use crate::platform::http::parse_url;
 
 const SETUP: &str = "setup";
 const REPLAY_BYTES_MAX: u64 = 64 << 10;

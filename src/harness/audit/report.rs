@@ -6,16 +6,33 @@ mod summary;
 mod timeline;
 mod walk;
 
+use std::io;
 use std::path::Path;
 
 pub(crate) use self::summary::summary;
 use super::results::{Audit, ExperimentResult, FindingResult, Verdict};
-use crate::harness::citation::citation;
+use crate::harness::document::citation::citation;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{
-    Cell, Chapter, Document, Section, Status, Table, TestCase, TestSuite, shell_word,
+    Cell, Chapter, Document, Outcome, Presentation, Section, Status, Table, TestCase, TestSuite,
+    shell_word,
 };
-use crate::harness::run::Outcome;
-use crate::harness::text::{Text, text};
+use crate::platform::files::write_json;
+
+/// Writes the reports and the replay files of the audit in `dir`, and prints its summary.
+pub(crate) fn present(
+    audit: &Audit,
+    dir: &Path,
+    presentation: &Presentation,
+) -> io::Result<Outcome> {
+    write_json(dir, "report.json", audit)?;
+    presentation.write_junit(dir, &test_suite(audit, dir))?;
+    for (name, trial) in audit.replay_files() {
+        write_json(dir, name, trial)?;
+    }
+    presentation.present(dir, &document(audit, dir), &[])?;
+    Ok(audit.outcome)
+}
 
 pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
     let chapter = |anchor, title, sections| Chapter {

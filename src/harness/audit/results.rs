@@ -22,8 +22,8 @@ use super::invariant::{Severity, Symptom};
 use super::remedy::{self, Remedy};
 use super::statement;
 use super::trial::{Experiment, Flow, Trial};
-use crate::harness::run::Outcome;
-use crate::harness::server::Facts;
+use crate::harness::document::Outcome;
+use crate::platform::facts::Facts;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Audit {

@@ -16,9 +16,9 @@ use super::schedule::Queue;
 use super::testbed::Testbed;
 use super::trial::Trial;
 use super::{critical_section, finding, interpreter, invariant};
-use crate::harness::bench::progress::Progress;
-use crate::harness::text::text;
-use crate::service::logging::print_notice;
+use crate::harness::document::progress::Progress;
+use crate::harness::document::text::text;
+use crate::platform::print_notice;
 
 /// The run ends after this many inconclusive runs in a row, because the shop no longer works.
 const DOUBTS_IN_A_ROW_MAX: usize = 6;

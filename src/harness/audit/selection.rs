@@ -11,9 +11,9 @@ use super::plan::AuditPlan;
 use super::schedule::{self, Planned, Queue};
 use super::testbed::Testbed;
 use super::trial::{Experiment, Flow, Move, MoveKind, Trial, Walk};
-use crate::harness::bench::progress;
-use crate::harness::text::text;
-use crate::service::logging::print_notice;
+use crate::harness::document::progress;
+use crate::harness::document::text::text;
+use crate::platform::print_notice;
 
 const REPLAYED_UNITS_MAX: i64 = 10_000;
 const REPLAYED_BUYERS_MAX: usize = 100;

@@ -29,7 +29,7 @@ use super::secrets::Secrets;
 use super::statement::shorten;
 use super::traffic::{Traffic, wait_until};
 use super::trial::Flow;
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 /// The shop is quiet after this time without a command.
 const SILENCE: Duration = Duration::from_millis(25);

@@ -13,7 +13,7 @@ use super::invariant::{Severity, Symptom};
 use super::remedy::Remedy;
 use super::results::{Audit, Verdict};
 use super::trial::{Experiment, Flow, Position, Trial};
-use crate::harness::run::Outcome;
+use crate::harness::document::Outcome;
 
 /// Returns a run at `step` in which `winners` have succeeded, and the books count `sold`.
 fn run(experiment: Experiment, step: usize, winners: &[u64], sold: i64) -> Observation {

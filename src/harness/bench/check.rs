@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Evidence, FIRST_EVENT_LINE};
 use crate::harness::bench::plan::Trial;
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
 
 /// An invariant and the function that checks it.
 #[derive(Debug)]

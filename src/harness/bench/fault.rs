@@ -21,14 +21,6 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use self::catalogue::Definition;
-use self::strategies::Strategies::{self, Except, Matching, Only, With};
-use self::workload::Workload;
-use crate::domain::activity::Guard::{self, Fence, None as Unguarded};
-use crate::domain::strategy::{Spec, StrategyKind};
-use crate::harness::bench::plan::{Database, Subject, Variant, guard_name};
-use crate::harness::lab::LabError;
-use crate::harness::lab::proxy::{ABORTED, Point};
-
 pub use self::place::CLOSE;
 pub(crate) use self::place::WRITE;
 pub(crate) use self::plan::FaultOptions;
@@ -36,9 +28,17 @@ pub use self::plan::FaultPlan;
 pub(crate) use self::repeat::repeat;
 pub use self::runner::{play, run};
 pub(crate) use self::runner::{play_on, run_on};
+use self::strategies::Strategies::{self, Except, Matching, Only, With};
 pub use self::strategies::{GATES, LOCKS};
 pub use self::testbed::{FaultTestbed, Setup, Way};
 pub(crate) use self::testbed::{Injection, topology};
+use self::workload::Workload;
+use crate::domain::activity::Guard::{self, Fence, None as Unguarded};
+use crate::domain::strategy::{Spec, StrategyKind};
+use crate::harness::bench::plan::{Subject, Variant, guard_name};
+use crate::harness::lab::LabError;
+use crate::harness::lab::proxy::{ABORTED, Point};
+use crate::harness::server::Database;
 
 /// The name in journals of the pause that a comparison runs where this matrix cannot.
 pub(crate) const PAUSE_UNDER_LOAD: &str = "process_pause";

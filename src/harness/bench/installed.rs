@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use strum::IntoEnumIterator;
 
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::plan::{Database, Plan, Product, Servers, servers_of};
+use crate::harness::bench::plan::{Plan, Servers, servers_of};
 use crate::harness::bench::run_directory::{
     Environment, FAILED_SECTION, OUTDATED_SECTION, SKIPPED_SECTION, STAND_IN_FIELD,
 };
@@ -18,8 +18,8 @@ use crate::harness::server::mysql::{self, MYSQL};
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
-use crate::harness::server::{ServerKind, named};
-use crate::service::logging::print_notice;
+use crate::harness::server::{Database, Product, ServerKind, named};
+use crate::platform::print_notice;
 
 /// The programs and files that each server needs.
 const REQUIREMENTS: [(&ServerKind, &[&str]); 7] = [

@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::Trial;
-use crate::harness::json_lines::JsonLines;
-pub use crate::service::strategy::locked::record::{LockStep, Step, now};
+pub use crate::platform::clock::now;
+use crate::platform::json_lines::JsonLines;
+pub use crate::service::strategy::locked::record::{LockStep, Step};
 
 /// The earlier name of [`EventKind`].
 pub use self::EventKind as What;

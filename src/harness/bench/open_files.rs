@@ -6,7 +6,7 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::harness::bench::plan::{CompareOptions, Parameter};
 use crate::harness::bench::run_directory::{CONNECTIONS_FIELD, OPEN_FILES_FIELD};
-use crate::harness::server::Facts;
+use crate::platform::facts::Facts;
 use crate::service::http::ConnectionLimit;
 
 /// No sale has more concurrent requests, whatever the limit.

@@ -8,7 +8,6 @@ mod conditions;
 mod design;
 mod options;
 mod ordinary;
-mod product;
 mod spike;
 mod stages;
 mod subject;
@@ -26,10 +25,10 @@ use strum::IntoEnumIterator;
 
 use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::{Feature, Server, StrategyKind};
-use crate::harness::server::ServerKind;
 use crate::harness::server::etcd::ETCD;
 use crate::harness::server::redis::{REDIS, REDLOCK};
 use crate::harness::server::zookeeper::ZOOKEEPER;
+use crate::harness::server::{Database, ServerKind};
 
 pub(crate) use self::conditions::{CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS};
 pub(crate) use self::design::{Contention, Deduction, Design, Front};
@@ -39,10 +38,9 @@ pub(crate) use self::options::{
     ALPHA_FIELD, CompareOptions, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, OwnSale, PROCESSES,
 };
 pub(crate) use self::ordinary::EXTRA_STATEMENTS_MAX;
-pub(crate) use self::product::Product;
 pub(crate) use self::stages::UNLIMITED_STOCK;
 pub(crate) use self::subject::{Listing, Subject, Transactions};
-pub(crate) use self::target::{Target, TargetOptions, parse_url};
+pub(crate) use self::target::{Target, TargetOptions};
 pub(crate) use self::trial::Complexity;
 pub use self::trial::Trial;
 pub use self::variant::Variant;
@@ -104,29 +102,6 @@ pub enum Servers {
     /// Use the servers named by FLASHLOCK_DATABASE_URL and related variables. The database must be
     /// empty, or hold only the data of earlier comparisons, which is deleted
     Config,
-}
-
-/// The family of the database that stores the orders.
-#[derive(
-    Debug,
-    Clone,
-    Copy,
-    Default,
-    PartialEq,
-    Eq,
-    clap::ValueEnum,
-    Serialize,
-    Deserialize,
-    strum::Display,
-)]
-#[serde(rename_all = "lowercase")]
-#[strum(serialize_all = "lowercase")]
-pub enum Database {
-    #[default]
-    Postgres,
-    /// MariaDB or MySQL. A run's `environment.json` names the product.
-    Mariadb,
-    Sqlite,
 }
 
 /// The arrival process of an open-loop workload.

@@ -3,7 +3,6 @@
 mod state;
 
 use std::collections::BTreeSet;
-use std::error::Error;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -20,6 +19,7 @@ pub(crate) use self::state::State;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::Target;
 use crate::harness::lab::LabError;
+use crate::platform::http::root_cause;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The service closes a connection that is idle for twice as long, which could race with a request.
@@ -76,7 +76,7 @@ impl Remote {
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
-        let http = crate::service::tls::http_client()
+        let http = crate::platform::http::http_client()
             .no_proxy()
             .redirect(Policy::none())
             .default_headers(headers)
@@ -236,8 +236,4 @@ impl Remote {
 
 fn url(base: &str, path: &str) -> Result<Url, LabError> {
     Url::parse(&format!("{base}{path}")).map_err(LabError::other)
-}
-
-pub(crate) fn root_cause(error: &dyn Error) -> String {
-    error.source().map_or_else(|| error.to_string(), root_cause)
 }

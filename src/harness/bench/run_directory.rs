@@ -6,13 +6,14 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::harness::bench::plan::Product;
-use crate::harness::bench::{journal, machine};
+use crate::harness::bench::journal;
 use crate::harness::lab::usage::Interference;
 use crate::harness::lab::{LabError, Node};
+use crate::harness::machine;
 use crate::harness::server::mariadb::MARIADB;
 use crate::harness::server::mysql::MYSQL;
-use crate::harness::server::{Facts, ServerKind};
+use crate::harness::server::{Product, ServerKind};
+use crate::platform::facts::Facts;
 
 /// The field of `environment.json` that holds a server's durability class.
 pub(crate) const DURABILITY_FIELD: &str = "an answer survives";

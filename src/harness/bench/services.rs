@@ -471,7 +471,7 @@ pub(crate) struct Purchase<'a> {
 /// The services use plain HTTP on loopback, so the client needs neither a proxy nor the system's
 /// certificates, which are slow to load.
 fn http_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
-    crate::service::tls::http_client()
+    crate::platform::http::http_client()
         .no_proxy()
         .tls_certs_only([])
         .timeout(timeout)

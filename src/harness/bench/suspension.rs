@@ -8,10 +8,10 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::harness::bench::journal::Suspension;
-use crate::harness::bench::progress::announce;
 use crate::harness::bench::record::Record;
+use crate::harness::document::progress::announce;
+use crate::harness::document::text::text;
 use crate::harness::lab::LabError;
-use crate::harness::text::text;
 
 const HEARTBEAT: Duration = Duration::from_millis(25);
 /// A busy scheduler or a CPU quota delays a thread by less than this.

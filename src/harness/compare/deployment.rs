@@ -14,22 +14,21 @@ use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::final_state::execute;
 use crate::harness::bench::journal::{Journal, now};
 use crate::harness::bench::plan::{
-    CompareOptions, Database, Parameter, Plan, Product, Servers, Transactions, Trial, kinds_of,
-    servers_of,
+    CompareOptions, Parameter, Plan, Servers, Transactions, Trial, kinds_of, servers_of,
 };
 use crate::harness::bench::record::Record;
 use crate::harness::bench::run_directory::{
     BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe_with, section_of,
 };
 use crate::harness::bench::services::{Limits, Purchase, Sale, Services};
-use crate::harness::bench::statements::Counting;
+use crate::harness::bench::spike;
+use crate::harness::bench::statements::{self, Counting};
 use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
 use crate::harness::bench::topology::{Server, Service, Topology, sqlite_url};
-use crate::harness::bench::{spike, statements};
 use crate::harness::lab::distance::Distance;
 use crate::harness::lab::{self, Lab, LabError, Node, Variable};
-use crate::harness::server::ServerKind;
 use crate::harness::server::redis::REDIS;
+use crate::harness::server::{Database, Product, ServerKind};
 
 /// The connections that a comparison may need without any locks.
 const CONNECTIONS_BASE: usize = 300;

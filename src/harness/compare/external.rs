@@ -3,9 +3,10 @@
 use futures::future::join_all;
 
 use crate::harness::bench::run_directory::DURABILITY_FIELD;
+use crate::harness::server::ServerKind;
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::{REDIS, REDLOCK};
-use crate::harness::server::{Facts, ServerKind};
+use crate::platform::facts::Facts;
 use crate::service::diagnosis::durability::{self, Durability, Settings};
 use crate::service::tls;
 

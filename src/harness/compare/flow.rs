@@ -19,13 +19,13 @@ use super::deployment::{Deployment, Local, write_block};
 use crate::harness::bench::buyers::Buyers;
 use crate::harness::bench::journal::{Change, Event, EventKind, now, then};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::{Limits, SALE_MAX};
 use crate::harness::bench::suspension::repeat_if_suspended;
 use crate::harness::bench::testbed::Testbed;
+use crate::harness::document::progress::Progress;
+use crate::harness::document::text::text;
 use crate::harness::lab::LabError;
-use crate::harness::text::text;
 
 /// A paid order has the events `order.created` and `order.paid`.
 const EVENTS_PER_ORDER: usize = 2;

@@ -7,10 +7,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::harness::bench::plan::{Trial, UNLIMITED_STOCK};
-use crate::harness::bench::progress::Progress;
+use crate::harness::document::progress::Progress;
+use crate::harness::document::text::{Text, text};
 use crate::harness::lab::LabError;
 use crate::harness::run::Row;
-use crate::harness::text::{Text, text};
 
 /// The trials with added latency, or those without.
 pub(super) struct Leg {

@@ -18,10 +18,10 @@ use self::servers::LockServers;
 use super::deployment::{Site, journal_file};
 use crate::harness::bench::lifecycle::record_failure;
 use crate::harness::bench::plan::{CompareOptions, Trial};
-use crate::harness::bench::progress::{Progress, announce};
 use crate::harness::bench::record::Record;
+use crate::harness::document::progress::{Progress, announce};
+use crate::harness::document::text::text;
 use crate::harness::lab::LabError;
-use crate::harness::text::text;
 
 /// The rows that have not failed. Dropping one ends its processes.
 pub(super) struct Applications {

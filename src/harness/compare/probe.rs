@@ -10,8 +10,8 @@ use sqlx::any::AnyPoolOptions;
 use crate::harness::bench::final_state::driver_url;
 use crate::harness::bench::journal::{EventKind, Journal};
 use crate::harness::bench::metrics::{COMMIT_COUNTER, NETWORK, ROUND_TRIP_COUNTER};
-use crate::harness::bench::plan::Database;
 use crate::harness::bench::stats;
+use crate::harness::server::Database;
 use crate::service::store::text;
 
 const PINGS: usize = 5;

@@ -16,15 +16,15 @@ use super::throughput::Throughput;
 use super::{flow, latency, refusals, saturation, slice, steady};
 use crate::harness::advise::follow_up;
 use crate::harness::bench::plan::{CompareOptions, Parameter, Profile, Trial};
-use crate::harness::bench::progress::Progress;
 use crate::harness::bench::record::Record;
 use crate::harness::bench::services::Limits;
 use crate::harness::bench::statements::Counting;
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
 use crate::harness::bench::suspension::repeat_if_suspended;
+use crate::harness::document::progress::Progress;
+use crate::harness::document::text::{Text, text};
 use crate::harness::lab::LabError;
 use crate::harness::run::{self, Run};
-use crate::harness::text::{Text, text};
 
 /// The share of a leg for sell-out trials and slices, if only refusals and saturation follow.
 const THROUGHPUT_SHARE: f64 = 0.8;

@@ -6,10 +6,10 @@ use super::deployment::{Site, journal_file};
 use super::locks::Applications;
 use super::slice;
 use crate::harness::bench::plan::{STEADY_BLOCKS, Trial};
-use crate::harness::bench::progress::Progress;
+use crate::harness::document::progress::Progress;
+use crate::harness::document::text::text;
 use crate::harness::lab::LabError;
 use crate::harness::run::{self, THROUGHPUT};
-use crate::harness::text::text;
 
 pub(super) async fn run(site: Site<'_>, applications: &mut Applications) -> Result<(), LabError> {
     let Site {

@@ -7,8 +7,9 @@ use sqlx::{AnyPool, AssertSqlSafe, Row};
 use uuid::Uuid;
 
 use crate::harness::bench::final_state::driver_url;
-use crate::harness::bench::plan::{Database, Plan, Servers};
+use crate::harness::bench::plan::{Plan, Servers};
 use crate::harness::bench::services::ID_MARKER;
+use crate::harness::server::Database;
 use crate::service::store::text;
 
 /// The tables that a sale writes, each with the column that starts with the activity's id.

@@ -13,8 +13,8 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::plan::{CompareOptions, Deduction, Profile, Trial};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
+use crate::harness::document::text::text;
 use crate::harness::lab::LabError;
-use crate::harness::text::text;
 
 /// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
 /// larger database.

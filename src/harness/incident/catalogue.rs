@@ -9,10 +9,10 @@ use super::metric::Metric;
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Renewal, StrategyKind};
 use crate::harness::bench::plan::{Arrivals, Trial, UNLIMITED_STOCK};
+use crate::harness::document::text::{Text, text};
 use crate::harness::server::ServerKind;
 use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::REDIS;
-use crate::harness::text::{Text, text};
 use crate::service::strategy::Flaw;
 
 /// The options of `flashlock incident`.

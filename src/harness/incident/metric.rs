@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Answer, Event, EventKind, Phase};
 use crate::harness::bench::stats;
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
 
 /// The observer that records page views, and a note for each page that never loaded.
 pub(super) const VISITOR: &str = "visitor";

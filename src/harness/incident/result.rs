@@ -10,9 +10,11 @@ use super::catalogue::{Incident, IncidentPlan, SideEffect, Version};
 use super::metric::Metric;
 use crate::harness::bench::check::{self, Finding, Verdict};
 use crate::harness::bench::plan::Trial;
-use crate::harness::run::{Outcome, StoredJournal, read_json};
-use crate::harness::server::Facts;
-use crate::harness::text::{Text, text};
+use crate::harness::bench::stored::StoredJournal;
+use crate::harness::document::Outcome;
+use crate::harness::document::text::{Text, text};
+use crate::platform::facts::Facts;
+use crate::platform::files::read_json;
 
 /// The results of one `incident` command, and the content of its `report.json`.
 #[derive(Serialize)]

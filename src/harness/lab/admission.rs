@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::directory;
 use super::platform::{self, Peer};
 use crate::harness::server::SERVER_USER_ID;
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 const ROOT: u32 = 0;
 /// The library creates this file in the directory of a server that listens.

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use super::platform;
 use crate::harness::server::SERVER_USER_ID;
 use crate::harness::server::named::is_closed_to_servers;
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 /// With less space, PostgreSQL cannot add a segment to its log.
 const FREE_BYTES_MIN: u64 = 16 << 20;

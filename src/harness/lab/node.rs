@@ -12,7 +12,8 @@ use super::directory;
 use super::process::Process;
 use super::{DATABASE, LabError, Variable, admission, mysql, platform, shell, version};
 use crate::harness::server::postgres::POSTGRES;
-use crate::harness::server::{Durability, Facts, ServerKind, facts};
+use crate::harness::server::{Durability, ServerKind, facts};
+use crate::platform::facts::Facts;
 
 /// The startup limit. MySQL, RabbitMQ and Kafka can need more than a minute on a busy machine.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(180);

@@ -9,7 +9,7 @@ use crate::harness::server::postgres::POSTGRES;
 use crate::harness::server::redis::REDIS;
 use crate::harness::server::zookeeper::ZOOKEEPER;
 use crate::harness::server::{ServerKind, named};
-use crate::service::diagnosis::minimum::{self, Minimum};
+use crate::platform::minimum::{self, Minimum};
 
 const QUERY_TIMEOUT_S: &str = "20";
 

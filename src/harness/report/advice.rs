@@ -2,8 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::Presentation;
-use super::export::{self, terminal};
+use super::export;
 use super::section::{
     busy_machine, code_reference, demand_label, description, fit_cell, machine_limits, no_choice,
     servers_cell, setup, shortlist,
@@ -16,9 +15,11 @@ use crate::harness::advise::{
 use crate::harness::bench::metrics::refusal;
 use crate::harness::bench::plan::Transactions;
 use crate::harness::bench::queueing::Waits;
-use crate::harness::document::{Cell, Conclusion, Summary, Table};
-use crate::harness::run::{Outcome, Run};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::export::terminal;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Conclusion, Outcome, Presentation, Summary, Table};
+use crate::harness::run::Run;
 
 /// The most configurations that the table lists, and the most objections below it.
 const RANKED_MAX: usize = 12;
@@ -26,7 +27,7 @@ const RULED_OUT_MAX: usize = 4;
 
 /// Prints the advice on one screen, and then every configuration if the presentation is verbose.
 pub(crate) fn print(run: &Run, given: &SaleRequirements, presentation: &Presentation) {
-    let screen = terminal::summary(&summary(run, given), presentation.options.lang);
+    let screen = terminal::summary(&summary(run, given), presentation.lang);
     print!("{}", screen.trim_start());
     if presentation.verbose {
         println!();

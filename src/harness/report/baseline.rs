@@ -9,9 +9,9 @@ use std::collections::HashSet;
 use crate::harness::bench::metrics::{outage, steady};
 use crate::harness::bench::plan::{Subject, Workload};
 use crate::harness::bench::stats::{self, LogMean};
-use crate::harness::document::{Cell, Section, Table};
-use crate::harness::run::{Difference, Row, Run, THROUGHPUT, Value};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Section, Table, Value};
+use crate::harness::run::{Difference, Row, Run, THROUGHPUT};
 
 /// The largest factor that is attributed to drift. Without a bound, a regression in code that all
 /// strategies share would pass as drift.

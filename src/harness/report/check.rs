@@ -3,39 +3,26 @@
 use std::io;
 use std::path::Path;
 
-use super::export::terminal;
-use super::stored::StoredRun;
-use super::{incident, section};
-use crate::harness::audit;
+use super::section;
 use crate::harness::bench::check::{MUTUAL_EXCLUSION, Verdict, checks_of};
 use crate::harness::bench::explain::explain;
-use crate::harness::run::{Outcome, Row, StoredJournal};
-use crate::harness::text::{Language, Text, by_id, text};
-use crate::harness::verify;
+use crate::harness::bench::stored::StoredJournal;
+use crate::harness::by_id;
+use crate::harness::document::Outcome;
+use crate::harness::document::text::{Text, text};
+use crate::harness::run::{Row, outcome_of};
 
 /// Checks the invariants and prints each violation with the events that show it.
 ///
 /// If `dir` is a run directory, returns the outcome of the run, in which the control and some fault
 /// scenarios are expected to oversell. If it is a single journal, any violation in it gives
 /// [`Outcome::Violated`].
-pub fn check(dir: &Path) -> io::Result<Outcome> {
-    let (summary, outcome) = match StoredRun::load(dir)? {
-        StoredRun::Audit(results) => (audit::report::summary(&results, dir), results.outcome),
-        StoredRun::Verify(results) => {
-            check_journals(dir)?;
-            (verify::report::summary(&results), results.outcome)
-        }
-        StoredRun::Incident(results) => {
-            check_journals(dir)?;
-            (incident::summary(&results), results.outcome)
-        }
-        StoredRun::Journals => return Ok(print_verdict(dir, &check_journals(dir)?)),
-    };
-    print!("{}", terminal::summary(&summary, Language::En));
-    Ok(outcome)
+pub(crate) fn check(dir: &Path) -> io::Result<Outcome> {
+    Ok(print_verdict(dir, &check_journals(dir)?))
 }
 
-fn check_journals(dir: &Path) -> io::Result<Vec<Row>> {
+/// Prints each violation in the journals of `dir`, and returns their rows.
+pub(crate) fn check_journals(dir: &Path) -> io::Result<Vec<Row>> {
     let mut journals = 0_usize;
     let mut events = 0_usize;
     let rows = Row::read_all(dir, |journal| {
@@ -62,8 +49,8 @@ fn print_verdict(dir: &Path, rows: &[Row]) -> Outcome {
     {
         return print_journal_verdict(row);
     }
-    let outcome = Outcome::of(rows);
-    println!("{}", outcome.says());
+    let outcome = outcome_of(rows);
+    println!("{}", outcome.summary());
     outcome
 }
 

@@ -10,7 +10,8 @@ use crate::harness::bench::plan::{
     PROCESSES,
 };
 use crate::harness::bench::run_directory::RUNNING_FIELD;
-use crate::harness::run::{Outcome, Run};
+use crate::harness::document::Outcome;
+use crate::harness::run::Run;
 
 /// The fields of `plan.json` that may differ. Every other one must be equal, so that a new option
 /// cannot pass for a change in speed.

@@ -5,14 +5,14 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::export::svg;
 use super::incident;
 use super::section::faults;
 use crate::domain::activity::Guard;
-use crate::harness::document::{Cell, Chart, LineChart, Plot, Section, Series, Status};
+use crate::harness::document::export::svg;
+use crate::harness::document::text::{Language, Text, text};
+use crate::harness::document::{Cell, Chart, LineChart, Plot, Point, Section, Series, Status};
 use crate::harness::incident::Results;
-use crate::harness::run::{Point, load};
-use crate::harness::text::{Language, Text, text};
+use crate::harness::run::load;
 
 /// A text or an SVG chart in every language.
 #[derive(Clone, Serialize)]

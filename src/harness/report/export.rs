@@ -1,9 +1,4 @@
-//! The output formats of a report, one per module. Each escapes the text that it renders.
+//! The data files of a comparison, one module per format.
 
 pub(super) mod csv;
-pub(super) mod html;
 pub(super) mod json;
-pub(super) mod junit;
-pub(super) mod markdown;
-pub(super) mod svg;
-pub(super) mod terminal;

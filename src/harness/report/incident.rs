@@ -1,14 +1,33 @@
 //! Lays out the report on a run of incidents.
 
+use std::io;
 use std::path::Path;
 
 use super::section::{finding_cell, shell_word};
 use crate::harness::bench::check::{CHECKS, Verdict};
-use crate::harness::citation::{citation, version};
-use crate::harness::document::{Cell, Chapter, Document, Section, Status, Summary, Table};
+use crate::harness::by_id;
+use crate::harness::document::citation::{citation, version};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{
+    Cell, Chapter, Document, Outcome, Presentation, Section, Status, Summary, Table, format_number,
+};
 use crate::harness::incident::{Conclusion, IncidentResult, Measurement, Results, Version};
-use crate::harness::run::format_number;
-use crate::harness::text::{Text, by_id, text};
+use crate::platform::files::write_json;
+
+/// Writes the reports of the incidents in `dir`, and prints all of them.
+pub(crate) fn present(
+    results: &Results,
+    dir: &Path,
+    presentation: &Presentation,
+) -> io::Result<Outcome> {
+    write_json(dir, "report.json", results)?;
+    let presentation = Presentation {
+        verbose: true,
+        ..*presentation
+    };
+    presentation.present(dir, &document(results, dir), &[])?;
+    Ok(results.outcome)
+}
 
 pub(super) fn document(results: &Results, dir: &Path) -> Document {
     let sections = results.incidents.iter().map(|result| section(result, dir));
@@ -27,7 +46,7 @@ pub(super) fn document(results: &Results, dir: &Path) -> Document {
     }
 }
 
-pub(super) fn summary(results: &Results) -> Summary {
+pub(crate) fn summary(results: &Results) -> Summary {
     let incidents = &results.incidents;
     let fixed = incidents
         .iter()

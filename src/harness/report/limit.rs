@@ -6,7 +6,7 @@ use super::baseline::{counterpart, has_other_clients, has_other_rate};
 use crate::harness::bench::metrics::{self, outage, steady};
 use crate::harness::bench::plan::{Purpose, Workload};
 use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 /// A condition that fails a run, such as `redis-lua.selling_rate_per_s < 0.9 * baseline`.
 ///

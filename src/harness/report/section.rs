@@ -36,11 +36,11 @@ pub(super) use self::notes::{busy_machine, machine_limits, unrecorded_gates};
 pub(super) use self::own_sale::{demand_label, fit_cell, no_choice};
 pub(super) use self::safety::finding_cell;
 use crate::harness::advise;
-use crate::harness::citation::citation;
+use crate::harness::document::citation::citation;
 pub(super) use crate::harness::document::shell_word;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Chapter, Document, Section};
 use crate::harness::run::Run;
-use crate::harness::text::{Text, text};
 
 /// Lays out the report on `run`, omitting sections without data. `dir` is the run's directory,
 /// which appears in the commands that the report suggests.

@@ -10,9 +10,10 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::CHECKS;
 use crate::harness::bench::fault::{FaultPlan, Profile};
 use crate::harness::bench::metrics;
-use crate::harness::document::{Document, Panel, Plot};
-use crate::harness::run::{Run, format_number, load_run_or_report};
-use crate::harness::text::{Language, Text, by_id};
+use crate::harness::by_id;
+use crate::harness::document::text::{Language, Text};
+use crate::harness::document::{Document, Panel, Plot, format_number};
+use crate::harness::run::{Run, load_run_or_report};
 
 #[test]
 fn every_id_has_a_message_that_matches_its_definition() {
@@ -127,7 +128,7 @@ fn the_terminal_shows_one_table_on_one_screen() {
     for name in ["compare", "mysql", "replicated", "model", "locks"] {
         let brief = document(&published(name)).brief.unwrap();
         for language in [Language::En, Language::Zh] {
-            let screen = super::export::terminal::summary(&brief, language);
+            let screen = crate::harness::document::export::terminal::summary(&brief, language);
             let rules = screen.lines().filter(|line| line.starts_with('─'));
             assert_eq!(rules.count(), 1, "{screen}");
             assert!(screen.lines().count() <= 45, "{screen}");

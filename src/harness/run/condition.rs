@@ -2,7 +2,7 @@
 
 use super::{Row, Run};
 use crate::harness::bench::plan::{FITTED_RTT_MS, Listing, Parameter};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
 
 /// One value of the parameter that a run varies, or the run's fixed conditions alone.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -9,10 +9,11 @@ use super::{Row, Run};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::fault::{Cell, Expect, FaultPlan, Profile, Setup};
-use crate::harness::bench::plan::{CONTROL, Database, Servers, Workload};
+use crate::harness::bench::plan::{CONTROL, Servers, Workload};
 use crate::harness::bench::run_directory::RUNNING_FIELD;
 use crate::harness::bench::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
-use crate::harness::server::Facts;
+use crate::harness::server::Database;
+use crate::platform::facts::Facts;
 
 /// Every fault scenario. Related faults are adjacent, and seeded bugs come last.
 static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| {

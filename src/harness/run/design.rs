@@ -1,10 +1,11 @@
 //! Pairs each optional design with the configuration that it is an alternative to.
 
-use super::{Row, Run, format_number};
+use super::{Row, Run};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::plan::{Subject, Trial, Variant};
-use crate::harness::text::{Text, text};
+use crate::harness::document::format_number;
+use crate::harness::document::text::{Text, text};
 
 /// The results with and without a design, under the same load.
 pub(crate) struct Design<'a> {

@@ -2,10 +2,11 @@
 
 use super::fault::Expectation;
 use super::row::Row;
-use super::value::format_number;
 use crate::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use crate::harness::bench::plan::{Purpose, Subject, Workload};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::format_number;
+use crate::harness::document::text::{Text, text};
 
 impl Row {
     /// Returns the translatable form of [`Row::name`].

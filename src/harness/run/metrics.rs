@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::value::Value;
 use crate::harness::bench::history::History;
 use crate::harness::bench::metrics::{self, Metric, Part, outage, refusal, slice, steady};
 use crate::harness::bench::plan::{Trial, Workload};
 use crate::harness::bench::stats;
+use crate::harness::document::Value;
 
 /// The name of the metric for orders per second under closed-loop load.
 pub(crate) const THROUGHPUT: &str = "selling_rate_per_s";
@@ -51,9 +51,9 @@ impl Metrics {
 
         self.samples.insert(metric.name, samples);
         let value = if POOLED.contains(&metric.name) {
-            Value::pool(parts)
+            super::value::pool(parts)
         } else {
-            Value::aggregate(parts.into_iter())
+            super::value::aggregate(parts.into_iter())
         };
         if let Some(value) = value {
             self.values.insert(metric.name, value);

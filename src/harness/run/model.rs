@@ -5,11 +5,12 @@
 
 use std::collections::HashMap;
 
-use super::{Condition, Row, Run, Value};
+use super::{Condition, Row, Run};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::metrics::ROUND_TRIP;
 use crate::harness::bench::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, INTERLEAVED_FIELD, Parameter};
 use crate::harness::bench::stats::{self, SLOPE_SAMPLES_MIN};
+use crate::harness::document::Value;
 
 /// The name of the metric for the slope of the line.
 const ROUND_TRIPS: &str = "round_trips_per_order";

@@ -8,11 +8,11 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use super::files::{file_error, read_json};
 use super::row::StoredRow;
 use super::{Run, THROUGHPUT, assemble, load};
 use crate::harness::bench::check::Verdict;
-use crate::harness::server::Facts;
+use crate::platform::facts::Facts;
+use crate::platform::files::{file_error, read_json};
 
 /// `docs/results/rates.sh` writes this. It has a report for each published deployment, without the
 /// checks that passed.

@@ -13,11 +13,8 @@ use strum::IntoEnumIterator;
 
 pub(super) use self::stored::StoredRow;
 use super::fault::{Confirmation, add_violations};
-use super::files::StoredJournal;
 use super::metrics::{ACCEPTANCE, Metrics, Samples, THROUGHPUT};
 use super::suspension::Suspensions;
-use super::timeline::Timeline;
-use super::value::Value;
 use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{self, CHECKS, Finding, Verdict};
@@ -25,10 +22,13 @@ use crate::harness::bench::fault::{PAUSE_UNDER_LOAD, is_standalone};
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{self, Event, EventKind};
 use crate::harness::bench::lifecycle::FAILURE_PREFIX;
-use crate::harness::bench::metrics;
-use crate::harness::bench::plan::{CONTROL, Product, Trial};
-use crate::harness::bench::stats;
-use crate::harness::text::Text;
+use crate::harness::bench::plan::{CONTROL, Trial};
+use crate::harness::bench::stored::StoredJournal;
+use crate::harness::bench::{metrics, stats};
+use crate::harness::document::text::Text;
+use crate::harness::document::timeline::Timeline;
+use crate::harness::document::{Point, Value};
+use crate::harness::server::Product;
 
 /// The id of the invariant that no more units are sold than were in stock.
 pub(crate) const NO_OVERSELLING: &str = "S1";
@@ -89,13 +89,6 @@ pub struct Row {
     /// Units sold (y) by elapsed seconds (x), in a reader's own sale or through an outage.
     #[serde(skip)]
     pub(crate) sales_curve: Vec<Point>,
-}
-
-/// A point on a curve.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Point {
-    pub x: f64,
-    pub y: f64,
 }
 
 impl Row {
@@ -214,7 +207,7 @@ impl Row {
             confirmation: Confirmation::of(first),
             fault_note: failure.or(first.fault()).map(String::from),
             scenario: first.cell().cloned(),
-            timeline: Timeline::of(first).filter(|_| has_injection_point(first)),
+            timeline: super::timeline::reconstruct(first).filter(|_| has_injection_point(first)),
             processes: count_processes(first),
             is_remote: first.is_remote(),
             samples: metrics.samples,
@@ -270,7 +263,7 @@ impl Row {
 
     /// Returns the ratio of this row's throughput to `other`'s, paired by block.
     pub(crate) fn throughput_ratio(&self, other: &Self) -> Option<Value> {
-        Value::mean_of(&stats::paired_ratios(self.rates()?, other.rates()?))
+        super::value::mean_of(&stats::paired_ratios(self.rates()?, other.rates()?))
     }
 
     /// Returns the throughput in each block that measured it.

@@ -1,9 +1,10 @@
 //! Tells a rate that is a configuration's limit from one that more clients could raise.
 
-use super::{Row, Run, Value};
+use super::{Row, Run};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::metrics::SATURATION_GAIN_MIN;
 use crate::harness::bench::plan::Workload;
+use crate::harness::document::Value;
 
 /// With fewer clients, a row or lock can stand idle while they make their other round trips.
 const SLICE_CLIENTS_MIN: u16 = 16;

@@ -4,9 +4,10 @@
 //! correction for comparing one configuration with all the others, and for any interim looks. The
 //! A/A run checks the method: if two identical configurations differ, no difference is trusted.
 
-use super::{Condition, Difference, Row, Run, THROUGHPUT, Value};
+use super::{Condition, Difference, Row, Run, THROUGHPUT};
 use crate::harness::bench::plan::ALPHA_FIELD;
 use crate::harness::bench::stats::{self, PairedRatio, RANKED_BLOCKS_MIN};
+use crate::harness::document::Value;
 
 /// A tie must exclude a difference of this factor.
 const TIE_FACTOR_MAX: f64 = 1.5;

@@ -8,7 +8,7 @@ use super::Row;
 use crate::domain::activity::LockTerms;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::fault::catalogue::outage::{IDLE_TRANSACTION_TIMEOUT, ZOOKEEPER_TICK};
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 /// The session timeout that the ZooKeeper lock requests. It replaces the lease.
 const ZOOKEEPER_SESSION_TIMEOUT_S: f64 = 4.0;

@@ -1,6 +1,5 @@
 //! Reconstructs what each service process did during a fault scenario.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::fault::ScenarioId;
@@ -8,8 +7,8 @@ use crate::domain::activity::Guard;
 use crate::harness::bench::history::History;
 use crate::harness::bench::impact::struck;
 use crate::harness::bench::journal::{self, Answer, Event, EventKind, StockWrite};
+use crate::harness::document::timeline::{Action, Process, Step, Timeline};
 use crate::harness::lab::proxy::ABORTED;
-use crate::harness::text::{Text, text};
 
 /// The user whose purchase the fault interrupts.
 const VICTIM_USER: &str = "victim";
@@ -20,55 +19,6 @@ const POINTS_AFTER_READ: [&str; 3] = ["read", "write", "close"];
 /// PostgreSQL's command tag for an update whose condition matched no row.
 const NO_ROW_UPDATED: &str = "UPDATE 0";
 
-/// The steps from the start of the interrupted request until regular load resumes, in order.
-#[derive(Debug, Clone)]
-pub(crate) struct Timeline {
-    pub steps: Vec<Step>,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Step {
-    /// The time since the injection. For an inferred action, it only determines the order.
-    pub at_ms: f64,
-    pub process: Process,
-    pub action: Action,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Process {
-    /// The process whose request is held while the fault is injected.
-    Victim,
-    /// The process that serves the other buyers.
-    Rival,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Action {
-    /// `token` is set if the lock issues one and writes are fenced with it.
-    Acquire {
-        token: Option<i64>,
-    },
-    /// The lease ends, by the holder's clock, before the holder has released the lock.
-    LeaseExpiry,
-    FaultStart,
-    FaultEnd,
-    /// Inferred from the last write before the fault, because journals do not record reads.
-    Read {
-        stock: i64,
-    },
-    Write {
-        before: i64,
-        after: i64,
-    },
-    /// A committed write that overwrote other purchases.
-    StaleWrite {
-        before: i64,
-        after: i64,
-    },
-    /// Inferred from the database's response to the held statement.
-    RejectedWrite,
-}
-
 /// Collects the steps of one history.
 struct Builder<'a> {
     history: &'a History<'a>,
@@ -78,76 +28,33 @@ struct Builder<'a> {
     steps: Vec<Step>,
 }
 
-impl Timeline {
-    /// Returns `None` unless `history` contains both the injection and the end of a fault.
-    pub(super) fn of(history: &History) -> Option<Self> {
-        let (start_ns, end_ns) = struck(history)?;
-        // One order is confirmed before the fault, and the first phase begins after it.
-        let first_order_ns = history
-            .calls()
-            .map(|(_, at, _)| at)
-            .find(|at| *at < start_ns);
-        let load_ns = history
-            .events
-            .iter()
-            .find_map(|Event(at, _, kind)| matches!(kind, EventKind::Phase(_)).then_some(*at));
-
-        let mut builder = Builder {
-            history,
-            scenario: ScenarioId::parse(&history.cell()?.name)?,
-            fault_ns: start_ns..end_ns,
-            window_ns: first_order_ns.unwrap_or(0)..load_ns.unwrap_or(end_ns),
-            steps: Vec::new(),
-        };
-        builder.add_leases();
-        builder.add_writes();
-        builder.add_fault();
-
-        let mut steps = builder.steps;
-        steps.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms));
-        Some(Self { steps })
-    }
-}
-
-impl Action {
-    /// Returns whether the journal implies the action without recording its time.
-    pub(crate) fn is_inferred(self) -> bool {
-        matches!(self, Self::Read { .. } | Self::RejectedWrite)
-    }
-
-    /// Describes this action, which is one of `steps`.
-    pub(crate) fn label(self, steps: &[Step]) -> Text {
-        match self {
-            Self::Acquire { token: None } => text!("timeline-acquire"),
-            Self::Acquire { token: Some(token) } => {
-                text!("timeline-acquire-token", token = token_rank(token, steps))
-            }
-            Self::LeaseExpiry => text!("timeline-expiry"),
-            Self::FaultStart => text!("timeline-fault-start"),
-            Self::FaultEnd => text!("timeline-fault-end"),
-            Self::Read { stock } => text!("timeline-read", stock = stock),
-            Self::Write { before, after } => {
-                text!("timeline-write", before = before, after = after)
-            }
-            Self::StaleWrite { before, after } => {
-                text!("timeline-accepted", before = before, after = after)
-            }
-            Self::RejectedWrite => text!("timeline-rejected"),
-        }
-    }
-}
-
-/// Numbers the tokens from 1 in ascending order. Real tokens have up to 16 digits, and only their
-/// order matters.
-fn token_rank(token: i64, steps: &[Step]) -> usize {
-    let tokens: BTreeSet<i64> = steps
+/// Returns `None` unless `history` contains both the injection and the end of a fault.
+pub(super) fn reconstruct(history: &History) -> Option<Timeline> {
+    let (start_ns, end_ns) = struck(history)?;
+    // One order is confirmed before the fault, and the first phase begins after it.
+    let first_order_ns = history
+        .calls()
+        .map(|(_, at, _)| at)
+        .find(|at| *at < start_ns);
+    let load_ns = history
+        .events
         .iter()
-        .filter_map(|step| match step.action {
-            Action::Acquire { token } => token,
-            _ => None,
-        })
-        .collect();
-    tokens.range(..=token).count()
+        .find_map(|Event(at, _, kind)| matches!(kind, EventKind::Phase(_)).then_some(*at));
+
+    let mut builder = Builder {
+        history,
+        scenario: ScenarioId::parse(&history.cell()?.name)?,
+        fault_ns: start_ns..end_ns,
+        window_ns: first_order_ns.unwrap_or(0)..load_ns.unwrap_or(end_ns),
+        steps: Vec::new(),
+    };
+    builder.add_leases();
+    builder.add_writes();
+    builder.add_fault();
+
+    let mut steps = builder.steps;
+    steps.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms));
+    Some(Timeline { steps })
 }
 
 impl Builder<'_> {

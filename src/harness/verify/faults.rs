@@ -20,13 +20,13 @@ use crate::harness::adapter::Launch;
 use crate::harness::adapter::protocol::Backend;
 use crate::harness::bench::fault::{FaultTestbed, Setup, topology};
 use crate::harness::bench::plan::Trial;
-use crate::harness::bench::progress::Progress;
 use crate::harness::bench::topology::Layout;
+use crate::harness::document::progress::Progress;
+use crate::harness::document::text::text;
 use crate::harness::lab::{Lab, LabError};
-use crate::harness::text::text;
 use crate::harness::verify::service_lock::FAILURE_FILE;
 use crate::harness::verify::{replicas, servers};
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 /// The lease under faults of servers and clocks. It outlasts them, so expiry cannot be the cause of
 /// their outcome.

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::record::{Action, Finding, Process, Record};
 use crate::harness::adapter::protocol::{Backend, Capabilities};
-use crate::harness::json_lines::{Damaged, JsonLines};
-use crate::harness::run::file_error;
+use crate::platform::files::file_error;
+use crate::platform::json_lines::{Damaged, JsonLines};
 
 const FILE: &str = "histories.ndjson";
 /// The wait for an expiry on servers whose keys are not inspected. It exceeds the longest session

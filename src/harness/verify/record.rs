@@ -16,8 +16,8 @@ pub(crate) use self::event::{Action, Event, Process};
 pub(crate) use self::result::{CheckResult, Defect, Finding, Limit, Source};
 use crate::domain::activity::Guard;
 use crate::harness::adapter::protocol::{Backend, Library};
-use crate::harness::run::file_error;
 use crate::harness::verify::faults::{Risk, Scenario};
+use crate::platform::files::file_error;
 
 const FILE: &str = "verify.json";
 

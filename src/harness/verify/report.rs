@@ -4,16 +4,23 @@ mod label;
 mod suite;
 mod summary;
 
+use std::io;
+use std::path::Path;
+
 pub(crate) use self::suite::test_suite;
 pub(crate) use self::summary::summary;
 use crate::domain::activity::Guard;
-use crate::harness::citation::citation;
-use crate::harness::document::{Cell, Chapter, Document, Plot, Section, Table, Visibility};
-use crate::harness::run::timeline::{self, Timeline};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::citation::citation;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::timeline::{self, Timeline};
+use crate::harness::document::{
+    Cell, Chapter, Document, Outcome, Plot, Presentation, Section, Table, Visibility,
+};
 use crate::harness::verify::faults::LONG_LEASE_MS;
 use crate::harness::verify::record::{CheckResult, Finding, Process};
 use crate::harness::verify::results::{FaultResult, SaleVerdict, Verification};
+use crate::platform::files::write_json;
 
 /// Returns the timelines that the terminal shows: one of each kind of defect or, without a defect,
 /// one of an unexplained oversell.
@@ -33,6 +40,18 @@ pub(crate) fn evidence(results: &Verification) -> Vec<Section> {
         ))
     });
     section.into_iter().collect()
+}
+
+/// Writes the reports of the verification in `dir`, and prints its evidence and its summary.
+pub(crate) fn present(
+    results: &Verification,
+    dir: &Path,
+    presentation: &Presentation,
+) -> io::Result<Outcome> {
+    write_json(dir, "report.json", results)?;
+    presentation.write_junit(dir, &test_suite(results))?;
+    presentation.present(dir, &document(results), &evidence(results))?;
+    Ok(results.outcome)
 }
 
 pub(crate) fn document(results: &Verification) -> Document {

@@ -15,11 +15,11 @@ use crate::domain::activity::Guard;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::fault::catalogue::clock::CLOCK_STEP_SERVICE;
 use crate::harness::bench::fault::catalogue::network::RENEWAL_FAIL_ONCE;
-use crate::harness::document::shell_word;
-use crate::harness::run::timeline::Timeline;
-use crate::harness::run::{self, NO_OVERSELLING, Outcome, Row};
-use crate::harness::server::Facts;
+use crate::harness::document::timeline::Timeline;
+use crate::harness::document::{Outcome, shell_word};
+use crate::harness::run::{self, NO_OVERSELLING, Row};
 use crate::harness::verify::faults::Risk;
+use crate::platform::facts::Facts;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Verification {

@@ -13,7 +13,7 @@ use super::history::{Contract, Fact, History};
 use super::lane::Lane;
 use super::record::{Check, CheckResult, Finding, Record, Reproduction, Search};
 use super::sequence::Sequence;
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 const SHRINK_TIME_MAX: Duration = Duration::from_secs(90);
 /// The time, beyond that of `--search` itself, for shrinking and repeating a failure.

@@ -5,11 +5,10 @@ use std::io;
 use super::replicas;
 use crate::harness::adapter::Launch;
 use crate::harness::adapter::protocol::Backend;
-use crate::harness::bench::plan::Product;
 use crate::harness::lab::proxy::{Aliases, Proxy};
 use crate::harness::lab::{Lab, LabError, Node};
-use crate::harness::server::mysql;
 use crate::harness::server::redis::SENTINEL_PORT;
+use crate::harness::server::{Product, mysql};
 
 /// Returns the database that holds the sale, and with a SQL backend the locks too.
 pub(super) fn database(backend: Backend) -> Product {

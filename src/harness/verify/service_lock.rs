@@ -9,8 +9,9 @@ use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::harness::adapter::protocol::{Acquired, Done, HoldState, Operation};
 use crate::harness::adapter::{Adapter, AdapterError, Pending, Problem};
+use crate::platform::clock::now;
 use crate::service::strategy::locked::journal::LockJournal;
-use crate::service::strategy::locked::record::{Step, now};
+use crate::service::strategy::locked::record::Step;
 use crate::service::strategy::locked::{Held, Lock};
 
 /// The file in the service's working directory that says why its adapter failed.

@@ -18,8 +18,8 @@ const CONSOLE: Messages = Messages {
     zh: include_str!("text/zh/console.ftl"),
 };
 
-/// The situations that each strategy suits. Reports use them too.
-pub(crate) const USE_CASES: Messages = Messages {
+/// The situations that each strategy suits. Reports embed these files too.
+const USE_CASES: Messages = Messages {
     en: include_str!("text/en/use-cases.ftl"),
     zh: include_str!("text/zh/use-cases.ftl"),
 };

@@ -9,12 +9,12 @@ use sqlx::{AnyConnection, AssertSqlSafe, Connection, Executor};
 
 use super::data_loss::{self, Consequence};
 use super::durability::{self, Durability, Replication, Settings};
-use super::minimum;
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use super::semi_sync::{self, SemiSync};
 use super::untested::UntestedDatabase;
 use crate::lock::database::is_one_of;
+use crate::platform::minimum;
 use crate::service::store::{Connector, Dialect, Layout, Migrator, MultiWriter, Role};
 
 /// The tables that the service writes, each with one of its columns.

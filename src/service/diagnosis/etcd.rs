@@ -6,10 +6,10 @@ use async_trait::async_trait;
 use etcd_client::{Client, Error, GetOptions, Txn, TxnOp};
 use futures::future::join_all;
 
-use super::minimum;
-use super::monitor::{PROBE_TAG, Probe, ProbeResult};
+use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use crate::lock::etcd::{PERMISSION_DENIED, RESOURCE_EXHAUSTED};
+use crate::platform::{PROBE_TAG, minimum};
 use crate::service::tls::EtcdCluster;
 
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -15,9 +15,6 @@ use super::report::{Check, Report};
 const INTERVAL: Duration = Duration::from_secs(10);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Marks the probes that name lock keys, so that fault injection does not take them for a purchase.
-pub(crate) const PROBE_TAG: &str = "health-probe";
-
 pub(crate) type ProbeResult = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// The checks of one server.

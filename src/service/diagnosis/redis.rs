@@ -8,10 +8,10 @@ use redis::{RedisResult, Value, cmd, from_redis_value_ref};
 
 use super::data_loss::{self, Consequence};
 use super::durability::{Replication, Settings, connect_redis, read_redis};
-use super::minimum;
-use super::monitor::{PROBE_TAG, Probe, ProbeResult};
+use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report, Status};
 use crate::lock::redis::{Master, with_address};
+use crate::platform::{PROBE_TAG, minimum};
 use crate::service::sink::{STREAM, STREAM_ENTRY_BYTES};
 
 const GRANT: &str = "grant the ACL rules in docs/deployment.md";

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use super::minimum::{Minimum, numbers};
+use crate::platform::minimum::{Minimum, numbers};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]

@@ -10,10 +10,10 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError};
 
-use super::minimum;
-use super::monitor::{PROBE_TAG, Probe, ProbeResult};
+use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use crate::lock::zookeeper::connect;
+use crate::platform::{PROBE_TAG, minimum};
 
 const DEFAULT_PORT: u16 = 2181;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);

@@ -56,7 +56,7 @@ impl Webhook {
 /// Builds a client that does not follow redirects, because reaching a login page is not a delivery.
 fn client(url: &str) -> Result<Client, String> {
     let builder = || {
-        crate::service::tls::http_client()
+        crate::platform::http::http_client()
             .redirect(redirect::Policy::none())
             .user_agent(USER_AGENT)
             .timeout(TIMEOUT)

@@ -9,8 +9,8 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 
 use super::certificates::{self, Certificates, chain};
-use super::install_crypto_provider;
 use super::query::check_options;
+use crate::platform::tls::install_crypto_provider;
 
 const OPTIONS: [&str; 3] = ["heartbeat", "frame_max", "auth_mechanism"];
 const EXPECTED: &str = "write amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS";

@@ -5,8 +5,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
-use super::crypto_provider;
 use super::query::option;
+use crate::platform::tls::crypto_provider;
 
 pub(super) const OPTIONS: [&str; 3] = ["sslrootcert", "sslcert", "sslkey"];
 

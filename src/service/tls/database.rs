@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use reqwest::Url;
 
-use super::database_trust;
 use super::query::{check_options, option, take_option};
 
 /// A database URL, split into what sqlx understands and what the service implements itself.
@@ -235,5 +234,5 @@ fn check_server_url(url: &str, options: &[&str]) -> Result<(), String> {
         );
     }
 
-    database_trust::check_database_trust(url.as_str())
+    crate::platform::tls::check_database_trust(url.as_str())
 }

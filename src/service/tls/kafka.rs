@@ -6,8 +6,8 @@ use reqwest::Url;
 use rustls::ClientConfig;
 
 use super::certificates::{self, Certificates};
-use super::install_crypto_provider;
 use super::query::{check_options, credentials, option};
+use crate::platform::tls::install_crypto_provider;
 
 const EXPECTED: &str = "write HOST:9092,HOST:9092, or for TLS and SASL \
     kafkas://USER:PASSWORD@HOST:9093,HOST:9093?sasl=scram-sha-512";

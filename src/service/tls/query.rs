@@ -58,14 +58,6 @@ pub(super) fn option(url: &Url, name: &str) -> Option<String> {
         .map(|(_, value)| value.into_owned())
 }
 
-/// Returns the last value of an option with these spellings, which is the one that sqlx uses.
-pub(super) fn last_option(url: &Url, names: &[&str]) -> Option<String> {
-    url.query_pairs()
-        .filter(|(key, _)| names.contains(&key.as_ref()))
-        .last()
-        .map(|(_, value)| value.into_owned())
-}
-
 /// Removes the option `name` from the URL, and returns its first value.
 pub(super) fn take_option(url: &mut Url, name: &str) -> Option<String> {
     let value = option(url, name)?;

@@ -8,9 +8,9 @@ use redis::{ClientTlsConfig, TlsCertificates};
 use reqwest::Url;
 
 use super::certificates::Certificates;
-use super::install_crypto_provider;
 use super::query::{check_options, rejoin_passwords, take_option};
 use crate::lock::redis::{Master, with_credentials};
+use crate::platform::tls::install_crypto_provider;
 
 /// The supported URL options. `db`, `user` and `pass` apply only to Unix sockets, and the
 /// certificate options have the same names as in PostgreSQL.

@@ -8,14 +8,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use flashlock::lab::distance::Distance;
-use flashlock::lab::proxy::Proxy;
-use flashlock::lab::{Lab, Variable};
-use flashlock::server::{self, ServerKind};
-use flashlock::server::{
-    etcd::ETCD, kafka::KAFKA, mariadb::GALERA, mysql::MYSQL, postgres::STANDBY, rabbitmq::RABBITMQ,
-    redis::REDIS, zookeeper::ENSEMBLE,
-};
+use flashlock::harness::lab::distance::Distance;
+use flashlock::harness::lab::proxy::Proxy;
+use flashlock::harness::lab::{Lab, Variable};
+use flashlock::harness::server::etcd::ETCD;
+use flashlock::harness::server::kafka::KAFKA;
+use flashlock::harness::server::mariadb::GALERA;
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::postgres::STANDBY;
+use flashlock::harness::server::rabbitmq::RABBITMQ;
+use flashlock::harness::server::redis::REDIS;
+use flashlock::harness::server::zookeeper::ENSEMBLE;
+use flashlock::harness::server::{self, ServerKind};
 use rustix::process::geteuid;
 
 use crate::docs::read;

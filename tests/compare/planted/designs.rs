@@ -1,7 +1,7 @@
 //! The checks accept what a design permits, and still detect its anomalies.
 
-use flashlock::bench::journal::Phase;
-use flashlock::bench::plan::Variant;
+use flashlock::harness::bench::journal::Phase;
+use flashlock::harness::bench::plan::Variant;
 
 use super::*;
 

@@ -1,9 +1,9 @@
 //! Seeds overlapping holds into the history of a library.
 
-use flashlock::bench::check::{Verdict, worst};
-use flashlock::bench::journal::{Event, LockStep, Step, What};
-use flashlock::bench::plan::{Trial, Variant};
-use flashlock::bench::seen::Seen;
+use flashlock::harness::bench::check::{Verdict, worst};
+use flashlock::harness::bench::history::History;
+use flashlock::harness::bench::journal::{Event, LockStep, Step, What};
+use flashlock::harness::bench::plan::{Trial, Variant};
 
 use super::stock;
 
@@ -32,7 +32,7 @@ fn exclusion(holds: &[(&str, u64, u64)]) -> (Verdict, i64) {
         guard: "mine on redis".to_string(),
         ..Trial::default()
     };
-    let finding = &worst([Seen::new(&trial, &events)].iter())["L1"];
+    let finding = &worst([History::new(&trial, &events)].iter())["L1"];
     (finding.verdict, finding.count)
 }
 

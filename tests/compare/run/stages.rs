@@ -4,8 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use flashlock::lab::Lab;
-use flashlock::server::{ServerKind, mariadb::MARIADB, postgres::POSTGRES};
+use flashlock::harness::lab::Lab;
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
 use serde_json::Value;
 use sqlx::AnyPool;
 

@@ -6,10 +6,12 @@ mod spike;
 
 use std::path::Path;
 
-use flashlock::bench::journal::{Answer, Call, Cell, Event, Phase, What};
-use flashlock::bench::plan::Trial;
-use flashlock::report::{Language, Options, Outcome, report};
-use flashlock::strategy::StrategyKind;
+use flashlock::harness::bench::journal::{Answer, Call, Cell, Event, Phase, What};
+use flashlock::harness::bench::plan::Trial;
+use flashlock::harness::document::text::Language;
+use flashlock::harness::document::{Outcome, Presentation};
+use flashlock::harness::report::present;
+use flashlock::service::strategy::StrategyKind;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
@@ -241,7 +243,14 @@ struct Report {
 impl Report {
     fn new(dir: &Path, lang: Language) -> Self {
         Self {
-            outcome: report(dir, &Options { lang }).unwrap(),
+            outcome: present(
+                dir,
+                &Presentation {
+                    lang,
+                    verbose: false,
+                },
+            )
+            .unwrap(),
             json: report_json(dir),
             markdown: std::fs::read_to_string(dir.join("report.md")).unwrap(),
             html: std::fs::read_to_string(dir.join("report.html")).unwrap(),

@@ -4,8 +4,10 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::{flashlock::FLASHLOCK, postgres::POSTGRES, redis::REDIS};
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -40,7 +42,10 @@ impl Deployment {
         ];
         let mut services = lab.start(&FLASHLOCK, &env).await.unwrap();
         services.extend(lab.start(&FLASHLOCK, &env).await.unwrap());
-        let http = flashlock::tls::http_client().no_proxy().build().unwrap();
+        let http = flashlock::platform::http::http_client()
+            .no_proxy()
+            .build()
+            .unwrap();
         Self { services, http }
     }
 

@@ -1,7 +1,7 @@
 //! Configurable rate limits. A rate of one request in 1,000 seconds makes the counts exact.
 
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! A lock per SKU.
 
-use flashlock::lab::tap::Point;
-use flashlock::strategy::{Family, StrategyKind};
+use flashlock::harness::lab::proxy::Point;
+use flashlock::service::strategy::{Family, StrategyKind};
 use futures::future::join_all;
 use serde_json::json;
 use strum::IntoEnumIterator;

@@ -4,8 +4,8 @@
 mod alone {
     use std::time::Duration;
 
-    use flashlock::lab::{self, Lab};
-    use flashlock::server::postgres::POSTGRES;
+    use flashlock::harness::lab::{self, Lab};
+    use flashlock::harness::server::postgres::POSTGRES;
     use futures::future::join_all;
     use serde_json::json;
     use tokio::time::{sleep, timeout};

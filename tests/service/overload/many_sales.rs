@@ -4,8 +4,9 @@
 mod alone {
     use std::time::Duration;
 
-    use flashlock::lab::{Lab, distance::Distance};
-    use flashlock::server::postgres::POSTGRES;
+    use flashlock::harness::lab::Lab;
+    use flashlock::harness::lab::distance::Distance;
+    use flashlock::harness::server::postgres::POSTGRES;
     use futures::future::join_all;
     use serde_json::json;
     use tokio::time::{sleep, timeout};

@@ -2,7 +2,9 @@
 
 use std::collections::HashSet;
 
-use flashlock::server::{ServerKind, mariadb::MARIADB, postgres::POSTGRES};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
 use futures::future::join_all;
 use sqlx::AnyConnection;
 

@@ -1,8 +1,9 @@
 //! The advice for pgx, go-sql-driver/mysql and pgJDBC holds with those drivers.
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::postgres::{POSTGRES, STANDBY};
-use flashlock::server::{mariadb::MARIADB, mysql::MYSQL};
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
 use futures::future::join_all;
 use tokio::process::Command;
 

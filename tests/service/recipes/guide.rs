@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flashlock::server::{ServerKind, postgres::POSTGRES};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::postgres::POSTGRES;
 use sqlx::{AnyConnection, AssertSqlSafe, Row};
 
 use super::script::{Script, error_code, scripts};

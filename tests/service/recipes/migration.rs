@@ -2,7 +2,9 @@
 
 use std::cell::Cell;
 
-use flashlock::server::{ServerKind, mariadb::MARIADB, postgres::POSTGRES};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
 use sqlx::{AnyConnection, AssertSqlSafe, Row};
 
 use super::guide::Answer::Order;

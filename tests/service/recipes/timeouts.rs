@@ -1,6 +1,8 @@
 //! The guide's settings end the stall that a frozen process causes, under the conditions that it states.
 
-use flashlock::server::{ServerKind, mariadb::MARIADB, postgres::POSTGRES};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
 use futures::future::join_all;
 use sqlx::{AnyConnection, Connection};
 use tokio::time::{Instant, timeout_at};

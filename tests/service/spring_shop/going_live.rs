@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::{mysql::MYSQL, redis::REDIS};
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use sqlx::{AnyConnection, Connection};
 

@@ -1,7 +1,7 @@
 //! Runs the examples on clients that the usual generators build from the OpenAPI document.
 
-use flashlock::lab::Lab;
-use flashlock::lab::tap::Point;
+use flashlock::harness::lab::Lab;
+use flashlock::harness::lab::proxy::Point;
 use tokio::process::Command;
 
 use crate::service::fault::start_tapped;

@@ -1,9 +1,9 @@
 //! A database that becomes a multi-writer cluster while the service runs.
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::ServerKind;
-use flashlock::server::mariadb::{GALERA, MARIADB};
-use flashlock::server::mysql::MYSQL;
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::{GALERA, MARIADB};
+use flashlock::harness::server::mysql::MYSQL;
 use serde_json::json;
 
 use super::fixture::*;

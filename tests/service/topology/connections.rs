@@ -1,8 +1,8 @@
 //! Buyers do not notice connection limits and closed connections, and sessions do not pile up.
 
-use flashlock::lab;
-use flashlock::server::mariadb::MARIADB;
-use flashlock::server::postgres::POSTGRES;
+use flashlock::harness::lab;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
 use futures::future::join_all;
 use serde_json::json;
 

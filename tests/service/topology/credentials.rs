@@ -1,10 +1,12 @@
 //! Authentication, with exactly the privileges that docs/deployment.md grants.
 
-use flashlock::lab::{self, Lab};
-use flashlock::server::redis::{REDIS, REDLOCK};
-use flashlock::server::{
-    ServerKind, etcd::ETCD, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER,
-};
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::etcd::ETCD;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::{REDIS, REDLOCK};
+use flashlock::harness::server::zookeeper::ZOOKEEPER;
 use serde_json::json;
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 

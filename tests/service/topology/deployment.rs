@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::{ServerKind, flashlock::FLASHLOCK};
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::flashlock::FLASHLOCK;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

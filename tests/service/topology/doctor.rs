@@ -1,8 +1,11 @@
 //! `flashlock doctor` and `/readyz` name servers that are reachable but cannot do their job.
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::{CLUSTER, REDIS};
-use flashlock::server::{etcd::ETCD, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER};
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::etcd::ETCD;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::{CLUSTER, REDIS};
+use flashlock::harness::server::zookeeper::ZOOKEEPER;
 use serde_json::json;
 
 use super::fixture::*;

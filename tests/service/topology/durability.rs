@@ -1,10 +1,10 @@
 //! A server that may lose what the service confirms is corrected in the session, or else refused.
 
-use flashlock::lab::{self, Lab, Node, Variable};
-use flashlock::server::mariadb::{GALERA, MARIADB};
-use flashlock::server::mysql::MYSQL;
-use flashlock::server::postgres::{POSTGRES, STANDBY};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Lab, Node, Variable};
+use flashlock::harness::server::mariadb::{GALERA, MARIADB};
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
+use flashlock::harness::server::redis::REDIS;
 use serde_json::json;
 use tokio::time::timeout;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use flashlock::lab::{self, Node};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{self, Node};
+use flashlock::harness::server::redis::REDIS;
 use redis::AsyncCommands;
 use redis::aio::MultiplexedConnection;
 use redis::streams::{StreamReadOptions, StreamReadReply};

@@ -1,8 +1,8 @@
 //! Steps that the topology tests share.
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::ServerKind;
-use flashlock::server::postgres::STANDBY;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::postgres::STANDBY;
 use futures::future::join_all;
 use serde_json::{Value, json};
 

@@ -4,9 +4,9 @@ mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::ServerKind;
-use flashlock::server::kafka::KAFKA;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::kafka::KAFKA;
 use serde_json::{Value, json};
 
 use super::fixture::*;

@@ -1,8 +1,8 @@
 //! MySQL 8.4, replication and Galera. scripts/topologies.sh also runs the service suite on MySQL.
 
-use flashlock::lab::{self, Lab};
-use flashlock::server::mariadb::{GALERA, MARIADB};
-use flashlock::server::mysql::MYSQL;
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::mariadb::{GALERA, MARIADB};
+use flashlock::harness::server::mysql::MYSQL;
 use futures::future::join_all;
 use serde_json::json;
 

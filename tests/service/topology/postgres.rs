@@ -1,8 +1,8 @@
 //! PostgreSQL with a standby, and behind PgBouncer.
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::ServerKind;
-use flashlock::server::postgres::{POSTGRES, STANDBY};
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
 use futures::future::join_all;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! The RabbitMQ sink.
 
-use flashlock::lab::Node;
-use flashlock::server::rabbitmq::RABBITMQ;
+use flashlock::harness::lab::Node;
+use flashlock::harness::server::rabbitmq::RABBITMQ;
 use lapin::options::{BasicGetOptions, QueueDeclareOptions};
 use lapin::{Channel, Connection};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! By default, an accepted order or a delivered event is on every replica that Redis could promote.
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::{REDIS, REPLICATED};
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::redis::{REDIS, REPLICATED};
 use futures::future::join_all;
 use serde_json::json;
 

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
-use flashlock::lab;
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab;
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use futures::join;
 use serde_json::json;

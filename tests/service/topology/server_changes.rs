@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use flashlock::lab::{Lab, Node};
-use flashlock::server::flashlock::FLASHLOCK;
-use flashlock::server::mariadb::MARIADB;
-use flashlock::server::postgres::POSTGRES;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
 use serde_json::json;
 
 use super::fixture::*;

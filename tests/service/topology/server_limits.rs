@@ -1,8 +1,8 @@
 //! An order that would succeed alone does not fail because its batch exceeds a limit of the server.
 
-use flashlock::lab::{self, Lab};
-use flashlock::server::ServerKind;
-use flashlock::server::mariadb::{GALERA, MARIADB};
+use flashlock::harness::lab::{self, Lab};
+use flashlock::harness::server::ServerKind;
+use flashlock::harness::server::mariadb::{GALERA, MARIADB};
 use futures::future::join_all;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Deployments with separate databases share no key of an activity, even if their activities share an id.
 
-use flashlock::lab;
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab;
+use flashlock::harness::server::redis::REDIS;
 use futures::future::join_all;
 use serde_json::json;
 use uuid::Uuid;

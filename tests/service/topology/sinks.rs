@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use axum::http::{HeaderMap, StatusCode};
-use flashlock::lab::{Lab, Node};
-use flashlock::server::redis::REDIS;
+use flashlock::harness::lab::{Lab, Node};
+use flashlock::harness::server::redis::REDIS;
 use redis::AsyncCommands;
 use redis::streams::StreamRangeReply;
 use serde_json::{Value, json};

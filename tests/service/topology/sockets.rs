@@ -5,9 +5,12 @@
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpStream};
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::redis::{CLUSTER, REDIS, REDLOCK, SENTINEL};
-use flashlock::server::{etcd::ETCD, mariadb::MARIADB, postgres::POSTGRES, zookeeper::ZOOKEEPER};
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::etcd::ETCD;
+use flashlock::harness::server::mariadb::MARIADB;
+use flashlock::harness::server::postgres::POSTGRES;
+use flashlock::harness::server::redis::{CLUSTER, REDIS, REDLOCK, SENTINEL};
+use flashlock::harness::server::zookeeper::ZOOKEEPER;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 

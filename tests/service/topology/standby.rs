@@ -1,8 +1,8 @@
 //! `doctor` and `/readyz` report commits that wait for a replica that is absent or frozen.
 
-use flashlock::lab::{self, Lab, Node};
-use flashlock::server::mysql::MYSQL;
-use flashlock::server::postgres::STANDBY;
+use flashlock::harness::lab::{self, Lab, Node};
+use flashlock::harness::server::mysql::MYSQL;
+use flashlock::harness::server::postgres::STANDBY;
 use serde_json::json;
 
 use super::fixture::*;

@@ -1,7 +1,7 @@
 //! Among the hosts of a PostgreSQL URL, a process writes only to the newest timeline.
 
-use flashlock::lab::{self, Node};
-use flashlock::server::postgres::{POSTGRES, STANDBY};
+use flashlock::harness::lab::{self, Node};
+use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
 use futures::future::join_all;
 use serde_json::json;
 

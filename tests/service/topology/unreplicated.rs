@@ -1,7 +1,7 @@
 //! A commit that stops waiting for its synchronous standby is visible although only the primary has it.
 
-use flashlock::lab::{self, Node};
-use flashlock::server::postgres::STANDBY;
+use flashlock::harness::lab::{self, Node};
+use flashlock::harness::server::postgres::STANDBY;
 use serde_json::json;
 
 use super::fixture::*;

@@ -4,9 +4,11 @@ use super::Candidate;
 use super::round_trips::BUSY_BUCKETS_MIN;
 use crate::harness::bench::metrics::ROUND_TRIP;
 use crate::harness::bench::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
-use crate::harness::bench::plan::{Contention, Front, Product};
-use crate::harness::run::{Condition, Rate, Rates, format_number};
-use crate::harness::text::{Text, text};
+use crate::harness::bench::plan::{Contention, Front};
+use crate::harness::document::format_number;
+use crate::harness::document::text::{Text, text};
+use crate::harness::run::{Condition, Rate, Rates};
+use crate::harness::server::Product;
 
 /// The round trips of an ordinary transaction with no extra statement. It holds a bucket for all but one.
 const ORDER_ROUND_TRIPS: f64 = 4.0;

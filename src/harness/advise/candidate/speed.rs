@@ -2,10 +2,13 @@
 
 use super::Candidate;
 use super::fit::{Assessment, Fit, WAIT_MAX_S, gave_up, sell_out_s};
-use crate::harness::bench::plan::{Front, Product, Transactions};
+use crate::harness::bench::plan::{Front, Transactions};
 use crate::harness::bench::spike::time_limit;
-use crate::harness::run::{Row, format_number};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::format_number;
+use crate::harness::document::text::{Text, text};
+use crate::harness::run::Row;
+use crate::harness::server::Product;
 
 impl Candidate<'_> {
     /// The default sale only orders the configurations, because nobody has required it.

@@ -3,7 +3,7 @@
 use super::table::Table;
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
 use crate::harness::audit::file::quoting::{sql_name, sql_string};
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 impl Database {
     /// Returns the names of the server's databases, apart from its own.

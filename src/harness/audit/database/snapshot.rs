@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::table::Table;
 use super::{Database, trigger};
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 /// The schema that holds the copies.
 pub(in crate::harness::audit) const COPIES: &str = "audit_snapshot";

@@ -1,7 +1,7 @@
 //! Lists the shop's tables, without the copies of snapshots.
 
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 const POSTGRES_TABLES: &str = "
     SELECT quote_ident(nspname) || '.' || quote_ident(relname), string_agg(quote_ident(attname), ', '),

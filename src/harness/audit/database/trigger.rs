@@ -2,7 +2,7 @@
 
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
 use crate::harness::audit::file::quoting::{sql_name, sql_string};
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 /// A reset acts as a replica, in which PostgreSQL fires only the triggers that ask for it.
 const POSTGRES_CHANGES: &str = "

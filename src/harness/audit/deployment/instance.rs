@@ -105,7 +105,7 @@ impl Instance {
     async fn ready(&self, is_consuming: impl Fn() -> bool) -> reqwest::Result<()> {
         match &self.readiness {
             Readiness::Responds(path) => {
-                let client = crate::service::tls::http_client()
+                let client = crate::platform::http::http_client()
                     .no_proxy()
                     .redirect(Policy::none());
                 let client = client.tls_certs_only([]).timeout(PROBE_MAX).build()?;

@@ -11,10 +11,9 @@ use crate::harness::audit::database::Database;
 use crate::harness::audit::database::snapshot::{COPIES, Snapshot};
 use crate::harness::audit::file::launch::Launch;
 use crate::harness::audit::file::template::Variables;
-use crate::harness::bench::plan::Product;
 use crate::harness::document::shell_word;
-use crate::harness::server::{mysql, named};
-use crate::service::logging::print_notice;
+use crate::harness::server::{Product, mysql, named};
+use crate::platform::print_notice;
 
 pub(super) const SETUP_MAX: Duration = Duration::from_secs(3600);
 const POSTGRES_OPTIONS: &str = "-h {{db_host}} -p {{db_port}} -U flashlock";

@@ -7,11 +7,10 @@ use futures::future::OptionFuture;
 use crate::harness::audit::file::launch::{Account, Launch};
 use crate::harness::audit::file::template::{self, Context, Variables, percent_encode};
 use crate::harness::audit::secrets::Secrets;
-use crate::harness::bench::plan::Product;
 use crate::harness::lab::{Lab, LabError, Node};
 use crate::harness::server::rabbitmq::RABBITMQ;
 use crate::harness::server::redis::REDIS;
-use crate::harness::server::{self, ServerKind, mysql};
+use crate::harness::server::{self, Product, ServerKind, mysql};
 
 /// The database that the lab creates.
 pub(super) const DEFAULT_DATABASE: &str = "flashlock";

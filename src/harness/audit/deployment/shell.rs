@@ -19,7 +19,7 @@ use crate::harness::audit::logs::Logs;
 use crate::harness::audit::secrets::Secrets;
 use crate::harness::lab::Lab;
 use crate::harness::lab::process::Process;
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const OUTPUT_BYTES_MAX: u64 = 1 << 20;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use super::template;
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 /// The name of the program that `start` runs.
 pub(in crate::harness::audit) const MAIN_PROGRAM: &str = "shop";

@@ -14,7 +14,7 @@ use super::step::{self, Query, RawStep, Step};
 use super::{BUYER_PLACEHOLDERS, Books, Mistake, Reset, ShopFile, Source, template};
 use crate::harness::audit::history::{Promises, StockTaken};
 use crate::harness::audit::trial::Flow;
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 const QUANTITY_DEFAULT: i64 = 3;
 

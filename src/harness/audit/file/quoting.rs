@@ -1,7 +1,7 @@
 //! Fills in the placeholders of SQL, Redis and shell commands, so that each value stays one value.
 
 use super::template::{self, Context, ENV_PREFIX, Variables};
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 /// A Bash script, and the environment variables that carry its values.
 pub(in crate::harness::audit) struct ShellScript {

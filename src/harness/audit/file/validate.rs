@@ -10,7 +10,7 @@ use super::launch::MAIN_PROGRAM;
 use super::step::{Action, Lines, Step};
 use super::template::{self, ENV_PREFIX};
 use super::{BUYER_PLACEHOLDERS, Mistake, ShopFile, Source};
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 
 const SERVER_PLACEHOLDERS: [&str; 8] = [
     "database_url",

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{FORMAT, Header, History, Observation};
-use crate::harness::json_lines::{Damaged, JsonLines};
-use crate::harness::run::file_error;
+use crate::platform::files::file_error;
+use crate::platform::json_lines::{Damaged, JsonLines};
 
 /// The extension differs from that of journals, which have another format.
 const FILE: &str = "history.ndjson";

@@ -4,7 +4,7 @@ use super::label;
 use crate::harness::audit::results::Audit;
 use crate::harness::audit::results::unjudged::Unjudged;
 use crate::harness::audit::statement::shorten;
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
 
 /// The summary shows this many entries of a list, and `report.json` has all of them.
 const SHOWN_MAX: usize = 4;

@@ -8,7 +8,7 @@ use crate::harness::audit::remedy::Remedy;
 use crate::harness::audit::results::{Audit, ExperimentResult, FindingResult, Verdict};
 use crate::harness::audit::statement::shorten;
 use crate::harness::audit::trial::{Experiment, Flow, Variant};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
 
 const QUOTED_CHARS_MAX: usize = 70;
 

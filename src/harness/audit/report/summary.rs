@@ -8,9 +8,8 @@ use crate::harness::audit::critical_section::CriticalSection;
 use crate::harness::audit::invariant::Severity;
 use crate::harness::audit::results::{Audit, ExperimentResult, Verdict};
 use crate::harness::audit::trial::Experiment;
-use crate::harness::document::{Conclusion, Summary};
-use crate::harness::run::Outcome;
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Conclusion, Outcome, Summary};
 
 /// The summary explains the first finding, gives the remedy of these many, and only names the others.
 const REMEDIES_MAX: usize = 3;

@@ -7,8 +7,8 @@ use crate::harness::audit::history::{
 use crate::harness::audit::results::FindingResult;
 use crate::harness::audit::statement::shorten;
 use crate::harness::audit::trial::Experiment;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Table};
-use crate::harness::text::{Text, text};
 
 /// A longer timeline shows only the commands that concern the books.
 const COMPLETE_EVENTS_MAX: usize = 40;

@@ -6,8 +6,8 @@ use crate::harness::audit::results::FindingResult;
 use crate::harness::audit::results::walk::{ActionCount, Coverage, Request, Sequence};
 use crate::harness::audit::statement::shorten;
 use crate::harness::audit::trial::{Line, MoveKind};
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Section, Table};
-use crate::harness::text::{Text, text};
 
 const SUMMARY_STEPS_MAX: usize = 10;
 const SUMMARY_UNTESTED_MAX: usize = 3;

@@ -6,7 +6,7 @@ use crate::harness::audit::history::{Behavior, Header, KeptMessages, Observation
 use crate::harness::audit::results::Audit;
 use crate::harness::audit::trial::{Experiment, Flow};
 use crate::harness::audit::{report, schedule};
-use crate::harness::run::Outcome;
+use crate::harness::document::Outcome;
 
 pub(super) fn summary(audit: &Audit) -> String {
     let summary = report::summary(audit, "run".as_ref());

@@ -7,7 +7,7 @@ use crate::harness::bench::history::History;
 use crate::harness::bench::holds::{Hold, holds_by_lock, overtaking};
 use crate::harness::bench::journal::{Event, EventKind, LockStep, Step};
 use crate::harness::bench::plan::Workload;
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
 
 /// The allowance for scheduling delays on a busy machine.
 const SCHEDULING_SLACK_NS: u64 = 1_000_000_000;

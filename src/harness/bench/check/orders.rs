@@ -9,7 +9,7 @@ use crate::harness::bench::journal::Answer::{
     Accepted, AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
 use crate::harness::bench::journal::{Call, Change};
-use crate::harness::text::text;
+use crate::harness::document::text::text;
 
 /// S3: each user has at most one live order.
 pub(super) fn duplicate_orders(history: &History) -> Result<Violations, Verdict> {

@@ -7,7 +7,7 @@ use super::{Verdict, Violations, abbreviate};
 use crate::harness::bench::history::{Deduction, History};
 use crate::harness::bench::journal::Answer::{AlreadyBought, Booked, Open, SoldOut};
 use crate::harness::bench::journal::{Call, Event, EventKind, Phase};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
 
 /// A change in the number of units sold. At equal times, returns sort before sales.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

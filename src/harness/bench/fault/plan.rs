@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::catalogue::{self, process};
 use super::{Cell, Profile, all};
 use crate::domain::strategy::StrategyKind;
-use crate::harness::bench::plan::Product;
+use crate::harness::server::Product;
 
 /// The options of `flashlock faults`. [`FaultPlan`] is released and cannot gain fields.
 #[derive(Debug, clap::Args)]

@@ -11,8 +11,9 @@ use super::{FaultPlan, Injection, Profile};
 use crate::harness::bench::history::History;
 use crate::harness::bench::journal;
 use crate::harness::bench::lifecycle::FAILURE_PREFIX;
-use crate::harness::bench::plan::{Conditions, Database, Product};
+use crate::harness::bench::plan::Conditions;
 use crate::harness::lab::{Lab, LabError};
+use crate::harness::server::{Database, Product};
 
 /// Replaces their journals in `dir`, using the run's database and conditions.
 pub(crate) async fn repeat(dir: &Path) -> Result<(), LabError> {

@@ -11,12 +11,13 @@ use super::catalogue::{Definition, outage};
 use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::{Conditions, Database, Product, Variant, servers_of};
-use crate::harness::bench::progress::Progress;
+use crate::harness::bench::plan::{Conditions, Variant, servers_of};
 use crate::harness::bench::run_directory::{begin, describe_with, planned_scenarios};
+use crate::harness::document::progress::Progress;
+use crate::harness::document::text::text;
 use crate::harness::lab::{Lab, LabError};
 use crate::harness::server::redis::REDIS;
-use crate::harness::text::text;
+use crate::harness::server::{Database, Product};
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 4;

@@ -15,11 +15,12 @@ use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::{Family, StrategyKind};
 use crate::harness::bench::journal;
 use crate::harness::bench::lifecycle::{Ending, Experiment, Observation, Scenario};
-use crate::harness::bench::plan::{Conditions, Database, Product, Trial, Variant, guard_name};
+use crate::harness::bench::plan::{Conditions, Trial, Variant, guard_name};
 use crate::harness::bench::record::Record;
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::{Lab, LabError};
-use crate::service::logging::print_notice;
+use crate::harness::server::{Database, Product};
+use crate::platform::print_notice;
 
 const CELL_TIMEOUT: Duration = Duration::from_secs(60);
 const ATTEMPTS_MAX: u32 = 2;

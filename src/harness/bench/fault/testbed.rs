@@ -20,12 +20,13 @@ use zookeeper_client::Client;
 use super::Fault;
 use crate::harness::bench::journal::{EventKind, Journal};
 use crate::harness::bench::lifecycle::{HARNESS, Observation};
-use crate::harness::bench::plan::{Product, Trial, kinds_of};
+use crate::harness::bench::plan::{Trial, kinds_of};
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::bench::topology::{Layout, Server, Service, Topology};
 use crate::harness::lab::partition::Partition;
 use crate::harness::lab::proxy::Proxy;
 use crate::harness::lab::{self, Lab, LabError, Node};
+use crate::harness::server::Product;
 use crate::harness::server::zookeeper::{ENSEMBLE, ZOOKEEPER};
 use crate::service::strategy::Flaw;
 

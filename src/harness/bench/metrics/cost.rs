@@ -8,9 +8,11 @@ use crate::harness::bench::history::History;
 use crate::harness::bench::journal::{Answer, Phase};
 use crate::harness::bench::metric::Part::{self, Mean};
 use crate::harness::bench::metric::{Metric, row};
-use crate::harness::bench::plan::Database;
+use crate::harness::server::Database;
+use crate::harness::server::flashlock::FLASHLOCK;
+use crate::harness::server::mariadb::MARIADB;
 use crate::harness::server::mysql::MYSQL;
-use crate::harness::server::{flashlock::FLASHLOCK, mariadb::MARIADB, postgres::POSTGRES};
+use crate::harness::server::postgres::POSTGRES;
 
 pub(super) const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name, MYSQL.name];
 

@@ -21,8 +21,9 @@ use super::Booked;
 use crate::domain::error::Refusal;
 use crate::harness::adapter::protocol::{Acquired, Done, Library, Operation};
 use crate::harness::adapter::{Adapter, AdapterError, Launch, Problem};
+use crate::platform::clock::now;
 use crate::service::strategy::locked::journal::LockJournal;
-use crate::service::strategy::locked::record::{Step, now};
+use crate::service::strategy::locked::record::Step;
 
 /// The number of buyers of one process who can wait inside the library.
 pub(crate) const OWNERS: usize = 16;

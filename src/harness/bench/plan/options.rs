@@ -18,12 +18,13 @@ use self::locks::{LOCKS_FIELD, LockOptions, NamedLock, RIVALS};
 use self::steady::{LATENCY_RATE_FIELD, SteadyOptions};
 use super::ordinary::{NONE, OrdinaryOptions};
 use super::{
-    CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Plan, Product, Profile, Servers, Target,
+    CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Plan, Profile, Servers, Target,
     TargetOptions, Variant,
 };
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Server, StrategyKind};
 use crate::harness::bench::stats::bonferroni;
+use crate::harness::server::Product;
 
 /// The id of [`Plan::database`] among the arguments.
 const DATABASE_ARGUMENT: &str = "database";

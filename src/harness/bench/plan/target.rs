@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use reqwest::Url;
+use crate::platform::http::parse_url;
 
 /// The options that `compare` and `check` share.
 #[derive(Clone, Default, clap::Args)]
@@ -42,19 +42,4 @@ impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.urls.fmt(f)
     }
-}
-
-/// Reports name the URLs, so they must not contain credentials.
-pub(crate) fn parse_url(text: &str) -> Result<String, &'static str> {
-    let is_base = |url: &Url| {
-        ["http", "https"].contains(&url.scheme())
-            && url.username().is_empty()
-            && url.password().is_none()
-            && url.query().is_none()
-            && url.fragment().is_none()
-    };
-    let url = Url::parse(text).ok().filter(is_base);
-    let url =
-        url.ok_or("expected a URL such as http://HOST:8080, without credentials or a query")?;
-    Ok(url.as_str().trim_end_matches('/').to_string())
 }

@@ -4,10 +4,11 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Arrivals, Database, Deduction, Design, Front, Purpose, Variant, Workload, guard_name};
+use super::{Arrivals, Deduction, Design, Front, Purpose, Variant, Workload, guard_name};
 use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::{Server, StrategyKind};
 use crate::harness::bench::queueing::Demand;
+use crate::harness::server::Database;
 
 /// The parameters of one sale. They form the first line of its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -3,10 +3,11 @@
 use std::io;
 
 use crate::harness::adapter::protocol::Backend;
-use crate::harness::bench::plan::{CompareOptions, Product};
+use crate::harness::bench::plan::CompareOptions;
 use crate::harness::bench::testbed::Servers;
 use crate::harness::bench::topology::{Layout, Server, Topology};
 use crate::harness::lab::{Lab, LabError, Node};
+use crate::harness::server::Product;
 use crate::harness::server::redis::REDIS;
 
 /// ZooKeeper's default. It allows sessions of 40 s, whereas the lab's usual tick ends them at 10 s.

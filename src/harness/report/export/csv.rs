@@ -6,8 +6,8 @@ use serde::{Serialize, Serializer};
 
 use super::json::group_of;
 use crate::domain::activity::Booking;
-use crate::harness::bench::plan::Database;
 use crate::harness::run::Run;
+use crate::harness::server::Database;
 
 #[derive(Serialize)]
 struct Record<'a> {

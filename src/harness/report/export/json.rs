@@ -8,7 +8,8 @@ use crate::harness::advise::{
 use crate::harness::bench::check::{CHECKS, Verdict};
 use crate::harness::bench::metrics::{outage, steady};
 use crate::harness::bench::plan::{Listing, Purpose, Workload};
-use crate::harness::run::{Condition, NO_OVERSELLING, Outcome, Row, Run};
+use crate::harness::document::Outcome;
+use crate::harness::run::{Condition, NO_OVERSELLING, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
 

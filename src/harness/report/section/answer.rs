@@ -6,9 +6,9 @@ use super::{map, overview, steady};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::advise::{Field, MapCell};
 use crate::harness::bench::check::Verdict;
-use crate::harness::document::Conclusion;
-use crate::harness::run::{Row, Run, format_number};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Conclusion, format_number};
+use crate::harness::run::{Row, Run};
 
 pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
     let rows = passed(run, overview::main_field(run));

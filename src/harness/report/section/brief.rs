@@ -5,9 +5,10 @@ use super::rates::{speed_cell, titled};
 use super::{decision, locks, overview, steady};
 use crate::harness::bench::metrics::steady::{P50, P99};
 use crate::harness::bench::plan::Workload;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Table};
 use crate::harness::run::Run;
-use crate::harness::text::{Text, by_id, text};
 
 /// Lists the rates, the latency, the outage after a crash and the safety, as far as they were measured.
 pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {

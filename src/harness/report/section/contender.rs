@@ -6,9 +6,9 @@ use crate::domain::activity::{Booking, Guard};
 use crate::domain::strategy::StrategyKind;
 use crate::harness::advise::Field;
 use crate::harness::bench::plan::{Variant, Workload};
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Status};
 use crate::harness::run::{Row, Run};
-use crate::harness::text::{Text, text};
 
 /// The usual alternatives to a distributed lock.
 const USUAL_STRATEGIES: [StrategyKind; 2] =

@@ -10,9 +10,10 @@ use super::{distinct, setup};
 use crate::domain::activity::Guard;
 use crate::domain::strategy::{Server, StrategyKind};
 use crate::harness::bench::check::Verdict;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Conclusion, Section, Status, Table};
 use crate::harness::run::{Row, Run, Stall};
-use crate::harness::text::{Text, by_id, text};
 
 /// The strategies of the classic comparison, which come first.
 const CLASSIC: [StrategyKind; 7] = [

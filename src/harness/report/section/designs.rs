@@ -4,9 +4,10 @@ use super::decision::rate_cell;
 use super::performance::{comparison_cells, metrics_table};
 use crate::harness::bench::buyers::{CHECKOUT_TIME, NON_PAYER_EVERY};
 use crate::harness::bench::metrics::CHECKOUT;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Design, Run};
-use crate::harness::text::{Text, by_id, text};
 
 pub(super) fn sections(run: &Run) -> Vec<Section> {
     let (checkouts, others): (Vec<_>, Vec<_>) = run

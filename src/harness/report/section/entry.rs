@@ -7,9 +7,9 @@ use super::distinct;
 use super::rates::rate;
 use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Status};
 use crate::harness::run::{Condition, Row, Run};
-use crate::harness::text::{Text, text};
 
 /// The results of one strategy and booking mode, with every guard and batch size.
 pub(super) struct Entry<'a> {

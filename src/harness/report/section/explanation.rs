@@ -2,8 +2,9 @@
 
 use crate::harness::advise::Effort;
 use crate::harness::bench::plan::{Deduction, Front, Trial};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::run::Row;
-use crate::harness::text::{Text, by_id, text};
 
 pub(super) const JAVA_DIRECTORY: &str = "examples/shops/java/src";
 const GUIDE: &str = "docs/guides/deduct-stock.md";

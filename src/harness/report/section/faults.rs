@@ -3,9 +3,10 @@
 use super::{distinct, shell_word};
 use crate::domain::activity::Guard;
 use crate::harness::bench::metrics::outage::{FAILED_BUYERS, LONGEST_GAP};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Plot, Section, Status, Table, Visibility};
 use crate::harness::run::{Expectation, FaultVerdict, Row, Run};
-use crate::harness::text::{Text, by_id, text};
 
 /// A wider grid is split into several tables.
 const GRID_COLUMNS_MAX: usize = 7;

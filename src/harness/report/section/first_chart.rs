@@ -6,10 +6,10 @@ use super::{headline, locks, overview, setup, steady};
 use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
 use crate::harness::bench::plan::Variant;
-use crate::harness::citation::version;
+use crate::harness::document::citation::version;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Bar, Chart, Panel};
 use crate::harness::run::{Row, Run};
-use crate::harness::text::{Text, text};
 
 /// Each kind of design has a panel, so that the fast ones do not dwarf the locks.
 pub(super) fn chart(run: &Run, contenders: &[Contender]) -> Option<Chart> {

@@ -6,9 +6,9 @@
 use super::rates::rate;
 use crate::harness::bench::check::Verdict;
 use crate::harness::bench::plan::Variant;
-use crate::harness::document::Conclusion;
-use crate::harness::run::{Row, Run, Standing, format_number};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Conclusion, format_number};
+use crate::harness::run::{Row, Run, Standing};
 
 /// The lock, the read, the update, two inserts, the commit and the release. `flashlock audit` counts
 /// them in the Java reference shop.

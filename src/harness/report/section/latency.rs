@@ -1,9 +1,10 @@
 //! The sections on how much load a configuration can take, and how long buyers wait under it.
 
 use super::decision::shortlist;
-use crate::harness::document::{Cell, Section, Table};
-use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT, format_number};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Section, Table, format_number};
+use crate::harness::run::{Row, Run, TYPICAL_LOAD_PERCENT};
 
 const LATENCY_METRICS: [&str; 5] = [
     "offered_per_s",

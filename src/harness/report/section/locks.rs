@@ -8,9 +8,10 @@ use crate::harness::bench::metrics::slice::{FAILED_CALLS, LONGEST_WAIT};
 use crate::harness::bench::metrics::steady::{P50, P99};
 use crate::harness::bench::ordinary::OWNERS;
 use crate::harness::bench::plan::{Subject, Workload};
-use crate::harness::document::{Cell, Conclusion, Section, Status, Table};
-use crate::harness::run::{Condition, Outcome, Row, Run, format_number};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Conclusion, Outcome, Section, Status, Table, format_number};
+use crate::harness::run::{Condition, Row, Run};
 
 /// Returns the answer and its tables, if the run has any locks.
 pub(super) fn conclusions(run: &Run) -> Vec<Conclusion> {

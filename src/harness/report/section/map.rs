@@ -11,9 +11,10 @@ use crate::harness::bench::plan::Front;
 use crate::harness::bench::queueing::{
     ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE, USABLE_SHARE_IN_JAVA,
 };
-use crate::harness::document::{Cell, Conclusion, Table};
-use crate::harness::run::{Row, Run, format_number};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Conclusion, Table, format_number};
+use crate::harness::run::{Row, Run};
 
 pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
     let mut reasons = vec![text!("map-rule", arrivals = ARRIVALS_S, limit = PROMPT_S)];

@@ -3,9 +3,10 @@
 use super::command::{command, is_selective, plan_fields};
 use super::notes;
 use crate::domain::activity::Guard;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{DURABILITY_FIELD, Row, Run};
-use crate::harness::text::{Text, by_id, text};
 
 /// Describes the method, with the control, the A/A ratio and anything that disturbed the run.
 pub(super) fn method(run: &Run) -> Section {

@@ -8,9 +8,10 @@ use crate::harness::bench::run_directory::{
     BY_TMPDIR, CONNECTIONS_FIELD, FAILED_SECTION, IN_MEMORY_FIELD, OPEN_FILES_FIELD,
     OTHER_PROCESSES_FIELD, OUTDATED_SECTION, STEAL_FIELD,
 };
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::lab::usage::INTERFERENCE_PERCENT_MAX;
 use crate::harness::run::{Row, Run};
-use crate::harness::text::{Text, by_id, text};
 
 /// Warns if the run had so little of the processor that its answer could be wrong.
 pub(in crate::harness::report) fn busy_machine(run: &Run) -> Option<Text> {

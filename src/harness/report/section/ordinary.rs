@@ -8,9 +8,10 @@ use crate::harness::bench::check::Verdict;
 use crate::harness::bench::metrics::refusal;
 use crate::harness::bench::ordinary::FLAG_LIFETIME;
 use crate::harness::bench::plan::Front;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Chart, Section, Status, Table};
 use crate::harness::run::{Row, Run};
-use crate::harness::text::{Text, by_id, text};
 
 /// Lists the designs under the summary's condition, fastest first.
 pub(super) fn table(run: &Run) -> Table {

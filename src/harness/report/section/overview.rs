@@ -9,9 +9,10 @@ use super::{notes, ordinary, setup, steady};
 use crate::domain::activity::Guard;
 use crate::harness::advise::Field;
 use crate::harness::bench::metrics::refusal;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Conclusion, Section, Table};
 use crate::harness::run::{Row, Run};
-use crate::harness::text::{Text, by_id, text};
 
 const GUARDS: [Guard; 3] = [Guard::None, Guard::Lease, Guard::Fence];
 const FIELDS: [Field; 2] = [Field::Unbatched, Field::Batched];

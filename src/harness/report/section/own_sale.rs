@@ -12,11 +12,12 @@ use crate::harness::bench::metrics::{LATENCY, OWN_SALE};
 use crate::harness::bench::plan::{Front, Transactions};
 use crate::harness::bench::queueing::Demand;
 use crate::harness::bench::spike::{PATIENCE, SALE_LIMIT};
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{
     Cell, Chart, Conclusion, LineChart, MISSING, Plot, Section, Series, Status, Summary, Table,
+    format_number,
 };
-use crate::harness::run::{Condition, Row, Run, Stall, format_number};
-use crate::harness::text::{Text, text};
+use crate::harness::run::{Condition, Row, Run, Stall};
 
 pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     let requirements = SaleRequirements::of(run);

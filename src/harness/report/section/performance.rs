@@ -1,9 +1,10 @@
 //! The detailed tables of throughput and cost.
 
 use crate::harness::bench::metrics::{ANSWERS, COST, FLOW, Metric, SPEED, refusal};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Section, Table};
 use crate::harness::run::{Condition, Incomparable, Row, Run, Standing};
-use crate::harness::text::{Text, by_id, text};
 
 /// Reports the closed-loop metrics, and how each throughput compares with the first configuration's.
 pub(super) fn throughput(run: &Run) -> Option<Section> {

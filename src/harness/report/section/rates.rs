@@ -1,9 +1,9 @@
 //! How tables and charts show a rate.
 
 use super::decision::safety_problem;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Bar, Cell, Panel, Plot, Status};
 use crate::harness::run::{Condition, Row, Run};
-use crate::harness::text::{Text, text};
 
 /// Adds the summary's condition to the title of a table, if the run is a sweep.
 pub(super) fn titled(run: &Run, title: Text) -> Text {

@@ -2,9 +2,10 @@
 
 use crate::domain::activity::Guard;
 use crate::harness::bench::check::{CHECKS, Check, Finding, MUTUAL_EXCLUSION, Verdict};
-use crate::harness::document::{Cell, Section, Status, Table};
-use crate::harness::run::{Expectation, NO_OVERSELLING, Outcome, Row, Run};
-use crate::harness::text::{by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::text::text;
+use crate::harness::document::{Cell, Outcome, Section, Status, Table};
+use crate::harness::run::{Expectation, NO_OVERSELLING, Row, Run};
 
 /// Describes every violation, including the control's, except in fault scenarios that went as
 /// predicted. Returns `None` if there are none.

@@ -4,11 +4,14 @@ use std::cmp::Reverse;
 
 use crate::domain::activity::Booking;
 use crate::harness::bench::metrics::{COMMIT, ROUND_TRIP};
-use crate::harness::bench::plan::{Parameter, Product, Transactions};
+use crate::harness::bench::plan::{Parameter, Transactions};
 use crate::harness::bench::run_directory::{FSYNC_FIELD, TLS_FIELD};
-use crate::harness::citation::version;
-use crate::harness::run::{Condition, Row, Run, format_number};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::citation::version;
+use crate::harness::document::format_number;
+use crate::harness::document::text::{Text, text};
+use crate::harness::run::{Condition, Row, Run};
+use crate::harness::server::Product;
 
 /// Describes the command, the database, the load, the machine and our version, as far as they are recorded.
 pub(super) fn header(run: &Run) -> Text {

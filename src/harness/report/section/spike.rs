@@ -5,9 +5,9 @@ use super::own_sale::{demand_label, load_label, sale_table};
 use crate::harness::advise::{Transactions, map_of};
 use crate::harness::bench::queueing::Waits;
 use crate::harness::bench::spike::SPIKE_LIMIT;
+use crate::harness::document::text::text;
 use crate::harness::document::{Cell, Section, Status, Table};
 use crate::harness::run::Run;
-use crate::harness::text::text;
 
 /// Compares each real sale with the model's prediction.
 pub(super) fn checks(run: &Run) -> Option<Section> {

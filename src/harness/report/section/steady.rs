@@ -3,9 +3,10 @@
 use super::rates::{Extremes, extremes};
 use crate::harness::bench::metrics::steady::{BUYERS, FAILED_BUYERS, P50, P99};
 use crate::harness::bench::plan::Workload;
-use crate::harness::document::{Cell, Section, Status, Table};
-use crate::harness::run::{Row, Run, Value, format_number};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Section, Status, Table, Value, format_number};
+use crate::harness::run::{Row, Run};
 
 /// Returns the rows of the steady load, starting with the lowest p99.
 fn loads(run: &Run) -> Vec<&Row> {

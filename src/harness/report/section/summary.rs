@@ -7,9 +7,9 @@ use crate::harness::advise::{
     Field, MapCell, Ranking, SaleRequirements, missing_replication, most_named,
 };
 use crate::harness::bench::check::Verdict;
-use crate::harness::document::{Conclusion, Summary};
-use crate::harness::run::{Expectation, Outcome, Row, Run};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Conclusion, Outcome, Summary};
+use crate::harness::run::{Expectation, Row, Run};
 
 /// The most names or objections that the summary lists at once.
 const LISTED_MAX: usize = 3;

@@ -4,9 +4,9 @@ use super::decision::rate_cell;
 use super::rates::round_trips_cell;
 use super::{distinct, setup};
 use crate::harness::bench::plan::{FITTED_RTT_MS, Parameter};
-use crate::harness::document::{Cell, LineChart, Plot, Section, Series, Table};
-use crate::harness::run::{Condition, Model, Point, Row, Run};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, LineChart, Plot, Point, Section, Series, Table};
+use crate::harness::run::{Condition, Model, Row, Run};
 
 /// The number of distinguishable line styles in a chart.
 const SERIES_MAX: usize = 16;

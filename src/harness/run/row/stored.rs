@@ -9,10 +9,10 @@ use crate::domain::strategy::StrategyKind;
 use crate::harness::bench::check::{Finding, Verdict, checks_of};
 use crate::harness::bench::plan::{PROCESSES, Trial};
 use crate::harness::bench::{journal, metrics};
+use crate::harness::document::Value;
 use crate::harness::run::fault::Confirmation;
 use crate::harness::run::metrics::Samples;
 use crate::harness::run::suspension::Suspensions;
-use crate::harness::run::value::Value;
 
 /// The fields of a row in `report.json`. Earlier releases wrote fewer of them.
 #[derive(Deserialize)]

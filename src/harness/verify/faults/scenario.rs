@@ -21,7 +21,7 @@ use crate::harness::bench::services::{Sale, Services};
 use crate::harness::bench::testbed::Testbed;
 use crate::harness::lab::LabError;
 use crate::harness::lab::proxy::{self, Proxy, Side};
-use crate::service::logging::print_notice;
+use crate::platform::print_notice;
 use crate::service::store::STATEMENT_MAX;
 
 /// One unit each for the early buyer, the victim and the rival, and one that is sold afterwards.

@@ -2,9 +2,9 @@
 
 use crate::domain::activity::Guard;
 use crate::harness::adapter::protocol::Capabilities;
-use crate::harness::document::{Cell, Status};
-use crate::harness::run::format_number;
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Status, format_number};
 use crate::harness::verify::record::{
     Action, Check, CheckResult, Defect, Event, Finding, Group, Limit, LockState, Position, Process,
     Replicas, WaiterFault,

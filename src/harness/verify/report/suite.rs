@@ -4,8 +4,8 @@ use strum::IntoEnumIterator;
 
 use super::{label, summary};
 use crate::domain::activity::Guard;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Status, TestCase, TestSuite};
-use crate::harness::text::{Text, text};
 use crate::harness::verify::record::{CheckResult, Finding, Group, Record};
 use crate::harness::verify::results::{FaultResult, SaleVerdict, Verification};
 

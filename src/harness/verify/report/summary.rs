@@ -4,9 +4,8 @@ use strum::IntoEnumIterator;
 
 use super::label;
 use crate::domain::activity::Guard;
-use crate::harness::document::{Cell, Status, Summary, Table};
-use crate::harness::run::{Outcome, format_number};
-use crate::harness::text::{Text, text};
+use crate::harness::document::text::{Text, text};
+use crate::harness::document::{Cell, Outcome, Status, Summary, Table, format_number};
 use crate::harness::verify::record::{
     Area, CheckResult, Defect, Finding, Group, Record, Reproduction, Search,
 };

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::batch::{self, Batch, Purpose, Trial};
-use crate::harness::bench::progress::{Progress, announce};
-use crate::harness::text::text;
+use crate::harness::document::progress::{Progress, announce};
+use crate::harness::document::text::text;
 use crate::harness::verify::checks::{self, LONG_LEASE_MS};
 use crate::harness::verify::coverage;
 use crate::harness::verify::generator::Generator;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{FAULTS_MAX, Op, Sequence, Step};
 use crate::harness::adapter::protocol::{Backend, Capabilities};
-use crate::harness::run::file_error;
 use crate::harness::verify::record::Process;
+use crate::platform::files::file_error;
 
 const FORMAT: u64 = 1;
 const FILE_BYTES_MAX: u64 = 64 * 1024;

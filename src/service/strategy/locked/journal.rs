@@ -11,12 +11,13 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::record::{LockStep, Step, now};
+use super::record::{LockStep, Step};
 use super::seeded_bug::{self, SeededBug};
 use super::{Held, Lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::lock::{LockEvent, LockEventKind};
+use crate::platform::clock::now;
 
 /// The journal of every service in this process that has none of its own. [`serve::run`] and
 /// [`Servers::new`] set it from their configuration.

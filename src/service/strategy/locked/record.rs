@@ -1,6 +1,5 @@
 //! The records of the lock journal, which the service writes and the harness reads.
 
-use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 /// One event in the life of a lock.
@@ -12,7 +11,7 @@ pub struct LockStep {
     pub step: Step,
 }
 
-/// What happened to a lock. Deadlines use the clock of [`now`].
+/// What happened to a lock. Deadlines use the monotonic clock, in nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
@@ -35,10 +34,4 @@ pub enum Step {
     Lost,
     /// The release is about to be sent.
     Released,
-}
-
-/// Returns the monotonic time in nanoseconds, which all processes on a machine share.
-pub fn now() -> u64 {
-    let now = clock_gettime(ClockId::Monotonic);
-    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }

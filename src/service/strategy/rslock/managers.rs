@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::RETRY;
-use crate::service::diagnosis::PROBE_TAG;
+use crate::platform::PROBE_TAG;
 
 /// The default response timeout of the `redis` crate, which `rslock` does not let us change.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);

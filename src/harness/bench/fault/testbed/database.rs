@@ -7,9 +7,9 @@ use sqlx::{AssertSqlSafe, Row};
 use tokio::time::sleep;
 
 use super::FaultTestbed;
-use crate::harness::bench::plan::Product;
 use crate::harness::bench::testbed::blocked_transactions;
 use crate::harness::lab::LabError;
+use crate::harness::server::Product;
 
 /// Locks the leases' rows until a renewal blocks on one, and then terminates that renewal's session.
 const POSTGRES_END_RENEWAL: &str = "DO $$ BEGIN

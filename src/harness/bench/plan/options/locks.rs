@@ -12,9 +12,10 @@ use super::CompareOptions;
 use crate::domain::strategy::StrategyKind;
 use crate::harness::adapter::protocol::Backend;
 use crate::harness::bench::plan::{
-    Deduction, Product, Servers, Subject, Trial, UNLIMITED_STOCK, Variant, Workload,
+    Deduction, Servers, Subject, Trial, UNLIMITED_STOCK, Variant, Workload,
 };
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
+use crate::harness::server::Product;
 
 /// The field of `plan.json` that lists the [`NamedLock`]s.
 pub(crate) const LOCKS_FIELD: &str = "locks";

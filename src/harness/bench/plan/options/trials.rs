@@ -3,10 +3,10 @@
 use super::{CompareOptions, PROCESSES};
 use crate::domain::activity::{Booking, Guard};
 use crate::harness::bench::plan::{
-    CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Product, Servers,
-    Transactions, Trial,
+    CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Servers, Transactions, Trial,
 };
 use crate::harness::bench::stats::RANKED_BLOCKS_MIN;
+use crate::harness::server::Product;
 
 /// The stock of the control that accompanies a reader's own sale.
 const CONTROL_STOCK: u32 = 100;

@@ -7,11 +7,12 @@ use crate::harness::bench::fault::catalogue::outage::{
     NODE_FREEZE, NODE_LOSS, PROCESS_FREEZE, PROCESS_LOSS,
 };
 use crate::harness::bench::metrics::outage::{FAILED_BUYERS, Failure, LEAD_IN, LONGEST_GAP};
-use crate::harness::bench::plan::Product;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, LineChart, Plot, Section, Series, Status, Table};
 use crate::harness::report::section::{distinct, setup};
 use crate::harness::run::{Condition, Expectation, Row, Run};
-use crate::harness::text::{Text, by_id, text};
+use crate::harness::server::Product;
 
 /// A shorter gap between orders is not an outage, unless a buyer failed.
 const OUTAGE_MIN_MS: f64 = 1000.0;

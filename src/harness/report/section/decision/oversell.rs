@@ -3,10 +3,11 @@
 use super::not_run;
 use crate::domain::activity::Guard;
 use crate::harness::bench::check::Verdict;
+use crate::harness::by_id;
+use crate::harness::document::text::{Text, text};
 use crate::harness::document::{Cell, Status};
 use crate::harness::report::section::distinct;
 use crate::harness::run::{Row, Run};
-use crate::harness::text::{Text, by_id, text};
 
 /// Names what made the strategy of `row` oversell with `guard`, followed by the causes that the fault
 /// matrix knows and this run did not try.

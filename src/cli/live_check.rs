@@ -1,0 +1,100 @@
+//! `flashlock check --target`: checks a sale on a running deployment, with GET requests only.
+//!
+//! The buyers were somebody else's, so there is no record of their responses. That leaves the
+//! invariants on the final state.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use crate::harness::bench::check::{CHECKS, Check, Finding, Verdict};
+use crate::harness::bench::history::History;
+use crate::harness::bench::journal::{EventKind, Journal};
+use crate::harness::bench::plan::{Target, Trial};
+use crate::harness::bench::remote::{Remote, State};
+use crate::harness::by_id;
+use crate::harness::document::Outcome;
+use crate::harness::document::text::{Text, text};
+use crate::harness::lab::LabError;
+
+/// The invariants that each SKU must keep. A sum over SKUs could hide one that is oversold.
+const PER_SKU: [&str; 2] = ["S1", "S2"];
+const PER_ACTIVITY: &str = "S3";
+/// This outlasts the reconciliation of a gate after the last purchase.
+const READS_MAX: usize = 8;
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Prints the verdict on each invariant, and returns the overall one.
+pub(crate) async fn run(target: &Target, activity: Uuid) -> Result<Outcome, LabError> {
+    let Some(state) = read_at_rest(&Remote::new(target)?, activity).await? else {
+        println!("{}", text!("live-check-changing"));
+        return Ok(Outcome::Unknown);
+    };
+    println!(
+        "{}",
+        text!(
+            "live-check-setup",
+            activity = activity.to_string(),
+            orders = state.order_count()
+        )
+    );
+
+    let mut outcome = Outcome::Held;
+    let mut not_run = Vec::new();
+    for check in CHECKS {
+        let label = by_id::invariant_with_id(check.id);
+        let skus = match check.id {
+            PER_ACTIVITY => vec![None],
+            id if PER_SKU.contains(&id) => state.skus().map(Some).collect(),
+            _ => {
+                not_run.push(label);
+                continue;
+            }
+        };
+
+        let violations: Vec<_> = skus
+            .into_iter()
+            .filter_map(|sku| violation(check, &state, sku))
+            .collect();
+        let verdict = if violations.is_empty() {
+            text!("verdict-ok")
+        } else {
+            outcome = Outcome::Violated;
+            text!("live-check-violated", findings = Text::Clauses(violations))
+        };
+        println!("  {}", text!("labelled", label = label, content = verdict));
+    }
+
+    let not_run = text!("live-check-not-run", invariants = Text::List(not_run));
+    println!("{}", textwrap::fill(&not_run.to_string(), 100));
+    Ok(outcome)
+}
+
+/// Reads until two states in a row are equal, because the API has no snapshot across its pages.
+/// Returns `None` if the sale keeps changing.
+async fn read_at_rest(remote: &Remote, activity: Uuid) -> Result<Option<State>, LabError> {
+    let mut previous = remote.read(activity).await?;
+    for read in 2..=READS_MAX {
+        let state = remote.read(activity).await?;
+        if state == previous && (state.is_gate_settled() || read == READS_MAX) {
+            return Ok(Some(state));
+        }
+        previous = state;
+        sleep(READ_INTERVAL).await;
+    }
+    Ok(None)
+}
+
+fn violation(check: &Check, state: &State, sku: Option<&str>) -> Option<Text> {
+    let journal = Journal::default();
+    state.add_to(&journal, sku);
+    journal.add("journal", EventKind::End);
+
+    let Finding { verdict, says, .. } =
+        check.judge(&History::new(&Trial::default(), &journal.events()));
+    (verdict == Verdict::Violated).then(|| match sku {
+        Some(sku) => text!("labelled", label = sku, content = says),
+        None => says.into(),
+    })
+}

@@ -1,0 +1,76 @@
+//! Starts the installed servers and the two service processes behind the demo.
+
+use std::path::PathBuf;
+
+use strum::IntoEnumIterator;
+
+use crate::domain::strategy::{Feature, StrategyKind};
+use crate::harness::bench::installed::Selection;
+use crate::harness::bench::plan::servers_of;
+use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
+use crate::harness::bench::topology::{Server, Service, Topology, sqlite_url};
+use crate::harness::lab::{Lab, LabError};
+use crate::harness::server::Database;
+use crate::harness::server::mariadb::MARIADB;
+use crate::harness::server::postgres::POSTGRES;
+use crate::platform::print_notice;
+
+const SERVICES: usize = 2;
+
+pub(super) struct Deployment {
+    pub testbed: Testbed,
+    pub database: Database,
+    /// The strategies that the servers support.
+    pub strategies: Vec<StrategyKind>,
+    /// A directory that is deleted with the lab.
+    pub scratch: PathBuf,
+}
+
+impl Deployment {
+    pub(super) async fn start(lab: &Lab, installed: &mut Selection) -> Result<Self, LabError> {
+        let (database, mut kinds) = if installed.admits(&POSTGRES) {
+            (Database::Postgres, vec![&POSTGRES])
+        } else if installed.admits(&MARIADB) {
+            (Database::Mariadb, vec![&MARIADB])
+        } else {
+            (Database::Sqlite, Vec::new())
+        };
+        let strategies: Vec<_> = StrategyKind::iter()
+            .filter(|strategy| {
+                database != Database::Sqlite || strategy.spec().supports(Feature::Sqlite)
+            })
+            .filter(|strategy| {
+                servers_of(*strategy)
+                    .iter()
+                    .all(|kind| installed.admits(kind))
+            })
+            .collect();
+        for kind in strategies.iter().copied().flat_map(servers_of) {
+            if !kinds.iter().any(|known| known.name == kind.name) {
+                kinds.push(kind);
+            }
+        }
+
+        print_notice(format_args!(
+            "Starting the servers and {SERVICES} service processes on {database}."
+        ));
+        let mut topology = Topology {
+            servers: kinds.into_iter().map(Server::new).collect(),
+            services: vec![Service::default(); SERVICES],
+            keeps_running: true,
+            ..Topology::default()
+        };
+        if database == Database::Sqlite {
+            topology
+                .external
+                .push((DATABASE_URL, sqlite_url(&lab.dir)?));
+        }
+
+        Ok(Self {
+            testbed: Testbed::start(lab, topology).await?,
+            database,
+            strategies,
+            scratch: lab.dir.clone(),
+        })
+    }
+}

@@ -1,0 +1,43 @@
+//! Finds and reads the journals of a run directory.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::harness::bench::history::History;
+use crate::harness::bench::journal::{self, Event};
+use crate::harness::bench::plan::Trial;
+use crate::platform::files::file_error;
+
+/// The content of one journal file.
+pub(crate) struct StoredJournal {
+    pub path: PathBuf,
+    pub trial: Trial,
+    pub events: Vec<Event>,
+}
+
+impl StoredJournal {
+    /// Lists the journals in the directory `path`, or the single journal that `path` names, by the
+    /// name of their trial.
+    pub(crate) fn list(path: &Path) -> io::Result<BTreeMap<String, Vec<PathBuf>>> {
+        let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for file in journal::files(path).map_err(|error| file_error(path, error))? {
+            let (trial, _) = journal::open(&file)?;
+            by_name.entry(trial.name()).or_default().push(file);
+        }
+        Ok(by_name)
+    }
+
+    pub(crate) fn read(path: &Path) -> io::Result<Self> {
+        let (trial, events) = journal::open(path)?;
+        Ok(Self {
+            path: path.to_path_buf(),
+            trial,
+            events: events.collect(),
+        })
+    }
+
+    pub(crate) fn history(&self) -> History<'_> {
+        History::new(&self.trial, &self.events)
+    }
+}
