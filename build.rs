@@ -1,72 +1,14 @@
-//! Generates the list of migrations, the commit that `flashlock --version` prints, and the lab's
-//! preloaded libraries.
+//! Finds the commit that `flashlock --version` prints.
 
 use std::error::Error;
-use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    fs::write(out.join("migrations.rs"), migrations()?)?;
     fs::write(out.join("commit.rs"), commit())?;
-    #[cfg(feature = "service")]
-    for name in ["admission", "clock"] {
-        let source = format!("src/harness/lab/{name}.c");
-        compile_library(&source, &out.join(format!("{name}.so")))?;
-    }
     Ok(())
-}
-
-/// Compiles a library that the binary embeds, so that running the lab needs no compiler. The file
-/// is empty for a system other than Linux, where the lab does not run.
-#[cfg(feature = "service")]
-fn compile_library(source: &str, library: &Path) -> Result<(), Box<dyn Error>> {
-    watch(source);
-    if env::var("CARGO_CFG_TARGET_OS")? != "linux" {
-        return Ok(fs::write(library, "")?);
-    }
-
-    let mut compiler = cc::Build::new()
-        .opt_level(2)
-        .try_get_compiler()?
-        .to_command();
-    compiler.args(["-shared", "-fPIC", source, "-o"]);
-    if !compiler.arg(library).status()?.success() {
-        return Err(format!("{source} could not be compiled").into());
-    }
-    Ok(())
-}
-
-/// Embeds every file in `migrations/`, so that a new migration cannot be left out of the binary.
-fn migrations() -> Result<String, Box<dyn Error>> {
-    watch("migrations");
-
-    let mut code = String::new();
-    for dialect in ["mysql", "postgres", "sqlite"] {
-        let mut files = Vec::new();
-        for entry in fs::read_dir(Path::new("migrations").join(dialect))? {
-            files.push(entry?.file_name().to_string_lossy().into_owned());
-        }
-        files.sort();
-
-        writeln!(code, "const {}: &[Script] = &[", dialect.to_uppercase())?;
-        for stem in files.iter().filter_map(|file| file.strip_suffix(".sql")) {
-            let path = format!("/migrations/{dialect}/{stem}.sql");
-            let parts = stem
-                .split_once('_')
-                .and_then(|(number, name)| Some((number.parse::<u32>().ok()?, name)));
-            let (version, name) = parts.ok_or(format!("{path} must be named NUMBER_NAME.sql"))?;
-            let sql = format!("include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {path:?}))");
-            writeln!(
-                code,
-                "Script {{ version: {version}, name: {name:?}, sql: {sql} }},"
-            )?;
-        }
-        writeln!(code, "];")?;
-    }
-    Ok(code)
 }
 
 /// Returns a Rust expression for the hash of the sources' commit, which is empty if it is unknown.

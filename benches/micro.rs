@@ -5,18 +5,18 @@
 use std::time::Duration;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use flashlock::domain::activity::UserId;
-use flashlock::domain::order::OrderId;
-use flashlock::harness::bench::check::CHECKS;
-use flashlock::harness::bench::history::History;
-use flashlock::harness::bench::journal::{Answer, Call, Event, What};
-use flashlock::harness::bench::plan::Trial;
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
 use flashlock::lock::{LockClient, redis::Redis};
-use flashlock::service::store::Store;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
+use flashlock_service::domain::activity::UserId;
+use flashlock_service::domain::order::OrderId;
+use flashlock_service::store::Store;
+use flashlock_trial::check::CHECKS;
+use flashlock_trial::history::History;
+use flashlock_trial::journal::{Answer, Call, Event, What};
+use flashlock_trial::plan::Trial;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 

@@ -51,12 +51,12 @@ has_postgres() {
     return 1
 }
 
-# These paths must match the class path in src/harness/server/zookeeper.rs.
+# These paths must match the class path in src/lab/server/zookeeper.rs.
 has_zookeeper() { [ -e "$root"/usr/share/java/zookeeper.jar ] && [ -e "$root"/usr/share/java/slf4j-simple.jar ]; }
 
 has_mariadb() { has mariadbd && has mariadb-install-db; }
 
-# These places must match src/harness/server/mysql.rs.
+# These places must match src/lab/server/mysql.rs.
 has_mysql() {
     for program in mysqld "${TOPOLOGY_TOOLS:-$root/var/tmp/flashlock-topologies-$(id -u)}/bin/mysqld"; do
         "$program" --version 2>/dev/null | grep -qv MariaDB && return 0

@@ -2,7 +2,7 @@
 # Installs MySQL from conda-forge, because Debian does not package it. `--database mysql` finds it.
 #
 # It is installed in TOPOLOGY_TOOLS, which other users must be able to read if the lab runs as
-# root. The default must match src/harness/server/mysql.rs.
+# root. The default must match src/lab/server/mysql.rs.
 set -euo pipefail
 
 tools=${TOPOLOGY_TOOLS:-/var/tmp/flashlock-topologies-$(id -u)}

@@ -13,6 +13,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use flashlock_lab::{Lab, LabError};
+use flashlock_platform::print_notice;
+use flashlock_service::http::{self, ConnectionLimit};
+use flashlock_service::serve::stop_at_signal;
+use flashlock_trial::installed::Selection;
 use rustix::process::{WaitOptions, wait};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -20,11 +25,6 @@ use tokio_util::sync::CancellationToken;
 use self::deployment::Deployment;
 use self::menu::Menu;
 use self::runner::Runner;
-use crate::harness::bench::installed::Selection;
-use crate::harness::lab::{Lab, LabError};
-use crate::platform::print_notice;
-use crate::service::http::{self, ConnectionLimit};
-use crate::service::serve::stop_at_signal;
 
 /// This exceeds the time after which a lab kills the servers that ignore SIGTERM.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -13,25 +13,17 @@
 //! | `lock-database` | Locks on PostgreSQL, MariaDB, MySQL and SQLite |
 //! | `service` (default) | All locks, the flash-sale service and the comparison harness |
 //!
-//! # The other modules
-//!
-//! **Only [`lock`] is meant as API.** The other modules make up the `flashlock` program, and change
-//! without notice. Use the command line or the REST API instead.
+//! **Only [`lock`] is API.** The crates named `flashlock-*` make up the `flashlock` program, and change
+//! without notice. Use its command line or its REST API instead.
 
-pub mod lock;
+#[doc(inline)]
+pub use flashlock_lock as lock;
 
 #[cfg(feature = "service")]
+#[doc(hidden)]
 pub mod cli;
 #[cfg(feature = "service")]
 mod demo;
-#[cfg(feature = "service")]
-pub mod domain;
-#[cfg(feature = "service")]
-pub mod harness;
-#[cfg(feature = "service")]
-pub mod platform;
-#[cfg(feature = "service")]
-pub mod service;
 
 /// Compiles the examples in the READMEs.
 #[cfg(all(doctest, feature = "lock-redis"))]

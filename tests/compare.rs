@@ -7,7 +7,7 @@ mod oracle;
 mod planted;
 mod run;
 
-use flashlock::harness::lab::Variable;
+use flashlock_lab::Variable;
 
 /// The service under test is the one that was built with these tests.
 fn binary() -> Variable {

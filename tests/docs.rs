@@ -5,8 +5,8 @@ use std::fs::{read_dir, read_to_string};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use flashlock::domain::error::Refusal;
-use flashlock::service::strategy::StrategyKind;
+use flashlock_service::domain::error::Refusal;
+use flashlock_service::strategy::StrategyKind;
 use strum::{IntoEnumIterator, VariantNames};
 
 pub fn read(path: impl AsRef<Path>) -> String {

@@ -49,7 +49,7 @@ fn mysql_as_mariadb() -> TempDir {
     let directory = tempfile::tempdir_in("/var/tmp").unwrap();
     publish(directory.path());
 
-    let server = WITHOUT_VERSION.to_string() + &read("src/harness/server/conf/mysql.sh");
+    let server = WITHOUT_VERSION.to_string() + &read("src/lab/server/conf/mysql.sh");
     for (program, script) in [("mariadb-install-db", ""), ("mariadbd", &server)] {
         let path = directory.path().join(program);
         fs::write(&path, format!("#!/bin/bash\n{script}")).unwrap();

@@ -37,9 +37,7 @@ pub async fn backlog() -> Outcome<Vec<Row>> {
     println!("  {accepted} accepted, with {entry_bytes:.0} bytes of Redis memory each");
 
     let mut refused_late = 0;
-    let http = flashlock::platform::http::http_client()
-        .no_proxy()
-        .build()?;
+    let http = flashlock_platform::http::http_client().no_proxy().build()?;
     let url = format!(
         "{}/v1/activities/{}/orders",
         sale.service.url(),

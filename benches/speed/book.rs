@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flashlock::domain::activity::Activity;
-use flashlock::domain::order::{Change, Line, NewOrder, OrderId};
-use flashlock::service::store::Store;
-use flashlock::service::strategy::Strategy;
-use flashlock::service::strategy::db_conditional_update::ConditionalUpdate;
+use flashlock_service::domain::activity::Activity;
+use flashlock_service::domain::order::{Change, Line, NewOrder, OrderId};
+use flashlock_service::store::Store;
+use flashlock_service::strategy::Strategy;
+use flashlock_service::strategy::db_conditional_update::ConditionalUpdate;
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Connection};
 use uuid::Uuid;

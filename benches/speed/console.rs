@@ -28,9 +28,7 @@ pub async fn console(rounds: usize) -> Outcome<Vec<Row>> {
         ..Setup::default()
     };
     let sale = Sale::open(CURRENT, setup).await?;
-    let http = flashlock::platform::http::http_client()
-        .no_proxy()
-        .build()?;
+    let http = flashlock_platform::http::http_client().no_proxy().build()?;
     for _ in 0..OTHER_ACTIVITIES {
         create_activity(&http, &sale.service, json!({})).await?;
     }

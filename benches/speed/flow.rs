@@ -235,9 +235,7 @@ async fn refusal_rates(binary: &str) -> Outcome<RefusalRates> {
     const PAIRS: u32 = 3;
 
     let sale = Sale::open(binary, Setup::default()).await?;
-    let http = flashlock::platform::http::http_client()
-        .no_proxy()
-        .build()?;
+    let http = flashlock_platform::http::http_client().no_proxy().build()?;
     let activity = create_activity(&http, &sale.service, json!({})).await?;
     let path = format!("/v1/activities/{activity}/orders");
     // The warm-up buys the only unit.

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use flashlock::domain::activity::Activity;
-use flashlock::service::store::Store;
+use flashlock_service::domain::activity::Activity;
+use flashlock_service::store::Store;
 use serde_json::{Value, json};
 use sqlx::Connection;
 

@@ -10,10 +10,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::harness::lab::distance::Distance;
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::distance::Distance;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use tokio::process::{Child, Command};
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};

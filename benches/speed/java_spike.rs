@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::harness::bench::stats::quantile;
+use flashlock_trial::stats::quantile;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -6,10 +6,10 @@
 
 use std::time::Instant;
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::service::store::Store;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::{Lab, Node};
+use flashlock_service::store::Store;
 use futures::future::try_join_all;
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Connection, Executor, MySqlConnection};

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::harness::bench::stats::quantile;
-use flashlock::harness::server::mysql::MYSQL;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_trial::stats::quantile;
 use rand::seq::SliceRandom;
 use serde_json::json;
 use tokio::sync::watch;
@@ -57,7 +57,7 @@ struct Series<'a> {
 
 pub async fn opening(options: &OpeningOptions, binary: &str, rounds: usize) -> Outcome<Vec<Row>> {
     // This raises the limit on open files, which the spike's connections would exceed.
-    flashlock::service::http::ConnectionLimit::of_process();
+    flashlock_service::http::ConnectionLimit::of_process();
 
     let pools = &options.connections;
     let names = [binary]

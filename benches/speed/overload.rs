@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::POSTGRES;
 use serde_json::json;
 use tokio::sync::watch;
 
@@ -74,7 +74,7 @@ struct Measurement {
 
 pub async fn overload(options: &OverloadOptions, rounds: usize) -> Outcome<Vec<Row>> {
     // This raises the limit on open files, which the spike's connections would exceed.
-    flashlock::service::http::ConnectionLimit::of_process();
+    flashlock_service::http::ConnectionLimit::of_process();
 
     let mut rows = Vec::new();
     for &case in &options.sales {

@@ -3,7 +3,7 @@
 
 use axum::Router;
 use axum::routing::post;
-use flashlock::domain::error::Refusal;
+use flashlock_service::domain::error::Refusal;
 use serde_json::{Value, json};
 
 use super::{Outcome, Row, Testbed};
@@ -12,11 +12,11 @@ use super::{Outcome, Row, Testbed};
 pub async fn serve() -> Outcome<()> {
     #[derive(clap::Parser)]
     enum Command {
-        Serve(flashlock::service::config::Config),
+        Serve(flashlock_service::config::Config),
     }
-    let Command::Serve(config) = flashlock::service::config::parse();
+    let Command::Serve(config) = flashlock_service::config::parse();
     let refusal = async |_body: axum::body::Bytes| Refusal::Busy;
-    flashlock::service::serve::run(config, Router::new().route("/no-op", post(refusal))).await
+    flashlock_service::serve::run(config, Router::new().route("/no-op", post(refusal))).await
 }
 
 /// An activity that rejects purchases for one particular reason.

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::harness::lab::distance::Distance;
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::flashlock::FLASHLOCK;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::distance::Distance;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 
@@ -68,7 +68,7 @@ impl Sale {
         let mut redis = lab.start(&REDIS, &[]).await?;
         let env = [
             (POSTGRES.option, url),
-            lab::option(&redis),
+            flashlock_lab::option(&redis),
             ("FLASHLOCK_BIN", binary.to_string()),
             ("OPTIONS", setup.options.to_string()),
         ];
@@ -78,9 +78,7 @@ impl Sale {
         setup.terms["skus"] = (0..skus)
             .map(|n| json!({"sku": format!("tea{n}"), "stock": 100_000_000}))
             .collect();
-        let http = flashlock::platform::http::http_client()
-            .no_proxy()
-            .build()?;
+        let http = flashlock_platform::http::http_client().no_proxy().build()?;
         let activity = create_activity(&http, &service, setup.terms).await?;
         // Resuming loads the stock into Redis now, instead of within a second.
         let resume = format!("{}/v1/activities/{activity}/resume", service.url());

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use flashlock::harness::lab::{Lab, Node, Variable};
-use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::{Lab, Node, Variable};
 use serde_json::{Value, json};
 
 use super::Outcome;
@@ -33,9 +33,7 @@ impl Service {
         };
 
         terms["skus"] = json!([{"sku": "tea0", "stock": 100_000_000}]);
-        let http = flashlock::platform::http::http_client()
-            .no_proxy()
-            .build()?;
+        let http = flashlock_platform::http::http_client().no_proxy().build()?;
         let activity = create_activity(&http, &node, terms).await?;
         // Resuming loads the stock into Redis now, instead of within a second.
         let resume = format!("{}/v1/activities/{activity}/resume", node.url());

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use flashlock::domain::activity::Activity;
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::flashlock::FLASHLOCK;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
-use flashlock::service::store::Store;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
+use flashlock_service::domain::activity::Activity;
+use flashlock_service::store::Store;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, Row};
 use tokio::process::Command;
@@ -52,17 +52,15 @@ impl Testbed {
         let (postgres, redis) = tokio::try_join!(lab.shared(&POSTGRES), lab.shared(&REDIS))?;
         let binary = std::env::current_exe()?.display().to_string();
         let env = [
-            lab::option(&postgres),
-            lab::option(&redis),
+            flashlock_lab::option(&postgres),
+            flashlock_lab::option(&redis),
             ("FLASHLOCK_BIN", binary),
         ];
         Ok(Self {
             postgres,
             redis,
             service: lab.start(&FLASHLOCK, &env).await?.remove(0),
-            http: flashlock::platform::http::http_client()
-                .no_proxy()
-                .build()?,
+            http: flashlock_platform::http::http_client().no_proxy().build()?,
             rounds,
             orders,
         })

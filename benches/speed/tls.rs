@@ -3,12 +3,12 @@
 //! Both sides use one server. The encrypted side verifies its certificate, so it cannot fall back to
 //! plain text. Batches are full, because only a request of several TLS records can stall.
 
-use flashlock::harness::lab::{Lab, Node, Variable};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node, Variable};
 use serde_json::{Value, json};
 
 use super::certificates::{write, write_certificates};

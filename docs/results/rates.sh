@@ -29,4 +29,4 @@ jq -cs '
       (.loads | rows(.trial.pay_window_s)[:1] + rows(.trial | .varied and (.rate or .load_percent | not)))
       + (.ordinary + .spike + .map_checks | rows(true))
     )
-  } | .environment.matrix.scenarios = (.faults | length | tostring))' {compare,mysql,replicated,replicated-mysql}/report.json | sed 's/},{"/},\n{"/g' >../../src/harness/run/published.json
+  } | .environment.matrix.scenarios = (.faults | length | tostring))' {compare,mysql,replicated,replicated-mysql}/report.json | sed 's/},{"/},\n{"/g' >../../src/analysis/run/published.json

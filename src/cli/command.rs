@@ -8,6 +8,21 @@ use std::sync::Arc;
 use clap::builder::PossibleValuesParser;
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
+use flashlock_analysis::advise::{SaleRequirements, built_in_run};
+use flashlock_analysis::report::{Limit, advice, compare};
+use flashlock_analysis::run::load_run_or_report;
+use flashlock_document::{Presentation, progress};
+use flashlock_lab::server;
+use flashlock_lab::server::named::ServerOptions;
+use flashlock_platform::print_notice;
+use flashlock_service::config::{self, LogFormat, Options};
+use flashlock_service::serve::{self, Role};
+use flashlock_service::store::Migrator;
+use flashlock_service::{legacy, logging, tls};
+use flashlock_trial::incident;
+use flashlock_trial::ordinary::{LibraryLock, Ordinary};
+use flashlock_trial::run_directory::record_in;
+use flashlock_verify::service_lock::AdapterLock;
 
 use super::compare::Compare;
 use super::doctor::Doctor;
@@ -15,20 +30,6 @@ use super::help;
 use super::report::{self, new_folder};
 use crate::cli::live_check;
 use crate::demo::Demo;
-use crate::harness::advise::{SaleRequirements, built_in_run};
-use crate::harness::bench::ordinary::{LibraryLock, Ordinary};
-use crate::harness::bench::run_directory::record_in;
-use crate::harness::document::{Presentation, progress};
-use crate::harness::report::{Limit, advice, compare};
-use crate::harness::run::load_run_or_report;
-use crate::harness::server::named::ServerOptions;
-use crate::harness::verify::service_lock::AdapterLock;
-use crate::harness::{audit, bench, incident, lab, server, verify};
-use crate::platform::print_notice;
-use crate::service::config::{self, LogFormat, Options};
-use crate::service::serve::{self, Role};
-use crate::service::store::Migrator;
-use crate::service::{legacy, logging, tls};
 
 /// The exit status of a command that could not run. Status 1 is reserved for a failed check.
 const EXIT_ERROR: u8 = 2;
@@ -54,7 +55,7 @@ enum Command {
     #[command(after_help = help::AUDIT)]
     Audit {
         #[command(flatten)]
-        plan: audit::AuditPlan,
+        plan: flashlock_audit::AuditPlan,
         #[command(flatten)]
         servers: ServerOptions,
         /// A new directory for the history and the report
@@ -71,7 +72,7 @@ enum Command {
     #[command(after_help = help::VERIFY)]
     Verify {
         #[command(flatten)]
-        plan: verify::VerifyPlan,
+        plan: flashlock_verify::VerifyPlan,
         #[command(flatten)]
         servers: ServerOptions,
         /// A new directory for the journals and the report
@@ -84,7 +85,7 @@ enum Command {
     #[command(after_help = help::FAULTS)]
     Faults {
         #[command(flatten)]
-        options: bench::fault::FaultOptions,
+        options: flashlock_trial::fault::FaultOptions,
         #[command(flatten)]
         servers: ServerOptions,
         /// A new directory for the journals and the report
@@ -192,7 +193,7 @@ enum Command {
         #[arg(required_unless_present = "target", conflicts_with = "target")]
         dir: Option<PathBuf>,
         #[command(flatten)]
-        target: bench::plan::TargetOptions,
+        target: flashlock_trial::plan::TargetOptions,
         /// The id of the activity to check
         #[arg(long, value_name = "ID", requires = "target")]
         activity: Option<uuid::Uuid>,
@@ -210,7 +211,7 @@ enum Command {
 /// directly.
 #[tokio::main]
 pub async fn main() -> ExitCode {
-    crate::harness::program::register();
+    flashlock_lab::program::register();
     match run(config::parse_from(&legacy::arguments())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -266,7 +267,7 @@ impl Command {
 
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     if command.has_own_database() {
-        crate::harness::program::restart_without_pgoptions()?;
+        flashlock_lab::program::restart_without_pgoptions()?;
     }
     let _log_guard = match &command {
         Command::Serve(options) | Command::Worker(options) => {
@@ -293,7 +294,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             presentation,
             ..
         } => {
-            bench::fault::repeat(&dir).await?;
+            flashlock_trial::fault::repeat(&dir).await?;
             report::present(&dir, &presentation)?.exit();
         }
         Command::Faults {
@@ -305,7 +306,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         } => {
             record_in(
                 &out,
-                bench::fault::run_on(&options.plan, options.database, &out),
+                flashlock_trial::fault::run_on(&options.plan, options.database, &out),
             )
             .await?;
             report::present(&out, &presentation)?.exit();
@@ -324,7 +325,7 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             presentation,
             ..
         } => {
-            record_in(&out, verify::run(&plan, &out)).await?;
+            record_in(&out, flashlock_verify::run(&plan, &out)).await?;
             report::present(&out, &presentation)?.exit();
         }
         Command::Audit {
@@ -332,12 +333,12 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             out,
             presentation,
             ..
-        } => match audit::run(&plan, &out).await? {
-            audit::End::Recorded => report::present(&out, &presentation)?.exit(),
-            audit::End::Printed(outcome) => outcome.exit(),
+        } => match flashlock_audit::run(&plan, &out).await? {
+            flashlock_audit::End::Recorded => report::present(&out, &presentation)?.exit(),
+            flashlock_audit::End::Printed(outcome) => outcome.exit(),
         },
-        Command::Adapter => verify::builtin::serve().await?,
-        Command::Lab { only, command, .. } => lab::serve(&only, &command).await?,
+        Command::Adapter => flashlock_verify::builtin::serve().await?,
+        Command::Lab { only, command, .. } => flashlock_lab::serve(&only, &command).await?,
         Command::Report {
             dir,
             against,

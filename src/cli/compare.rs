@@ -4,18 +4,17 @@ use std::error::Error;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
+use flashlock_analysis::advise::plan_own_sale;
+use flashlock_analysis::report;
+use flashlock_compare::compare_with;
+use flashlock_document::Presentation;
+use flashlock_lab::server::named::ServerOptions;
+use flashlock_platform::print_notice;
+use flashlock_trial::plan::CompareOptions;
+use flashlock_trial::run_directory::{has_journals, record_in};
 use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
-
-use crate::harness::advise::plan_own_sale;
-use crate::harness::bench::plan::CompareOptions;
-use crate::harness::bench::run_directory::{has_journals, record_in};
-use crate::harness::compare::compare_with;
-use crate::harness::document::Presentation;
-use crate::harness::report;
-use crate::harness::server::named::ServerOptions;
-use crate::platform::print_notice;
 
 /// The status with which a shell reports a command that Ctrl-C ended.
 const EXIT_INTERRUPTED: i32 = 130;

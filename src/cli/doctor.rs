@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
-use crate::service::config::{Options, Servers};
-use crate::service::diagnosis::{Check, Report, Status, UntestedDatabase, check_schema};
+use flashlock_service::config::{Options, Servers};
+use flashlock_service::diagnosis::{Check, Report, Status, UntestedDatabase, check_schema};
 
 const EXIT_CHECK_FAILED: i32 = 1;
 

@@ -5,18 +5,17 @@
 
 use std::time::Duration;
 
+use flashlock_analysis::by_id;
+use flashlock_document::Outcome;
+use flashlock_document::text::{Text, text};
+use flashlock_lab::LabError;
+use flashlock_trial::check::{CHECKS, Check, Finding, Verdict};
+use flashlock_trial::history::History;
+use flashlock_trial::journal::{EventKind, Journal};
+use flashlock_trial::plan::{Target, Trial};
+use flashlock_trial::remote::{Remote, State};
 use tokio::time::sleep;
 use uuid::Uuid;
-
-use crate::harness::bench::check::{CHECKS, Check, Finding, Verdict};
-use crate::harness::bench::history::History;
-use crate::harness::bench::journal::{EventKind, Journal};
-use crate::harness::bench::plan::{Target, Trial};
-use crate::harness::bench::remote::{Remote, State};
-use crate::harness::by_id;
-use crate::harness::document::Outcome;
-use crate::harness::document::text::{Text, text};
-use crate::harness::lab::LabError;
 
 /// The invariants that each SKU must keep. A sum over SKUs could hide one that is oversold.
 const PER_SKU: [&str; 2] = ["S1", "S2"];

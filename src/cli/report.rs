@@ -3,13 +3,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::harness::audit::{self, Audit};
-use crate::harness::document::export::terminal;
-use crate::harness::document::text::Language;
-use crate::harness::document::{Outcome, Presentation};
-use crate::harness::incident::Results;
-use crate::harness::report::{self, check, incident};
-use crate::harness::verify::{self, results::Verification};
+use flashlock_analysis::report::{self, check, incident};
+use flashlock_audit::Audit;
+use flashlock_document::export::terminal;
+use flashlock_document::text::Language;
+use flashlock_document::{Outcome, Presentation};
+use flashlock_trial::incident::Results;
+use flashlock_verify::results::Verification;
 
 enum StoredRun {
     Verify(Box<Verification>),
@@ -36,8 +36,10 @@ impl StoredRun {
 /// Writes the reports of the run in `dir`, replacing earlier ones, and prints its summary.
 pub(super) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
     match StoredRun::load(dir)? {
-        StoredRun::Verify(results) => verify::report::present(&results, dir, presentation),
-        StoredRun::Audit(results) => audit::report::present(&results, dir, presentation),
+        StoredRun::Verify(results) => {
+            flashlock_verify::report::present(&results, dir, presentation)
+        }
+        StoredRun::Audit(results) => flashlock_audit::report::present(&results, dir, presentation),
         StoredRun::Incident(results) => incident::present(&results, dir, presentation),
         StoredRun::Journals => report::present(dir, presentation),
     }
@@ -46,10 +48,13 @@ pub(super) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
 /// Checks the invariants of the run or the journal at `dir`, and prints each violation.
 pub(super) fn check(dir: &Path) -> io::Result<Outcome> {
     let (summary, outcome) = match StoredRun::load(dir)? {
-        StoredRun::Audit(results) => (audit::report::summary(&results, dir), results.outcome),
+        StoredRun::Audit(results) => (
+            flashlock_audit::report::summary(&results, dir),
+            results.outcome,
+        ),
         StoredRun::Verify(results) => {
             check::check_journals(dir)?;
-            (verify::report::summary(&results), results.outcome)
+            (flashlock_verify::report::summary(&results), results.outcome)
         }
         StoredRun::Incident(results) => {
             check::check_journals(dir)?;

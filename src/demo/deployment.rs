@@ -2,18 +2,17 @@
 
 use std::path::PathBuf;
 
+use flashlock_lab::server::Database;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::{Lab, LabError};
+use flashlock_platform::print_notice;
+use flashlock_service::domain::strategy::{Feature, StrategyKind};
+use flashlock_trial::installed::Selection;
+use flashlock_trial::plan::servers_of;
+use flashlock_trial::testbed::{DATABASE_URL, Testbed};
+use flashlock_trial::topology::{Server, Service, Topology, sqlite_url};
 use strum::IntoEnumIterator;
-
-use crate::domain::strategy::{Feature, StrategyKind};
-use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::servers_of;
-use crate::harness::bench::testbed::{DATABASE_URL, Testbed};
-use crate::harness::bench::topology::{Server, Service, Topology, sqlite_url};
-use crate::harness::lab::{Lab, LabError};
-use crate::harness::server::Database;
-use crate::harness::server::mariadb::MARIADB;
-use crate::harness::server::postgres::POSTGRES;
-use crate::platform::print_notice;
 
 const SERVICES: usize = 2;
 

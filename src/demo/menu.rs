@@ -5,20 +5,20 @@ use std::hash::Hash;
 use std::ops::RangeInclusive;
 
 use clap::ValueEnum;
+use flashlock_analysis::by_id;
+use flashlock_analysis::report::excerpt::Localized;
+use flashlock_document::text::text;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_service::domain::error::Refusal;
+use flashlock_service::domain::strategy::{Family, StrategyKind};
+use flashlock_trial::fault::{Cell, FaultPlan, Profile, is_standalone};
+use flashlock_trial::incident::Incident;
+use flashlock_trial::installed::Selection;
+use flashlock_trial::plan::servers_of;
 use serde::{Deserialize, Serialize};
 
 use super::deployment::Deployment;
-use crate::domain::error::Refusal;
-use crate::domain::strategy::{Family, StrategyKind};
-use crate::harness::bench::fault::{Cell, FaultPlan, Profile, is_standalone};
-use crate::harness::bench::installed::Selection;
-use crate::harness::bench::plan::servers_of;
-use crate::harness::by_id;
-use crate::harness::document::text::text;
-use crate::harness::incident::Incident;
-use crate::harness::report::excerpt::Localized;
-use crate::harness::server::ServerKind;
-use crate::harness::server::postgres::POSTGRES;
 
 /// With the control, each lane has its own colour in the chart.
 const STRATEGIES_MAX: usize = 7;

@@ -6,25 +6,25 @@ use std::cell::RefCell;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use flashlock_analysis::report::excerpt::{Localized, sales_chart};
+use flashlock_analysis::run::NO_OVERSELLING;
+use flashlock_document::Point;
+use flashlock_lab::LabError;
+use flashlock_service::domain::activity::Guard;
+use flashlock_service::domain::strategy::{Family, StrategyKind};
+use flashlock_trial::buyers::Buyers;
+use flashlock_trial::check::{self, Verdict};
+use flashlock_trial::history::History;
+use flashlock_trial::journal::EventKind;
+use flashlock_trial::plan::Trial;
+use flashlock_trial::record::Record;
+use flashlock_trial::services::Services;
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use super::deployment::Deployment;
-use crate::domain::activity::Guard;
-use crate::domain::strategy::{Family, StrategyKind};
-use crate::harness::bench::buyers::Buyers;
-use crate::harness::bench::check::{self, Verdict};
-use crate::harness::bench::history::History;
-use crate::harness::bench::journal::EventKind;
-use crate::harness::bench::plan::Trial;
-use crate::harness::bench::record::Record;
-use crate::harness::bench::services::Services;
-use crate::harness::document::Point;
-use crate::harness::lab::LabError;
-use crate::harness::report::excerpt::{Localized, sales_chart};
-use crate::harness::run::NO_OVERSELLING;
 
 const CLIENTS_PER_LANE: u16 = 16;
 const DURATION_MAX_MS: u64 = 60_000;

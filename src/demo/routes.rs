@@ -12,15 +12,15 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
 use axum::{Json, Router};
+use flashlock_platform::http::http_client;
+use flashlock_service::console::{Extension, Messages, assets};
+use flashlock_service::domain::error::Refusal;
+use flashlock_service::http::{self, Access, Body, Path, Tokens};
 use serde_json::Value;
 
 use super::deployment::Deployment;
 use super::menu::{Job, JobKind, Menu};
 use super::runner::Runner;
-use crate::domain::error::Refusal;
-use crate::platform::http::http_client;
-use crate::service::console::{Extension, Messages, assets};
-use crate::service::http::{self, Access, Body, Path, Tokens};
 
 const PAGES: Extension = Extension {
     assets: assets!("assets", ["break.js", "main.js", "race.js", "run.js"]),

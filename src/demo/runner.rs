@@ -4,6 +4,12 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use flashlock_analysis::report::excerpt::{self, Excerpt};
+use flashlock_lab::{Lab, LabError};
+use flashlock_service::domain::error::Refusal;
+use flashlock_trial::fault;
+use flashlock_trial::incident::{self, IncidentPlan};
+use flashlock_trial::run_directory::{begin, describe};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -11,12 +17,6 @@ use tokio::sync::mpsc;
 use super::deployment::Deployment;
 use super::menu::{Job, JobKind, fault_plan};
 use super::race::{self, Standings};
-use crate::domain::error::Refusal;
-use crate::harness::bench::fault;
-use crate::harness::bench::run_directory::{begin, describe};
-use crate::harness::incident::{self, IncidentPlan};
-use crate::harness::lab::{Lab, LabError};
-use crate::harness::report::excerpt::{self, Excerpt};
 
 #[derive(Clone)]
 pub(super) struct Runner {

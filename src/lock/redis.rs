@@ -47,12 +47,13 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 pub use self::cluster::RedisCluster;
 pub use self::master::Master;
-#[cfg(feature = "service")]
-pub(crate) use self::master::{with_address, with_credentials};
+#[doc(hidden)]
+pub use self::master::{with_address, with_credentials};
 use self::script::{LOCK, RENEW, Script};
 pub(super) use self::session::NodeIdentity;
 use self::session::{CONNECT_TIMEOUT, RedisSession, Target};
-pub(crate) use self::stale::is_stale;
+#[doc(hidden)]
+pub use self::stale::is_stale;
 pub(super) use self::vote::{Vote, VoteRequest};
 use super::LockName;
 use super::backend::{Answer, Backend, CallError, Claim, HandedOver, TURN_MIN};

@@ -7,5 +7,5 @@ pub type Facts = BTreeMap<String, String>;
 
 /// The fields of the section `machine` that name this program. Up to 0.1.6, a run has no version,
 /// and its commit is that of whichever repository it was in.
-pub(crate) const VERSION_FIELD: &str = "harness_version";
-pub(crate) const COMMIT_FIELD: &str = "commit";
+pub const VERSION_FIELD: &str = "harness_version";
+pub const COMMIT_FIELD: &str = "commit";

@@ -15,7 +15,7 @@ pub fn http_client() -> reqwest::ClientBuilder {
 }
 
 /// Parses the base URL of a deployment. Reports name it, so it must not contain credentials.
-pub(crate) fn parse_url(text: &str) -> Result<String, &'static str> {
+pub fn parse_url(text: &str) -> Result<String, &'static str> {
     let is_base = |url: &Url| {
         ["http", "https"].contains(&url.scheme())
             && url.username().is_empty()
@@ -30,6 +30,6 @@ pub(crate) fn parse_url(text: &str) -> Result<String, &'static str> {
 }
 
 /// Returns the innermost cause of `error`, which tells why a request failed.
-pub(crate) fn root_cause(error: &dyn Error) -> String {
+pub fn root_cause(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }

@@ -10,23 +10,23 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
-pub(crate) struct JsonLines(Split<BufReader<File>>);
+pub struct JsonLines(Split<BufReader<File>>);
 
 /// A line that cannot be read or parsed.
-pub(crate) struct Damaged;
+pub struct Damaged;
 
 impl JsonLines {
-    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+    pub fn open(path: &Path) -> io::Result<Self> {
         Ok(Self(BufReader::new(File::open(path)?).split(b'\n')))
     }
 
-    pub(crate) fn header<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+    pub fn header<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let line = self.0.next().ok_or(io::ErrorKind::UnexpectedEof)??;
         Ok(serde_json::from_slice(&line)?)
     }
 
     /// Returns the remaining lines that are not blank. They end after a read error, which could repeat for ever.
-    pub(crate) fn values<T: DeserializeOwned>(self) -> impl Iterator<Item = Result<T, Damaged>> {
+    pub fn values<T: DeserializeOwned>(self) -> impl Iterator<Item = Result<T, Damaged>> {
         let lines = self.0.scan(false, |has_failed, line| {
             (!std::mem::replace(has_failed, line.is_err())).then_some(line.ok())
         });

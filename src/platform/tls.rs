@@ -2,10 +2,10 @@
 
 mod database_trust;
 
-pub(crate) use self::database_trust::check_database_trust;
+pub use self::database_trust::check_database_trust;
 
 /// Makes ring the default provider of the process, unless it already has one.
-pub(crate) fn install_crypto_provider() {
+pub fn install_crypto_provider() {
     let _already_installed = crypto_provider().install_default();
 }
 
@@ -13,6 +13,6 @@ pub(crate) fn install_crypto_provider() {
     deprecated,
     reason = "ring lacks post-quantum key exchange, but the server clients are all built with it"
 )]
-pub(crate) fn crypto_provider() -> rustls::crypto::CryptoProvider {
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
     rustls::crypto::ring::default_provider()
 }

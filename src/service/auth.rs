@@ -35,7 +35,7 @@ impl Tokens {
     }
 
     /// Returns the scope that the value of an `Authorization` header grants.
-    pub(crate) fn scope(&self, authorization: Option<&str>) -> Result<Scope, Refusal> {
+    pub fn scope(&self, authorization: Option<&str>) -> Result<Scope, Refusal> {
         if self.is_empty() {
             return Ok(Scope::Operator);
         }

@@ -12,24 +12,25 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 
-use crate::service::app::QueueOptions;
-use crate::service::auth::{Scope, Tokens};
-pub use crate::service::redis_health::AllRedis;
-use crate::service::sink::DEFAULT_STREAM_MAX;
-use crate::service::strategy::Flaw;
-pub use crate::service::strategy::Servers;
-use crate::service::strategy::locked::seeded_bug::SeededBug;
+use crate::app::QueueOptions;
+use crate::auth::{Scope, Tokens};
+pub use crate::redis_health::AllRedis;
+use crate::sink::DEFAULT_STREAM_MAX;
+use crate::strategy::Flaw;
+pub use crate::strategy::Servers;
+use crate::strategy::locked::seeded_bug::SeededBug;
 pub(crate) use proxy::{BasePath, DEFAULT_KEEP_ALIVE_S, ProxyOptions};
+pub(crate) use secret::DatabaseUrlFile;
 pub use secret::parse;
-pub(crate) use secret::{DatabaseUrlFile, parse_from};
+pub use secret::parse_from;
 
-pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
+pub const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
 const DEFAULT_AMQP_EXCHANGE: &str = "flashlock.events";
 const DEFAULT_KAFKA_TOPIC: &str = "flashlock.events";
 
 /// All options of the service. [`Config`] has public fields and so cannot grow.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Options {
+pub struct Options {
     #[command(flatten)]
     pub config: Config,
     /// Digest credentials for ZooKeeper. Only this user can then access the lock nodes.

@@ -3,35 +3,36 @@
 //! Both are static files, embedded in the binary, whose scripts call the public REST API. The files
 //! contain no data, so they need no token.
 
-pub(crate) mod text;
+pub mod text;
 
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::header;
 use axum::routing::{MethodRouter, get};
 
-pub(crate) use self::text::Messages;
+pub use self::text::Messages;
 
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
     frame-ancestors 'none'";
 
 /// A file that is served as `/console/NAME`.
-pub(crate) struct Asset {
+pub struct Asset {
     pub name: &'static str,
     pub content: &'static str,
 }
 
 /// Embeds the named files of a directory, which is relative to the calling source file.
+#[macro_export]
 macro_rules! assets {
     ($directory:literal, [$($name:literal),* $(,)?]) => {
-        &[$($crate::service::console::Asset {
+        &[$($crate::console::Asset {
             name: $name,
             content: include_str!(concat!($directory, "/", $name)),
         }),*]
     };
 }
-pub(crate) use assets;
+pub use crate::assets;
 
 const ASSETS: &[Asset] = assets!(
     "console/assets",
@@ -67,7 +68,7 @@ const ASSETS: &[Asset] = assets!(
 
 /// Additions to the console, such as the demo's pages.
 #[derive(Default)]
-pub(crate) struct Extension {
+pub struct Extension {
     /// Each of these replaces the built-in file with the same name, if there is one.
     pub assets: &'static [Asset],
     pub messages: Messages,

@@ -12,17 +12,17 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use uuid::Uuid;
 
-pub(crate) use self::redis_counter::stock_key;
+pub use self::redis_counter::stock_key;
 use self::redis_counter::{Counter, Decrement};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder};
-use crate::service::gate::{Admission, Admit, Gate};
-use crate::service::store::Store;
-use crate::service::strategy::db_conditional_update::ConditionalUpdate;
-use crate::service::strategy::db_for_update::ForUpdate;
-use crate::service::strategy::redis_lua::Lua;
-use crate::service::strategy::{Applied, Flaw, Servers, Strategy, Substitute};
+use crate::gate::{Admission, Admit, Gate};
+use crate::store::Store;
+use crate::strategy::db_conditional_update::ConditionalUpdate;
+use crate::strategy::db_for_update::ForUpdate;
+use crate::strategy::redis_lua::Lua;
+use crate::strategy::{Applied, Flaw, Servers, Strategy, Substitute};
 
 #[async_trait]
 impl Substitute for Flaw {

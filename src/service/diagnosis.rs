@@ -6,7 +6,7 @@
 mod amqp;
 mod data_loss;
 mod database;
-pub(crate) mod durability;
+pub mod durability;
 mod etcd;
 mod kafka;
 mod monitor;
@@ -18,10 +18,11 @@ mod untested;
 mod zookeeper;
 
 pub(crate) use self::data_loss::Risk;
-pub(crate) use self::database::{DatabaseProbe, check_schema};
+pub(crate) use self::database::DatabaseProbe;
+pub use self::database::check_schema;
 pub(crate) use self::etcd::EtcdProbe;
 pub(crate) use self::monitor::Monitor;
 pub(crate) use self::redis::{RedisProbe, RedisUse, is_cluster_node};
-pub(crate) use self::report::{Check, Report, Status};
-pub(crate) use self::untested::UntestedDatabase;
+pub use self::report::{Check, Report, Status};
+pub use self::untested::UntestedDatabase;
 pub(crate) use self::zookeeper::ZooKeeperProbe;

@@ -64,7 +64,7 @@ const QUEUE_STATE: &str = "queue-state";
 /// One copy of the admit script per shard, each with its own hash. A copy is loaded only after its
 /// shard is reconciled, so `NOSCRIPT` reveals a restart or failover before stale counts are used.
 static ADMIT_SCRIPTS: LazyLock<Vec<Script>> = LazyLock::new(|| {
-    let source = include_str!("../../lua/admit.lua");
+    let source = include_str!("lua/admit.lua");
     (0..SHARDS)
         .map(|shard| Script::new(&source.replace("@SHARD@", &shard.to_string())))
         .collect()
@@ -168,7 +168,7 @@ impl Gate {
     }
 
     /// Returns the unreserved units of a SKU, or 0 if it has no count.
-    pub(crate) async fn count(&self, sku: &Sku) -> Result<i64, Refusal> {
+    pub async fn count(&self, sku: &Sku) -> Result<i64, Refusal> {
         let count: Option<i64> = self
             .query(&Cmd::hget(&self.left, &*field::count(sku)))
             .await?;

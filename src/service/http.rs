@@ -32,16 +32,16 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
 use utoipa_axum::routes;
 
 pub use self::access::Access;
-pub(crate) use self::extract::{Body, Path};
+pub use self::extract::{Body, Path};
 pub(crate) use self::metrics::record_metrics;
 pub(crate) use self::monitoring::MonitoringAccess;
 pub use self::serve::{ConnectionLimit, serve};
 pub(crate) use self::serve::{Handlers, serve_with};
 pub(crate) use self::shortcut::Shortcut;
 pub use super::auth::{Scope, Tokens};
+use crate::app::App;
 use crate::domain::error::Refusal;
-use crate::service::app::App;
-use crate::service::{console, legacy};
+use crate::{console, legacy};
 
 /// A group of handlers with their OpenAPI entries.
 type Routes = OpenApiRouter<Arc<App>>;
@@ -83,14 +83,14 @@ pub(crate) fn router(
 }
 
 /// Builds a router that serves the console, and responds to any other request with a problem.
-pub(crate) fn console_router(extension: &console::Extension) -> Router {
+pub fn console_router(extension: &console::Extension) -> Router {
     console::router(extension)
         .fallback(async || Refusal::NotFound { what: "path" })
         .method_not_allowed_fallback(async || Refusal::MethodNotAllowed)
 }
 
 /// Applies the checks of the operator's routes to `routes`.
-pub(crate) fn for_operators(routes: Router, access: Access) -> Router {
+pub fn for_operators(routes: Router, access: Access) -> Router {
     let state = (Arc::new(access), Scope::Operator);
     routes
         .route_layer(middleware::from_fn_with_state(state, access::check))

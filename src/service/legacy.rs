@@ -13,7 +13,9 @@ mod reconcile;
 mod schema;
 
 pub(crate) use api::{translate_settings, with_optional_body};
-pub(crate) use arguments::{arguments, log_filter, warn_about_ignored_variables};
-pub(crate) use convert::convert;
+pub(crate) use arguments::log_filter;
+pub use arguments::{arguments, warn_about_ignored_variables};
+pub use convert::convert;
 pub(crate) use order_id::OrderIds;
-pub(crate) use reconcile::{ReconcileCommand, ReconcileOptions};
+pub use reconcile::ReconcileCommand;
+pub(crate) use reconcile::ReconcileOptions;

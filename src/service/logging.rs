@@ -6,8 +6,8 @@ use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::service::config::LogFormat;
-use crate::service::request_log::{self, WithRequest};
+use crate::config::LogFormat;
+use crate::request_log::{self, WithRequest};
 
 /// While the log's reader is stalled, this many lines are buffered and later ones are dropped.
 const BUFFERED_LINES: usize = 10_000;
@@ -16,7 +16,7 @@ const EXIT_BROKEN_PIPE: i32 = 141;
 
 /// Logs from a background thread, so that requests never wait for stderr. Dropping the guard
 /// flushes the log.
-pub(crate) fn start_buffered(format: LogFormat) -> WorkerGuard {
+pub fn start_buffered(format: LogFormat) -> WorkerGuard {
     let (writer, guard) = NonBlockingBuilder::default()
         .buffered_lines_limit(BUFFERED_LINES)
         .finish(io::stderr());
@@ -26,12 +26,9 @@ pub(crate) fn start_buffered(format: LogFormat) -> WorkerGuard {
 
 /// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused
 /// them.
-pub(crate) fn start(
-    format: LogFormat,
-    writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
-) {
+pub fn start(format: LogFormat, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
     let filter = EnvFilter::try_from_default_env()
-        .or_else(|_unset| crate::service::legacy::log_filter())
+        .or_else(|_unset| crate::legacy::log_filter())
         .unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
     // A directive that names a span needs that span in advance.
     if !filter.to_string().contains('[') {

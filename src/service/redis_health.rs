@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::service::diagnosis::{Check, Monitor, RedisProbe, Status};
+use crate::diagnosis::{Check, Monitor, RedisProbe, Status};
 
 /// Redis normally responds within a millisecond. After this time it counts as unavailable.
 pub(crate) const REDIS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -12,12 +12,12 @@ pub(crate) const REDIS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The monitor of all configured Redis servers. Clones share their warnings.
 #[derive(Debug, Clone, Default)]
 pub struct AllRedis {
-    pub(crate) monitor: Monitor,
+    pub monitor: Monitor,
 }
 
 impl AllRedis {
     /// Adds a server, with the option that configured it.
-    pub(crate) fn add(&mut self, option: &str, probe: RedisProbe) {
+    pub fn add(&mut self, option: &str, probe: RedisProbe) {
         let address = probe.server.info.addr().to_string();
         self.monitor.add(option, &address, Arc::new(probe));
     }

@@ -9,13 +9,13 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::service::app::{self, App};
-use crate::service::config::{Config, Options, Servers};
-use crate::service::diagnosis::UntestedDatabase;
-use crate::service::http::{self, Access, ConnectionLimit, Handlers, MonitoringAccess, Shortcut};
-use crate::service::legacy::OrderIds;
-use crate::service::store::Store;
-use crate::service::strategy::Instruments;
+use crate::app::{self, App};
+use crate::config::{Config, Options, Servers};
+use crate::diagnosis::UntestedDatabase;
+use crate::http::{self, Access, ConnectionLimit, Handlers, MonitoringAccess, Shortcut};
+use crate::legacy::OrderIds;
+use crate::store::Store;
+use crate::strategy::Instruments;
 
 /// The time that work in progress gets at shutdown: twice the response deadline of a purchase.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -24,7 +24,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 const LISTEN_BACKLOG: u32 = 4096;
 
 /// The routes that a process serves.
-pub(crate) enum Role {
+pub enum Role {
     /// The whole API, and these extra routes.
     Api(Router<Arc<App>>),
     /// Only health checks and metrics.
@@ -44,7 +44,7 @@ pub async fn run(
 }
 
 /// Does the same as [`run`], with all options.
-pub(crate) async fn run_with(
+pub async fn run_with(
     mut options: Options,
     role: Role,
     instruments: Instruments,
@@ -221,7 +221,7 @@ async fn drain_and_stop(
 }
 
 /// Returns a token that SIGTERM or Ctrl-C cancels.
-pub(crate) fn stop_at_signal() -> std::io::Result<CancellationToken> {
+pub fn stop_at_signal() -> std::io::Result<CancellationToken> {
     let mut signals = Signals::listen()?;
     let stop = CancellationToken::new();
     let stopping = stop.clone();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::service::store::{EVENT_LEASE, Event};
+use crate::store::{EVENT_LEASE, Event};
 pub(crate) use amqp::{Amqp, AmqpError};
 pub(crate) use kafka::{Kafka, KafkaError};
 pub(crate) use stream::{RedisStream, STREAM, STREAM_ENTRY_BYTES};

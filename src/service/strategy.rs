@@ -36,11 +36,12 @@ pub use crate::domain::strategy::{
     Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind,
     StrategyKindIter,
 };
-use crate::service::gate::{Admit, Enqueue};
-use crate::service::store::Store;
-pub(crate) use instruments::{Flaw, Instruments};
+use crate::gate::{Admit, Enqueue};
+use crate::store::Store;
+pub use instruments::Flaw;
+pub(crate) use instruments::Instruments;
 pub use servers::Servers;
-pub(crate) use substitute::Substitute;
+pub use substitute::Substitute;
 
 /// The orders that a critical section wrote, with `None` for each purchase that it left out.
 /// `Conflict` means that it lost a race and wrote nothing.

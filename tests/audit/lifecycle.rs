@@ -2,8 +2,8 @@
 
 use std::process::Stdio;
 
-use flashlock::harness::lab::Lab;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::Lab;
+use flashlock_lab::server::postgres::POSTGRES;
 
 use super::{PYTHON_SHOP, Variant, audit, command, wait_until};
 use crate::docs::read;

@@ -4,9 +4,9 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 
 use super::{FLASHLOCK, PYTHON_SHOP, Variant, audit};
 

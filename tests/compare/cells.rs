@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use flashlock::harness::bench::journal::{Answer, Call, Cell, Journal, Phase, What};
-use flashlock::harness::bench::plan::Trial;
-use flashlock::harness::document::{Outcome, Presentation};
-use flashlock::harness::report::present;
-use flashlock::harness::server::Database;
+use flashlock_analysis::report::present;
+use flashlock_document::{Outcome, Presentation};
+use flashlock_lab::server::Database;
+use flashlock_trial::journal::{Answer, Call, Cell, Journal, Phase, What};
+use flashlock_trial::plan::Trial;
 use serde_json::Value;
 
 /// Returns the history of a sale of two units in which each user in `sold` has a confirmed order.

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use flashlock::harness::lab::{self, Lab, LabError};
-use flashlock::harness::server::{self, ServerKind};
+use flashlock_lab::server::{self, ServerKind};
+use flashlock_lab::{Lab, LabError};
 use futures::future::join_all;
 use tokio::time::sleep;
 
@@ -149,7 +149,7 @@ async fn databases_have_names_and_servers_have_settings() {
         ["7340032", "always"]
     );
     let redlock = lab.shared(&server::redis::REDLOCK).await.unwrap();
-    let (name, urls) = lab::option(&redlock);
+    let (name, urls) = flashlock_lab::option(&redlock);
     assert_eq!(
         (name, urls.split(',').count()),
         ("FLASHLOCK_REDLOCK_URLS", 5)

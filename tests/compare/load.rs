@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use flashlock::harness::bench::buyers::Buyers;
-use flashlock::harness::bench::history::History;
-use flashlock::harness::bench::journal::Journal;
-use flashlock::harness::bench::plan::Trial;
-use flashlock::harness::bench::services::{Sale, Services};
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::Lab;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_trial::buyers::Buyers;
+use flashlock_trial::history::History;
+use flashlock_trial::journal::Journal;
+use flashlock_trial::plan::Trial;
+use flashlock_trial::services::{Sale, Services};
 use futures::join;
 use tokio::time::sleep;
 
@@ -20,7 +20,7 @@ use super::binary;
 async fn open_loop_latency_reveals_a_stall() {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.unwrap();
-    let shop = Services::start(lab, 1, &[lab::option(&postgres), binary()])
+    let shop = Services::start(lab, 1, &[flashlock_lab::option(&postgres), binary()])
         .await
         .unwrap();
     let stall = async || {
@@ -68,7 +68,7 @@ async fn open_loop_latency_reveals_a_stall() {
     for file in ["plan.json", "environment.json"] {
         std::fs::write(out.path().join(file), "{}").unwrap();
     }
-    let run = flashlock::harness::run::load(out.path()).unwrap();
+    let run = flashlock_analysis::run::load(out.path()).unwrap();
     let p90_ms = run
         .results
         .iter()

@@ -1,12 +1,12 @@
 //! Compares each check with a brute-force implementation of its invariant, on random histories.
 
-use flashlock::harness::bench::check::{CHECKS, Verdict};
-use flashlock::harness::bench::history::History;
-use flashlock::harness::bench::journal::Answer::{
+use flashlock_trial::check::{CHECKS, Verdict};
+use flashlock_trial::history::History;
+use flashlock_trial::journal::Answer::{
     AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
-use flashlock::harness::bench::journal::{Call, Change, Event, LockStep, Step, StockWrite, What};
-use flashlock::harness::bench::plan::Trial;
+use flashlock_trial::journal::{Call, Change, Event, LockStep, Step, StockWrite, What};
+use flashlock_trial::plan::Trial;
 use proptest::prelude::*;
 use proptest::sample::select;
 

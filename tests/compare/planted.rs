@@ -3,16 +3,14 @@
 mod designs;
 mod holds;
 
-use flashlock::harness::bench::check::{CHECKS, Verdict};
-use flashlock::harness::bench::explain::explain;
-use flashlock::harness::bench::history::History;
-use flashlock::harness::bench::journal::Answer::{
-    AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
+use flashlock_trial::check::{CHECKS, Verdict};
+use flashlock_trial::explain::explain;
+use flashlock_trial::history::History;
+use flashlock_trial::journal::Answer::{
+    self, AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
-use flashlock::harness::bench::journal::{
-    Answer, Call, Change, Event, LockStep, Step, StockWrite, What,
-};
-use flashlock::harness::bench::plan::Trial;
+use flashlock_trial::journal::{Call, Change, Event, LockStep, Step, StockWrite, What};
+use flashlock_trial::plan::Trial;
 
 fn call(at: u64, user: &str, key: u8, answer: Answer, order: Option<&str>) -> Event {
     let order = order.map(|id| format!("activity.{id}"));

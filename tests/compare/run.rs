@@ -205,7 +205,7 @@ fn a_run_can_keep_only_its_reports_and_show_its_progress_in_chinese() {
     assert!(output.contains("启动：1/1"), "{output}");
     assert!(!output.contains("Sell-out trials"), "{output}");
     assert!(
-        flashlock::harness::bench::journal::files(out.path())
+        flashlock_trial::journal::files(out.path())
             .unwrap()
             .is_empty()
     );

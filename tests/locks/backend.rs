@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use flashlock::harness::server::{self, ServerKind};
 use flashlock::lock::LockClient;
 use flashlock::lock::database::Database;
 use flashlock::lock::redis::{Redis, RedisCluster};
 use flashlock::lock::redlock::RedLock;
 use flashlock::lock::zookeeper::ZooKeeper;
+use flashlock_lab::server::{self, ServerKind};
 use futures::future::BoxFuture;
 
 /// How to set up a backend, and which optional guarantees it provides.

@@ -6,9 +6,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::harness::lab::{Lab, Node};
 use flashlock::lock::database::Database;
 use flashlock::lock::{AcquireError, LockClient, LockGuard, LockName, LockOptions};
+use flashlock_lab::{Lab, Node};
 use futures::future::select;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, tcp::OwnedReadHalf, tcp::OwnedWriteHalf};

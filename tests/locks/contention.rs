@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flashlock::harness::lab::process::Process;
 use flashlock::lock::{LockName, LockOptions};
+use flashlock_lab::process::Process;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, sleep, timeout};
 

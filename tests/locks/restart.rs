@@ -3,12 +3,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flashlock::harness::lab::{Lab, Variable};
-use flashlock::harness::server;
 #[cfg(feature = "lock-etcd")]
 use flashlock::lock::etcd::Etcd;
 use flashlock::lock::redis::{Master, Redis};
 use flashlock::lock::{AcquireError, LockClient, LockGuard, LockName, LockOptions};
+use flashlock_lab::{Lab, Variable, server};
 use tokio::time::{sleep, timeout};
 
 use super::backend::{self, Backend};

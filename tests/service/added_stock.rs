@@ -1,7 +1,7 @@
 //! Units that an operator adds reach the gate at the response, and exactly once.
 
-use flashlock::harness::lab::Lab;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
 use futures::future::join_all;
 use serde_json::json;
 

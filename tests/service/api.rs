@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use flashlock::domain::error::Refusal;
+use flashlock_service::domain::error::Refusal;
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use sqlx::{Connection, SqliteConnection};
@@ -78,7 +78,7 @@ impl Api {
         {
             schema["unevaluatedProperties"] = json!(false);
         }
-        let http = flashlock::platform::http::http_client()
+        let http = flashlock_platform::http::http_client()
             .build()
             .expect("a client");
         Self {
@@ -235,7 +235,7 @@ async fn documented_operations_are_routed_and_keep_their_ids() {
         // No route supports PURGE, so the Allow header lists the methods that the path supports.
         let url = format!("{}{path}", shop.services[0].url()).replace("{id}", "1");
         let other = Method::from_bytes(b"PURGE").expect("a method");
-        let response = flashlock::platform::http::http_client()
+        let response = flashlock_platform::http::http_client()
             .build()
             .expect("a client")
             .request(other, url)
@@ -494,7 +494,7 @@ async fn metrics_count_what_happened() {
         shop.buy(0, &activity, user, "1", "tea").await;
     }
     let url = format!("{}/metrics", shop.services[0].url());
-    let response = flashlock::platform::http::http_client()
+    let response = flashlock_platform::http::http_client()
         .build()
         .expect("a client")
         .get(url)

@@ -1,7 +1,7 @@
 //! Seeded ids, made of what SQL, templates and lock servers treat specially, pass every write path unchanged.
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::CLUSTER;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::CLUSTER;
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -113,6 +113,6 @@ async fn users_text_stays_text_in_every_database() {
 #[tokio::test(flavor = "multi_thread")]
 async fn braces_do_not_split_a_script_over_the_slots_of_a_cluster() {
     let nodes = Lab::of_process().shared(&CLUSTER).await.unwrap();
-    let shop = &Shop::open_on("postgres", 1, "", &[lab::option(&nodes)]).await;
+    let shop = &Shop::open_on("postgres", 1, "", &[flashlock_lab::option(&nodes)]).await;
     join_all((0..4).map(|seed| sell(shop, "redis-set-nx+sku+gate+shared", "sync", seed))).await;
 }

@@ -6,14 +6,14 @@ mod proxy;
 use std::sync::Arc;
 
 use clap::Parser;
-use flashlock::domain::activity::{Activity, ActivityState, Guard};
-use flashlock::domain::error::Refusal;
-use flashlock::domain::order::{
+use flashlock_service::config::{Config, Servers};
+use flashlock_service::domain::activity::{Activity, ActivityState, Guard};
+use flashlock_service::domain::error::Refusal;
+use flashlock_service::domain::order::{
     Change, CloseReason, Correction, CorrectionKind, Line, NewOrder, Order, OrderId, Payment,
     RefundedUnits,
 };
-use flashlock::service::config::{Config, Servers};
-use flashlock::service::store::Store;
+use flashlock_service::store::Store;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};

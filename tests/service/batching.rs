@@ -3,19 +3,19 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use flashlock::domain::activity::Activity;
-use flashlock::domain::error::Refusal;
-use flashlock::domain::order::{Change, CloseReason, Line, NewOrder, OrderId};
-use flashlock::harness::lab::proxy::Point;
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::service::store::Store;
-use flashlock::service::strategy::Strategy;
-use flashlock::service::strategy::db_conditional_update::ConditionalUpdate;
-use flashlock::service::strategy::db_for_update::ForUpdate;
-use flashlock::service::strategy::db_version::Version;
-use flashlock::service::strategy::locked::Locked;
-use flashlock::service::strategy::no_lock::NoLock;
+use flashlock_lab::Lab;
+use flashlock_lab::proxy::Point;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_service::domain::activity::Activity;
+use flashlock_service::domain::error::Refusal;
+use flashlock_service::domain::order::{Change, CloseReason, Line, NewOrder, OrderId};
+use flashlock_service::store::Store;
+use flashlock_service::strategy::Strategy;
+use flashlock_service::strategy::db_conditional_update::ConditionalUpdate;
+use flashlock_service::strategy::db_for_update::ForUpdate;
+use flashlock_service::strategy::db_version::Version;
+use flashlock_service::strategy::locked::Locked;
+use flashlock_service::strategy::no_lock::NoLock;
 use futures::future::join_all;
 use futures::join;
 use rustix::process::{Pid, Signal, kill_process};
@@ -333,7 +333,7 @@ async fn a_holder_whose_claim_was_lost_in_a_crash_cannot_write() {
         "postgres",
         1,
         "--without-jobs --accept-data-loss",
-        &[lab::option(&postgres)],
+        &[flashlock_lab::option(&postgres)],
     )
     .await;
     let activity = &shop

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
-use flashlock::harness::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::server::zookeeper::ZOOKEEPER;
 use futures::future::join_all;
 use serde_json::json;
 
@@ -173,7 +173,7 @@ async fn a_large_sale_is_audited_and_an_order_without_a_deduction_is_found_by_th
 mod alone {
     use std::time::Duration;
 
-    use flashlock::harness::server::mysql::MYSQL;
+    use flashlock_lab::server::mysql::MYSQL;
     use tokio::time::{sleep, timeout};
 
     use super::*;
@@ -182,7 +182,8 @@ mod alone {
     #[ignore = "needs MySQL"]
     async fn a_million_orders_are_audited_with_the_default_buffer_pool_of_mysql() {
         let nodes = Lab::of_process().start(&MYSQL, &[]).await.unwrap();
-        let mut shop = Shop::open_on("", 1, "--without-jobs", &[lab::option(&nodes)]).await;
+        let mut shop =
+            Shop::open_on("", 1, "--without-jobs", &[flashlock_lab::option(&nodes)]).await;
         // A larger pool only speeds up the inserts. The restart restores the default.
         shop.execute(
             "SET GLOBAL innodb_buffer_pool_size = 2 << 30, innodb_redo_log_capacity = 2 << 30",
@@ -198,7 +199,7 @@ mod alone {
             "{}/v1/activities/{activity}/reconciliation",
             shop.services[1].url()
         );
-        let client = flashlock::platform::http::http_client().build().unwrap();
+        let client = flashlock_platform::http::http_client().build().unwrap();
         let report: serde_json::Value = client.get(url).send().await.unwrap().json().await.unwrap();
         assert_eq!(report["stock"][0]["held"], 1_000_000, "{report}");
 
@@ -272,7 +273,10 @@ async fn a_lock_server_that_lost_its_data_blocks_nothing() {
         "postgres",
         2,
         "",
-        &[lab::option(&redis), lab::option(&zookeeper)],
+        &[
+            flashlock_lab::option(&redis),
+            flashlock_lab::option(&zookeeper),
+        ],
     )
     .await;
     let sales = join_all(

@@ -13,8 +13,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -201,7 +201,13 @@ async fn released_metrics_keep_their_names_types_and_labels() {
         .start(&REDIS, &[])
         .await
         .expect("Redis starts");
-    let shop = Shop::open_on("postgres", 1, "--event-stream", &[lab::option(&redis)]).await;
+    let shop = Shop::open_on(
+        "postgres",
+        1,
+        "--event-stream",
+        &[flashlock_lab::option(&redis)],
+    )
+    .await;
     let activity = shop
         .create(
             "no-lock",

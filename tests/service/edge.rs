@@ -11,9 +11,9 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use flashlock::harness::lab::Lab;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::service::http::{self, ConnectionLimit};
+use flashlock_lab::Lab;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_service::http::{self, ConnectionLimit};
 use futures::future::join_all;
 use reqwest::{Method, StatusCode};
 use rustix::process::{Pid, Signal, kill_process};
@@ -130,7 +130,7 @@ impl Service {
         token: &str,
         body: Value,
     ) -> (StatusCode, Value) {
-        let http = flashlock::platform::http::http_client()
+        let http = flashlock_platform::http::http_client()
             .build()
             .expect("a client");
         let request = http

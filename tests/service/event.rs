@@ -8,8 +8,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
 use futures::{StreamExt, stream};
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::{Value, json};
@@ -289,7 +289,13 @@ async fn discarding_a_dead_letter_releases_the_event_behind_it_and_deletes_no_ot
 #[tokio::test(flavor = "multi_thread")]
 async fn events_wait_for_an_unavailable_receiver() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
-    let mut shop = Shop::open_on("sqlite", 1, "--event-stream", &[lab::option(&redis)]).await;
+    let mut shop = Shop::open_on(
+        "sqlite",
+        1,
+        "--event-stream",
+        &[flashlock_lab::option(&redis)],
+    )
+    .await;
     redis[0].process.kill();
     let activity = &shop
         .create("db-conditional-update", &[("tea", 9)], json!({}))

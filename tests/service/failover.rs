@@ -1,8 +1,8 @@
 //! A Redis failover behind one address, as with a load balancer or a DNS name. Existing connections
 //! stay open, but lead to a replica.
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
 use serde_json::json;
 
 use super::link::Link;
@@ -27,7 +27,7 @@ async fn gate_lock_and_event_stream_reconnect_to_the_new_master() {
         "postgres",
         1,
         "--event-stream",
-        &[link.option(&old[0], lab::option(&old))],
+        &[link.option(&old[0], flashlock_lab::option(&old))],
     )
     .await;
 

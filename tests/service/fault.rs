@@ -4,15 +4,15 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use flashlock::harness::bench::journal::{Event, Step, What};
-use flashlock::harness::lab::proxy::{Point, Proxy};
-use flashlock::harness::lab::{self, Lab, Node, Variable};
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::{REDIS, REPLICATED, SENTINEL};
-use flashlock::harness::server::zookeeper::ZOOKEEPER;
-use flashlock::service::gate::share;
-use flashlock::service::strategy::{Renewal, StrategyKind};
+use flashlock_lab::proxy::{Point, Proxy};
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::{REDIS, REPLICATED, SENTINEL};
+use flashlock_lab::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::{Lab, Node, Variable};
+use flashlock_service::gate::share;
+use flashlock_service::strategy::{Renewal, StrategyKind};
+use flashlock_trial::journal::{Event, Step, What};
 use futures::future::{join_all, try_join_all};
 use serde_json::json;
 
@@ -117,7 +117,7 @@ async fn the_database_clock_may_step_back() {
         .sh("echo 120 >ahead_s")
         .await
         .expect("it is set on");
-    let shop = Shop::open_on("postgres", 2, "", &[lab::option(&postgres)]).await;
+    let shop = Shop::open_on("postgres", 2, "", &[flashlock_lab::option(&postgres)]).await;
     let opens_at = json!({"opens_at": jiff::Timestamp::now()});
     let activity = &shop
         .create("db-conditional-update", &[("tea", 1)], opens_at)
@@ -425,7 +425,7 @@ async fn silent_connections_are_given_up() {
             let direct = if kind.name == database.name {
                 (kind.option, shop.database_url())
             } else {
-                lab::option(&nodes)
+                flashlock_lab::option(&nodes)
             };
             env.push(link.option(&nodes[0], direct));
             links.push((kind.name, link));
@@ -506,7 +506,7 @@ async fn a_sale_goes_on_when_servers_come_back() {
     let servers = &try_join_all(kinds.map(start)).await.expect("servers");
     join_all(servers[2..].iter().map(async |database| {
         let own: Vec<_> = [&servers[0], &servers[1], database]
-            .map(|nodes| lab::option(nodes))
+            .map(|nodes| flashlock_lab::option(nodes))
             .into();
         let shop = &Shop::open_on(database[0].kind.name, 2, "--accept-data-loss", &own).await;
         let sales = strategies(database[0].kind.name).map(|strategy| (strategy, json!({})));
@@ -585,7 +585,7 @@ async fn a_sale_goes_on_when_sentinel_names_another_master() {
         .start(&SENTINEL, &[])
         .await
         .expect("Sentinel");
-    let shop = &Shop::open_on("postgres", 2, "", &[lab::option(nodes)]).await;
+    let shop = &Shop::open_on("postgres", 2, "", &[flashlock_lab::option(nodes)]).await;
     sell_out_while(shop, async |_| nodes[0].process.kill()).await;
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use flashlock::harness::lab::Variable;
+use flashlock_lab::Variable;
 use serde::de::DeserializeOwned;
 use sqlx::{AnyConnection, AssertSqlSafe, Connection};
 

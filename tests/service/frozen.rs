@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use flashlock::harness::bench::plan::Variant;
-use flashlock::harness::lab::Lab;
-use flashlock::harness::lab::process::Process;
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::process::Process;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_trial::plan::Variant;
 use futures::future::join_all;
 use serde_json::json;
 use sqlx::Connection;

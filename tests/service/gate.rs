@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use reqwest::Method;
@@ -22,7 +22,7 @@ fn after_ms(ms: i64) -> Timestamp {
 /// A shop whose Redis nobody else uses.
 async fn with_own_redis(services: usize) -> (Shop, Node) {
     let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
-    let shop = Shop::open_on("postgres", services, "", &[lab::option(&redis)]).await;
+    let shop = Shop::open_on("postgres", services, "", &[flashlock_lab::option(&redis)]).await;
     (shop, redis.into_iter().next().expect("a node"))
 }
 

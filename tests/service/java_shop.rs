@@ -3,9 +3,9 @@
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use flashlock::harness::lab::process::Process;
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::ServerKind;
+use flashlock_lab::process::Process;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::{Lab, Node};
 use sqlx::{AnyConnection, AssertSqlSafe, Connection};
 
 use super::shop::{Answer, WAIT_MAX, eventually, final_answer};
@@ -89,7 +89,7 @@ impl JavaShop {
         let shop = Self {
             process: Process::start(command).unwrap(),
             ports,
-            http: flashlock::platform::http::http_client()
+            http: flashlock_platform::http::http_client()
                 .timeout(WAIT_MAX)
                 .build()
                 .unwrap(),
@@ -132,8 +132,8 @@ impl JavaShop {
 }
 
 mod alone {
-    use flashlock::harness::server::mariadb::MARIADB;
-    use flashlock::harness::server::mysql::MYSQL;
+    use flashlock_lab::server::mariadb::MARIADB;
+    use flashlock_lab::server::mysql::MYSQL;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::postgres::POSTGRES;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use reqwest::{Method, Url};

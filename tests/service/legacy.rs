@@ -2,9 +2,9 @@
 
 use std::process::{Output, Stdio};
 
-use flashlock::domain::order::OrderId;
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_service::domain::order::OrderId;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Row};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -205,7 +205,7 @@ async fn converted_activities_sell_exactly_their_remaining_stock() {
         shop.execute("UPDATE orders SET pay_deadline = 1 WHERE user_id = 'pending'")
             .await;
         migrate(&shop).await;
-        shop.start_service(&[lab::option(&redis)]).await;
+        shop.start_service(&[flashlock_lab::option(&redis)]).await;
         let shop = &shop;
 
         let overdue = &old_order(shop, "pending").await;

@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::net::Ipv4Addr;
 
-use flashlock::harness::lab::{Lab, Node, Variable};
+use flashlock_lab::{Lab, Node, Variable};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::process::Stdio;
 use std::time::Duration;
 
-use flashlock::harness::lab::Lab;
+use flashlock_lab::Lab;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -15,7 +15,7 @@ async fn the_service_keeps_selling_when_stderr_is_closed_full_or_stalled() {
     let (_, closed) = std::io::pipe().unwrap();
     let (_never_read, stalled) = std::io::pipe().unwrap();
     let full = File::create("/dev/full").unwrap();
-    let http = flashlock::platform::http::http_client()
+    let http = flashlock_platform::http::http_client()
         .timeout(Duration::from_secs(20))
         .build()
         .unwrap();

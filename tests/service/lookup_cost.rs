@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use flashlock::domain::order::{Line, NewOrder, OrderId};
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::service::store::Store;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::{Lab, Node};
+use flashlock_service::domain::order::{Line, NewOrder, OrderId};
+use flashlock_service::store::Store;
 use serde_json::json;
 use uuid::Uuid;
 

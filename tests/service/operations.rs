@@ -303,7 +303,7 @@ pub async fn check_unusual_skus(shop: &Shop, strategy: &str, booking: &str) {
 async fn any_printable_sku_can_be_sold() {
     everywhere(async |shop, strategy, _| {
         check_unusual_skus(shop, strategy, "sync").await;
-        if flashlock::harness::bench::fault::GATES.contains(&strategy) {
+        if flashlock_trial::fault::GATES.contains(&strategy) {
             check_unusual_skus(shop, strategy, "async").await;
         }
     })

@@ -1,8 +1,8 @@
 //! What a comparison says about the safety of an ordinary transaction is true.
 
-use flashlock::harness::bench::plan::Variant;
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_trial::plan::Variant;
 use futures::future::join_all;
 use serde_json::json;
 
@@ -11,7 +11,7 @@ use super::shop::{Shop, eventually};
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
-    let servers = [lab::option(&redis)];
+    let servers = [flashlock_lab::option(&redis)];
     let shop = Shop::open_on("postgres", 1, "--ordinary-statements 0", &servers).await;
 
     for (design, after_loss) in [
@@ -36,7 +36,7 @@ async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_front_replays_a_winner_and_sells_a_returned_unit() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
-    let servers = [lab::option(&redis)];
+    let servers = [flashlock_lab::option(&redis)];
     let shop = Shop::open_on("postgres", 2, "--ordinary-statements 0", &servers).await;
 
     for design in [

@@ -162,9 +162,9 @@ async fn a_full_gate_without_stock_reports_sold_out() {
 mod alone {
     use std::time::Duration;
 
-    use flashlock::harness::lab::Lab;
-    use flashlock::harness::lab::distance::Distance;
-    use flashlock::harness::server::redis::REDIS;
+    use flashlock_lab::Lab;
+    use flashlock_lab::distance::Distance;
+    use flashlock_lab::server::redis::REDIS;
     use tokio::time::sleep;
 
     use super::*;

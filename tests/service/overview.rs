@@ -7,7 +7,7 @@ use super::shop::{Shop, eventually, text};
 
 async fn fresh_overview(shop: &Shop, query: &str) -> Value {
     let url = format!("{}/v1/overview{query}", shop.services[0].url());
-    let client = flashlock::platform::http::http_client().build().unwrap();
+    let client = flashlock_platform::http::http_client().build().unwrap();
     let request = client.get(url).header(CACHE_CONTROL, "no-cache");
     request.send().await.unwrap().json().await.unwrap()
 }

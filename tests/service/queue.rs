@@ -3,9 +3,9 @@
 mod busy;
 mod cancellation;
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::redis::REDIS;
-use flashlock::service::gate::shard;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
+use flashlock_service::gate::shard;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use jiff::{SignedDuration, Timestamp};
@@ -27,7 +27,7 @@ impl Fixture {
     async fn start(database: &str, options: &str) -> Self {
         let mut redis = Lab::of_process().start(&REDIS, &[]).await.unwrap();
         let options = format!("--without-jobs {options}");
-        let shop = Shop::open_on(database, 1, &options, &[lab::option(&redis)]).await;
+        let shop = Shop::open_on(database, 1, &options, &[flashlock_lab::option(&redis)]).await;
         let redis = redis.remove(0);
         Self { shop, redis }
     }
@@ -237,7 +237,13 @@ async fn redis_checks_the_closing_time_by_its_own_clock() {
         .start(&REDIS, &[lab.own_clock().unwrap()])
         .await
         .unwrap();
-    let shop = Shop::open_on("sqlite", 1, "--without-jobs", &[lab::option(&redis)]).await;
+    let shop = Shop::open_on(
+        "sqlite",
+        1,
+        "--without-jobs",
+        &[flashlock_lab::option(&redis)],
+    )
+    .await;
     redis[0].sh("echo 600 >ahead_s").await.unwrap();
     for strategy in GATES {
         for (minutes, expected) in [(5, "503 busy"), (15, "202 ACCEPTED")] {

@@ -9,9 +9,9 @@ mod plans;
 mod script;
 mod timeouts;
 
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 
 use self::explorer::{EXTRA_COLUMNS, Explorer, Outcome, STORED_TOKEN};
 use self::guide::{Guide, send};
@@ -153,7 +153,7 @@ fn the_other_pages_print_the_statements_that_are_tested() {
 
     let [_, version, ..] = scripts::<5>(&read(FENCING_PAGE));
     assert_eq!(
-        scripts::<1>(&read("src/lock.rs").replace("//!", "")),
+        scripts::<1>(&read("src/lock/lib.rs").replace("//!", "")),
         [version]
     );
 }

@@ -5,8 +5,8 @@ mod alone {
     use std::cell::Cell;
     use std::time::Duration;
 
-    use flashlock::harness::lab::{self, Lab, Node};
-    use flashlock::harness::server::redis::REDLOCK;
+    use flashlock_lab::server::redis::REDLOCK;
+    use flashlock_lab::{Lab, Node};
     use futures::future::join_all;
     use serde_json::json;
     use tokio::time::{sleep, timeout};
@@ -37,7 +37,8 @@ mod alone {
 
     async fn assert_the_majority_sells(count: usize) {
         let nodes = Lab::of_process().start(&REDLOCK, &[]).await.unwrap();
-        let shop = Shop::open_on("postgres", 2, "", &[lab::option(&nodes[..count])]).await;
+        let shop =
+            Shop::open_on("postgres", 2, "", &[flashlock_lab::option(&nodes[..count])]).await;
         let activity = shop
             .create("redlock", &[("tea", 100_000)], json!({"batch_max": 1}))
             .await;

@@ -1,8 +1,8 @@
 //! Reservations in Redis end with their purchases, and return only units that exist.
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::redis::REDIS;
-use flashlock::service::gate::shard;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
+use flashlock_service::gate::shard;
 use serde_json::json;
 
 use super::operations::refund;
@@ -10,7 +10,7 @@ use super::shop::{Shop, eventually};
 
 async fn with_own_redis(options: &str) -> (Shop, Node) {
     let mut redis = Lab::of_process().start(&REDIS, &[]).await.unwrap();
-    let shop = Shop::open_on("postgres", 1, options, &[lab::option(&redis)]).await;
+    let shop = Shop::open_on("postgres", 1, options, &[flashlock_lab::option(&redis)]).await;
     (shop, redis.remove(0))
 }
 

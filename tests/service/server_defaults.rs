@@ -1,8 +1,8 @@
 //! Results do not depend on the database server's default settings.
 
-use flashlock::harness::lab::Lab;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::Lab;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde_json::json;

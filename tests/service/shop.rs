@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use flashlock::harness::lab::{self, Lab, Node, Variable};
-use flashlock::harness::server::etcd::ETCD;
-use flashlock::harness::server::flashlock::FLASHLOCK;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::{REDIS, REDLOCK};
-use flashlock::harness::server::zookeeper::ZOOKEEPER;
-use flashlock::service::strategy::{Family, Feature, StrategyKind};
+use flashlock_lab::server::etcd::ETCD;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::{REDIS, REDLOCK};
+use flashlock_lab::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::{Lab, Node, Variable};
+use flashlock_service::strategy::{Family, Feature, StrategyKind};
 use futures::future::join_all;
 use reqwest::{Client, Method, header::HeaderMap};
 use serde_json::{Value, json};
@@ -143,7 +143,9 @@ impl Shop {
         for kind in [&REDIS, &REDLOCK, &ZOOKEEPER, &ETCD] {
             match servers.iter().find(|(name, _)| *name == kind.option) {
                 Some(own) => env.push(own.clone()),
-                None => env.push(lab::option(&lab.shared(kind).await.expect("a server"))),
+                None => env.push(flashlock_lab::option(
+                    &lab.shared(kind).await.expect("a server"),
+                )),
             }
         }
         env.push((POSTGRES.option, url.clone()));
@@ -154,7 +156,7 @@ impl Shop {
             pool: AnyPool::connect_lazy(&url).expect("a URL"),
             env,
             // The service closes idle connections, which would race with their reuse.
-            http: flashlock::platform::http::http_client()
+            http: flashlock_platform::http::http_client()
                 .pool_idle_timeout(Duration::from_secs(5))
                 .build()
                 .expect("a client"),

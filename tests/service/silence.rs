@@ -3,13 +3,13 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use flashlock::harness::lab::{Lab, Node, Variable};
-use flashlock::harness::server::etcd::ETCD;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDLOCK;
 use flashlock::lock::LockClient;
 use flashlock::lock::database::Database;
+use flashlock_lab::server::etcd::ETCD;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDLOCK;
+use flashlock_lab::{Lab, Node, Variable};
 use futures::future::join_all;
 use serde_json::json;
 use sqlx::any::AnyPoolOptions;

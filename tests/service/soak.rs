@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::{CLUSTER, REDIS};
-use flashlock::harness::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::{CLUSTER, REDIS};
+use flashlock_lab::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::{Lab, Node};
 use futures::future::{join_all, try_join_all};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -67,7 +67,10 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
     let servers =
         try_join_all([&POSTGRES, redis, &ZOOKEEPER].map(|kind| lab.start(kind, &[]))).await;
     let servers = &servers.expect("servers");
-    let direct: Vec<_> = servers.iter().map(|nodes| lab::option(nodes)).collect();
+    let direct: Vec<_> = servers
+        .iter()
+        .map(|nodes| flashlock_lab::option(nodes))
+        .collect();
     let mut shop = Shop::open_on("postgres", 1, "", &direct).await;
     // The first service is left alone: the test reads through it.
     let mut links = Vec::new();

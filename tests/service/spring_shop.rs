@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Stdio};
 
-use flashlock::harness::lab::Lab;
-use flashlock::harness::lab::process::Process;
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::process::Process;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -129,7 +129,7 @@ impl SpringShop {
             .stdout(Stdio::null());
         let shop = Self {
             address,
-            http: flashlock::platform::http::http_client()
+            http: flashlock_platform::http::http_client()
                 .timeout(WAIT_MAX)
                 .build()
                 .unwrap(),

@@ -1,8 +1,8 @@
 //! Background work makes progress, or raises an alarm.
 
 use axum::http::{StatusCode, Uri};
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
 use futures::{StreamExt, stream};
 use serde_json::json;
 
@@ -137,7 +137,13 @@ async fn a_backlog_without_a_consumer_raises_an_alarm_unless_it_is_paused() {
 async fn jobs_that_lose_their_servers_are_named_and_the_others_are_not() {
     let lab = Lab::of_process();
     let redis = lab.start(&REDIS, &[]).await.unwrap();
-    let shop = &Shop::open_on("postgres", 1, "--event-stream", &[lab::option(&redis)]).await;
+    let shop = &Shop::open_on(
+        "postgres",
+        1,
+        "--event-stream",
+        &[flashlock_lab::option(&redis)],
+    )
+    .await;
     let activity = &shop
         .create("redis-set-nx", &[("tea", 9)], json!({"pay_window_s": 3}))
         .await;
@@ -168,7 +174,7 @@ async fn jobs_that_lose_their_servers_are_named_and_the_others_are_not() {
 async fn the_expiry_alarm_clears_when_another_process_closes_the_orders() {
     let lab = Lab::of_process();
     let redis = lab.start(&REDIS, &[]).await.unwrap();
-    let mut shop = Shop::open_on("postgres", 1, "", &[lab::option(&redis)]).await;
+    let mut shop = Shop::open_on("postgres", 1, "", &[flashlock_lab::option(&redis)]).await;
     for _ in 0..3 {
         let activity = shop.create("redis-set-nx", &[("tea", 9)], json!({})).await;
         shop.buy(0, &activity, "ann", "1", "tea").await.id();
@@ -183,7 +189,8 @@ async fn the_expiry_alarm_clears_when_another_process_closes_the_orders() {
     .await;
 
     let other_redis = lab.shared(&REDIS).await.unwrap();
-    shop.start_service(&[lab::option(&other_redis)]).await;
+    shop.start_service(&[flashlock_lab::option(&other_redis)])
+        .await;
     eventually("the other process closes the orders", async || {
         shop.execute(expire_now).await;
         shop.number("SELECT COUNT(*) FROM orders WHERE state = 'CLOSED'")
@@ -242,7 +249,7 @@ async fn deployments_that_share_a_redis_both_reconcile() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.unwrap();
     let mut sales = Vec::new();
     for n in 1..=2 {
-        let shop = Shop::open_on("sqlite", 1, "", &[lab::option(&redis)]).await;
+        let shop = Shop::open_on("sqlite", 1, "", &[flashlock_lab::option(&redis)]).await;
         let id = json!({"id": format!("00000000-0000-4000-8000-0000000{n}0042")});
         let activity = shop.create("redis-lua", &[("tea", 5)], id).await;
         sales.push((shop, activity));

@@ -3,10 +3,10 @@
 mod certificates;
 mod verify_ca;
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
@@ -17,7 +17,7 @@ pub use self::certificates::write_certificates;
 use super::edge::{Service, refusal};
 use super::shop::eventually;
 
-pub async fn start(kind: &'static flashlock::harness::server::ServerKind) -> Node {
+pub async fn start(kind: &'static flashlock_lab::server::ServerKind) -> Node {
     let node = Lab::of_process()
         .start(kind, &[])
         .await

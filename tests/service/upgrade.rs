@@ -8,8 +8,8 @@ mod runs;
 
 use std::collections::BTreeMap;
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use redis::AsyncTypedCommands;
 use redis::aio::MultiplexedConnection;
@@ -62,7 +62,7 @@ impl Sale {
         }
 
         let shop = release
-            .restore(database, options, &[lab::option(&server)])
+            .restore(database, options, &[flashlock_lab::option(&server)])
             .await;
         Self {
             release,

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock::harness::lab::distance::Distance;
-use flashlock::harness::lab::{Lab, Node, Variable};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::flashlock::FLASHLOCK;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::distance::Distance;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node, Variable};
 use futures::future::try_join_all;
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::Value;
@@ -59,9 +59,7 @@ impl Deployment {
             services,
             database,
             redis,
-            http: flashlock::platform::http::http_client()
-                .no_proxy()
-                .build()?,
+            http: flashlock_platform::http::http_client().no_proxy().build()?,
         })
     }
 

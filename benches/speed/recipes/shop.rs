@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Command, Stdio};
 
-use flashlock::harness::lab::process::Process;
+use flashlock_lab::process::Process;
 
 use crate::Outcome;
 use crate::java_shop::{free_addresses, wait_until_listening};

@@ -10,9 +10,9 @@ use redis::{ConnectionInfo, ErrorKind, IntoConnectionInfo, RedisError};
 use tokio::time::{Instant, sleep};
 
 use super::{Redis, master::with_address, server_error};
-use crate::lock::LockName;
-use crate::lock::backend::{Answer, Backend, CallError, Claim, HandedOver, TURN_MIN};
-use crate::lock::connection::failed_hand_over;
+use crate::LockName;
+use crate::backend::{Answer, Backend, CallError, Claim, HandedOver, TURN_MIN};
+use crate::connection::failed_hand_over;
 
 /// The retry delay during a slot migration or failover.
 const RETRY_DELAY: Duration = Duration::from_millis(20);

@@ -11,7 +11,8 @@ use redis::{RedisError, Role, cmd};
 /// The location of a Redis master. With Sentinel, it is resolved again for each new connection.
 #[derive(Debug, Clone)]
 pub struct Master {
-    pub(crate) info: ConnectionInfo,
+    #[doc(hidden)]
+    pub info: ConnectionInfo,
     sentinels: Vec<ConnectionInfo>,
 }
 
@@ -140,7 +141,7 @@ fn with_nodelay(url: impl IntoConnectionInfo) -> Result<ConnectionInfo, RedisErr
 }
 
 /// Returns `info` with a different address but the same credentials and TLS settings.
-pub(crate) fn with_address(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
+pub fn with_address(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
     let address = match info.addr().clone() {
         ConnectionAddr::TcpTls {
             insecure,
@@ -158,7 +159,7 @@ pub(crate) fn with_address(info: &ConnectionInfo, host: String, port: u16) -> Co
 }
 
 /// Returns `info` with the given credentials added.
-pub(crate) fn with_credentials(
+pub fn with_credentials(
     info: &ConnectionInfo,
     username: Option<&str>,
     password: Option<&str>,

@@ -5,11 +5,11 @@ use std::sync::LazyLock;
 use redis::Pipeline;
 
 pub(super) static LOCK: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("../../../lua/lock.lua")));
+    LazyLock::new(|| Script::new(include_str!("../lua/lock.lua")));
 pub(super) static RENEW: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("../../../lua/renew.lua")));
+    LazyLock::new(|| Script::new(include_str!("../lua/renew.lua")));
 pub(super) static VOTE: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("../../../lua/vote.lua")));
+    LazyLock::new(|| Script::new(include_str!("../lua/vote.lua")));
 
 /// A script's source and its SHA-1 digest.
 #[derive(Debug)]

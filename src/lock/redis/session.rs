@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::master::Master;
 use super::script::{LOCK, RENEW, VOTE};
-use crate::lock::backend::CallError;
-use crate::lock::connection::Closed;
+use crate::backend::CallError;
+use crate::connection::Closed;
 
 /// The minimum connection timeout. It allows for several round trips to a freshly started server.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

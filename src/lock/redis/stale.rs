@@ -8,7 +8,7 @@ use redis::{RedisError, Value};
 const STALE_CODES: [&str; 3] = ["READONLY", "MASTERDOWN", "NOAUTH"];
 
 /// Returns whether the outcome of a command or pipeline shows that its connection is unusable.
-pub(crate) fn is_stale(outcome: Result<&[Value], &RedisError>) -> bool {
+pub fn is_stale(outcome: Result<&[Value], &RedisError>) -> bool {
     match outcome {
         Ok(replies) => replies.iter().any(|reply| match reply {
             Value::ServerError(error) => STALE_CODES.contains(&error.code()),

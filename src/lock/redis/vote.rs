@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::script::VOTE;
 use super::{Redis, ms, set_if_absent};
-use crate::lock::backend::{CallError, Claim};
+use crate::backend::{CallError, Claim};
 
 // These values must match the constants in `vote.lua`.
 const RELEASED: u8 = 1;

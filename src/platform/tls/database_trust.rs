@@ -13,7 +13,7 @@ use sqlx::postgres::PgSslMode;
 const MODE: &[&str] = &["sslmode", "ssl-mode"];
 
 /// Checks the TLS options of a database URL with one host, before it is given to sqlx.
-pub(crate) fn check_database_trust(url: &str) -> Result<(), String> {
+pub fn check_database_trust(url: &str) -> Result<(), String> {
     let url = Url::parse(url).map_err(|error| format!("invalid URL: {error}"))?;
     match url.scheme() {
         "postgres" | "postgresql" => check_postgres(&url),

@@ -23,7 +23,7 @@ use super::timer::Timer;
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::service::store::{Stock, Store};
+use crate::store::{Stock, Store};
 use buyer_index::BuyerIndex;
 pub(super) use last_read::LastRead;
 pub(super) use replays::Replays;

@@ -9,10 +9,10 @@ use futures::future::join_all;
 use uuid::Uuid;
 
 use super::{App, lock};
+use crate::diagnosis::Risk;
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
-use crate::service::diagnosis::Risk;
-use crate::service::gate::{self, ReplicaSet};
+use crate::gate::{self, ReplicaSet};
 
 impl App {
     /// Fails if every new activity would be refused, and none is left to settle.

@@ -15,8 +15,8 @@ use uuid::Uuid;
 use super::App;
 use super::stalls::{Stalls, Work};
 use crate::domain::error::Refusal;
-use crate::service::sink::{Failure, Scope, SendError, Sink};
-use crate::service::store::{ClaimOrder, ClaimedEvent, Store};
+use crate::sink::{Failure, Scope, SendError, Sink};
+use crate::store::{ClaimOrder, ClaimedEvent, Store};
 use pacer::{Allowance, Pacer, Ticket};
 
 pub(super) const JOB: &str = "event delivery";

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use super::batch::{Batcher, PerActivity};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::service::store::{LockedOrders, OrderPayment, Paid, Payment, PaymentOutcome, Store};
+use crate::store::{LockedOrders, OrderPayment, Paid, Payment, PaymentOutcome, Store};
 
 const BATCH_SIZE: usize = 256;
 /// One transaction writes while the other commits.

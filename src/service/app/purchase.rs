@@ -38,9 +38,9 @@ use crate::domain::activity::{Activity, Booking};
 use crate::domain::busy::{BusyCause, Explained};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
-use crate::service::gate::Admission;
-use crate::service::request_log::in_current_request;
-use crate::service::strategy::check_control;
+use crate::gate::Admission;
+use crate::request_log::in_current_request;
+use crate::strategy::check_control;
 
 /// Decides the purchases of a service. It is chosen once, at startup.
 #[async_trait]

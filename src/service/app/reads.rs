@@ -16,7 +16,7 @@ use super::batch::{Batcher, PerActivity};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::service::store::{Store, Units};
+use crate::store::{Store, Units};
 
 const BATCH_SIZE: usize = 512;
 /// With a second worker, one slow read does not delay all later requests.
@@ -25,7 +25,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An activity with its current state and stock.
 #[derive(Debug, Clone)]
-pub(crate) struct ActivitySnapshot {
+pub struct ActivitySnapshot {
     pub settings: Activity,
     pub state: ActivityState,
     pub counts: BTreeMap<Sku, Units>,

@@ -14,8 +14,8 @@ use uuid::Uuid;
 use super::App;
 use crate::domain::error::Refusal;
 use crate::domain::order::Correction;
-use crate::service::gate::{self, Hold};
-use crate::service::store::Book;
+use crate::gate::{self, Hold};
+use crate::store::Book;
 pub(super) use stock::AuditState;
 
 /// The released name of the stock check, in alarms and metrics.

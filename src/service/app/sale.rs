@@ -18,9 +18,9 @@ use super::waiting::options::QueueOptions;
 use crate::domain::activity::{Activity, Booking, Deduct, LockScope, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, OrderId, OrderState};
-use crate::service::gate::{Gate, Queue, shard};
-use crate::service::store::{Book, Store, Workload};
-use crate::service::strategy::{Applied, Servers};
+use crate::gate::{Gate, Queue, shard};
+use crate::store::{Book, Store, Workload};
+use crate::strategy::{Applied, Servers};
 
 #[derive(Debug)]
 enum Lines {

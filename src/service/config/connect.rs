@@ -4,27 +4,27 @@ use std::collections::HashMap;
 use std::error::Error;
 use std::sync::Arc;
 
+use flashlock_lock::LockClient;
+use flashlock_lock::backend::Backend;
+use flashlock_lock::etcd::Etcd;
+use flashlock_lock::redis::{Master, RedisCluster};
+use flashlock_lock::redlock::RedLock;
+use flashlock_lock::zookeeper::ZooKeeper;
 use redis::ConnectionInfo;
 
 use super::{Config, Options};
-use crate::domain::strategy::StrategyKind;
-use crate::lock::backend::Backend;
-use crate::lock::etcd::Etcd;
-use crate::lock::redis::{Master, RedisCluster};
-use crate::lock::redlock::RedLock;
-use crate::lock::zookeeper::ZooKeeper;
-use crate::lock::{self, LockClient};
-use crate::service::diagnosis::{
+use crate::diagnosis::{
     self, DatabaseProbe, EtcdProbe, Monitor, RedisProbe, RedisUse, ZooKeeperProbe,
 };
-use crate::service::gate::{Redis, ReplicaSets, Server};
-use crate::service::redis_health::{AllRedis, REDIS_TIMEOUT};
-use crate::service::sink::{Amqp, Kafka, RedisStream, STREAM, Webhook};
-use crate::service::store::{Connector, Dialect};
-use crate::service::strategy::locked::journal::LockJournal;
-use crate::service::strategy::rslock::Rslock;
-use crate::service::strategy::{Instruments, Servers};
-use crate::service::tls;
+use crate::domain::strategy::StrategyKind;
+use crate::gate::{Redis, ReplicaSets, Server};
+use crate::redis_health::{AllRedis, REDIS_TIMEOUT};
+use crate::sink::{Amqp, Kafka, RedisStream, STREAM, Webhook};
+use crate::store::{Connector, Dialect};
+use crate::strategy::locked::journal::LockJournal;
+use crate::strategy::rslock::Rslock;
+use crate::strategy::{Instruments, Servers};
+use crate::tls;
 
 const LOCK_PREFIX: &str = "flashlock:lock:";
 const ZOOKEEPER_ROOT: &str = "/flashlock";
@@ -40,7 +40,7 @@ impl Servers {
 
     /// Does the same as [`Self::new`], with all options. Of the test hooks, it enables only the
     /// journal, because the others can oversell.
-    pub(crate) async fn with_options(options: &Options) -> Result<Self, Box<dyn Error>> {
+    pub async fn with_options(options: &Options) -> Result<Self, Box<dyn Error>> {
         let instruments = Instruments {
             journal: options.instruments()?.journal,
             ..Instruments::default()
@@ -173,7 +173,8 @@ impl Servers {
 
         let server = match nodes.as_slice() {
             [master] if usage == RedisUse::Standalone => {
-                let backend = lock::redis::Redis::of(master.clone(), LOCK_PREFIX, REDIS_TIMEOUT);
+                let backend =
+                    flashlock_lock::redis::Redis::of(master.clone(), LOCK_PREFIX, REDIS_TIMEOUT);
                 self.add_lock(StrategyKind::RedisSetNx, backend);
                 Server::One(Box::new(master.clone()))
             }
@@ -231,7 +232,7 @@ impl Servers {
 impl Options {
     /// Returns the test hooks that the options enable, except for the lock adapter. Opens the lock
     /// journal.
-    pub(crate) fn instruments(&self) -> Result<Instruments, String> {
+    pub fn instruments(&self) -> Result<Instruments, String> {
         let seeded_bug = self.config.plant;
         let journal = self.config.lock_journal.as_ref().map(|path| {
             LockJournal::open(path)

@@ -17,7 +17,7 @@ const OWN_SEGMENTS: [&str; 7] = [
 ];
 
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct ProxyOptions {
+pub struct ProxyOptions {
     /// How long an idle connection stays open. It should exceed the proxy's own idle timeout.
     #[arg(
         help_heading = "Behind a proxy",
@@ -53,7 +53,7 @@ impl Default for ProxyOptions {
 
 /// A path without a trailing slash, so the root is empty. Requests carry it as an extension.
 #[derive(Debug, Clone)]
-pub(crate) struct BasePath(pub Arc<str>);
+pub struct BasePath(pub Arc<str>);
 
 impl BasePath {
     fn parse(text: &str) -> Result<Self, String> {

@@ -10,7 +10,7 @@ const SUBCOMMANDS: &[&str] = &["serve", "worker", "doctor", "migrate", "reconcil
 
 /// The file that `--database-url-file` names. [`parse`] adds that option, so this adds none.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct DatabaseUrlFile(pub Option<PathBuf>);
+pub struct DatabaseUrlFile(pub Option<PathBuf>);
 
 impl FromArgMatches for DatabaseUrlFile {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
@@ -41,7 +41,7 @@ pub fn parse<P: Parser>() -> P {
 }
 
 /// Does the same as [`parse`] with the given arguments.
-pub(crate) fn parse_from<P: Parser>(arguments: &[OsString]) -> P {
+pub fn parse_from<P: Parser>(arguments: &[OsString]) -> P {
     let mut command = P::command().mut_subcommands(add_file_options);
     if let Some((name, given)) = command.clone().get_matches_from(arguments).subcommand() {
         command = command.mut_subcommand(name, |subcommand| use_file_contents(subcommand, given));

@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use reqwest::Url;
 
 use super::{Config, Options};
-use crate::service::tls;
+use crate::tls;
 
 impl Options {
     /// Does the same as [`Config::check`], for all options.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), String> {
         self.config.check()?;
         self.check_unsafe_variants()?;
         self.check_zookeeper_auth()?;

@@ -8,7 +8,7 @@ use fluent_bundle::{FluentBundle, FluentResource};
 
 /// The same Fluent messages in each language.
 #[derive(Default)]
-pub(crate) struct Messages {
+pub struct Messages {
     pub en: &'static str,
     pub zh: &'static str,
 }

@@ -9,9 +9,9 @@ use uuid::Uuid;
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder};
-use crate::service::gate::Redis;
-use crate::service::store::Store;
-use crate::service::strategy::Applied;
+use crate::gate::Redis;
+use crate::store::Store;
+use crate::strategy::Applied;
 
 const CHECK_AND_DECREMENT: &str = "
     if tonumber(redis.call('GET', KEYS[1]) or 0) < tonumber(ARGV[1]) then return 0 end
@@ -19,7 +19,7 @@ const CHECK_AND_DECREMENT: &str = "
     return 1";
 
 /// Returns the key of an activity's counter, which must be set before the sale.
-pub(crate) fn stock_key(activity: Uuid) -> String {
+pub fn stock_key(activity: Uuid) -> String {
     format!("flashlock:control:{activity}:stock")
 }
 

@@ -4,8 +4,8 @@
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::Store;
-use crate::service::strategy::Applied;
+use crate::store::Store;
+use crate::strategy::Applied;
 
 pub(super) async fn book(store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
     let stock = store.stock(activity.id).await?;

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
-use crate::service::sink::{Amqp, AmqpError};
+use crate::sink::{Amqp, AmqpError};
 
 #[async_trait]
 impl Probe for Amqp {

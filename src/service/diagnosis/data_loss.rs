@@ -10,8 +10,8 @@ use futures::FutureExt;
 use super::durability::{self, Replication, Settings};
 use super::report::{Check, Report};
 use crate::domain::error::Refusal;
-use crate::service::gate::ReplicaSet;
-use crate::service::store::{Dialect, Layout, MultiWriter, Role, Store};
+use crate::gate::ReplicaSet;
+use crate::store::{Dialect, Layout, MultiWriter, Role, Store};
 
 /// A setting that can lose confirmed data.
 #[derive(Debug, Clone)]

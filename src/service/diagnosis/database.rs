@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
+use flashlock_lock::database::is_one_of;
+use flashlock_platform::minimum;
 use rustix::fs::{Access, access};
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AnyConnection, AssertSqlSafe, Connection, Executor};
@@ -13,9 +15,7 @@ use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use super::semi_sync::{self, SemiSync};
 use super::untested::UntestedDatabase;
-use crate::lock::database::is_one_of;
-use crate::platform::minimum;
-use crate::service::store::{Connector, Dialect, Layout, Migrator, MultiWriter, Role};
+use crate::store::{Connector, Dialect, Layout, Migrator, MultiWriter, Role};
 
 /// The tables that the service writes, each with one of its columns.
 const TABLES: [(&str, &str); 11] = [
@@ -48,7 +48,7 @@ pub(crate) struct DatabaseProbe {
 
 /// Checks that the service could start on the schema of an existing database, without
 /// changing it.
-pub(crate) async fn check_schema(url: &str, report: &mut Report) {
+pub async fn check_schema(url: &str, report: &mut Report) {
     let pending = async {
         let mut migrator = Migrator::connect(url).await?;
         let pending = migrator.count_pending().await?;

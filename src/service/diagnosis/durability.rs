@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flashlock_lock::redis::Master;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, RedisResult};
 use sqlx::{AnyConnection, Connection, Executor};
 use tokio::time::timeout;
 
-use crate::lock::redis::Master;
-use crate::service::store::{Connector, Dialect, MultiWriter, text};
+use crate::store::{Connector, Dialect, MultiWriter, text};
 
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
 const REDIS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ const REDIS_FIELDS: [&str; 9] = [
 
 /// What a server reports about itself.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Settings {
+pub struct Settings {
     pub version: Option<String>,
     pub durability: Durability,
     pub replication: Replication,
@@ -75,7 +75,7 @@ pub(crate) struct Settings {
 /// What happens to acknowledged writes if the machine loses power.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "kebab-case")]
-pub(crate) enum Durability {
+pub enum Durability {
     /// None is lost.
     Fsync,
     /// The most recent ones may be lost.
@@ -89,7 +89,7 @@ pub(crate) enum Durability {
 /// How writes reach other nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "kebab-case")]
-pub(crate) enum Replication {
+pub enum Replication {
     /// No replica is connected.
     None,
     /// A failover can lose acknowledged writes.
@@ -103,12 +103,12 @@ pub(crate) enum Replication {
 }
 
 /// Returns the settings of the database at `url`, without the corrections of a session.
-pub(crate) async fn of_database(url: &str) -> Settings {
+pub async fn of_database(url: &str) -> Settings {
     query_database(url).await.unwrap_or_default()
 }
 
 /// Returns the settings of a Redis server. Reading `appendfsync` needs `CONFIG GET`.
-pub(crate) async fn of_redis(server: &Master) -> Settings {
+pub async fn of_redis(server: &Master) -> Settings {
     let query = async {
         let mut connection = connect_redis(server).await?;
         let mut values = read_redis(&mut connection).await?.values;

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use etcd_client::{Client, Error, GetOptions, Txn, TxnOp};
+use flashlock_lock::etcd::{PERMISSION_DENIED, RESOURCE_EXHAUSTED};
+use flashlock_platform::{PROBE_TAG, minimum};
 use futures::future::join_all;
 
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
-use crate::lock::etcd::{PERMISSION_DENIED, RESOURCE_EXHAUSTED};
-use crate::platform::{PROBE_TAG, minimum};
-use crate::service::tls::EtcdCluster;
+use crate::tls::EtcdCluster;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 

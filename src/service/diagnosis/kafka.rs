@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
-use crate::service::sink::{Kafka, KafkaError};
+use crate::sink::{Kafka, KafkaError};
 
 #[async_trait]
 impl Probe for Kafka {

@@ -19,21 +19,21 @@ pub(crate) type ProbeResult = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// The checks of one server.
 #[async_trait]
-pub(crate) trait Probe: Send + Sync {
+pub trait Probe: Send + Sync {
     /// Adds findings to `report`. An error means that the server is unavailable.
     async fn run(&self, report: &mut Report) -> ProbeResult;
 }
 
 /// A set of probes, named by option and address. Clones share their warnings.
 #[derive(Clone, Default)]
-pub(crate) struct Monitor {
+pub struct Monitor {
     probes: BTreeMap<String, Arc<dyn Probe>>,
     warnings: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl Monitor {
     /// Adds a probe. `address` is published, so it must not contain credentials.
-    pub(crate) fn add(&mut self, option: &str, address: &str, probe: Arc<dyn Probe>) {
+    pub fn add(&mut self, option: &str, address: &str, probe: Arc<dyn Probe>) {
         // One address can occur twice, for example with two database numbers.
         let mut name = format!("{option} {address}");
         let earlier = self
@@ -47,12 +47,12 @@ impl Monitor {
     }
 
     /// Returns the problems that the last [`Self::refresh`] found, by server.
-    pub(crate) fn warnings(&self) -> BTreeMap<String, String> {
+    pub fn warnings(&self) -> BTreeMap<String, String> {
         self.lock().clone()
     }
 
     /// Runs every probe once.
-    pub(crate) async fn examine(&self) -> BTreeMap<String, Report> {
+    pub async fn examine(&self) -> BTreeMap<String, Report> {
         let running: Vec<_> = self.probes.values().cloned().map(run).collect();
         let reports = join_all(running).await;
         let mut reports = self.probes.keys().cloned().zip(reports).collect();
@@ -81,7 +81,7 @@ impl Monitor {
     }
 
     /// Calls [`Self::refresh`] after every interval, until the future is dropped.
-    pub(crate) async fn watch(self) {
+    pub async fn watch(self) {
         loop {
             sleep(INTERVAL).await;
             self.refresh().await;
@@ -89,7 +89,7 @@ impl Monitor {
     }
 
     /// Refreshes in the background, starting immediately.
-    pub(crate) fn start(&self) {
+    pub fn start(&self) {
         let monitor = self.clone();
         tokio::spawn(async move {
             monitor.refresh().await;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
+use flashlock_lock::redis::{Master, with_address};
+use flashlock_platform::{PROBE_TAG, minimum};
 use redis::aio::MultiplexedConnection;
 use redis::{RedisResult, Value, cmd, from_redis_value_ref};
 
@@ -10,9 +12,7 @@ use super::data_loss::{self, Consequence};
 use super::durability::{Replication, Settings, connect_redis, read_redis};
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report, Status};
-use crate::lock::redis::{Master, with_address};
-use crate::platform::{PROBE_TAG, minimum};
-use crate::service::sink::{STREAM, STREAM_ENTRY_BYTES};
+use crate::sink::{STREAM, STREAM_ENTRY_BYTES};
 
 const GRANT: &str = "grant the ACL rules in docs/deployment.md";
 
@@ -40,13 +40,13 @@ const STREAM_CALLS: &str = "xinfo groups K, xtrim K maxlen 0";
 
 /// How the service uses a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RedisUse {
+pub enum RedisUse {
     Standalone,
     ClusterNode,
     RedlockNode,
 }
 
-pub(crate) struct RedisProbe {
+pub struct RedisProbe {
     pub server: Master,
     pub usage: RedisUse,
     /// The most entries of the event stream, if events go there.

@@ -2,11 +2,11 @@
 
 use std::fmt::{self, Display};
 
-use crate::platform::minimum::{Minimum, numbers};
+use flashlock_platform::minimum::{Minimum, numbers};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum Check {
+pub enum Check {
     Connectivity,
     Version,
     Permissions,
@@ -23,7 +23,7 @@ pub(crate) enum Check {
 /// The result of a check, in ascending order of severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum Status {
+pub enum Status {
     Ok,
     /// The server does not reveal the setting.
     Unknown,
@@ -35,7 +35,7 @@ pub(crate) enum Status {
 
 /// One result. Its text is public, so it must not contain a URL or credentials.
 #[derive(Debug, Clone)]
-pub(crate) struct Finding {
+pub struct Finding {
     pub check: Check,
     pub status: Status,
     pub message: String,
@@ -43,7 +43,7 @@ pub(crate) struct Finding {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Report {
+pub struct Report {
     pub findings: Vec<Finding>,
     /// Identifies a server that no other configured address may lead to.
     pub(super) exclusive_id: Option<String>,

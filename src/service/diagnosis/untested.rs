@@ -7,8 +7,8 @@ use sqlx::{AnyConnection, Connection, Executor};
 use tokio::time::timeout;
 
 use super::report::{Check, Report};
-use crate::service::store::{Dialect, text};
-use crate::service::tls::DatabaseUrl;
+use crate::store::{Dialect, text};
+use crate::tls::DatabaseUrl;
 
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -29,7 +29,7 @@ const REMEDY: &str = "use PostgreSQL, MariaDB or MySQL; see docs/deployment.md";
 
 /// A database on which the service's guarantees have not been tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct UntestedDatabase {
+pub struct UntestedDatabase {
     product: &'static str,
 }
 
@@ -37,7 +37,7 @@ impl UntestedDatabase {
     /// Identifies the first host of `url` that responds. Returns `None` if none does.
     ///
     /// It connects without the service's session settings, which such a database may reject.
-    pub(crate) async fn detect(url: &str) -> Option<Self> {
+    pub async fn detect(url: &str) -> Option<Self> {
         let dialect = Dialect::of_url(url);
         if dialect == Dialect::Sqlite {
             return None;
@@ -83,7 +83,7 @@ impl UntestedDatabase {
     }
 
     /// Adds the warning to `report`, as the result of its version check.
-    pub(crate) fn add_warning(self, report: &mut Report) {
+    pub fn add_warning(self, report: &mut Report) {
         report.warn(Check::Version, self.problem(), REMEDY);
     }
 

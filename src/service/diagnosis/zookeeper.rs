@@ -4,6 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use flashlock_lock::zookeeper::connect;
+use flashlock_platform::{PROBE_TAG, minimum};
 use futures::future::join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -12,8 +14,6 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError};
 
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
-use crate::lock::zookeeper::connect;
-use crate::platform::{PROBE_TAG, minimum};
 
 const DEFAULT_PORT: u16 = 2181;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,6 +5,9 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use flashlock_lock::CallError;
+use flashlock_lock::connection::{Connection, Session};
+use flashlock_lock::redis::{Master, is_stale};
 use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::cluster::{ClusterClient, ClusterConfig};
 use redis::cluster_async::ClusterConnection;
@@ -15,9 +18,6 @@ use tokio::time::timeout;
 
 use super::patience;
 use crate::domain::error::Refusal;
-use crate::lock::CallError;
-use crate::lock::connection::{Connection, Session};
-use crate::lock::redis::{Master, is_stale};
 
 /// Even a process that stays behind its work gives up after this multiple of the timeout.
 const OVERTIME_FACTOR: u32 = 3;

@@ -15,8 +15,7 @@ use crate::domain::order::{NewOrder, OrderId};
 /// An order is stuck once this many of its deliveries have failed alone.
 const FAILURES_MAX: u64 = 3;
 
-static SCRIPT: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("../../../lua/queue.lua")));
+static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("../lua/queue.lua")));
 
 /// An entry's id, and its field names and values.
 type RawEntry = (String, Vec<String>);

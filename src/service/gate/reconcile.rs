@@ -35,7 +35,7 @@ use super::{Gate, ORPHAN_AGE_MS, Queue, Totals, is_out_of_memory};
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
-use crate::service::store::{GateSource, GateView, READER_VERSION, Store};
+use crate::store::{GateSource, GateView, READER_VERSION, Store};
 
 /// The lease on reconciling a shard is slightly shorter than the job's interval.
 const LEASE_MS: u64 = 900;
@@ -56,7 +56,7 @@ pub struct Reconciled {
 
 /// The state of a gate and its queue, read before the database.
 #[derive(Debug)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// The holds are followed by the queue's pending entries.
     snapshot: Snapshot,
     /// The number of holds that are not queued.
@@ -69,7 +69,7 @@ pub(crate) struct Reading {
 
 impl Reading {
     /// Reads gates of one shard.
-    pub(crate) async fn of(gates: &[Gate]) -> Result<Vec<Result<Self, Refusal>>, Refusal> {
+    pub async fn of(gates: &[Gate]) -> Result<Vec<Result<Self, Refusal>>, Refusal> {
         let readings = gates
             .iter()
             .zip(snapshot::read_all(gates).await?)
@@ -108,7 +108,7 @@ impl Reading {
     }
 
     /// Returns the purchases that have to be looked up in the database.
-    pub(crate) fn purchases(&self) -> impl Iterator<Item = Uuid> {
+    pub fn purchases(&self) -> impl Iterator<Item = Uuid> {
         self.snapshot
             .holds
             .iter()
@@ -206,7 +206,7 @@ impl Gate {
     }
 
     /// Corrects the gate from a view of the database that was read after `reading`.
-    pub(crate) async fn reconcile(
+    pub async fn reconcile(
         &self,
         reading: &Reading,
         GateSource {

@@ -31,7 +31,7 @@ pub(crate) struct ReplicaSets {
 
 /// The master that serves one hash tag, and its replicas.
 #[derive(Debug)]
-pub(crate) struct ReplicaSet {
+pub struct ReplicaSet {
     redis: Redis,
     /// The key of the [`Record`]. In a cluster, it also routes `INFO` to the right master.
     pub record_key: String,

@@ -12,8 +12,7 @@ use crate::domain::order::NewOrder;
 /// Releasing this many orders in one call blocks Redis for less than a millisecond.
 pub(super) const BATCH_SIZE: usize = 100;
 
-static SCRIPT: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("../../../lua/restock.lua")));
+static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("../lua/restock.lua")));
 
 /// A compare-and-set of one SKU's count.
 pub(super) struct CountUpdate {
@@ -62,7 +61,7 @@ impl Gate {
 
     /// Releases a reservation that was requested at `requested_at`, unless a job may already be
     /// booking it as abandoned. Returns whether it is certain that no job will book it.
-    pub(crate) async fn withdraw(&self, order: &NewOrder, requested_at: Instant) -> bool {
+    pub async fn withdraw(&self, order: &NewOrder, requested_at: Instant) -> bool {
         let is_recent = || (requested_at.elapsed().as_millis() as i64) < ORPHAN_AGE_MS;
         if !is_recent() {
             return false;

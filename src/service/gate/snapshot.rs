@@ -38,7 +38,7 @@ pub(super) struct Contents {
 }
 
 impl Snapshot {
-    pub(crate) fn counts(&self) -> BTreeMap<String, i64> {
+    pub fn counts(&self) -> BTreeMap<String, i64> {
         self.left
             .iter()
             .filter_map(|(name, units)| Some((field::sku(name)?.into(), *units)))

@@ -15,10 +15,10 @@ use uuid::Uuid;
 
 use super::extract::require_json;
 use super::problem::forbidden;
+use crate::auth::{Scope, Tokens};
+use crate::bulkhead::Bulkhead;
 use crate::domain::busy::{BusyCause, Explained};
 use crate::domain::error::Refusal;
-use crate::service::auth::{Scope, Tokens};
-use crate::service::bulkhead::Bulkhead;
 
 /// The access rules and concurrency limits that a `/v1` request must pass to reach its handler.
 #[derive(Debug)]

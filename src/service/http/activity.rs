@@ -13,11 +13,11 @@ use uuid::Uuid;
 
 use super::extract::{AppState, Body, IdempotencyKey, Path, Query, pointer_of};
 use super::page::{Page, PageQuery};
+use crate::app::{ActivitySnapshot, ChangeRequest, Reconciliation};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku, is_units};
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::app::{ActivitySnapshot, ChangeRequest, Reconciliation};
-use crate::service::legacy;
-use crate::service::store::NewTimes;
+use crate::legacy;
+use crate::store::NewTimes;
 
 /// An activity with its current state and stock.
 #[derive(Debug, Serialize, utoipa::ToSchema)]

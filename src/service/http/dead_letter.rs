@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::extract::{AppState, Path, Query};
 use super::page::{Page, PageQuery};
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::store::DeadLetter;
+use crate::store::DeadLetter;
 
 /// After this time the operator receives `outcome-unknown`, while the replay continues.
 const REPLAY_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -13,9 +13,9 @@ use uuid::Uuid;
 use super::Routes;
 use super::activity::{self, ActivityStatus};
 use super::extract::{AppState, Body, Path};
+use crate::app::Reconciliation;
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::app::Reconciliation;
-use crate::service::legacy::{self, ReconcileOptions};
+use crate::legacy::{self, ReconcileOptions};
 
 #[allow(deprecated, reason = "the attribute marks the OpenAPI operations")]
 pub(super) fn operator_routes() -> Routes {

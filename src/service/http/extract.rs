@@ -15,13 +15,13 @@ use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::{ObjectBuilder, Required, Type};
 
+use crate::app::App;
 use crate::domain::error::Refusal;
-use crate::service::app::App;
 
 pub(super) type AppState = State<Arc<App>>;
 
 /// A JSON body.
-pub(crate) struct Body<T>(pub T);
+pub struct Body<T>(pub T);
 
 impl<T: DeserializeOwned> Body<T> {
     /// Checks the media type and decodes the body, for the router and for the shortcut.
@@ -59,7 +59,7 @@ pub(super) fn require_json(headers: &HeaderMap) -> Result<(), Refusal> {
 
 #[derive(FromRequestParts)]
 #[from_request(via(axum::extract::Path), rejection(Refusal))]
-pub(crate) struct Path<T>(pub T);
+pub struct Path<T>(pub T);
 
 #[derive(FromRequestParts)]
 #[from_request(via(axum::extract::Query), rejection(Refusal))]

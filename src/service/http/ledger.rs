@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::extract::{AppState, Path, Query};
 use super::page::{Page, PageQuery};
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::store::{LedgerEntry, LedgerPosition};
+use crate::store::{LedgerEntry, LedgerPosition};
 
 /// Read the stock ledger
 ///

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, header};
 
-use crate::service::auth::{Scope, Tokens};
-use crate::service::config::Config;
+use crate::auth::{Scope, Tokens};
+use crate::config::Config;
 
 /// The clients that may monitor this process.
 #[derive(Debug, Clone)]

@@ -15,10 +15,10 @@ use serde_json::{Value, json};
 use utoipa::OpenApi;
 
 use super::Routes;
+use crate::auth::Scope;
+use crate::config::BasePath;
 use crate::domain::error::ProblemType;
-use crate::service::auth::Scope;
-use crate::service::config::BasePath;
-use crate::service::store::{DeadLetter, EVENT_TYPES, LedgerEntry, Refund};
+use crate::store::{DeadLetter, EVENT_TYPES, LedgerEntry, Refund};
 
 const JSON: &str = "application/json";
 

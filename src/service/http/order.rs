@@ -14,14 +14,14 @@ use uuid::Uuid;
 use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
 use super::page::{Page, PageQuery};
 use super::peer;
+use crate::app::{App, Outcome};
+use crate::auth::Scope;
 use crate::domain::activity::UserId;
 use crate::domain::busy::Explained;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
-use crate::service::app::{App, Outcome};
-use crate::service::auth::Scope;
-use crate::service::legacy::OrderIds;
-use crate::service::store::OrdersOf;
+use crate::legacy::OrderIds;
+use crate::store::OrdersOf;
 
 /// A buyer and the items to buy.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]

@@ -16,9 +16,9 @@ use uuid::Uuid;
 
 use super::activity::ActivityStatus;
 use super::extract::{AppState, Query};
+use crate::app::{App, Oversold, Traffic};
 use crate::domain::activity::Phase;
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::app::{App, Oversold, Traffic};
 
 const PAGE_SIZE: usize = 25;
 const CACHE_TTL: Duration = Duration::from_secs(1);

@@ -9,12 +9,12 @@ use uuid::Uuid;
 use super::extract::{AppState, Body, OptionalBody, Path, Query};
 use super::order::OfUser;
 use super::page::{Page, PageQuery};
+use crate::auth::Scope;
 use crate::domain::activity::UserId;
 use crate::domain::busy::Explained;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Order, OrderId, RefundedUnits};
-use crate::service::auth::Scope;
-use crate::service::store::{Payment, PaymentOutcome, Refund};
+use crate::store::{Payment, PaymentOutcome, Refund};
 
 /// A transaction that a payment provider has completed.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]

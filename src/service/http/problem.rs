@@ -5,9 +5,9 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use strum::EnumProperty;
 
+use crate::auth::Scope;
 use crate::domain::busy::Explained;
 use crate::domain::error::{PROBLEM_JSON, Refusal};
-use crate::service::auth::Scope;
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {

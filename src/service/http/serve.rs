@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::limit::ConnectionLimit;
 pub(crate) use self::request::Handlers;
-use crate::service::config::DEFAULT_KEEP_ALIVE_S;
+use crate::config::DEFAULT_KEEP_ALIVE_S;
 
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 

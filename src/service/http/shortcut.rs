@@ -16,13 +16,13 @@ use super::access::Access;
 use super::extract::Body;
 use super::metrics::RouteLatency;
 use super::order::{self, PurchaseRequest};
-use crate::service::app::App;
-use crate::service::auth::Scope;
-use crate::service::legacy::OrderIds;
+use crate::app::App;
+use crate::auth::Scope;
+use crate::legacy::OrderIds;
 
 const ROUTE: &str = "/v1/activities/{id}/orders";
 
-pub(crate) struct Shortcut {
+pub struct Shortcut {
     app: Arc<App>,
     access: Arc<Access>,
     order_ids: OrderIds,
@@ -31,7 +31,7 @@ pub(crate) struct Shortcut {
 
 impl Shortcut {
     /// `access` must be the router's, so that both share its concurrency limits.
-    pub(crate) fn new(app: Arc<App>, access: Arc<Access>, order_ids: OrderIds) -> Self {
+    pub fn new(app: Arc<App>, access: Arc<Access>, order_ids: OrderIds) -> Self {
         Self {
             app,
             access,

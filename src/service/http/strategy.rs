@@ -6,9 +6,9 @@ use serde::Serialize;
 use strum::IntoEnumIterator;
 
 use super::extract::AppState;
+use crate::app::App;
 use crate::domain::strategy::{Feature, Profile, StrategyKind};
-use crate::service::app::App;
-use crate::service::strategy::Servers;
+use crate::strategy::Servers;
 
 /// A strategy and whether this process is configured to use it.
 #[derive(Debug, Serialize, utoipa::ToSchema)]

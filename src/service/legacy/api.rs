@@ -9,8 +9,8 @@ use axum::middleware;
 use axum::routing::MethodRouter;
 use serde_json::{Map, Value, json};
 
+use crate::app::App;
 use crate::domain::error::Refusal;
-use crate::service::app::App;
 
 /// Activity settings for which cc06ec7 treated null as absent.
 const NULLABLE_SETTINGS: [&str; 6] = [

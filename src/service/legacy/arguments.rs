@@ -31,7 +31,7 @@ const IGNORED_VARIABLES: [&str; 5] = [
 ];
 
 /// Returns the arguments of this process in today's spelling.
-pub(crate) fn arguments() -> Vec<OsString> {
+pub fn arguments() -> Vec<OsString> {
     translate(env::args_os().collect(), |name| env::var(name).ok())
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn log_filter() -> Result<EnvFilter, FromEnvError> {
 
 /// Logs old variables that have no equivalent. Unlike an unknown flag, an unknown variable causes
 /// no error.
-pub(crate) fn warn_about_ignored_variables() {
+pub fn warn_about_ignored_variables() {
     let has_partial_roles =
         env::var("FLASHLOCK_ROLES").is_ok_and(|roles| Roles::parse(&roles).is_none());
     let ignored = IGNORED_VARIABLES

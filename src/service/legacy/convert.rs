@@ -17,7 +17,7 @@ use self::batch::Batch;
 use self::source::Source;
 use super::error::LegacyError;
 use super::schema::{self, ARCHIVE_PREFIX, Stage};
-use crate::service::store::{Migrator, text};
+use crate::store::{Migrator, text};
 
 /// One kind of record. The names are stored in `legacy_progress`.
 #[derive(Debug, Clone, Copy, strum::Display, strum::EnumIter)]
@@ -34,7 +34,7 @@ enum Step {
 ///
 /// Prints a notice to stdout for each record that cannot be converted unchanged. A resumed run
 /// prints all notices again.
-pub(crate) async fn convert(database: &mut Migrator) -> Result<(), LegacyError> {
+pub async fn convert(database: &mut Migrator) -> Result<(), LegacyError> {
     database.lock().await?;
     match schema::stage(database).await? {
         Stage::NotLegacy | Stage::Converted => return Ok(()),

@@ -2,10 +2,10 @@
 
 use std::fmt::Display;
 
-use crate::service::store::OpenError;
+use crate::store::OpenError;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LegacyError {
+pub enum LegacyError {
     #[error(
         "the database was written by version cc06ec7; \
          stop that version and run `flashlock migrate` to convert it"

@@ -17,11 +17,11 @@ use super::error::LegacyError;
 use super::schema::{self, Stage};
 use crate::domain::activity::UserId;
 use crate::domain::order::OrderId;
-use crate::service::store::{Migrator, text};
+use crate::store::{Migrator, text};
 
 /// Derives order ids with the hash that each activity uses. Handlers receive it as an extractor.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct OrderIds {
+pub struct OrderIds {
     /// The set never changes while the service runs, because the conversion is offline.
     converted_activities: Option<Arc<HashSet<Uuid>>>,
 }
@@ -31,7 +31,7 @@ impl OrderIds {
     /// migrate`.
     ///
     /// Call this before opening the store, which would accept a partly converted database.
-    pub(crate) async fn load(database_url: &str) -> Result<Self, LegacyError> {
+    pub async fn load(database_url: &str) -> Result<Self, LegacyError> {
         let mut database = Migrator::connect(database_url).await?;
         let converted_activities = match schema::stage(&mut database).await? {
             Stage::Unconverted => return Err(LegacyError::Unconverted),

@@ -4,10 +4,10 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 use super::order_id::OrderIds;
+use crate::app::{App, Reconciliation};
+use crate::config::{Options, Servers};
 use crate::domain::error::Refusal;
-use crate::service::app::{App, Reconciliation};
-use crate::service::config::{Options, Servers};
-use crate::service::store::Store;
+use crate::store::Store;
 
 #[derive(Debug, Deserialize, clap::Args, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -31,7 +31,7 @@ impl ReconcileOptions {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct ReconcileCommand {
+pub struct ReconcileCommand {
     /// The activity's id
     #[arg(long, value_name = "ID")]
     activity: Uuid,
@@ -44,7 +44,7 @@ pub(crate) struct ReconcileCommand {
 impl ReconcileCommand {
     /// Prints the report as JSON. Exits with status 1 if the stock and the orders differ or the
     /// gate is unreachable.
-    pub(crate) async fn run(&self) -> Result<(), Box<dyn std::error::Error>> {
+    pub async fn run(&self) -> Result<(), Box<dyn std::error::Error>> {
         self.service.check()?;
         let config = &self.service.config;
         OrderIds::load(&config.database_url).await?;

@@ -4,7 +4,7 @@
 //! MariaDB, where DDL is not transactional, so an interruption always leaves the database in one of
 //! the stages.
 
-use crate::service::store::{Dialect, Migrator, text};
+use crate::store::{Dialect, Migrator, text};
 
 /// The prefix under which the old tables and their indexes are kept.
 pub(super) const ARCHIVE_PREFIX: &str = "cc06ec7_";

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use flashlock_lock::CallError;
+use flashlock_lock::connection::{Connection, Session};
 use lapin::options::{BasicPublishOptions, ExchangeDeclareOptions};
 use lapin::types::ShortString;
 use lapin::{BasicProperties, Channel, Confirmation, ErrorKind, ExchangeKind};
@@ -15,10 +17,8 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::{Failure, SendError, Sink};
-use crate::lock::CallError;
-use crate::lock::connection::{Connection, Session};
-use crate::service::store::{EVENT_TYPES, Event};
-use crate::service::tls::AmqpBroker;
+use crate::store::{EVENT_TYPES, Event};
+use crate::tls::AmqpBroker;
 use transport::Transport;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

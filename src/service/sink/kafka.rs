@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 
 use super::{Failure, Scope, SendError, Sink};
-use crate::service::store::Event;
-use crate::service::tls::KafkaCluster;
+use crate::store::Event;
+use crate::tls::KafkaCluster;
 use cluster::Cluster;
 pub(crate) use error::KafkaError;
 use record::Record;

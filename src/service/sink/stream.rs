@@ -7,8 +7,8 @@ use redis::{RedisResult, pipe};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Failure, SendError, Sink};
-use crate::service::gate::{REPLICATION_WAIT_MS, Redis, ReplicaSet};
-use crate::service::store::Event;
+use crate::gate::{REPLICATION_WAIT_MS, Redis, ReplicaSet};
+use crate::store::Event;
 
 pub(crate) const STREAM: &str = "flashlock:events";
 /// The memory that Redis 7 needs for the event of an order with one line.
@@ -18,7 +18,7 @@ pub(crate) const STREAM_ENTRY_BYTES: u64 = 520;
 const CONCURRENCY_MAX: usize = 2048;
 /// A batch of this size blocks Redis for about a millisecond.
 const BATCH_SIZE: usize = 256;
-const SCRIPT: &str = include_str!("../../../lua/append_events.lua");
+const SCRIPT: &str = include_str!("../lua/append_events.lua");
 
 #[derive(Debug)]
 pub(crate) struct RedisStream(mpsc::Sender<Append>);

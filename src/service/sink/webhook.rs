@@ -14,7 +14,7 @@ use reqwest::{Client, Response, StatusCode, Url, header, redirect};
 use sha2::Sha256;
 
 use super::{Failure, SendError, Sink};
-use crate::service::store::Event;
+use crate::store::Event;
 
 const KEY_PREFIX: &str = "whsec_";
 /// The shortest key that Standard Webhooks recommends.
@@ -56,7 +56,7 @@ impl Webhook {
 /// Builds a client that does not follow redirects, because reaching a login page is not a delivery.
 fn client(url: &str) -> Result<Client, String> {
     let builder = || {
-        crate::platform::http::http_client()
+        flashlock_platform::http::http_client()
             .redirect(redirect::Policy::none())
             .user_agent(USER_AGENT)
             .timeout(TIMEOUT)

@@ -17,7 +17,7 @@ impl Store {
     /// A booking is one request that commits by itself, so it holds no row lock across a round trip,
     /// and a process that pauses during it blocks nobody in the database. Behind PgBouncer, `COMMIT`
     /// is a separate request.
-    pub(crate) async fn apply(
+    pub async fn apply(
         &self,
         activity: &Activity,
         change: &Change<'_>,
@@ -67,7 +67,7 @@ impl Tx {
     /// Returns `Conflict` if the condition of `write` fails for any SKU.
     ///
     /// The contended stock rows are written last, to hold their locks as briefly as possible.
-    pub(crate) async fn apply(
+    pub async fn apply(
         &mut self,
         activity: &Activity,
         change: &Change<'_>,

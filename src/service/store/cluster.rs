@@ -13,7 +13,7 @@ const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on
 /// A cluster whose nodes do not share their locks. Of two transactions that write the same row on
 /// different nodes, one fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
-pub(crate) enum MultiWriter {
+pub enum MultiWriter {
     Galera,
     #[strum(to_string = "multi-primary Group Replication")]
     GroupReplication,
@@ -22,7 +22,7 @@ pub(crate) enum MultiWriter {
 impl MultiWriter {
     /// Returns the cluster that a MariaDB or MySQL server is configured for. The number of its
     /// members does not matter, because another can join at any time.
-    pub(crate) async fn detect(connection: &mut AnyConnection) -> Result<Option<Self>, Error> {
+    pub async fn detect(connection: &mut AnyConnection) -> Result<Option<Self>, Error> {
         let mut variables = HashMap::new();
         for row in connection.fetch_all(sqlx::raw_sql(VARIABLES)).await? {
             variables.insert(text(&row, "Variable_name")?, text(&row, "Value")?);

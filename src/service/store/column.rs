@@ -6,7 +6,7 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 
 /// Reads text, which MySQL may store as bytes.
-pub(crate) fn text(row: &AnyRow, column: &str) -> Result<String, sqlx::Error> {
+pub fn text(row: &AnyRow, column: &str) -> Result<String, sqlx::Error> {
     row.try_get(column).or_else(|_is_binary| {
         let bytes: Vec<u8> = row.try_get(column)?;
         String::from_utf8(bytes).map_err(|error| invalid(column, error))

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use flashlock_lock::database::{Database, is_one_of};
 use sqlx::any::AnyPoolOptions;
 use sqlx::{AnyConnection, AnyPool, AssertSqlSafe, Connection, Error, Executor};
 use tokio::time::{sleep, timeout};
@@ -16,8 +17,7 @@ use self::failover::Failover;
 use super::cluster::MultiWriter;
 use super::dialect::Dialect;
 use super::url_file::UrlFile;
-use crate::lock::database::{Database, is_one_of};
-use crate::service::tls::{DatabaseHost, DatabaseUrl};
+use crate::tls::{DatabaseHost, DatabaseUrl};
 
 /// The longest wait for a free connection, or for a server that is starting.
 pub(super) const CONNECTION_WAIT: Duration = Duration::from_secs(3);

@@ -9,10 +9,10 @@ use sqlx::query::Query;
 use sqlx::{Any, AnyConnection, AssertSqlSafe, Execute, SqlSafeStr, SqlStr};
 use strum::EnumCount;
 
-pub(crate) type Statement = Query<'static, Any, AnyArguments>;
+pub type Statement = Query<'static, Any, AnyArguments>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, EnumCount)]
-pub(crate) enum Dialect {
+pub enum Dialect {
     Sqlite,
     Postgres,
     Mariadb,
@@ -69,7 +69,7 @@ impl Template {
 impl Dialect {
     /// Returns the dialect of a URL's scheme. Only [`Self::inspect_server`] can distinguish MySQL
     /// from MariaDB.
-    pub(crate) fn of_url(url: &str) -> Self {
+    pub fn of_url(url: &str) -> Self {
         match url.split(':').next().unwrap_or_default() {
             "sqlite" => Self::Sqlite,
             "mysql" | "mariadb" => Self::Mariadb,
@@ -106,7 +106,7 @@ impl Dialect {
     /// Builds a statement. `?` is a parameter, `{now}` is the database's clock in Unix
     /// milliseconds, and `{bigint}` is the type to cast sums to, because some servers return them
     /// as decimals.
-    pub(crate) fn sql(self, sql: &str) -> Statement {
+    pub fn sql(self, sql: &str) -> Statement {
         statement(AssertSqlSafe(self.render(sql)))
     }
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use flashlock_lock::database::{code, is_cluster_conflict};
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
 use crate::domain::error::Refusal;
-use crate::lock::database::{code, is_cluster_conflict};
 
 const DATABASE: &str = "the database";
 pub(super) const UNAVAILABLE: Refusal = Refusal::Unavailable { server: DATABASE };

@@ -15,7 +15,7 @@ pub(crate) const EVENT_TYPES: [&str; 4] = [CREATED, PAID, CLOSED, REJECTED];
 
 /// A new row of the outbox.
 #[derive(Serialize)]
-pub(crate) struct EventRow {
+pub struct EventRow {
     pub id: Uuid,
     order_id: OrderId,
     pub payload: String,

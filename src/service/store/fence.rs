@@ -26,7 +26,7 @@ pub(crate) struct StockRead {
 
 /// The stock rows that one lock protects, and that therefore share a fencing token.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct FencedRows<'a> {
+pub struct FencedRows<'a> {
     pub activity: Uuid,
     /// `None` stands for all SKUs.
     pub sku: Option<&'a Sku>,
@@ -235,7 +235,7 @@ impl Store {
     }
 
     /// Returns the token that is stored in the rows of one lock.
-    pub(crate) async fn fence(&self, rows: FencedRows<'_>) -> Result<Fence, Refusal> {
+    pub async fn fence(&self, rows: FencedRows<'_>) -> Result<Fence, Refusal> {
         let rows = self.rows(rows.select(self.dialect)).await?;
         Ok(decode_stock(&rows, Instant::now())?.fence)
     }

@@ -40,7 +40,7 @@ pub struct GateView {
 
 /// What a gate is reconciled from. The released [`GateView`] cannot gain a field.
 #[derive(Debug)]
-pub(crate) struct GateSource {
+pub struct GateSource {
     pub view: GateView,
     /// The units that operators have ever added to each SKU of the view.
     pub added: BTreeMap<Sku, i64>,

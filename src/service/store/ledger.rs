@@ -25,7 +25,7 @@ const MOVEMENT: Decoder<(Order, Timestamp)> = Decoder {
 
 /// One change to the available stock of a SKU.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
-pub(crate) struct LedgerEntry {
+pub struct LedgerEntry {
     kind: LedgerKind,
     sku: Sku,
     /// The signed effect on the available stock.
@@ -59,7 +59,7 @@ enum LedgerKind {
 
 /// The sort key of the ledger. Its text form is the cursor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LedgerPosition {
+pub struct LedgerPosition {
     at_ms: i64,
     source: Source,
     row: Uuid,
@@ -121,7 +121,7 @@ struct PageReader<'a> {
 
 impl Store {
     /// Returns up to `limit` entries that follow `after`, oldest first.
-    pub(crate) async fn ledger(
+    pub async fn ledger(
         &self,
         activity: Uuid,
         after: Option<LedgerPosition>,

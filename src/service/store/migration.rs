@@ -6,6 +6,7 @@
 
 use std::time::{Duration, Instant};
 
+use flashlock_lock::database::is_one_of;
 use sha2::{Digest, Sha384};
 use sqlx::any::AnyRow;
 use sqlx::migrate::{Migrate, MigrateError};
@@ -15,7 +16,6 @@ use tokio::time::sleep;
 use super::connector::{BEGIN_BEHIND_POOLER, Connector, within};
 use super::dialect::{Dialect, Statement};
 use super::settings::READER_VERSION;
-use crate::lock::database::is_one_of;
 
 const HISTORY: &str = "_sqlx_migrations";
 /// The deadline for queries of the catalogue or the history.
@@ -66,7 +66,7 @@ struct Recorded {
 
 /// A dedicated connection for schema changes. Dropping it releases the migration lock.
 #[derive(Debug)]
-pub(crate) struct Migrator {
+pub struct Migrator {
     pub(crate) connection: AnyConnection,
     pub(crate) dialect: Dialect,
     /// If true, a transaction is always open, and it holds the settings and the migration lock.
@@ -110,7 +110,7 @@ impl Script {
 
 impl Migrator {
     /// Connects, and creates the file of a new SQLite database.
-    pub(crate) async fn connect(url: &str) -> Result<Self, OpenError> {
+    pub async fn connect(url: &str) -> Result<Self, OpenError> {
         if Dialect::of_url(url) == Dialect::Sqlite {
             super::pool::create_sqlite_file(url)?;
         }
@@ -146,7 +146,7 @@ impl Migrator {
 
     /// Waits until no other process is migrating. On SQLite, each migration takes the write lock
     /// instead.
-    pub(crate) async fn lock(&mut self) -> Result<(), OpenError> {
+    pub async fn lock(&mut self) -> Result<(), OpenError> {
         let try_lock = match self.dialect {
             Dialect::Sqlite => return Ok(()),
             // The two-key form cannot collide with the single keys of the db-advisory strategy.
@@ -174,7 +174,7 @@ impl Migrator {
 
     /// Applies the pending migrations and returns the schema version. It only reads if none is
     /// pending.
-    pub(crate) async fn upgrade(&mut self) -> Result<i64, OpenError> {
+    pub async fn upgrade(&mut self) -> Result<i64, OpenError> {
         let history = self.history().await?;
         self.check_compatibility(&history).await?;
 
@@ -415,13 +415,13 @@ impl Migrator {
     }
 
     /// Runs a short statement, with a deadline.
-    pub(crate) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, sqlx::Error> {
+    pub async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, sqlx::Error> {
         let statement = statement.persistent(!self.is_behind_pooler);
         within(QUERY_TIMEOUT, statement.fetch_all(&mut self.connection)).await
     }
 
     /// Runs SQL that may take minutes, with a deadline.
-    pub(crate) async fn run(&mut self, sql: &str) -> Result<(), sqlx::Error> {
+    pub async fn run(&mut self, sql: &str) -> Result<(), sqlx::Error> {
         within(
             SCRIPT_TIMEOUT,
             sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut self.connection),
@@ -431,7 +431,7 @@ impl Migrator {
     }
 
     /// Disconnects cleanly, so that the server does not log an aborted connection.
-    pub(crate) async fn close(mut self) -> Result<(), OpenError> {
+    pub async fn close(mut self) -> Result<(), OpenError> {
         if self.is_behind_pooler {
             within(QUERY_TIMEOUT, self.run("COMMIT")).await?;
         }

@@ -73,7 +73,7 @@ impl Store {
     }
 
     /// Returns the readable orders among `ids`, which must not be empty, without the tombstones.
-    pub(crate) async fn booked_orders(&self, ids: &[OrderId]) -> Result<Vec<Order>, Refusal> {
+    pub async fn booked_orders(&self, ids: &[OrderId]) -> Result<Vec<Order>, Refusal> {
         let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
         let rows = self.rows_by_id("orders", &purchases).await?;
         Ok(Vec::from_iter(self.decode_readable(&ORDER, &rows)))

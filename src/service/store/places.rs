@@ -13,13 +13,13 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::connector::CONNECTION_WAIT;
+use crate::bulkhead::Bulkhead;
 use crate::domain::error::Refusal;
-use crate::service::bulkhead::Bulkhead;
 
 /// A kind of work for one activity. Each has one reserved connection, so payments continue while
 /// the stock is locked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Workload {
+pub enum Workload {
     /// Writes to the activity or its stock.
     Stock(Uuid),
     Payment(Uuid),

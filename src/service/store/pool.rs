@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use flashlock_lock::database::{REVOKED, is_one_of};
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use sqlx::any::AnyRow;
@@ -21,7 +22,6 @@ use super::error::{DECLINED, UNAVAILABLE, may_have_run, of_commit, unavailable};
 use super::places::{Place, Places};
 use super::script::{Reply, Script, Stop};
 use crate::domain::error::Refusal;
-use crate::lock::database::{REVOKED, is_one_of};
 
 /// The client-side deadline of a statement. The server's own statement timeout is slightly shorter.
 pub const STATEMENT_MAX: Duration = Duration::from_secs(6);

@@ -25,7 +25,7 @@ const TIMELINE: &str = "
 
 /// What a server reports about itself.
 #[derive(Debug, Clone)]
-pub(super) struct Server {
+pub struct Server {
     /// The start time in microseconds. It identifies a server that several addresses lead to.
     pub started_at: String,
     pub is_writable: bool,
@@ -42,7 +42,7 @@ struct Timeline {
 
 /// One address of the URL, and its server or the reason why that is unreachable.
 #[derive(Debug)]
-pub(super) struct Host {
+pub struct Host {
     pub address: String,
     pub server: Result<Server, String>,
 }
@@ -79,7 +79,7 @@ pub(crate) struct Layout {
 
 /// The state of a server other than the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
+pub enum Role {
     Standby,
     /// It accepts writes, but on an older timeline.
     OldPrimary,

@@ -6,12 +6,12 @@
 
 use std::fmt::{self, Display, Write};
 
+use flashlock_lock::database::is_one_of;
 use sqlx::any::AnyRow;
 
 use super::error::{may_have_run, of_commit};
 use super::tag::COMMIT;
 use crate::domain::error::Refusal;
-use crate::lock::database::is_one_of;
 
 const DUPLICATE_KEY: &[&str] = &["1062"];
 const OUT_OF_RANGE: &[&str] = &["1690"];
@@ -61,7 +61,7 @@ pub(super) enum Stop {
 
 /// Text as an SQL literal. If it has anything but letters, digits and [`PLAIN_PUNCTUATION`], it is
 /// written in hexadecimal, which needs no escaping but doubles its size.
-pub(crate) struct Literal<T>(pub T);
+pub struct Literal<T>(pub T);
 
 impl Script {
     /// Appends exactly one statement, in which all text from outside the program must be a

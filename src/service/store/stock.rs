@@ -24,7 +24,7 @@ static LOCK: Template = Template::new(|dialect| select_stock(LOCK_STOCK, &dialec
 
 /// How a critical section writes a stock count when it sells `n` units.
 #[derive(Debug, Clone, Copy, strum::EnumIter)]
-pub(crate) enum StockWrite {
+pub enum StockWrite {
     /// `available = available - n`, if `available >= n`.
     Conditional,
     /// `available = <the count that was read> - n`. This is correct only if the caller has had

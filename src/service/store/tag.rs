@@ -3,14 +3,14 @@
 //! Fault injection stops a process at these tags, so the SQL itself can change freely. They also
 //! appear in the database's statement logs.
 
-pub(crate) const FIND_ORDERS: &str = "/* find_orders */";
-pub(crate) const READ_STOCK: &str = "/* read_stock */";
-pub(crate) const LOCK_STOCK: &str = "/* lock_stock */";
-pub(crate) const READ_VERSION: &str = "/* read_version */";
-pub(crate) const CLAIM_FENCE: &str = "/* claim_fence */";
-pub(crate) const INSERT_ORDERS: &str = "/* insert_orders */";
-pub(crate) const WRITE_STOCK: &str = "/* write_stock */";
+pub const FIND_ORDERS: &str = "/* find_orders */";
+pub const READ_STOCK: &str = "/* read_stock */";
+pub const LOCK_STOCK: &str = "/* lock_stock */";
+pub const READ_VERSION: &str = "/* read_version */";
+pub const CLAIM_FENCE: &str = "/* claim_fence */";
+pub const INSERT_ORDERS: &str = "/* insert_orders */";
+pub const WRITE_STOCK: &str = "/* write_stock */";
 /// This statement is its own tag.
-pub(crate) const COMMIT: &str = "COMMIT";
+pub const COMMIT: &str = "COMMIT";
 /// Ends a statement that commits by itself. It contains [`COMMIT`], and so matches that tag.
 pub(crate) const AUTOCOMMIT: &str = "/* AUTOCOMMIT */";

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 /// A purchase's right to be booked. Either its transaction claims it, or its caller withdraws it, but never both.
 #[derive(Debug, Clone)]
-pub(crate) struct Ticket {
+pub struct Ticket {
     pub deadline: Instant,
     fate: Arc<OnceLock<Fate>>,
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
-use crate::service::tls::DatabaseUrl;
+use crate::tls::DatabaseUrl;
 
 /// The file may be on a network file system.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);

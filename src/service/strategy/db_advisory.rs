@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::service::store::{StockWrite, Store};
+use crate::store::{StockWrite, Store};
 
 /// Sells under an advisory lock.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::{Stock, StockWrite, Store};
+use crate::store::{Stock, StockWrite, Store};
 
 /// Summing the buckets is costly, so attempts on one bucket reuse a sum for this long. Their write
 /// checks the count and the sale's state itself.

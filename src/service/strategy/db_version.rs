@@ -9,7 +9,7 @@ use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::Store;
+use crate::store::Store;
 
 /// With random backoff, this is enough for a few dozen concurrent transactions.
 const ATTEMPTS_MAX: u64 = 16;

@@ -9,7 +9,7 @@ use super::{Strategy, Substitute};
 
 /// The test hooks of one service. The default has none, as in production.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Instruments {
+pub struct Instruments {
     /// A bug in the critical section of the lock strategies.
     pub seeded_bug: Option<SeededBug>,
     /// Records every lock event.
@@ -23,7 +23,7 @@ pub(crate) struct Instruments {
 /// A flawed way to handle every purchase, whatever the activity's strategy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, strum::Display)]
 #[strum(serialize_all = "kebab-case")]
-pub(crate) enum Flaw {
+pub enum Flaw {
     /// Redis is the only stock check, with `GET` and then `DECRBY`.
     CheckThenDecrement,
     /// Redis is the only stock check, with one Lua script.
@@ -50,7 +50,7 @@ impl Instruments {
     }
 
     /// Sets the released statics, which a program that embeds the service may read.
-    pub(crate) fn publish(&self) {
+    pub fn publish(&self) {
         if let Some(journal) = &self.journal {
             JOURNAL.get_or_init(|| journal.clone());
         }
@@ -63,7 +63,7 @@ impl Instruments {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::strategy::no_lock::NoLock;
+    use crate::strategy::no_lock::NoLock;
 
     #[test]
     fn the_released_statics_apply_to_a_service_without_hooks_of_its_own() {

@@ -6,7 +6,7 @@
 mod client;
 pub mod journal;
 mod per_sku;
-pub(crate) mod record;
+pub mod record;
 pub mod seeded_bug;
 
 /// The earlier name of [`seeded_bug`].
@@ -27,7 +27,7 @@ use super::{Applied, Strategy};
 use crate::domain::activity::{Activity, Guard, LockScope, LockTerms};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::{FencedRows, StockRead, StockWrite, Store};
+use crate::store::{FencedRows, StockRead, StockWrite, Store};
 
 /// The pause before the database is queried again about an unconfirmed commit.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

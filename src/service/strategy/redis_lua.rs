@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use redis::{ErrorKind, RedisResult, ServerErrorKind, cmd};
 
 use crate::domain::order::NewOrder;
-use crate::service::gate::{Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, field, record};
+use crate::gate::{Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, field, record};
 
 /// Reserves stock with `lua/admit.lua`.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use redis::{Cmd, Pipeline, RedisResult, pipe};
 
 use crate::domain::activity::{Sku, UserId};
 use crate::domain::order::NewOrder;
-use crate::service::gate::{
+use crate::gate::{
     Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, Redis, Totals, field, record, time_ms,
 };
 

@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use flashlock_lock::LockClient;
+
 use super::instruments::Instruments;
 use super::rslock::Rslock;
+use crate::diagnosis::Monitor;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
-use crate::lock::LockClient;
-use crate::service::diagnosis::Monitor;
-use crate::service::gate::{Redis, ReplicaSet, ReplicaSets};
-use crate::service::redis_health::AllRedis;
-use crate::service::sink::Sink;
-use crate::service::store::Connector;
+use crate::gate::{Redis, ReplicaSet, ReplicaSets};
+use crate::redis_health::AllRedis;
+use crate::sink::Sink;
+use crate::store::Connector;
 
 /// Clients for the configured servers. Requesting a missing one returns an error that names the
 /// option to set.
@@ -33,7 +34,7 @@ pub struct Servers {
     /// Opens the database connections of the store, the database lock and the server checks.
     pub(crate) database: Connector,
     /// Monitors every server other than Redis.
-    pub(crate) monitor: Monitor,
+    pub monitor: Monitor,
     pub(crate) instruments: Instruments,
     /// Whether configurations that oversell on purpose are allowed.
     pub allow_control: bool,
@@ -48,7 +49,7 @@ impl Servers {
     }
 
     /// Returns the Redis master that has the queues of a shard.
-    pub(crate) fn replica_set(&self, shard: u8) -> Result<Arc<ReplicaSet>, Refusal> {
+    pub fn replica_set(&self, shard: u8) -> Result<Arc<ReplicaSet>, Refusal> {
         let sets = self.replica_sets.as_ref();
         Ok(sets
             .ok_or_else(|| missing(StrategyKind::RedisLua))?
@@ -89,7 +90,7 @@ impl Servers {
     }
 
     /// Returns the current problems of all servers, by option and address.
-    pub(crate) fn warnings(&self) -> BTreeMap<String, String> {
+    pub fn warnings(&self) -> BTreeMap<String, String> {
         let mut warnings = self.monitor.warnings();
         warnings.extend(self.all_redis.warnings());
         warnings

@@ -10,11 +10,11 @@ use super::{Applied, Servers};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::service::store::Store;
+use crate::store::Store;
 
 /// Books each purchase on its own, without the pre-check, limits, batching or the activity's strategy.
 #[async_trait]
-pub(crate) trait Substitute: Debug + Send + Sync {
+pub trait Substitute: Debug + Send + Sync {
     /// Returns whether it handles the purchases of `activity`.
     fn replaces(&self, _activity: Uuid) -> bool {
         true

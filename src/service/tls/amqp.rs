@@ -2,6 +2,7 @@
 
 use std::io;
 
+use flashlock_platform::tls::install_crypto_provider;
 use lapin::tcp::{RustlsConnector, RustlsConnectorConfig};
 use lapin::uri::{AMQPScheme, AMQPUri};
 use reqwest::Url;
@@ -10,7 +11,6 @@ use rustls::pki_types::pem::PemObject;
 
 use super::certificates::{self, Certificates, chain};
 use super::query::check_options;
-use crate::platform::tls::install_crypto_provider;
 
 const OPTIONS: [&str; 3] = ["heartbeat", "frame_max", "auth_mechanism"];
 const EXPECTED: &str = "write amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS";

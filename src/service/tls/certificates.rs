@@ -1,12 +1,12 @@
 //! Loads the certificate files that a URL names. The options have the same names as in PostgreSQL.
 
+use flashlock_platform::tls::crypto_provider;
 use reqwest::Url;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
 use super::query::option;
-use crate::platform::tls::crypto_provider;
 
 pub(super) const OPTIONS: [&str; 3] = ["sslrootcert", "sslcert", "sslkey"];
 

@@ -8,7 +8,7 @@ use super::query::{check_options, option, take_option};
 
 /// A database URL, split into what sqlx understands and what the service implements itself.
 #[derive(Default)]
-pub(crate) struct DatabaseUrl {
+pub struct DatabaseUrl {
     /// Never empty. Only PostgreSQL may have several.
     pub hosts: Vec<DatabaseHost>,
     pub connect_timeout: Option<Duration>,
@@ -18,7 +18,7 @@ pub(crate) struct DatabaseUrl {
     pub is_behind_pooler: bool,
 }
 
-pub(crate) struct DatabaseHost {
+pub struct DatabaseHost {
     /// The URL for sqlx.
     pub url: String,
     /// The host or file, without credentials.
@@ -82,7 +82,7 @@ pub fn check_database_url(url: &str) -> Result<(), String> {
 
 impl DatabaseUrl {
     /// Parses a URL. Options that are meant for sqlx are passed on unchecked.
-    pub(crate) fn parse(url: &str) -> Result<Self, String> {
+    pub fn parse(url: &str) -> Result<Self, String> {
         let mut parsed = Self::default();
         if let Some(file) = url.strip_prefix("sqlite:") {
             parsed.hosts.push(DatabaseHost {
@@ -234,5 +234,5 @@ fn check_server_url(url: &str, options: &[&str]) -> Result<(), String> {
         );
     }
 
-    crate::platform::tls::check_database_trust(url.as_str())
+    flashlock_platform::tls::check_database_trust(url.as_str())
 }

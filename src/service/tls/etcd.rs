@@ -1,11 +1,11 @@
 //! Parses etcd URLs.
 
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
+use flashlock_platform::tls::install_crypto_provider;
 use reqwest::Url;
 
 use super::certificates::{self, Certificates};
 use super::query::{check_options, credentials, rejoin_passwords};
-use crate::platform::tls::install_crypto_provider;
 
 const EXPECTED: &str = "write http://HOST:2379,http://HOST:2379, or https:// in all URLs for TLS";
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use flashlock_platform::tls::install_crypto_provider;
 use reqwest::Url;
 use rustls::ClientConfig;
 
 use super::certificates::{self, Certificates};
 use super::query::{check_options, credentials, option};
-use crate::platform::tls::install_crypto_provider;
 
 const EXPECTED: &str = "write HOST:9092,HOST:9092, or for TLS and SASL \
     kafkas://USER:PASSWORD@HOST:9093,HOST:9093?sasl=scram-sha-512";

@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use flashlock_lock::redis::{Master, with_credentials};
+use flashlock_platform::tls::install_crypto_provider;
 use redis::cluster::ClusterClient;
 use redis::io::tcp::TcpSettings;
 use redis::{ClientTlsConfig, TlsCertificates};
@@ -9,8 +11,6 @@ use reqwest::Url;
 
 use super::certificates::Certificates;
 use super::query::{check_options, rejoin_passwords, take_option};
-use crate::lock::redis::{Master, with_credentials};
-use crate::platform::tls::install_crypto_provider;
 
 /// The supported URL options. `db`, `user` and `pass` apply only to Unix sockets, and the
 /// certificate options have the same names as in PostgreSQL.

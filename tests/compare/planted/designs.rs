@@ -1,7 +1,7 @@
 //! The checks accept what a design permits, and still detect its anomalies.
 
-use flashlock::harness::bench::journal::Phase;
-use flashlock::harness::bench::plan::Variant;
+use flashlock_trial::journal::Phase;
+use flashlock_trial::plan::Variant;
 
 use super::*;
 

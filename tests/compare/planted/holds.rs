@@ -1,9 +1,9 @@
 //! Seeds overlapping holds into the history of a library.
 
-use flashlock::harness::bench::check::{Verdict, worst};
-use flashlock::harness::bench::history::History;
-use flashlock::harness::bench::journal::{Event, LockStep, Step, What};
-use flashlock::harness::bench::plan::{Trial, Variant};
+use flashlock_trial::check::{Verdict, worst};
+use flashlock_trial::history::History;
+use flashlock_trial::journal::{Event, LockStep, Step, What};
+use flashlock_trial::plan::{Trial, Variant};
 
 use super::stock;
 

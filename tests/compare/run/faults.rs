@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use flashlock::harness::bench::fault::{Cell, FaultPlan, Profile};
+use flashlock_trial::fault::{Cell, FaultPlan, Profile};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -203,7 +203,7 @@ fn assert_the_queue_loses_only_what_redis_lost(faults: &Faults) {
 /// Removes the lines that contain `event` from all journals, and returns their earlier contents.
 fn remove_events(dir: &Path, event: &str) -> Vec<(PathBuf, String)> {
     let mut originals = Vec::new();
-    for file in flashlock::harness::bench::journal::files(dir).unwrap() {
+    for file in flashlock_trial::journal::files(dir).unwrap() {
         let journal = fs::read_to_string(&file).unwrap();
         let kept: Vec<_> = journal.lines().filter(|it| !it.contains(event)).collect();
         fs::write(&file, kept.join("\n")).unwrap();

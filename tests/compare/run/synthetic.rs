@@ -6,12 +6,12 @@ mod spike;
 
 use std::path::Path;
 
-use flashlock::harness::bench::journal::{Answer, Call, Cell, Event, Phase, What};
-use flashlock::harness::bench::plan::Trial;
-use flashlock::harness::document::text::Language;
-use flashlock::harness::document::{Outcome, Presentation};
-use flashlock::harness::report::present;
-use flashlock::service::strategy::StrategyKind;
+use flashlock_analysis::report::present;
+use flashlock_document::text::Language;
+use flashlock_document::{Outcome, Presentation};
+use flashlock_service::strategy::StrategyKind;
+use flashlock_trial::journal::{Answer, Call, Cell, Event, Phase, What};
+use flashlock_trial::plan::Trial;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;

@@ -4,10 +4,10 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::flashlock::FLASHLOCK;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -35,14 +35,14 @@ impl Deployment {
                 POSTGRES.option,
                 postgres[0].create_database(&database).await.unwrap(),
             ),
-            lab::option(&lab.shared(&REDIS).await.unwrap()),
+            flashlock_lab::option(&lab.shared(&REDIS).await.unwrap()),
             ("FLASHLOCK_BIN", BINARY.to_string()),
             ("FLASHLOCK_ALLOW_CONTROL", "true".to_string()),
             ("FLASHLOCK_OPERATOR_TOKEN", TOKEN.to_string()),
         ];
         let mut services = lab.start(&FLASHLOCK, &env).await.unwrap();
         services.extend(lab.start(&FLASHLOCK, &env).await.unwrap());
-        let http = flashlock::platform::http::http_client()
+        let http = flashlock_platform::http::http_client()
             .no_proxy()
             .build()
             .unwrap();

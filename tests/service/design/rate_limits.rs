@@ -1,7 +1,7 @@
 //! Configurable rate limits. A rate of one request in 1,000 seconds makes the counts exact.
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Lab;
+use flashlock_lab::server::redis::REDIS;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -81,7 +81,7 @@ async fn an_empty_sku_bucket_does_not_hide_an_existing_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn shared_buckets_refill_and_are_local_while_redis_is_unavailable() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.unwrap();
-    let shop = &Shop::open_on("postgres", 2, "", &[lab::option(&redis)]).await;
+    let shop = &Shop::open_on("postgres", 2, "", &[flashlock_lab::option(&redis)]).await;
     let activity = &create(shop, json!({"per_user": burst(3), "shared": true})).await;
     let admitted = async |user: &str| admitted(shop, activity, |_| user.into(), "tea").await;
 

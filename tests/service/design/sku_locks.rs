@@ -1,7 +1,7 @@
 //! A lock per SKU.
 
-use flashlock::harness::lab::proxy::Point;
-use flashlock::service::strategy::{Family, StrategyKind};
+use flashlock_lab::proxy::Point;
+use flashlock_service::strategy::{Family, StrategyKind};
 use futures::future::join_all;
 use serde_json::json;
 use strum::IntoEnumIterator;

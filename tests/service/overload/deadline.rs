@@ -4,8 +4,8 @@
 mod alone {
     use std::time::Duration;
 
-    use flashlock::harness::lab::{self, Lab};
-    use flashlock::harness::server::postgres::POSTGRES;
+    use flashlock_lab::Lab;
+    use flashlock_lab::server::postgres::POSTGRES;
     use futures::future::join_all;
     use serde_json::json;
     use tokio::time::{sleep, timeout};
@@ -22,7 +22,7 @@ mod alone {
             "postgres",
             1,
             "--queue-wait-ms 1000",
-            &[lab::option(&database)],
+            &[flashlock_lab::option(&database)],
         )
         .await;
         // With the default wait, only their disconnects show that the callers have gone.

@@ -4,9 +4,9 @@
 mod alone {
     use std::time::Duration;
 
-    use flashlock::harness::lab::Lab;
-    use flashlock::harness::lab::distance::Distance;
-    use flashlock::harness::server::postgres::POSTGRES;
+    use flashlock_lab::Lab;
+    use flashlock_lab::distance::Distance;
+    use flashlock_lab::server::postgres::POSTGRES;
     use futures::future::join_all;
     use serde_json::json;
     use tokio::time::{sleep, timeout};

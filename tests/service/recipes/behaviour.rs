@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 use futures::future::join_all;
 use sqlx::AnyConnection;
 

@@ -1,9 +1,9 @@
 //! The advice for pgx, go-sql-driver/mysql and pgJDBC holds with those drivers.
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::{POSTGRES, STANDBY};
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use tokio::process::Command;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::postgres::POSTGRES;
 use sqlx::{AnyConnection, AssertSqlSafe, Row};
 
 use super::script::{Script, error_code, scripts};

@@ -2,9 +2,9 @@
 
 use std::cell::Cell;
 
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 use sqlx::{AnyConnection, AssertSqlSafe, Row};
 
 use super::guide::Answer::Order;

@@ -1,7 +1,7 @@
 //! The guide's read costs a few rows per buyer, whatever the statistics say about the sale.
 
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 use sqlx::{AnyConnection, AssertSqlSafe, Row};
 
 use super::guide::{Guide, bind, buyers, send};

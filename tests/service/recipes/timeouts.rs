@@ -1,8 +1,8 @@
 //! The guide's settings end the stall that a frozen process causes, under the conditions that it states.
 
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 use futures::future::join_all;
 use sqlx::{AnyConnection, Connection};
 use tokio::time::{Instant, timeout_at};

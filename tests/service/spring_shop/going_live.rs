@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use sqlx::{AnyConnection, Connection};
 

@@ -1,9 +1,9 @@
 //! Runs the shop whose handler the guide prints, on the guide's schema.
 
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::POSTGRES;
 
 use super::{JdbcUrl, SpringShop, assert_java_tests_pass, jdbc_url, mariadb_driver_url, maven};
 use crate::docs::{CONVERSION_GUIDE, GUIDE, code_block_with, code_blocks, read};

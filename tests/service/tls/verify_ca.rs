@@ -2,9 +2,9 @@
 //!
 //! The server's certificate comes from `ca.pem`, and `SSL_CERT_FILE` stands for the system's CAs.
 
-use flashlock::harness::lab::Node;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::Node;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 
 use super::{Service, check_sale, refusal, start, write};
 

@@ -1,7 +1,7 @@
 //! Runs the examples on clients that the usual generators build from the OpenAPI document.
 
-use flashlock::harness::lab::Lab;
-use flashlock::harness::lab::proxy::Point;
+use flashlock_lab::Lab;
+use flashlock_lab::proxy::Point;
 use tokio::process::Command;
 
 use crate::service::fault::start_tapped;

@@ -1,9 +1,9 @@
 //! A database that becomes a multi-writer cluster while the service runs.
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::{GALERA, MARIADB};
-use flashlock::harness::server::mysql::MYSQL;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::{GALERA, MARIADB};
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::{Lab, Node};
 use serde_json::json;
 
 use super::fixture::*;
@@ -23,7 +23,7 @@ const GROUP: ServerKind = ServerKind {
             --group-replication-group-seeds=127.0.0.1:${ports[0]}
             --group-replication-ip-allowlist=127.0.0.0/8"
         "#,
-        include_str!("../../../src/harness/server/conf/mysql.sh")
+        include_str!("../../../src/lab/server/conf/mysql.sh")
     ),
     join: r#"bootstrap=ON
         for ip in $ALL; do
@@ -99,7 +99,8 @@ async fn a_process_that_started_on_a_standalone_server_sells_exactly_on_galera()
     standalone.sh(&copy).await.unwrap();
     link.redirect(&nodes[0]);
     link.fail(Break::Cut);
-    shop.start_service(&[lab::option(&nodes[1..])]).await;
+    shop.start_service(&[flashlock_lab::option(&nodes[1..])])
+        .await;
 
     sell_exactly(&shop, "db-for-update", None, 400).await;
     sell_exactly(&shop, "db-conditional-update", None, 200).await;
@@ -110,7 +111,7 @@ async fn a_process_that_started_on_a_standalone_server_sells_exactly_on_galera()
 #[ignore = "needs MySQL"]
 async fn a_replication_group_sells_exactly_with_one_primary_and_with_two() {
     let nodes = start_group().await;
-    let mut shop = Shop::open_on("mysql", 1, "", &[lab::option(&nodes[..1])]).await;
+    let mut shop = Shop::open_on("mysql", 1, "", &[flashlock_lab::option(&nodes[..1])]).await;
     sell_out_each(&shop, &DATABASE_STRATEGIES).await;
     let advisory = &shop.create("db-advisory", &[("tea", 9)], json!({})).await;
     assert_eq!(shop.buy(0, advisory, "ann", "1", "tea").await.status, 201);
@@ -118,7 +119,8 @@ async fn a_replication_group_sells_exactly_with_one_primary_and_with_two() {
     // The connections of the first process stay open during this.
     let switch = |mode| format!("SELECT group_replication_switch_to_{mode}_primary_mode()");
     sql(&nodes[0], &switch("multi")).await;
-    shop.start_service(&[lab::option(&nodes[1..])]).await;
+    shop.start_service(&[flashlock_lab::option(&nodes[1..])])
+        .await;
     let cluster = "multi-primary Group Replication";
     let doctor = format!("doctor --database-url {}", nodes[0].url());
     assert_run(&doctor, 0, &[cluster, "db-advisory is refused"]).await;

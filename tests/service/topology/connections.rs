@@ -1,8 +1,7 @@
 //! Buyers do not notice connection limits and closed connections, and sessions do not pile up.
 
-use flashlock::harness::lab;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 use futures::future::join_all;
 use serde_json::json;
 
@@ -15,7 +14,13 @@ async fn a_connection_that_was_closed_while_idle_fails_no_request() {
     for kind in [&POSTGRES, &MARIADB] {
         let nodes = start_all(kind).await;
         let link = Link::to(&nodes[0]).await;
-        let shop = &Shop::open_on("", 1, "", &[link.option(&nodes[0], lab::option(&nodes))]).await;
+        let shop = &Shop::open_on(
+            "",
+            1,
+            "",
+            &[link.option(&nodes[0], flashlock_lab::option(&nodes))],
+        )
+        .await;
         let activity = &shop
             .create("db-for-update", &[("tea", 99)], json!({}))
             .await;
@@ -34,7 +39,7 @@ async fn writes_are_refused_and_reads_continue_while_a_synchronous_standby_is_do
         "",
         1,
         "--database-connections-max 4",
-        &[lab::option(&nodes)],
+        &[flashlock_lab::option(&nodes)],
     )
     .await;
     let activity = &shop

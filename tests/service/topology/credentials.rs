@@ -1,12 +1,12 @@
 //! Authentication, with exactly the privileges that docs/deployment.md grants.
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::etcd::ETCD;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::{REDIS, REDLOCK};
-use flashlock::harness::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::Lab;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::etcd::ETCD;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::{REDIS, REDLOCK};
+use flashlock_lab::server::zookeeper::ZOOKEEPER;
 use serde_json::json;
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 
@@ -62,7 +62,7 @@ async fn redis_needs_only_the_documented_acl() {
     let url = log_in(nodes[0].url());
     let servers = [
         (REDIS.option, url.clone()),
-        (REDLOCK.option, log_in(lab::option(&nodes).1)),
+        (REDLOCK.option, log_in(flashlock_lab::option(&nodes).1)),
     ];
 
     let options = format!("--redis-url {url}");

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,11 +1,11 @@
 //! `flashlock doctor` and `/readyz` name servers that are reachable but cannot do their job.
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::etcd::ETCD;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::{CLUSTER, REDIS};
-use flashlock::harness::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::server::etcd::ETCD;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::{CLUSTER, REDIS};
+use flashlock_lab::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::{Lab, Node};
 use serde_json::json;
 
 use super::fixture::*;
@@ -109,7 +109,7 @@ async fn a_foreign_orders_table_is_named_and_nothing_is_changed() {
 async fn a_read_only_database_is_a_failure() {
     let check = async |kind, demote: &str| {
         let nodes = start_all(kind).await;
-        let shop = Shop::open_on("", 1, "", &[lab::option(&nodes)]).await;
+        let shop = Shop::open_on("", 1, "", &[flashlock_lab::option(&nodes)]).await;
         sql(&nodes[0], demote).await;
         assert_unhealthy(&format!("--database-url {}", nodes[0].url()), "read-only").await;
         wait_for_warning(&shop, "read-only").await;
@@ -165,8 +165,8 @@ async fn lock_servers_must_be_independent_or_one_cluster() {
 
     let nodes = [start(&REDIS).await, start(&REDIS).await];
     let link = Link::to(&nodes[0]).await;
-    let (_, alias) = link.option(&nodes[0], lab::option(&nodes[..1]));
-    let (_, urls) = lab::option(&nodes);
+    let (_, alias) = link.option(&nodes[0], flashlock_lab::option(&nodes[..1]));
+    let (_, urls) = flashlock_lab::option(&nodes);
     assert_unhealthy(
         &format!("--redlock-urls {urls},{alias}"),
         "the same server as",
@@ -180,7 +180,7 @@ async fn one_url_of_a_redis_cluster_reaches_all_nodes() {
     let doctor = format!("doctor --strict --redis-url {}", nodes[0].url());
     assert_run(&doctor, 0, &["Redis Cluster is up", "accepts the commands"]).await;
 
-    let shop = Shop::open_on("postgres", 1, "", &[lab::option(&nodes[..1])]).await;
+    let shop = Shop::open_on("postgres", 1, "", &[flashlock_lab::option(&nodes[..1])]).await;
     sell_out_each(&shop, &["redis-set-nx"; 12]).await;
     for _ in 0..12 {
         let activity = shop
@@ -215,7 +215,7 @@ async fn start_as_tidb(options: &str) -> Vec<Node> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_untested_database_is_a_warning_and_not_too_old() {
     let nodes = start_as_tidb("").await;
-    let shop = Shop::open_on("", 1, "", &[lab::option(&nodes)]).await;
+    let shop = Shop::open_on("", 1, "", &[flashlock_lab::option(&nodes)]).await;
     wait_for_warning(&shop, TIDB_WARNING).await;
     assert!(!warnings(&shop).await.contains("upgrade"));
 
@@ -279,7 +279,7 @@ async fn the_views_outlive_their_creator() {
     sql(node, "DROP USER installer").await;
     let options = format!("--database-url {}", node.url());
     assert_healthy(&options).await;
-    let shop = Shop::open_on("", 1, "", &[lab::option(&nodes)]).await;
+    let shop = Shop::open_on("", 1, "", &[flashlock_lab::option(&nodes)]).await;
     sell_out(&shop, "db-conditional-update", 3, json!({})).await;
     drop(shop);
 
@@ -356,7 +356,7 @@ async fn an_event_stream_must_fit_into_memory_and_keeps_its_limit() {
         "sqlite",
         1,
         "--event-stream --event-stream-max 10",
-        &[lab::option(&nodes)],
+        &[flashlock_lab::option(&nodes)],
     )
     .await;
     let activity = shop

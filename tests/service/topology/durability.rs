@@ -1,10 +1,10 @@
 //! A server that may lose what the service confirms is corrected in the session, or else refused.
 
-use flashlock::harness::lab::{self, Lab, Node, Variable};
-use flashlock::harness::server::mariadb::{GALERA, MARIADB};
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::mariadb::{GALERA, MARIADB};
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::{POSTGRES, STANDBY};
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node, Variable};
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -93,7 +93,7 @@ async fn postgres_without_fsync_is_refused() {
     let nodes = start_all(&POSTGRES).await;
     let set = async |value| configure(&nodes[0], "fsync", value).await;
     let texts = ["fsync = off", "set fsync to on"];
-    let servers = [lab::option(&nodes)];
+    let servers = [flashlock_lab::option(&nodes)];
     assert_rule(
         &servers,
         "",
@@ -138,7 +138,7 @@ async fn a_binary_log_that_is_not_synced_is_refused_on_mysql() {
 async fn galera_may_relax_its_redo_log() {
     let options = [("OPTIONS", "--innodb-flush-log-at-trx-commit=0".to_string())];
     let nodes = Lab::of_process().start(&GALERA, &options).await.unwrap();
-    let shop = Shop::open_on("", 1, "", &[lab::option(&nodes[..1])]).await;
+    let shop = Shop::open_on("", 1, "", &[flashlock_lab::option(&nodes[..1])]).await;
     assert_eq!(try_create(&shop, STRATEGY, "sync").await.status, 201);
     assert_eq!(shop.alarms(0).await, "{}");
 }
@@ -148,7 +148,7 @@ async fn several_hosts_are_refused_unless_commits_wait_for_a_standby() {
     let nodes = start_all(&STANDBY).await;
     require_standby(&nodes[0]).await;
     let set = async |names| configure(&nodes[0], "synchronous_standby_names", names).await;
-    let (_, url) = lab::option(&nodes);
+    let (_, url) = flashlock_lab::option(&nodes);
     let shop = &mut Shop::open_on("", 0, "", &[(DATABASE_URL, nodes[0].own_url())]).await;
     shop.start_service(&[(DATABASE_URL, url.clone())]).await;
 
@@ -229,7 +229,7 @@ async fn the_event_stream_is_refused_on_a_redis_that_keeps_nothing() {
         "neither an append-only file nor a replica",
         "set appendonly to yes",
     ];
-    let servers = [lab::option(&nodes)];
+    let servers = [flashlock_lab::option(&nodes)];
     let weaken = async || set("no").await;
     assert_rule(
         &servers,
@@ -245,7 +245,7 @@ async fn the_event_stream_is_refused_on_a_redis_that_keeps_nothing() {
 async fn only_async_booking_is_refused_on_a_redis_that_can_lose_its_queue() {
     let nodes = start_all(&REDIS).await;
     let node = &nodes[0];
-    let shop = &Shop::open_on("sqlite", 1, "", &[lab::option(&nodes)]).await;
+    let shop = &Shop::open_on("sqlite", 1, "", &[flashlock_lab::option(&nodes)]).await;
     let running = try_create(shop, "redis-lua", "async").await.id();
 
     for (settings, problem) in [
@@ -271,7 +271,7 @@ async fn only_async_booking_is_refused_on_a_redis_that_can_lose_its_queue() {
         "202 ACCEPTED"
     );
 
-    let stock_redis = Shop::open_on("sqlite", 1, "", &[lab::option(&nodes)]).await;
+    let stock_redis = Shop::open_on("sqlite", 1, "", &[flashlock_lab::option(&nodes)]).await;
     sell_out_each(&stock_redis, &["redis-lua", "redis-set-nx"]).await;
     assert_eq!(stock_redis.alarms(0).await, "{}");
     let doctor = format!("doctor --redis-url {}", node.url());

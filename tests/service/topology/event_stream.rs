@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use flashlock::harness::lab::{self, Node};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::Node;
+use flashlock_lab::server::redis::REDIS;
 use redis::AsyncCommands;
 use redis::aio::MultiplexedConnection;
 use redis::streams::{StreamReadOptions, StreamReadReply};
@@ -112,7 +112,7 @@ async fn a_stream_beyond_a_lowered_limit_keeps_its_unread_entries_and_then_shrin
     )
     .await;
     let options = "--event-stream --event-stream-max 5";
-    let shop = &Shop::open_on("sqlite", 1, options, &[lab::option(&nodes)]).await;
+    let shop = &Shop::open_on("sqlite", 1, options, &[flashlock_lab::option(&nodes)]).await;
     let activity = &shop.create("db-version", &[("tea", 9)], json!({})).await;
     shop.buy(0, activity, "ann", "1", "tea").await;
     wait_for_outbox(shop, "last_error LIKE '%billing%'", 1).await;

@@ -1,8 +1,8 @@
 //! Steps that the topology tests share.
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::postgres::STANDBY;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::postgres::STANDBY;
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use serde_json::{Value, json};
 

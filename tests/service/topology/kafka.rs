@@ -4,9 +4,9 @@ mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::kafka::KAFKA;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::kafka::KAFKA;
+use flashlock_lab::{Lab, Node};
 use serde_json::{Value, json};
 
 use super::fixture::*;

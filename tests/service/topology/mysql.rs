@@ -1,8 +1,8 @@
 //! MySQL 8.4, replication and Galera. scripts/topologies.sh also runs the service suite on MySQL.
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::mariadb::{GALERA, MARIADB};
-use flashlock::harness::server::mysql::MYSQL;
+use flashlock_lab::Lab;
+use flashlock_lab::server::mariadb::{GALERA, MARIADB};
+use flashlock_lab::server::mysql::MYSQL;
 use futures::future::join_all;
 use serde_json::json;
 
@@ -113,8 +113,9 @@ async fn two_galera_writers_refuse_advisory_locks_and_otherwise_sell_exactly() {
     let nodes = start_all(&GALERA).await;
     // The test's own queries must not be stale, but the second service gets the default of 0.
     sql(&nodes[0], "SET GLOBAL wsrep_sync_wait = 1").await;
-    let mut shop = Shop::open_on("mariadb", 1, "", &[lab::option(&nodes[..1])]).await;
-    shop.start_service(&[lab::option(&nodes[1..])]).await;
+    let mut shop = Shop::open_on("mariadb", 1, "", &[flashlock_lab::option(&nodes[..1])]).await;
+    shop.start_service(&[flashlock_lab::option(&nodes[1..])])
+        .await;
 
     let advisory = json!({"strategy": "db-advisory", "skus": [{"sku": "tea", "stock": 1}]});
     let refused = shop.post(1, "/v1/activities", "", &advisory).await;

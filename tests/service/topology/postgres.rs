@@ -1,8 +1,8 @@
 //! PostgreSQL with a standby, and behind PgBouncer.
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::postgres::{POSTGRES, STANDBY};
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use serde_json::json;
 
@@ -113,7 +113,12 @@ async fn sell_across_promotion(shop: &Shop, primary: &Node, standby: &Node) -> u
 #[tokio::test(flavor = "multi_thread")]
 async fn promoting_an_asynchronous_standby_loses_orders_if_data_loss_is_accepted() {
     let nodes = start_all(&STANDBY).await;
-    let shop = open(&lab::option(&nodes).1, &nodes[1], "--accept-data-loss").await;
+    let shop = open(
+        &flashlock_lab::option(&nodes).1,
+        &nodes[1],
+        "--accept-data-loss",
+    )
+    .await;
     wait_for_warning(&shop, "commits do not wait for a standby").await;
     sql(&nodes[0], &documented("PostgreSQL role")).await;
     let unprivileged = format!(
@@ -129,7 +134,7 @@ async fn promoting_an_asynchronous_standby_loses_orders_if_data_loss_is_accepted
 async fn promoting_a_synchronous_standby_loses_no_confirmed_order() {
     let nodes = start_all(&STANDBY).await;
     require_standby(&nodes[0]).await;
-    let shop = open(&lab::option(&nodes).1, &nodes[1], "").await;
+    let shop = open(&flashlock_lab::option(&nodes).1, &nodes[1], "").await;
     assert_eq!(sell_across_promotion(&shop, &nodes[0], &nodes[1]).await, 20);
 }
 

@@ -1,7 +1,7 @@
 //! The RabbitMQ sink.
 
-use flashlock::harness::lab::Node;
-use flashlock::harness::server::rabbitmq::RABBITMQ;
+use flashlock_lab::Node;
+use flashlock_lab::server::rabbitmq::RABBITMQ;
 use lapin::options::{BasicGetOptions, QueueDeclareOptions};
 use lapin::{Channel, Connection};
 use serde_json::{Value, json};

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use flashlock::harness::lab::Node;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::Node;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
 use futures::future::join_all;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! By default, an accepted order or a delivered event is on every replica that Redis could promote.
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::redis::{REDIS, REPLICATED};
+use flashlock_lab::server::redis::{REDIS, REPLICATED};
+use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use serde_json::json;
 
@@ -147,7 +147,13 @@ async fn a_replica_that_has_dropped_out_is_required_by_new_activities_and_new_pr
 #[tokio::test(flavor = "multi_thread")]
 async fn in_a_cluster_only_the_sales_of_the_master_without_its_replica_stop() {
     let nodes = start_all(&REPLICATED).await;
-    let shop = &Shop::open_on("sqlite", 1, "--without-jobs", &[lab::option(&nodes[..3])]).await;
+    let shop = &Shop::open_on(
+        "sqlite",
+        1,
+        "--without-jobs",
+        &[flashlock_lab::option(&nodes[..3])],
+    )
+    .await;
     let records = async |node| redis(node, "keys 'flashlock:*:replicas'").await;
     eventually("every shard is counted", async || {
         join_all(nodes[..3].iter().map(records))

@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
-use flashlock::harness::lab;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::redis::REDIS;
 use futures::future::join_all;
 use futures::join;
 use serde_json::json;
@@ -275,7 +274,7 @@ fn released_binary() -> PathBuf {
 async fn upgrade_under_load(database: &str) {
     let released = released_binary();
     let redis = start_all(&REDIS).await;
-    let shop = Shop::open_on(database, 0, "", &[lab::option(&redis)]).await;
+    let shop = Shop::open_on(database, 0, "", &[flashlock_lab::option(&redis)]).await;
     let deployment = &Deployment::start(shop, &released).await;
     let sales = deployment.create_sales(AMPLE_STOCK).await;
 

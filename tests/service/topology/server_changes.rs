@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::flashlock::FLASHLOCK;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::{Lab, Node};
 use serde_json::json;
 
 use super::fixture::*;

@@ -1,8 +1,8 @@
 //! An order that would succeed alone does not fail because its batch exceeds a limit of the server.
 
-use flashlock::harness::lab::{self, Lab};
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::mariadb::{GALERA, MARIADB};
+use flashlock_lab::Lab;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::mariadb::{GALERA, MARIADB};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ async fn failed_clicks(shop: &Shop, strategy: &str, settings: Value) -> (String,
 async fn assert_sells_and_expires(kind: &'static ServerKind, limit: &str) {
     let options = [("OPTIONS", limit.to_string())];
     let nodes = Lab::of_process().start(kind, &options).await.unwrap();
-    let mut shop = Shop::open_on("mariadb", 1, "", &[lab::option(&nodes[..1])]).await;
+    let mut shop = Shop::open_on("mariadb", 1, "", &[flashlock_lab::option(&nodes[..1])]).await;
 
     for (strategy, settings) in [
         ("db-conditional-update", json!({})),

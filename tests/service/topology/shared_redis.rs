@@ -1,7 +1,6 @@
 //! Deployments with separate databases share no key of an activity, even if their activities share an id.
 
-use flashlock::harness::lab;
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::redis::REDIS;
 use futures::future::join_all;
 use serde_json::json;
 use uuid::Uuid;
@@ -12,7 +11,7 @@ use crate::service::shop::Shop;
 #[tokio::test(flavor = "multi_thread")]
 async fn each_deployment_books_exactly_the_orders_that_it_accepted() {
     let nodes = start_all(&REDIS).await;
-    let redis = [lab::option(&nodes)];
+    let redis = [flashlock_lab::option(&nodes)];
     let shops = join_all(["sqlite", "postgres"].map(|it| Shop::open_on(it, 1, "", &redis))).await;
     let settings = json!({"id": Uuid::new_v4(), "booking": "async"});
 
@@ -36,7 +35,7 @@ async fn each_deployment_books_exactly_the_orders_that_it_accepted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_of_a_generated_id_shares_no_gate_no_lock_and_no_rate_limit() {
     let nodes = start_all(&REDIS).await;
-    let servers = [lab::option(&nodes)];
+    let servers = [flashlock_lab::option(&nodes)];
     let production = &Shop::open_on("sqlite", 1, "", &servers).await;
     let staging = &Shop::open_on("sqlite", 1, "", &servers).await;
     let once = json!({"rate_per_s": 0.01, "burst": 1});

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use axum::http::{HeaderMap, StatusCode};
-use flashlock::harness::lab::{Lab, Node};
-use flashlock::harness::server::redis::REDIS;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, Node};
 use redis::AsyncCommands;
 use redis::streams::StreamRangeReply;
 use serde_json::{Value, json};

@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpStream};
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::etcd::ETCD;
-use flashlock::harness::server::mariadb::MARIADB;
-use flashlock::harness::server::postgres::POSTGRES;
-use flashlock::harness::server::redis::{CLUSTER, REDIS, REDLOCK, SENTINEL};
-use flashlock::harness::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::server::etcd::ETCD;
+use flashlock_lab::server::mariadb::MARIADB;
+use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::{CLUSTER, REDIS, REDLOCK, SENTINEL};
+use flashlock_lab::server::zookeeper::ZOOKEEPER;
+use flashlock_lab::{Lab, Node};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
@@ -83,7 +83,7 @@ async fn only_connections_to_zookeeper_lack_tcp_nodelay() {
 async fn connections_to_mariadb_and_to_discovered_redis_nodes_have_tcp_nodelay() {
     for kind in [&CLUSTER, &SENTINEL] {
         let nodes = start_all(kind).await;
-        let shop = Shop::open_on("mariadb", 1, "", &[lab::option(&nodes)]).await;
+        let shop = Shop::open_on("mariadb", 1, "", &[flashlock_lab::option(&nodes)]).await;
         sell_out_each(&shop, &["redis-set-nx", "redis-lua", "redis-watch"]).await;
 
         let peers = assert_nodelay(&shop.services[0]).await;

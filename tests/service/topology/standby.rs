@@ -1,8 +1,8 @@
 //! `doctor` and `/readyz` report commits that wait for a replica that is absent or frozen.
 
-use flashlock::harness::lab::{self, Lab, Node};
-use flashlock::harness::server::mysql::MYSQL;
-use flashlock::harness::server::postgres::STANDBY;
+use flashlock_lab::server::mysql::MYSQL;
+use flashlock_lab::server::postgres::STANDBY;
+use flashlock_lab::{Lab, Node};
 use serde_json::json;
 
 use super::fixture::*;
@@ -145,7 +145,7 @@ async fn mysql_that_waits_for_more_replicas_than_it_has_is_reported() {
     let nodes = Lab::of_process().start(&MYSQL, &options).await.unwrap();
     let primary = &nodes[0];
     let replica = start(&MYSQL).await;
-    let options = format!("--database-url {}", lab::option(&nodes).1);
+    let options = format!("--database-url {}", flashlock_lab::option(&nodes).1);
     assert_run(&format!("migrate {options}"), 0, &[]).await;
 
     let source = "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so';

@@ -1,7 +1,7 @@
 //! Among the hosts of a PostgreSQL URL, a process writes only to the newest timeline.
 
-use flashlock::harness::lab::{self, Node};
-use flashlock::harness::server::postgres::{POSTGRES, STANDBY};
+use flashlock_lab::Node;
+use flashlock_lab::server::postgres::{POSTGRES, STANDBY};
 use futures::future::join_all;
 use serde_json::json;
 
@@ -166,7 +166,7 @@ async fn two_addresses_of_one_server_are_neither_a_tie_nor_a_failover() {
     let ip = nodes[0].ip.to_string();
     let url = nodes[0].url().replace(&ip, &format!("{alias},{ip}"));
 
-    let mut shop = Shop::open_on("", 0, "", &[lab::option(&nodes)]).await;
+    let mut shop = Shop::open_on("", 0, "", &[flashlock_lab::option(&nodes)]).await;
     shop.start_service(&[(DATABASE_URL, url.clone())]).await;
     sell_out_each(&shop, &STRATEGIES).await;
     assert_healthy(&format!("--database-url {url}")).await;

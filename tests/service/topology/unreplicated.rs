@@ -1,7 +1,7 @@
 //! A commit that stops waiting for its synchronous standby is visible although only the primary has it.
 
-use flashlock::harness::lab::{self, Node};
-use flashlock::harness::server::postgres::STANDBY;
+use flashlock_lab::Node;
+use flashlock_lab::server::postgres::STANDBY;
 use serde_json::json;
 
 use super::fixture::*;
@@ -34,7 +34,7 @@ impl Cluster {
         let direct = format!("postgres://flashlock@{}/flashlock", nodes[0].ip);
         let mut shop =
             Shop::open_on("postgres", 0, "--without-jobs", &[(DATABASE_URL, direct)]).await;
-        shop.start_service(&[lab::option(&nodes)]).await;
+        shop.start_service(&[flashlock_lab::option(&nodes)]).await;
         Self {
             standby: nodes.remove(1),
             primary: nodes.remove(0),

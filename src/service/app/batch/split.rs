@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use crate::domain::error::Refusal;
-use crate::service::store::may_be_limit;
+use crate::store::may_be_limit;
 
 struct Part<T> {
     items: Vec<T>,
@@ -23,7 +23,7 @@ enum Remedy {
 
 /// Calls `attempt` for the batch or, if necessary, for parts of it, and passes each item to `finish`
 /// once, with the result of its part. `attempt` must be safe to repeat after an error.
-pub(in crate::service::app) async fn run_in_parts<T, R, F>(
+pub(in crate::app) async fn run_in_parts<T, R, F>(
     batch: Vec<T>,
     attempt: impl Fn(&[T]) -> F,
     mut finish: impl FnMut(Vec<T>, Result<R, Refusal>),

@@ -8,16 +8,16 @@ use futures::future::join_all;
 use futures::{StreamExt, stream};
 use uuid::Uuid;
 
+use crate::app::reserve::backlog::Backlog;
+use crate::app::sale::OpenSale;
+use crate::app::stalls::Work;
+use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::Order;
-use crate::service::app::reserve::backlog::Backlog;
-use crate::service::app::sale::OpenSale;
-use crate::service::app::stalls::Work;
-use crate::service::app::{App, lock};
-use crate::service::store::QueuedActivity;
+use crate::store::QueuedActivity;
 
 /// The survey runs in every process, so it also reports a queue that no process consumes.
-pub(in crate::service::app) const JOB: &str = "booking";
+pub(in crate::app) const JOB: &str = "booking";
 /// With more queues than this, they take turns in the frequent poll.
 const QUEUES_PER_POLL: usize = 100;
 /// The most orders that one alarm names.
@@ -31,7 +31,7 @@ struct Status {
 
 impl App {
     /// Finds the current queues, tells them their closing time, and exports their depth and age.
-    pub(in crate::service::app) async fn survey_queues(&self) -> Result<bool, Refusal> {
+    pub(in crate::app) async fn survey_queues(&self) -> Result<bool, Refusal> {
         if self.servers.redis.is_none() {
             return Ok(false);
         }
@@ -124,7 +124,7 @@ impl App {
     }
 
     /// Returns an alarm for each activity with accepted orders that the database keeps refusing.
-    pub(in crate::service::app) fn stuck_order_alarms(&self) -> Vec<(Uuid, String)> {
+    pub(in crate::app) fn stuck_order_alarms(&self) -> Vec<(Uuid, String)> {
         let sales = lock(&self.queued_sales);
         let alarms = sales.iter().filter_map(|sale| {
             let stuck = lock(&sale.backlog()?.stuck);
@@ -167,7 +167,7 @@ impl App {
     }
 
     /// Notices entries that other processes have queued, and queues that have drained.
-    pub(in crate::service::app) async fn poll_queues(&self) -> Result<bool, Refusal> {
+    pub(in crate::app) async fn poll_queues(&self) -> Result<bool, Refusal> {
         let turn = {
             let mut sales = lock(&self.queued_sales);
             let count = sales.len().min(QUEUES_PER_POLL);

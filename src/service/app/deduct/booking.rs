@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
+use crate::app::sale::OpenSale;
 use crate::domain::activity::Booking;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::service::app::sale::OpenSale;
-use crate::service::gate::Gate;
+use crate::gate::Gate;
 
 /// How often a purchase is attempted while its write fails with a conflict.
-pub(in crate::service::app) const ATTEMPTS_MAX: u32 = 5;
+pub(in crate::app) const ATTEMPTS_MAX: u32 = 5;
 
 /// The result of a successful purchase.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub enum Outcome {
 
 /// What is known about a purchase's reservation in Redis.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::service::app) enum Reservation {
+pub(in crate::app) enum Reservation {
     /// Redis has made one for this request's sync booking.
     New { requested_at: Instant },
     /// Redis has made one for an earlier request.
@@ -57,7 +57,7 @@ enum Settlement<'a> {
 
 impl OpenSale {
     /// Books an order, or finds that it is a replay or has to be refused.
-    pub(in crate::service::app) async fn book(
+    pub(in crate::app) async fn book(
         &self,
         order: Arc<NewOrder>,
         reservation: Reservation,
@@ -128,10 +128,7 @@ impl OpenSale {
 }
 
 /// Releases the reservations of refused purchases.
-pub(in crate::service::app) async fn release_refused(
-    gate: &Gate,
-    refused: &[(&NewOrder, &Refusal)],
-) {
+pub(in crate::app) async fn release_refused(gate: &Gate, refused: &[(&NewOrder, &Refusal)]) {
     let units: Vec<NewOrder> = refused
         .iter()
         .map(|(order, refusal)| returnable_units(order, refusal))

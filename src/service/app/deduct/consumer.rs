@@ -16,17 +16,17 @@ use tokio_util::task::TaskTracker;
 
 use self::spike::SpikeWatch;
 use super::booking::{ATTEMPTS_MAX, release_refused};
+use crate::app::App;
+use crate::app::deduplicate::decide;
+use crate::app::reserve::backlog::Backlog;
+use crate::app::sale::OpenSale;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, OrderState};
-use crate::service::app::App;
-use crate::service::app::deduplicate::decide;
-use crate::service::app::reserve::backlog::Backlog;
-use crate::service::app::sale::OpenSale;
-use crate::service::gate::{Delivery, Gate};
-use crate::service::store::may_be_limit;
+use crate::gate::{Delivery, Gate};
+use crate::store::may_be_limit;
 
 /// The most orders in one transaction.
-pub(in crate::service::app) const BATCH_SIZE: usize = 500;
+pub(in crate::app) const BATCH_SIZE: usize = 500;
 /// A consumer that has not acknowledged its entries after this time is presumed dead.
 const RECLAIM_AFTER: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -36,7 +36,7 @@ const BATCH_TIME: Duration = Duration::from_secs(1);
 /// After orders have failed, new entries get this many times as long before they are tried again.
 const FAILURE_PAUSE_FACTOR: u32 = 4;
 /// The reason of an order that is cancelled because it keeps failing. No other rejection has it.
-pub(in crate::service::app) const STUCK: Refusal = Refusal::Conflict;
+pub(in crate::app) const STUCK: Refusal = Refusal::Conflict;
 
 /// What to do about a batch that was not booked.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ struct Consumer {
 impl App {
     /// Makes sure that a consumer reads the activity's queue after this call, if this process runs
     /// consumers.
-    pub(in crate::service::app) fn wake_consumer(&self, sale: &Arc<OpenSale>) {
+    pub(in crate::app) fn wake_consumer(&self, sale: &Arc<OpenSale>) {
         if let (Some(name), Some(backlog)) = (&self.consumer_name, sale.backlog())
             && backlog.wakeups.fetch_add(1, SeqCst) == 0
         {
@@ -228,10 +228,7 @@ fn remedy(error: &Refusal) -> Remedy {
 impl OpenSale {
     /// Rejects an accepted order that keeps failing alone and frees its units. Returns `false` for
     /// any other accepted order, and has no effect on one that has just been booked.
-    pub(in crate::service::app) async fn reject_if_stuck(
-        &self,
-        order: &Order,
-    ) -> Result<bool, Refusal> {
+    pub(in crate::app) async fn reject_if_stuck(&self, order: &Order) -> Result<bool, Refusal> {
         let Some(queue) = self.backlog().map(|backlog| &backlog.queue) else {
             return Ok(false);
         };
@@ -272,7 +269,7 @@ impl OpenSale {
     }
 
     /// Books or rejects each of the accepted orders, also after the closing time. It is idempotent.
-    pub(in crate::service::app) async fn book_accepted(
+    pub(in crate::app) async fn book_accepted(
         &self,
         gate: &Gate,
         orders: &[Arc<NewOrder>],

@@ -1,13 +1,13 @@
 //! Explains why an accepted order cannot be paid or cancelled yet.
 
+use crate::app::{App, lock};
 use crate::domain::activity::ActivityState;
 use crate::domain::busy::BusyCause;
 use crate::domain::order::OrderId;
-use crate::service::app::{App, lock};
 
 impl App {
     /// Returns what keeps an accepted order from being booked.
-    pub(in crate::service::app) async fn why_unbooked(&self, id: OrderId) -> BusyCause {
+    pub(in crate::app) async fn why_unbooked(&self, id: OrderId) -> BusyCause {
         let sale = self.cached_sale(id.activity);
         let Some(backlog) = sale.as_ref().and_then(|sale| sale.backlog()) else {
             return BusyCause::OrderReserved;

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::service::store::{Stock, Store, TRANSACTION_MAX};
+use crate::store::{Stock, Store, TRANSACTION_MAX};
 
 /// Consecutive scans overlap by this much, because an order gets its timestamp before it is
 /// committed.

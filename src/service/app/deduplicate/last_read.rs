@@ -7,10 +7,10 @@ use std::time::Duration;
 use jiff::SignedDuration;
 
 use super::unavailable_sku;
+use crate::app::limit::concurrency::Limits;
+use crate::app::lock;
 use crate::domain::order::{Line, NewOrder};
-use crate::service::app::limit::concurrency::Limits;
-use crate::service::app::lock;
-use crate::service::store::Stock;
+use crate::store::Stock;
 
 /// Reads that are closer together say little about the rate of the sale.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);

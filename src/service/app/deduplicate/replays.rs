@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::last_read::LastRead;
+use crate::app::batch::Batcher;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::service::app::batch::Batcher;
-use crate::service::store::Store;
+use crate::store::Store;
 
 const BATCH_SIZE: usize = 1024;
 /// A shorter pause would cost more statements. After a longer one, the burst of refusals would delay the bookings.

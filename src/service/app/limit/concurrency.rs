@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use crate::service::app::lock;
+use crate::app::lock;
 
 /// Purchases that may be in flight for each unit of the activity's total stock.
 const IN_FLIGHT_PER_UNIT: usize = 2;

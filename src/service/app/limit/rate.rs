@@ -6,16 +6,16 @@ mod shared;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use crate::app::lock;
 use crate::domain::activity::{Activity, Rate, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::Line;
-use crate::service::app::lock;
-use crate::service::gate::Redis;
+use crate::gate::Redis;
 use local::LocalBuckets;
 use shared::SharedBuckets;
 
 #[derive(Debug)]
-pub(in crate::service::app) struct RateLimiter {
+pub(in crate::app) struct RateLimiter {
     users: Option<Limit>,
     skus: Option<Limit>,
 }

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::service::sink::{Failure, Scope, SendError};
+use crate::sink::{Failure, Scope, SendError};
 
 const INITIAL_WINDOW: f64 = 2.0;
 /// Below this latency the window doubles with each round trip. Above it, the window grows by one.
@@ -53,7 +53,7 @@ pub(super) enum Allowance {
 
 /// A request in flight.
 #[derive(Debug)]
-pub(super) struct Ticket {
+pub struct Ticket {
     sent_at: Instant,
     /// The number of requests in flight when it was sent, including itself.
     concurrency: usize,

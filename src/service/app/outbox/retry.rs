@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::service::sink::{Failure, SendError};
-use crate::service::store::{ClaimedEvent, REJECTIONS_MAX};
+use crate::sink::{Failure, SendError};
+use crate::store::{ClaimedEvent, REJECTIONS_MAX};
 
 /// The delay after each rejection but the last, which makes the event a dead letter. They add up to
 /// three days.

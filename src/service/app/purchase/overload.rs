@@ -9,16 +9,16 @@ use jiff::Timestamp;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
+use crate::app::App;
+use crate::app::deduct::booking::Outcome;
+use crate::app::deduplicate::Replays;
+use crate::app::sale::OpenSale;
+use crate::app::waiting::caller::Caller;
+use crate::app::waiting::line::Place;
+use crate::app::waiting::retry::Outlook;
 use crate::domain::busy::Explained;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::service::app::App;
-use crate::service::app::deduct::booking::Outcome;
-use crate::service::app::deduplicate::Replays;
-use crate::service::app::sale::OpenSale;
-use crate::service::app::waiting::caller::Caller;
-use crate::service::app::waiting::line::Place;
-use crate::service::app::waiting::retry::Outlook;
 
 /// A purchase that has waited this long is worth the read that shows whether it is a replay.
 const REPLAY_LOOKUP_DELAY: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ impl Permits {
 impl App {
     /// Returns the seconds after which a refused purchase should be retried, if it should. They end
     /// before the sale does, unless less than a second is left.
-    pub(crate) fn retry_after_s(
+    pub fn retry_after_s(
         &self,
         order: &NewOrder,
         arrived: Instant,

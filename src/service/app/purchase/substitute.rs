@@ -6,14 +6,14 @@ use async_trait::async_trait;
 use futures::FutureExt;
 
 use super::{Checkout, Handler, check_cart};
+use crate::app::App;
+use crate::app::deduct::booking::Outcome;
+use crate::app::sale::OpenSale;
+use crate::app::waiting::caller::Caller;
 use crate::domain::busy::Explained;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::service::app::App;
-use crate::service::app::deduct::booking::Outcome;
-use crate::service::app::sale::OpenSale;
-use crate::service::app::waiting::caller::Caller;
-use crate::service::strategy::Substitute;
+use crate::strategy::Substitute;
 
 #[async_trait]
 impl Handler for Arc<dyn Substitute> {

@@ -8,7 +8,7 @@ use crate::domain::error::Refusal;
 
 /// Runs one read at a time. The callers who arrive during a read share the next one.
 #[derive(Debug, Default)]
-pub(in crate::service::app) struct SharedRead<T>(Mutex<Option<Finished<T>>>);
+pub(in crate::app) struct SharedRead<T>(Mutex<Option<Finished<T>>>);
 
 #[derive(Debug)]
 struct Finished<T> {

@@ -4,9 +4,9 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use crate::app::{ActivitySnapshot, App, lock};
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
-use crate::service::app::{ActivitySnapshot, App, lock};
 
 /// The load on an activity, over all service processes.
 #[derive(Debug, Serialize, utoipa::ToSchema)]

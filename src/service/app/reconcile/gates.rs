@@ -11,16 +11,16 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{CONCURRENCY, GATE_JOB};
+use crate::app::batch::WAIT_MAX;
+use crate::app::deduct::booking::Reservation;
+use crate::app::deduct::consumer::BATCH_SIZE;
+use crate::app::sale::OpenSale;
+use crate::app::stalls::Work;
+use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::service::app::batch::WAIT_MAX;
-use crate::service::app::deduct::booking::Reservation;
-use crate::service::app::deduct::consumer::BATCH_SIZE;
-use crate::service::app::sale::OpenSale;
-use crate::service::app::stalls::Work;
-use crate::service::app::{App, lock};
-use crate::service::gate::{self, Gate, Queue, Reconciled};
-use crate::service::store::Watched;
+use crate::gate::{self, Gate, Queue, Reconciled};
+use crate::store::Watched;
 
 /// With more gates than this, the shards take turns over several runs.
 const GATES_PER_RUN: usize = 1000;

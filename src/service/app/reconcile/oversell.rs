@@ -13,9 +13,9 @@ use futures::future::{BoxFuture, Shared, join_all};
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use crate::app::{ActivitySnapshot, App, lock};
 use crate::domain::error::Refusal;
-use crate::service::app::{ActivitySnapshot, App, lock};
-use crate::service::store::Store;
+use crate::store::Store;
 
 /// A sum that takes longer continues in the background, for a later request.
 const SUM_WAIT: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ pub(crate) type Oversold = BTreeMap<String, i64>;
 
 /// The sums that are running, or recent enough to be reused.
 #[derive(Debug, Default)]
-pub(in crate::service::app) struct Sums(Mutex<HashMap<Uuid, SharedSum>>);
+pub(in crate::app) struct Sums(Mutex<HashMap<Uuid, SharedSum>>);
 
 type SharedSum = Shared<BoxFuture<'static, Sum>>;
 
@@ -39,7 +39,7 @@ struct Sum {
 
 impl App {
     /// Returns what each activity is known to have oversold.
-    pub(crate) async fn oversold(
+    pub async fn oversold(
         &self,
         activities: &[ActivitySnapshot],
     ) -> Result<Vec<Oversold>, Refusal> {

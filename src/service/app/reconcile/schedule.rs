@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::service::store::Watched;
+use crate::store::Watched;
 
 /// While the stock changes, a check waits this many times as long as the last one took.
 const COOLDOWN_FACTOR: u32 = 20;

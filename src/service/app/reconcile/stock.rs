@@ -10,18 +10,18 @@ use uuid::Uuid;
 
 use super::schedule::{Due, LastAudit};
 use super::{AUDIT_JOB, CONCURRENCY};
+use crate::app::stalls::Work;
+use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind};
-use crate::service::app::stalls::Work;
-use crate::service::app::{App, lock};
-use crate::service::store::{Book, Store, Watched};
+use crate::store::{Book, Store, Watched};
 
 /// A scan that takes longer continues in the background, so that it delays no other activity.
 const SCAN_WAIT: Duration = Duration::from_secs(2);
 
 /// The progress of this process in checking one activity.
 #[derive(Debug, Default)]
-pub(in crate::service::app) struct AuditState {
+pub(in crate::app) struct AuditState {
     last: Option<LastAudit>,
     running: Option<Audit>,
 }

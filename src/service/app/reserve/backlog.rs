@@ -5,19 +5,19 @@ use std::sync::{Arc, Mutex};
 
 use redis::RedisResult;
 
+use crate::app::batch::Batcher;
+use crate::app::lock;
+use crate::app::waiting::options::QueueOptions;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
-use crate::service::app::batch::Batcher;
-use crate::service::app::lock;
-use crate::service::app::waiting::options::QueueOptions;
-use crate::service::gate::{Queue, ReplicaSet};
-use crate::service::store::Store;
+use crate::gate::{Queue, ReplicaSet};
+use crate::store::Store;
 
 const BATCH_SIZE: usize = 4096;
 
 /// The queue, and what was last known about its length.
 #[derive(Debug)]
-pub(in crate::service::app) struct Backlog {
+pub(in crate::app) struct Backlog {
     pub queue: Queue,
     pub replicas: Arc<ReplicaSet>,
     pub max: i64,

@@ -9,14 +9,14 @@ use redis::Cmd;
 use tokio::time::Instant;
 
 use super::backlog::Backlog;
+use crate::app::batch::Batcher;
+use crate::app::timer::Timer;
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::service::app::batch::Batcher;
-use crate::service::app::timer::Timer;
-use crate::service::gate::{self, Admission, Enqueue, Gate};
-use crate::service::redis_health::REDIS_TIMEOUT;
-use crate::service::store::Store;
+use crate::gate::{self, Admission, Enqueue, Gate};
+use crate::redis_health::REDIS_TIMEOUT;
+use crate::store::Store;
 
 const BATCH_SIZE: usize = 512;
 const WORKERS: usize = 2;
@@ -30,7 +30,7 @@ const BYPASS_TIME: Duration = Duration::from_secs(1);
 const RECONCILIATIONS_MAX: u32 = 3;
 
 #[derive(Debug)]
-pub(in crate::service::app) struct GateClient {
+pub(in crate::app) struct GateClient {
     pub gate: Gate,
     /// Present with async booking.
     pub backlog: Option<Arc<Backlog>>,

@@ -6,12 +6,12 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use uuid::Uuid;
 
+use crate::app::App;
+use crate::app::sale::OpenSale;
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Correction, CorrectionKind};
-use crate::service::app::App;
-use crate::service::app::sale::OpenSale;
-use crate::service::store::{ChangeKey, ChangeProgress, NewTimes, Stock};
+use crate::store::{ChangeKey, ChangeProgress, NewTimes, Stock};
 
 const CONFLICTS_MAX: u32 = 5;
 /// An opening that is further in the past does not mean "now". It is a mistake, such as the zero value of
@@ -143,7 +143,7 @@ impl App {
     }
 
     /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
-    pub(in crate::service::app) async fn apply_corrections(
+    pub(in crate::app) async fn apply_corrections(
         &self,
         id: Uuid,
         corrections: Vec<Correction>,

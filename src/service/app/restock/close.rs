@@ -7,17 +7,17 @@ use futures::StreamExt;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use crate::app::batch::run_in_parts;
+use crate::app::deduct::consumer::STUCK;
+use crate::app::sale::OpenSale;
+use crate::app::stalls::Work;
+use crate::app::{App, lock};
 use crate::domain::activity::{Activity, LockScope, Sku, UserId};
 use crate::domain::busy::{BusyCause, Explained};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
-use crate::service::app::batch::run_in_parts;
-use crate::service::app::deduct::consumer::STUCK;
-use crate::service::app::sale::OpenSale;
-use crate::service::app::stalls::Work;
-use crate::service::app::{App, lock};
 
-pub(in crate::service::app) const JOB: &str = "order expiry";
+pub(in crate::app) const JOB: &str = "order expiry";
 /// The most orders that one critical section closes, which bounds the delay for buyers.
 const BATCH_SIZE: i64 = 500;
 /// How many activities have their orders closed concurrently.
@@ -30,7 +30,7 @@ const CANCEL_ATTEMPTS: u32 = 3;
 
 /// The last batch of an activity's overdue orders, if this process could not close it.
 #[derive(Debug)]
-pub(in crate::service::app) struct FailedExpiry {
+pub(in crate::app) struct FailedExpiry {
     orders: Vec<OrderId>,
     /// The job skips the activity until then.
     retry_at: Instant,
@@ -89,9 +89,7 @@ impl App {
     /// Completes the cancellation of orders that were booked although they have a tombstone. That
     /// takes a booking that was already in progress when the obstacle was removed, or a process of a
     /// release without tombstones.
-    pub(in crate::service::app) async fn close_orders_with_tombstones(
-        &self,
-    ) -> Result<(), Refusal> {
+    pub(in crate::app) async fn close_orders_with_tombstones(&self) -> Result<(), Refusal> {
         for order in self.store.orders_with_tombstones().await? {
             let id = order.id;
             tracing::warn!(order = %id, status = %order.status, "a cancelled order was booked");

@@ -1,16 +1,16 @@
 //! Refunds paid orders.
 
+use crate::app::App;
 use crate::domain::error::Refusal;
 use crate::domain::order::{
     Change, NewOrder, Order, OrderId, OrderState, REFUND_REASON, RefundedUnits,
 };
-use crate::service::app::App;
 
 const ATTEMPTS_MAX: u32 = 5;
 
 impl App {
     /// Closes a paid order and makes its payment a due refund. Repeating this has no effect.
-    pub(crate) async fn refund(&self, id: OrderId, units: RefundedUnits) -> Result<Order, Refusal> {
+    pub async fn refund(&self, id: OrderId, units: RefundedUnits) -> Result<Order, Refusal> {
         for _ in 0..ATTEMPTS_MAX {
             let order = self.order(id, None).await?;
             match order.status {

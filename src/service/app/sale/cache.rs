@@ -8,10 +8,10 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::OpenSale;
+use crate::app::App;
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
-use crate::service::app::App;
 
 /// An activity stays cached for this long after it closes, for late buyers.
 const CACHE_AFTER_END: SignedDuration = SignedDuration::from_hours(1);
@@ -20,7 +20,7 @@ const CHECK_SIZE: usize = 500;
 
 impl App {
     /// Returns the cached state of an activity, loading it on first use.
-    pub(in crate::service::app) async fn sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
+    pub(in crate::app) async fn sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
         match self.cached_sale(id) {
             Some(sale) => Ok(sale),
             // Boxing this rare path keeps the future of every purchase small.
@@ -28,7 +28,7 @@ impl App {
         }
     }
 
-    pub(in crate::service::app) fn cached_sale(&self, id: Uuid) -> Option<Arc<OpenSale>> {
+    pub(in crate::app) fn cached_sale(&self, id: Uuid) -> Option<Arc<OpenSale>> {
         self.open_sales
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -59,7 +59,7 @@ impl App {
     }
 
     /// Makes the next request load the activity again.
-    pub(in crate::service::app) fn evict_sale(&self, id: Uuid) {
+    pub(in crate::app) fn evict_sale(&self, id: Uuid) {
         self.open_sales
             .write()
             .unwrap_or_else(PoisonError::into_inner)
@@ -68,7 +68,7 @@ impl App {
 
     /// Evicts the activities that have been deleted or replaced, and those that the database can no
     /// longer run. Always returns `false`.
-    pub(in crate::service::app) async fn evict_outdated_sales(&self) -> Result<bool, Refusal> {
+    pub(in crate::app) async fn evict_outdated_sales(&self) -> Result<bool, Refusal> {
         let cached: Vec<Arc<Activity>> = {
             let sales = self
                 .open_sales

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::app::batch::Batcher;
+use crate::app::deduplicate::LastRead;
+use crate::app::payments::Deductions;
+use crate::app::reserve::gate_client::GateClient;
+use crate::app::waiting::line::{Entry, Line, LockTurns, workers};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, Payment, SOLD_OUT_REASON};
-use crate::service::app::batch::Batcher;
-use crate::service::app::deduplicate::LastRead;
-use crate::service::app::payments::Deductions;
-use crate::service::app::reserve::gate_client::GateClient;
-use crate::service::app::waiting::line::{Entry, Line, LockTurns, workers};
-use crate::service::store::{Store, Tickets};
-use crate::service::strategy::{Applied, Family, Strategy};
+use crate::store::{Store, Tickets};
+use crate::strategy::{Applied, Family, Strategy};
 
 pub type BookingLine = Line<Arc<NewOrder>, Order>;
 

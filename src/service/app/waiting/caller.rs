@@ -22,7 +22,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) type Disconnect = fn() -> BoxFuture<'static, ()>;
 
 #[derive(Debug)]
-pub(in crate::service::app) struct Caller {
+pub(in crate::app) struct Caller {
     pub arrived: Instant,
     /// The time by which the purchase's transaction must begin.
     pub deadline: Instant,

@@ -9,10 +9,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::caller::START_TIME;
 use super::retry::{Outlook, RETRY_MIN, RetrySchedule};
+use crate::app::batch::{Batcher, QUEUE_MAX};
+use crate::app::lock;
 use crate::domain::error::Refusal;
-use crate::service::app::batch::{Batcher, QUEUE_MAX};
-use crate::service::app::lock;
-use crate::service::store::Ticket;
+use crate::store::Ticket;
 
 /// A line is full once its first waiter has used this share of the longest wait. The rest is for the purchases that
 /// have joined behind that one.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::service::app::batch::WAIT_MAX;
+use crate::app::batch::WAIT_MAX;
 
 const WAIT_MAX_MS: u64 = WAIT_MAX.as_millis() as u64;
 
 /// The options of sync and async booking.
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct QueueOptions {
+pub struct QueueOptions {
     /// How long a purchase may wait for its turn before it receives 503, from 100 to 5000. Set it at
     /// least 2000 below your callers' timeout.
     #[arg(help_heading = "Overload", long, env = "FLASHLOCK_QUEUE_WAIT_MS")]
@@ -39,7 +39,7 @@ impl Default for QueueOptions {
 }
 
 impl QueueOptions {
-    pub(in crate::service::app) fn queue_wait(&self) -> Duration {
+    pub(in crate::app) fn queue_wait(&self) -> Duration {
         Duration::from_millis(self.queue_wait_ms)
     }
 }

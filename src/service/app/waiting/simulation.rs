@@ -17,7 +17,7 @@ use self::service::{Response, SECOND, Sale, Setup, Strategy};
 use super::caller::START_TIME;
 use super::line::workers;
 use super::retry::Outlook;
-use crate::service::app::batch::QUEUE_MAX;
+use crate::app::batch::QUEUE_MAX;
 
 /// A larger capacity would only make the simulation slower.
 const CAPACITY_MAX: f64 = 250.0;

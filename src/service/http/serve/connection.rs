@@ -15,7 +15,7 @@ use super::limit::ConnectionLimit;
 use super::progress::{Phase, Progress};
 use super::request::{self, Handlers, READ_TIMEOUT};
 use super::socket::Socket;
-use crate::service::http::peer::Peer;
+use crate::http::peer::Peer;
 
 /// The size of hyper's buffer. It exceeds the limits in [`request`], whose errors are more precise
 /// than hyper's.

@@ -21,10 +21,10 @@ use tower::ServiceExt;
 use uuid::Uuid;
 
 use super::progress::{Phase, Progress};
+use crate::app::App;
 use crate::domain::error::{ProblemType, Refusal};
-use crate::service::app::App;
-use crate::service::http::shortcut::Shortcut;
-use crate::service::request_log::RequestContext;
+use crate::http::shortcut::Shortcut;
+use crate::request_log::RequestContext;
 
 /// The time allowed for reading a request's headers, and again for reading its body.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ const BODY_BYTES_MAX: usize = 16 << 10;
 const DRAIN_BYTES_MAX: usize = 1 << 20;
 
 /// What responds to the requests of a server.
-pub(crate) struct Handlers {
+pub struct Handlers {
     pub router: Router,
     pub shortcut: Option<Shortcut>,
     /// While this is draining, each response closes its connection.

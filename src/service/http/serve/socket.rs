@@ -10,7 +10,7 @@ use tokio::io::{self, AsyncRead, AsyncWrite, ReadBuf};
 
 use super::progress::{Phase, Progress};
 use crate::domain::error::{PROBLEM_JSON, Refusal};
-use crate::service::http::peer::Peer;
+use crate::http::peer::Peer;
 
 pub(super) struct Socket {
     peer: Peer,

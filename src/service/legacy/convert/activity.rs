@@ -10,8 +10,8 @@ use super::batch::Batch;
 use super::source::{RowResult, Source, parse, timestamp};
 use crate::domain::activity::{ActivityState, Booking, Guard, Sku};
 use crate::domain::strategy::StrategyKind;
-use crate::service::legacy::error::LegacyError;
-use crate::service::store::text;
+use crate::legacy::error::LegacyError;
+use crate::store::text;
 
 const LOCK_WAIT_MS_MAX: i64 = 30_000;
 const UNITS_PER_USER_MAX: i64 = 100_000_000;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::service::store::Migrator;
+use crate::store::Migrator;
 
 /// Keeps a statement well below the parameter limit of every database.
 const ROWS_PER_INSERT: usize = 500;

@@ -9,8 +9,8 @@ use super::batch::Batch;
 use super::order;
 use super::source::{RowResult, Source, timestamp};
 use crate::domain::order::{Order, OrderState};
-use crate::service::legacy::error::LegacyError;
-use crate::service::store::text;
+use crate::legacy::error::LegacyError;
+use crate::store::text;
 
 const SELECT_EVENTS: &str = "\
     SELECT event_id, aggregate_id, kind, created_at, attempts, dead_at, \

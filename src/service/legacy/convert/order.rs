@@ -10,8 +10,8 @@ use sqlx::any::AnyRow;
 use super::batch::Batch;
 use super::source::{RowResult, Source, parse, timestamp};
 use crate::domain::order::{Line, Order, OrderId, OrderState};
-use crate::service::legacy::error::LegacyError;
-use crate::service::store::text;
+use crate::legacy::error::LegacyError;
+use crate::store::text;
 
 /// cc06ec7 stored the reason for a rejection only in the order's event.
 const SELECT_ORDERS: &str = "\

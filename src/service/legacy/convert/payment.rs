@@ -6,8 +6,8 @@ use uuid::Uuid;
 
 use super::batch::Batch;
 use super::source::{RowResult, Source, parse, timestamp};
-use crate::service::legacy::error::LegacyError;
-use crate::service::store::{PaymentOutcome, text};
+use crate::legacy::error::LegacyError;
+use crate::store::{PaymentOutcome, text};
 
 const SELECT_PAYMENTS: &str = "\
     SELECT p.id, p.order_id, o.activity_id, p.provider, p.provider_txn, p.created_at, \

@@ -9,7 +9,7 @@ use serde_json::Value;
 use sqlx::Row;
 use sqlx::any::AnyRow;
 
-use crate::service::store::{Migrator, text};
+use crate::store::{Migrator, text};
 
 /// The number of records in a batch, which bounds memory use and transaction size.
 const BATCH_SIZE: usize = 500;

@@ -11,7 +11,7 @@ use lapin::uri::{AMQPScheme, AMQPUri};
 use lapin::{Connection, ConnectionProperties};
 use tokio::sync::mpsc;
 
-use crate::service::tls::AmqpBroker;
+use crate::tls::AmqpBroker;
 
 /// A connection. Dropping it, or the future that opens it, shuts its socket down.
 pub(super) struct Transport {

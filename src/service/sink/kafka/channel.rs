@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::connection::{Call, Connection, ConnectionError};
 use super::error::KafkaError;
-use crate::service::tls::KafkaCluster;
+use crate::tls::KafkaCluster;
 
 /// A firewall may drop a connection that is idle for longer, without telling either side.
 const IDLE_MAX: Duration = Duration::from_mins(1);

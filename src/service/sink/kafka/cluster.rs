@@ -17,7 +17,7 @@ use super::error::KafkaError;
 use super::metadata::Metadata;
 use super::producer::Producer;
 use super::record::Record;
-use crate::service::tls::KafkaCluster;
+use crate::tls::KafkaCluster;
 
 /// Metadata that is older is refreshed on its next use.
 const METADATA_AGE_MAX: Duration = Duration::from_secs(1);

@@ -24,7 +24,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::service::tls::{KafkaCluster, KafkaLogin};
+use crate::tls::{KafkaCluster, KafkaLogin};
 
 /// If a broker has not responded after this long, the next one is tried as well.
 pub(super) const HEDGE_DELAY: Duration = Duration::from_millis(250);

@@ -8,7 +8,7 @@ use kafka_protocol::records::{
 use serde::Deserialize;
 
 use super::error::KafkaError;
-use crate::service::store::Event;
+use crate::store::Event;
 
 const BATCH_FORMAT: RecordEncodeOptions = RecordEncodeOptions {
     version: 2,

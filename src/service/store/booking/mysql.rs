@@ -12,15 +12,15 @@ use super::{BookingBatch, Commit, in_insertion_order, keep_inserted};
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Transition};
-use crate::service::store::dialect::to_json;
-use crate::service::store::event::EventRow;
-use crate::service::store::script::{Literal, Script, Stop};
-use crate::service::store::tag::{INSERT_ORDERS, LOCK_STOCK, WRITE_STOCK};
-use crate::service::store::{Fence, StockWrite, Tx, Written};
+use crate::store::dialect::to_json;
+use crate::store::event::EventRow;
+use crate::store::script::{Literal, Script, Stop};
+use crate::store::tag::{INSERT_ORDERS, LOCK_STOCK, WRITE_STOCK};
+use crate::store::{Fence, StockWrite, Tx, Written};
 
 impl Tx {
     /// Writes the batch's orders, events and stock counts, and returns one entry per purchase.
-    pub(in crate::service::store) async fn book_with_script(
+    pub(in crate::store) async fn book_with_script(
         &mut self,
         activity: &Activity,
         mut batch: BookingBatch<'_>,

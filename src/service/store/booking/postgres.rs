@@ -22,10 +22,10 @@ use strum::{EnumIter, IntoEnumIterator};
 use super::{AGE_MAX_MS, BookingBatch, Commit, in_insertion_order, keep_inserted};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Transition};
-use crate::service::store::dialect::{list, statement, to_json};
-use crate::service::store::event::EventRow;
-use crate::service::store::tag::{AUTOCOMMIT, INSERT_ORDERS, WRITE_STOCK};
-use crate::service::store::{Dialect, Statement, StockWrite, Template};
+use crate::store::dialect::{list, statement, to_json};
+use crate::store::event::EventRow;
+use crate::store::tag::{AUTOCOMMIT, INSERT_ORDERS, WRITE_STOCK};
+use crate::store::{Dialect, Statement, StockWrite, Template};
 
 /// `IS TRUE` makes the planner use a hash table. As a join, this could become a nested loop, which
 /// is quadratic in the size of the batch.

@@ -8,8 +8,8 @@ use sqlx::{AnyConnection, AnyPool, Connection, Error};
 use tokio::time::sleep;
 
 use super::{Connector, explain_tls, is_at_limit, refused, within};
-use crate::service::store::primary::{Election, Host, Layout, Server};
-use crate::service::tls::DatabaseHost;
+use crate::store::primary::{Election, Host, Layout, Server};
+use crate::tls::DatabaseHost;
 
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -8,9 +8,9 @@ use super::{COLUMNS, ORDER};
 use crate::domain::activity::UserId;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::service::store::dialect::list;
-use crate::service::store::tag::FIND_ORDERS;
-use crate::service::store::{Dialect, Store, Template, bind_all, placeholders};
+use crate::store::dialect::list;
+use crate::store::tag::FIND_ORDERS;
+use crate::store::{Dialect, Store, Template, bind_all, placeholders};
 
 impl Store {
     /// Returns the orders that have the same id as one of the purchases, and their users' live

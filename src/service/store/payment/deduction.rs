@@ -9,14 +9,14 @@ use super::{LockedOrders, OrderPayment, PaymentOutcome};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Payment, SOLD_OUT_REASON, Transition};
-use crate::service::store::order::{ORDER, by_order_id};
-use crate::service::store::{Stock, Tx, time};
+use crate::store::order::{ORDER, by_order_id};
+use crate::store::{Stock, Tx, time};
 
 impl Tx {
     /// Pays each unpaid order that `stock` covers, and closes the other unpaid ones. Returns one
     /// entry per payment, with `None` for a known transaction, an order that is not payable, or
     /// one that is locked and would delay the others.
-    pub(in crate::service::store) async fn pay_from_stock(
+    pub(in crate::store) async fn pay_from_stock(
         &mut self,
         activity: &Activity,
         payments: &[(Order, Payment)],
@@ -77,7 +77,7 @@ impl Tx {
     }
 
     /// Records that a refund has returned the units of a closed order.
-    pub(in crate::service::store) async fn release_deduction(
+    pub(in crate::store) async fn release_deduction(
         &mut self,
         order: &Order,
     ) -> Result<(), Refusal> {

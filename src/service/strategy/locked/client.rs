@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use flashlock_lock::{AcquireError, LockClient, LockGuard, LockOptions};
 
 use super::{Held, Lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
-use crate::lock::{AcquireError, LockClient, LockGuard, LockOptions};
 
 /// The watchdog stops renewing after this time, which exceeds any critical section.
 const HOLD_MAX: Duration = Duration::from_secs(30);

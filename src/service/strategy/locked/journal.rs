@@ -8,6 +8,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use flashlock_lock::{LockEvent, LockEventKind};
+use flashlock_platform::clock::now;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -16,8 +18,6 @@ use super::seeded_bug::{self, SeededBug};
 use super::{Held, Lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
-use crate::lock::{LockEvent, LockEventKind};
-use crate::platform::clock::now;
 
 /// The journal of every service in this process that has none of its own. [`serve::run`] and
 /// [`Servers::new`] set it from their configuration.
@@ -91,7 +91,7 @@ impl LockJournal {
         self.write(event.name.to_string(), event.owner.to_string(), step);
     }
 
-    pub(crate) fn write(&self, name: String, owner: String, step: Step) {
+    pub fn write(&self, name: String, owner: String, step: Step) {
         let lock = LockStep { name, owner, step };
         let line =
             serde_json::to_string(&(now(), &self.process_id, serde_json::json!({"lock": lock})));

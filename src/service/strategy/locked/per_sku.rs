@@ -10,8 +10,8 @@ use super::{Held, Lock, fence_and_read};
 use crate::domain::activity::{Activity, Guard, LockTerms, Sku, sku_lock_id};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::{FencedRows, Store};
-use crate::service::strategy::Applied;
+use crate::store::{FencedRows, Store};
+use crate::strategy::Applied;
 
 /// The locks that one critical section holds.
 #[derive(Default)]

@@ -8,8 +8,8 @@ use super::{Held, Lock, read, write};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::service::store::Store;
-use crate::service::strategy::{Applied, Strategy};
+use crate::store::Store;
+use crate::strategy::{Applied, Strategy};
 
 /// The bug of every service in this process that has none of its own. [`serve::run`] sets it from
 /// its configuration.

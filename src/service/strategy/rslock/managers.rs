@@ -6,13 +6,13 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use flashlock_platform::PROBE_TAG;
 use redis::ConnectionInfo;
 use rslock::LockManager;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::RETRY;
-use crate::platform::PROBE_TAG;
 
 /// The default response timeout of the `redis` crate, which `rslock` does not let us change.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);

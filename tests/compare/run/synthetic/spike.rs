@@ -75,7 +75,7 @@ fn advice_for_the_sale_of_the_spike_follows_its_result() {
 fn a_published_report_keeps_the_spike() {
     let dir = run_with_spike(3000.0, 300.0);
     Report::new(dir.path(), Language::En);
-    for journal in flashlock::harness::bench::journal::files(dir.path()).unwrap() {
+    for journal in flashlock_trial::journal::files(dir.path()).unwrap() {
         std::fs::remove_file(journal).unwrap();
     }
     assert_eq!(

@@ -5,10 +5,10 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-use flashlock::harness::lab::Lab;
-use flashlock::harness::lab::proxy::Proxy;
-use flashlock::harness::server::ServerKind;
-use flashlock::harness::server::kafka::KAFKA;
+use flashlock_lab::Lab;
+use flashlock_lab::proxy::Proxy;
+use flashlock_lab::server::ServerKind;
+use flashlock_lab::server::kafka::KAFKA;
 use futures::{StreamExt, stream};
 use serde_json::json;
 

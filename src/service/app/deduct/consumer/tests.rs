@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::Stdio;
 
+use flashlock_lock::redis::Master;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use redis::{Cmd, cmd};
@@ -12,10 +13,9 @@ use uuid::Uuid;
 use super::*;
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::order::{Line, OrderId, OrderState};
-use crate::lock::redis::Master;
-use crate::service::gate::{self, Admission, Queue, Reading, Redis, Server};
-use crate::service::store::{GateSource, Store};
-use crate::service::strategy::Servers;
+use crate::gate::{self, Admission, Queue, Reading, Redis, Server};
+use crate::store::{GateSource, Store};
+use crate::strategy::Servers;
 
 const STOCK: i64 = 40;
 const STEPS: usize = 200;

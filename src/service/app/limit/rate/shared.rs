@@ -7,11 +7,11 @@ use std::time::Duration;
 use redis::Script;
 
 use super::Decision;
+use crate::app::batch::Batcher;
+use crate::app::timer::Timer;
 use crate::domain::activity::Rate;
 use crate::domain::error::Refusal;
-use crate::service::app::batch::Batcher;
-use crate::service::app::timer::Timer;
-use crate::service::gate::Redis;
+use crate::gate::Redis;
 
 const BATCH_SIZE: usize = 256;
 const WORKERS: usize = 2;
@@ -19,7 +19,7 @@ const WORKERS: usize = 2;
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 static SCRIPT: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("../../../../../lua/rate_limit.lua")));
+    LazyLock::new(|| Script::new(include_str!("../../../lua/rate_limit.lua")));
 
 #[derive(Debug)]
 pub(super) struct SharedBuckets {

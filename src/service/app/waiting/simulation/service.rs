@@ -11,13 +11,13 @@ use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use uuid::Uuid;
 
+use crate::app::batch::Batcher;
+use crate::app::limit::concurrency::Limits;
+use crate::app::lock;
+use crate::app::waiting::caller::Caller;
+use crate::app::waiting::line::{Entry, Line, LockTurns};
 use crate::domain::error::Refusal;
-use crate::service::app::batch::Batcher;
-use crate::service::app::limit::concurrency::Limits;
-use crate::service::app::lock;
-use crate::service::app::waiting::caller::Caller;
-use crate::service::app::waiting::line::{Entry, Line, LockTurns};
-use crate::service::store::{Places, Tickets, Workload};
+use crate::store::{Places, Tickets, Workload};
 
 pub const SECOND: Duration = Duration::from_secs(1);
 /// The longest wait for a row lock or a write permit.

@@ -1,0 +1,97 @@
+//! The design that `advise` names, and what the reader should know with it.
+
+use flashlock_document::text::{Text, text};
+use flashlock_lab::server::Product;
+use flashlock_trial::plan::CROSS_ZONE_RTT_MS;
+
+use super::candidate::{Candidate, Fit};
+use super::ranking::Ranking;
+use super::requirements::SaleRequirements;
+use crate::run::Run;
+
+impl<'a> Ranking<'a> {
+    /// Returns the simplest design that holds the sale, or else the closest. There is one whenever a ranked
+    /// run has measured a safe design that meets the other requirements.
+    pub(crate) fn answer(&self) -> Option<Candidate<'a>> {
+        let has_result = |it: &Candidate| it.run.is_ranked() && it.assess().waits.is_some();
+        self.recommended()
+            .or_else(|| self.closest().filter(has_result))
+    }
+}
+
+/// Returns the sale with each extra statement written once per batch, if one per order costs `batch` its place or
+/// its tick. The run must have measured `batch` without such statements.
+pub(crate) fn with_batched_statements(
+    run: &Run,
+    requirements: &SaleRequirements,
+) -> Option<SaleRequirements> {
+    if requirements.extra_statements == 0 || run.extra_statements() > 0 {
+        return None;
+    }
+    let rewritten = SaleRequirements {
+        are_statements_batched: true,
+        ..requirements.clone()
+    };
+    let batch_fit = |sale| {
+        let answer = Ranking::new(run, sale).answer()?;
+        answer
+            .row
+            .trial
+            .is_ordinary_batch()
+            .then(|| answer.assess().fit)
+    };
+    let is_worth_it =
+        batch_fit(requirements) != Some(Fit::Holds) && batch_fit(&rewritten).is_some();
+    is_worth_it.then_some(rewritten)
+}
+
+/// Returns the sale that the advice leads with: the reader's own, or its form [with batched
+/// statements](with_batched_statements).
+pub(crate) fn advised_sale(run: &Run, requirements: &SaleRequirements) -> SaleRequirements {
+    with_batched_statements(run, requirements).unwrap_or_else(|| requirements.clone())
+}
+
+impl SaleRequirements {
+    /// Assumes the usual delay between zones unless these requirements or the options of `run` name another.
+    pub(crate) fn with_default_delay(mut self, run: &Run) -> Self {
+        let has_own_delay = run.plan["rtt_ms"].is_number() || run.is_own_sale();
+        if self.rtt_ms.is_none() && !has_own_delay && self.has_simulated_network(run) {
+            self.rtt_ms = Some(CROSS_ZONE_RTT_MS);
+        }
+        self
+    }
+
+    /// SQLite has no network, and servers that the run did not start have their real one.
+    fn has_simulated_network(&self, run: &Run) -> bool {
+        self.database.or(run.product()) != Some(Product::Sqlite)
+            && !run.is_remote()
+            && run.plan["servers"] != "config"
+    }
+}
+
+/// Names the delay that the advice assumes, if the reader's `requirements` have none.
+pub(crate) fn assumed_delay(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
+    if requirements.rtt_ms.is_some() || !requirements.has_simulated_network(run) {
+        return None;
+    }
+    let default_ms = requirements.clone().with_default_delay(run).rtt_ms;
+    let ms = default_ms.unwrap_or_else(|| run.added_rtt_ms(run.asked_condition()));
+    Some(text!("advice-assumed-delay", ms = ms))
+}
+
+/// Returns the command that measures the rates of the reader's deployment.
+pub(crate) fn compare_command(run: &Run, requirements: &SaleRequirements) -> String {
+    let database = requirements.database.or(run.product()).unwrap_or_default();
+    let mut command = format!("flashlock compare --database {database}");
+    // SQLite has no network and no replicas.
+    if database == Product::Sqlite {
+        return command;
+    }
+    for (parameter, value) in requirements.conditions().fixed() {
+        command += &format!(" --{} {value}", parameter.to_string().replace('_', "-"));
+    }
+    if requirements.replicated.unwrap_or(run.is_replicated()) {
+        command += " --replicated";
+    }
+    command
+}

@@ -1,0 +1,12 @@
+//! Turns the journals of a run into results, advice and reports.
+//!
+//! [`run::load`] computes the results, [`advise`] ranks them for a reader's requirements, and
+//! [`report::present`] writes and prints the report.
+//!
+//! It starts no server and sends no request, so everything follows from a run directory alone. It knows
+//! nothing of `audit` and `verify`, which have their own reports.
+
+pub mod advise;
+pub mod by_id;
+pub mod report;
+pub mod run;

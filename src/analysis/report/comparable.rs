@@ -1,0 +1,155 @@
+//! Decides whether a run can be compared with a baseline.
+
+use std::collections::BTreeSet;
+
+use flashlock_document::Outcome;
+use flashlock_trial::plan::{
+    ALPHA_FIELD, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, LATENCY_RATE_FIELD, LOCKS_FIELD,
+    PROCESSES,
+};
+use flashlock_trial::run_directory::RUNNING_FIELD;
+use serde_json::Value as Json;
+
+use super::baseline::counterpart;
+use crate::run::Run;
+
+/// The fields of `plan.json` that may differ. Every other one must be equal, so that a new option
+/// cannot pass for a change in speed.
+const MAY_DIFFER: &[&str] = &[
+    "seed",
+    // These select the rows.
+    "strategies",
+    "guards",
+    "booking",
+    "batch_max",
+    "ordinary",
+    LOCKS_FIELD,
+    "only",
+    // These decide how often and for how long the rows are measured.
+    "profile",
+    "blocks",
+    "capacity_blocks",
+    "time_max_s",
+    ALPHA_FIELD,
+    DEFAULT_BUDGET_FIELD,
+    INTERLEAVED_FIELD,
+    RUNNING_FIELD,
+    // Latencies are compared only if the rates that the runs used are equal.
+    LATENCY_RATE_FIELD,
+    // The durability that the servers reported is compared instead.
+    "database_durability",
+    "lock_durability",
+    // The load of a reader's own sale has fields of its own, and its buyers are compared too.
+    "requirements",
+];
+/// The properties of the machine that must be equal in both runs.
+const MATCHING_HARDWARE: &[&str] = &["cpu", "cores"];
+
+/// Fails unless both runs are conclusive and used the same load, hardware and durability.
+pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String> {
+    for (name, run) in [("this run", run), ("the baseline", baseline)] {
+        if run.is_partial() || matches!(run.outcome, Outcome::NotValid | Outcome::Unknown) {
+            return Err(format!(
+                "the runs are not comparable: {name} is partial, invalid or inconclusive"
+            ));
+        }
+    }
+
+    let mut differences = differing_options(&run.plan, &baseline.plan);
+    differences.extend(
+        MATCHING_HARDWARE
+            .iter()
+            .filter(|name| run.machine_fact(name) != baseline.machine_fact(name)),
+    );
+    if own_buyers(run) != own_buyers(baseline) {
+        differences.push("buyers");
+    }
+    if run.product() != baseline.product() && !differences.contains(&"database") {
+        differences.push("database");
+    }
+
+    let durability_differs = run.rows_without_faults().any(|row| {
+        counterpart(row, baseline)
+            .is_some_and(|old| run.durability(row) != baseline.durability(old))
+    });
+    if durability_differs {
+        differences.push("durability");
+    }
+
+    if differences.is_empty() {
+        return Ok(());
+    }
+    let names: Vec<_> = differences.into_iter().map(with_flag).collect();
+    Err(format!(
+        "the runs are not comparable: they differ in {}",
+        names.join(", ")
+    ))
+}
+
+fn differing_options<'a>(plan: &'a Json, other: &'a Json) -> Vec<&'a str> {
+    let fields = [plan, other].into_iter().filter_map(Json::as_object);
+    let names: BTreeSet<_> = fields.flatten().map(|(name, _)| name.as_str()).collect();
+    names
+        .into_iter()
+        .filter(|name| !MAY_DIFFER.contains(name) && option(plan, name) != option(other, name))
+        .collect()
+}
+
+/// Returns the value of an option. A plan lacks it if it has its default, or if its release is older.
+fn option(plan: &Json, name: &str) -> Json {
+    let value = match (&plan[name], name) {
+        (Json::Null, "rtt_ms" | "hold_ms" | "extra_statements") => 0.into(),
+        (Json::Null, "processes") => PROCESSES.into(),
+        (Json::Null, "skus") => 1.into(),
+        (Json::Null, "replicated") => false.into(),
+        (value, _) => value.clone(),
+    };
+    // JSON values tell 1 from 1.0.
+    value.as_f64().map_or(value, Json::from)
+}
+
+fn own_buyers(run: &Run) -> Option<usize> {
+    let candidate = run.choices().next().filter(|_| run.is_own_sale())?;
+    candidate.trial.buyers()
+}
+
+/// Adds the flag to the name of an option, if it is spelled differently.
+fn with_flag(name: &str) -> String {
+    if name.contains('_') {
+        format!("{name} (--{})", name.replace('_', "-"))
+    } else {
+        name.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_option_must_match_unless_it_is_known_not_to_matter() {
+        let old = json!({"stock": 100, "servers": "lab", "rtt_ms": 1, "seed": 1});
+        for (name, value, differs) in [
+            ("seed", json!(2), false),
+            ("strategies", json!(["etcd"]), false),
+            ("locks", json!([{"label": "redisson"}]), false),
+            ("rtt_ms", json!(1.0), false),
+            ("extra_statements", json!(0), false),
+            ("replicated", json!(false), false),
+            ("vary", Json::Null, false),
+            ("extra_statements", json!(2), true),
+            ("servers", json!("config"), true),
+            ("rtt_ms", Json::Null, true),
+            ("replicated", json!(true), true),
+            ("option_of_a_later_release", json!(1), true),
+        ] {
+            let mut new = old.clone();
+            new[name] = value;
+            let expected = Vec::from_iter(differs.then_some(name));
+            assert_eq!(differing_options(&new, &old), expected, "{new}");
+            assert_eq!(differing_options(&old, &new), expected, "{new}");
+        }
+    }
+}

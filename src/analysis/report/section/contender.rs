@@ -1,0 +1,142 @@
+//! The designs that the first chart and the terminal's table compare.
+
+use flashlock_document::text::{Text, text};
+use flashlock_document::{Cell, Status};
+use flashlock_service::domain::activity::{Booking, Guard};
+use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::plan::{Variant, Workload};
+
+use super::entry::{Entry, entries, label};
+use super::{locks, ordinary};
+use crate::advise::Field;
+use crate::run::{Row, Run};
+
+/// The usual alternatives to a distributed lock.
+const USUAL_STRATEGIES: [StrategyKind; 2] =
+    [StrategyKind::DbConditionalUpdate, StrategyKind::RedisLua];
+/// The guide's two recipes, and the lock that they replace.
+const USUAL_DESIGNS: [Variant; 3] = [Variant::UpdateLast, Variant::Batch, Variant::RedisLock];
+
+/// One design, with its measurements under the summary's condition.
+pub(super) struct Contender<'a> {
+    pub label: Text,
+    pub group: Group,
+    pub unbatched: Option<&'a Row>,
+    pub batched: Option<&'a Row>,
+    pub safety: Cell,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Group {
+    /// An ordinary transaction, with or without a lock library.
+    OwnCode,
+    ServiceWithLock,
+    ServiceWithoutLock,
+    Control,
+}
+
+/// Returns the designs of a run whose strategies were named. Of a whole run, it returns the locks,
+/// their usual alternatives, the `recommended` design and any other with a latency.
+pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Contender<'a>> {
+    let designs = ordinary::fastest_first(run).into_iter();
+    let designs = designs.map(|(row, measured)| own_code(measured, design_safety(run, row)));
+    let libraries = locks::ordered(run).into_iter();
+    let libraries = libraries.filter(|row| row.trial.subject().is_library());
+    let libraries = libraries.map(|row| own_code(row, locks::safety(run, row)));
+
+    let mut contenders = Vec::from_iter(designs.chain(libraries));
+    contenders.extend(entries(run).iter().map(|entry| service(run, entry)));
+    contenders.sort_by_key(|it| it.group);
+    if run.plan["strategies"].as_array().is_some_and(Vec::is_empty) {
+        contenders.retain(|contender| {
+            let mut rows = contender.rows();
+            contender.group == Group::Control || rows.any(|row| is_usual(run, row, recommended))
+        });
+    }
+    contenders
+}
+
+fn is_usual(run: &Run, row: &Row, recommended: Option<&Row>) -> bool {
+    let is_usual = match row.trial.variant {
+        Some(design) => USUAL_DESIGNS.contains(&design),
+        None => row.kind().has_lock() || USUAL_STRATEGIES.contains(&row.kind()),
+    };
+    (is_usual && row.trial.booking == Booking::Sync)
+        || row.trial.subject().is_library()
+        || run.with_workload(row, Workload::Steady).is_some()
+        || recommended.is_some_and(|it| it.has_configuration_of(row))
+}
+
+/// Beside lock libraries, a design has their further trials too.
+fn design_safety(run: &Run, row: &Row) -> Cell {
+    match ordinary::safety(run, row) {
+        Cell::Status {
+            status: Status::Good,
+            ..
+        } if !locks::has_passed(run, row) => locks::safety(run, row),
+        cell => cell,
+    }
+}
+
+fn own_code(row: &Row, safety: Cell) -> Contender<'_> {
+    // The trials before a failure may already have suffered from it.
+    let measured = Some(row).filter(|row| row.failure().is_none());
+    Contender {
+        label: row.design_label(),
+        group: Group::OwnCode,
+        unbatched: measured.filter(|row| !row.is_batched()),
+        batched: measured.filter(|row| row.is_batched()),
+        safety,
+    }
+}
+
+fn service<'a>(run: &'a Run, entry: &Entry<'a>) -> Contender<'a> {
+    let condition = run.headline_condition();
+    let group = if entry.rows[0].is_control() {
+        Group::Control
+    } else if entry.is_lock() {
+        Group::ServiceWithLock
+    } else {
+        Group::ServiceWithoutLock
+    };
+    Contender {
+        label: match group {
+            Group::Control => text!(
+                "brief-control",
+                name = entry.rows[0].trial.qualified_strategy()
+            ),
+            _ => label(entry.rows[0]),
+        },
+        group,
+        unbatched: entry.row(Field::Unbatched, condition),
+        batched: entry.row(Field::Batched, condition),
+        safety: service_safety(entry),
+    }
+}
+
+/// Shows what a pause does under the guard whose rates are shown, and says so if a lock needs it.
+fn service_safety(entry: &Entry) -> Cell {
+    let has_guard = |guard: &Guard| entry.rows[0].has_guard(*guard);
+    let guard = [Guard::Fence, Guard::Lease].into_iter().find(has_guard);
+    let status = |cell: &Cell| match cell {
+        Cell::Status { status, .. } => Some(*status),
+        _ => None,
+    };
+    let cell = entry.pause_cell(guard.unwrap_or(Guard::None));
+    let needs_fence =
+        guard == Some(Guard::Fence) && status(&entry.pause_cell(Guard::None)) == Some(Status::Bad);
+    match status(&cell) {
+        Some(Status::Good) if needs_fence => {
+            Cell::status(Status::Good, text!("verdict-needs-fence"))
+        }
+        Some(Status::Good) => Cell::status(Status::Good, text!("verdict-safe")),
+        _ => cell,
+    }
+}
+
+impl<'a> Contender<'a> {
+    /// Returns its measurements, the unbatched one first.
+    pub(super) fn rows(&self) -> impl Iterator<Item = &'a Row> + use<'a> {
+        self.unbatched.into_iter().chain(self.batched)
+    }
+}

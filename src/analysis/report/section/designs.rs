@@ -1,0 +1,80 @@
+//! The sections on the optional designs.
+
+use flashlock_document::text::{Text, text};
+use flashlock_document::{Cell, Section, Table};
+use flashlock_trial::buyers::{CHECKOUT_TIME, NON_PAYER_EVERY};
+use flashlock_trial::metrics::CHECKOUT;
+
+use super::decision::rate_cell;
+use super::performance::{comparison_cells, metrics_table};
+use crate::by_id;
+use crate::run::{Design, Run};
+
+pub(super) fn sections(run: &Run) -> Vec<Section> {
+    let (checkouts, others): (Vec<_>, Vec<_>) = run
+        .designs()
+        .partition(|design| design.row.trial.has_checkout());
+    let mut sections = Vec::new();
+    if !others.is_empty() && !run.is_partial() && !run.is_own_sale() {
+        sections.push(performance(run, &others));
+    }
+    sections.extend(checkouts.iter().map(deduction));
+    sections
+}
+
+fn performance(run: &Run, designs: &[Design]) -> Section {
+    let metrics = ["selling_rate_per_s", "booked_p50_ms"].map(by_id::metric);
+    let mut headings = vec![text!("designs-baseline")];
+    for metric in metrics {
+        headings.push(text!("designs-without", metric = metric.clone()));
+        headings.push(text!("designs-with", metric = metric));
+    }
+    headings.extend([
+        text!("ranking-ratio"),
+        text!("result"),
+        text!("designs-purpose"),
+    ]);
+
+    let rows = designs.iter().map(
+        |Design {
+             row,
+             baseline,
+             purpose,
+         }| {
+            let [ratio, verdict] = match row.throughput() {
+                Some(_) => comparison_cells(run, row, baseline),
+                None => [Cell::Missing, Cell::Missing],
+            };
+            vec![
+                Cell::Text(row.label()),
+                Cell::Text(baseline.label()),
+                rate_cell(Some(baseline)),
+                rate_cell(Some(row)),
+                Cell::value(baseline.metric("booked_p50_ms")),
+                Cell::value(row.metric("booked_p50_ms")),
+                ratio,
+                verdict,
+                Cell::Text(purpose.clone()),
+            ]
+        },
+    );
+    Section::new(
+        text!("designs-title"),
+        text!("designs-note"),
+        Table::new(headings, rows),
+    )
+}
+
+fn deduction(design: &Design) -> Section {
+    let load = text!(
+        "deduct-note",
+        stock = u64::from(design.row.trial.stock),
+        every = u64::from(NON_PAYER_EVERY),
+        ms = CHECKOUT_TIME.as_millis() as u64
+    );
+    Section::new(
+        text!("deduct-title"),
+        Text::Sentences(vec![load, design.purpose.clone()]),
+        metrics_table(CHECKOUT, &[design.baseline, design.row]),
+    )
+}

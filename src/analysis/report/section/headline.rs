@@ -1,0 +1,81 @@
+//! The answer with which a comparison opens: whether the reader's own code needs a lock.
+//!
+//! It rests on counted round trips, which are the same on every machine. A ratio of rates follows
+//! only for two ordinary transactions, because the processor limits the service's conditional update.
+
+use flashlock_document::text::{Text, text};
+use flashlock_document::{Conclusion, format_number};
+use flashlock_trial::check::Verdict;
+use flashlock_trial::plan::Variant;
+
+use super::rates::rate;
+use crate::run::{Row, Run, Standing};
+
+/// The lock, the read, the update, two inserts, the commit and the release. `flashlock audit` counts
+/// them in the Java reference shop.
+const ROUND_TRIPS_UNDER_LOCK: u16 = 7;
+
+/// Returns the answer, if the run measured `update-last` and the same order under a lock.
+pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
+    let (update, lock) = rivals(run)?;
+    let mut sentences = vec![text!(
+        "answer-ratio",
+        rate = format_number(rate(update)),
+        ratio = format!("{:.1}", rate(update) / rate(lock)),
+        lock = lock.design_label()
+    )];
+    sentences.extend((!differ(run, update, lock)).then(|| text!("answer-not-significant")));
+    Some(with_evidence(run, update, lock, sentences))
+}
+
+/// Returns the answer that `update` and `lock` support, with the `evidence` after the round trips.
+pub(super) fn with_evidence(
+    run: &Run,
+    update: &Row,
+    lock: &Row,
+    evidence: Vec<Text>,
+) -> Conclusion {
+    let headline = if rate(update) >= rate(lock) {
+        text!("answer-no-lock")
+    } else {
+        text!("answer-faster-lock")
+    };
+    let mut sentences = vec![text!("answer-round-trips", count = under_lock(run))];
+    sentences.extend(evidence);
+    Conclusion::new(headline, vec![Text::Sentences(sentences)])
+}
+
+/// States the round trips for a chart, if the run has both designs.
+pub(super) fn counts(run: &Run) -> Option<Text> {
+    rivals(run).map(|_| text!("chart-round-trips", count = under_lock(run)))
+}
+
+pub(super) fn differ(run: &Run, row: &Row, other: &Row) -> bool {
+    matches!(
+        run.standing(row, other),
+        Standing::Faster | Standing::Slower
+    )
+}
+
+fn under_lock(run: &Run) -> u16 {
+    ROUND_TRIPS_UNDER_LOCK + u16::from(run.extra_statements())
+}
+
+/// Returns `update-last` and the fastest lock around an ordinary transaction, if their checks have passed.
+fn rivals(run: &Run) -> Option<(&Row, &Row)> {
+    let design = |variant| {
+        let row = run
+            .ordinary()
+            .find(|it| it.trial.variant == Some(variant))?;
+        run.at(row, run.headline_condition())
+    };
+    let has_passed = |row: &&Row| rate(row) > 0.0 && run.lock_verdict(row) == Verdict::Ok;
+    let locks = run
+        .libraries()
+        .into_iter()
+        .chain(design(Variant::RedisLock));
+    let fastest = locks
+        .filter(has_passed)
+        .max_by(|a, b| rate(a).total_cmp(&rate(b)));
+    design(Variant::UpdateLast).filter(has_passed).zip(fastest)
+}

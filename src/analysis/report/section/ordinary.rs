@@ -1,0 +1,120 @@
+//! What a run says about ordinary transactions.
+
+use flashlock_document::text::{Text, text};
+use flashlock_document::{Cell, Chart, Section, Status, Table};
+use flashlock_trial::check::Verdict;
+use flashlock_trial::metrics::refusal;
+use flashlock_trial::ordinary::FLAG_LIFETIME;
+use flashlock_trial::plan::Front;
+
+use super::decision::rate_cell;
+use super::explanation::{JAVA_DIRECTORY, description, java_methods};
+use super::rates::{bars, chart_title, orders_cell, rate, refusals_cell, round_trips_cell, titled};
+use super::setup;
+use crate::by_id;
+use crate::run::{Row, Run};
+
+/// Lists the designs under the summary's condition, fastest first.
+pub(super) fn table(run: &Run) -> Table {
+    let headings = [
+        text!("decision-throughput"),
+        by_id::metric(refusal::RATE),
+        text!("chapter-safety"),
+    ];
+    let rows = fastest_first(run).into_iter().map(|(row, measured)| {
+        vec![
+            Cell::Text(row.design_label()),
+            orders_cell(run, Some(measured)),
+            refusals_cell(run, Some(measured)),
+            safety(run, row),
+        ]
+    });
+    let mut table = Table::new(headings, rows);
+    table.headings[0] = titled(run, text!("ordinary-heading"));
+    table
+}
+
+/// Tabulates the designs under every condition that measured them.
+pub(super) fn section(run: &Run) -> Option<Section> {
+    run.ordinary().next()?;
+    let conditions = run.measured_conditions();
+    let mut headings: Vec<_> = conditions.iter().map(|it| it.label(run)).collect();
+    headings.push(text!("round-trips-heading"));
+
+    let rows = run.ordinary().map(|row| {
+        let mut cells = vec![Cell::Text(row.design_label())];
+        cells.extend(conditions.iter().map(|it| rate_cell(run.at(row, *it))));
+        cells.push(round_trips_cell(run, row));
+        cells
+    });
+    let note = Text::Sentences(vec![
+        text!("ordinary-note", file = JAVA_DIRECTORY),
+        text!("slope-note"),
+    ]);
+    let measured = Vec::from_iter(fastest_first(run).into_iter().map(|(_, measured)| measured));
+    Some(Section {
+        chart: bars(run, &measured, Row::design_label).map(|plot| Chart {
+            id: "ordinary".to_string(),
+            title: chart_title(run, text!("ordinary-heading")),
+            caption: caption(run),
+            plot,
+        }),
+        ..Section::new(text!("ordinary-title"), note, Table::new(headings, rows))
+    })
+}
+
+/// Explains each design, and names its methods in the Java reference shop.
+pub(super) fn designs(run: &Run) -> Option<Section> {
+    run.ordinary().next()?;
+    let rows = run.ordinary().map(|row| {
+        vec![
+            Cell::Text(row.design_label()),
+            Cell::Text(description(row)),
+            Cell::list(Vec::from_iter(java_methods(&row.trial))),
+        ]
+    });
+    let table = Table::new(
+        [text!("decision-mechanism"), text!("ordinary-method")],
+        rows,
+    );
+    Some(Section::new(text!("ordinary-designs"), Text::EMPTY, table))
+}
+
+/// Tells the unsafe design `lua` from the safe ones with similar names, if the run has it.
+pub(super) fn lua_note(run: &Run) -> Option<Text> {
+    run.ordinary()
+        .any(|row| row.trial.trusts_redis())
+        .then(|| text!("ordinary-lua"))
+}
+
+fn caption(run: &Run) -> Text {
+    let mut sentences = vec![text!("chart-ordinary")];
+    sentences.extend(lua_note(run));
+    sentences.push(setup::statement(run, &[run.headline_condition()]));
+    sentences.extend(setup::batch_clients(run));
+    Text::Sentences(sentences)
+}
+
+/// Returns each design with its measurement under the summary's condition.
+pub(super) fn fastest_first(run: &Run) -> Vec<(&Row, &Row)> {
+    let measured = |row| Some((row, run.at(row, run.headline_condition())?));
+    let mut rows: Vec<_> = run.ordinary().filter_map(measured).collect();
+    if !run.is_partial() {
+        rows.sort_by(|(_, a), (_, b)| rate(b).total_cmp(&rate(a)));
+    }
+    rows
+}
+
+/// Shows what the checks under load have found, or what the design is known to get wrong.
+pub(super) fn safety(run: &Run, row: &Row) -> Cell {
+    match run.verdict(row) {
+        Verdict::Violated => Cell::status(Status::Bad, text!("verdict-violated")),
+        Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
+        _ if row.trial.trusts_redis() => Cell::status(Status::Bad, text!("ordinary-trusts-redis")),
+        _ if row.trial.front() == Some(Front::Flag) => Cell::status(
+            Status::Good,
+            text!("ordinary-flag", seconds = FLAG_LIFETIME.as_secs_f64()),
+        ),
+        _ => Cell::status(Status::Good, text!("verdict-safe-under-load")),
+    }
+}

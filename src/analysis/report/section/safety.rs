@@ -1,0 +1,114 @@
+//! The sections on invariants.
+
+use flashlock_document::text::text;
+use flashlock_document::{Cell, Outcome, Section, Status, Table};
+use flashlock_service::domain::activity::Guard;
+use flashlock_trial::check::{CHECKS, Check, Finding, MUTUAL_EXCLUSION, Verdict};
+
+use crate::by_id;
+use crate::run::{Expectation, NO_OVERSELLING, Row, Run};
+
+/// Describes every violation, including the control's, except in fault scenarios that went as
+/// predicted. Returns `None` if there are none.
+pub(super) fn violations(run: &Run, dir: &str) -> Option<Section> {
+    let mut rows = Vec::new();
+    for row in all_rows(run).filter(|row| row.expectation() != Expectation::Met) {
+        for (&id, finding) in &row.checks {
+            if finding.verdict == Verdict::Violated {
+                rows.push(vec![
+                    Cell::Text(row.label()),
+                    Cell::Text(by_id::invariant_with_id(id)),
+                    Cell::Text(row.descriptions[id].clone()),
+                ]);
+            }
+        }
+    }
+    if rows.is_empty() {
+        return None;
+    }
+
+    let table = Table::new(
+        [text!("violations-invariant"), text!("violations-evidence")],
+        rows,
+    );
+    let mut section = Section::new(text!("violations-title"), text!("violations-note"), table);
+    section.command = Some(format!("flashlock check {dir}").into());
+    // In a run that passed, these are only the control's expected violations.
+    Some(if run.outcome == Outcome::Held {
+        section.collapsed()
+    } else {
+        section
+    })
+}
+
+/// Tabulates the verdict on every invariant for every row.
+pub(super) fn invariants(run: &Run) -> Section {
+    let control = all_rows(run).find(|row| row.validates_load());
+    let rows = all_rows(run)
+        .filter(|row| is_listed(row))
+        .map(|row| invariants_row(row, control));
+    let headings = all_checks()
+        .map(|check| by_id::invariant_with_id(check.id))
+        .chain([text!("fence-rejections")]);
+    Section::new(
+        text!("invariants-title"),
+        text!("invariants-note"),
+        Table::new(headings, rows),
+    )
+}
+
+/// Saturation, latency and sweep trials are numerous, so they are listed only if they did not pass.
+fn is_listed(row: &Row) -> bool {
+    let is_numerous = row.trial.workload().is_load_test() || row.trial.varied.is_some();
+    !is_numerous || row.worst() >= Verdict::Unknown
+}
+
+fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
+    // Unless the control oversold under the same load, that may be too weak to expose races in an
+    // unguarded lock.
+    let is_unproven = overselling_control
+        .is_none_or(|control| control.trial.rate != row.trial.rate)
+        && row.is_unguarded_lock()
+        && !row.is_control()
+        && row.trial.fault.is_none();
+
+    let mut cells = vec![Cell::Text(row.label())];
+    for check in all_checks() {
+        let Some(finding) = row.checks.get(check.id) else {
+            cells.push(Cell::Missing);
+            continue;
+        };
+        if is_unproven && check.id == NO_OVERSELLING && finding.verdict == Verdict::Ok {
+            cells.push(Cell::Text(text!("verdict-unproven")));
+        } else {
+            cells.push(finding_cell(finding));
+        }
+    }
+
+    let rejections = row
+        .metric("refused_by_fence")
+        .filter(|_| row.has_guard(Guard::Fence));
+    cells.push(Cell::value(rejections));
+    cells
+}
+
+pub(in crate::report) fn finding_cell(finding: &Finding) -> Cell {
+    match finding.verdict {
+        Verdict::Ok => Cell::status(Status::Good, text!("verdict-ok")),
+        Verdict::NotTried if finding.lacks_gate() => Cell::Text(text!("finding-gate-not-recorded")),
+        Verdict::NotTried => Cell::Text(text!("verdict-not-applicable")),
+        Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
+        Verdict::Violated => Cell::status(
+            Status::Bad,
+            text!("verdict-violated-count", count = finding.count),
+        ),
+    }
+}
+
+fn all_checks() -> impl Iterator<Item = &'static Check> {
+    CHECKS.iter().chain([&MUTUAL_EXCLUSION])
+}
+
+fn all_rows(run: &Run) -> impl Iterator<Item = &Row> {
+    run.rows_without_faults().chain(&run.faults)
+}

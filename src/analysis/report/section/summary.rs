@@ -1,0 +1,206 @@
+//! The summary of a report on a comparison or a fault run.
+
+use flashlock_document::text::{Text, text};
+use flashlock_document::{Conclusion, Outcome, Summary};
+use flashlock_trial::check::Verdict;
+
+use super::contender::{Contender, Group, contenders};
+use super::decision::{self, shortlist};
+use super::{answer, brief, faults, first_chart, locks, map, notes, overview, own_sale, setup};
+use crate::advise::{Field, MapCell, Ranking, SaleRequirements, missing_replication, most_named};
+use crate::run::{Expectation, Row, Run};
+
+/// The most names or objections that the summary lists at once.
+const LISTED_MAX: usize = 3;
+
+/// `dir` is the run's directory, quoted for a shell.
+pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
+    let mut summary = if has_only_faults(run) {
+        of_faults(run)
+    } else if run.is_own_sale() {
+        own_sale::summary(run, dir)
+    } else if run.has_only_locks() {
+        of_locks(run)
+    } else {
+        of_comparison(run, cells)
+    };
+    summary.alert = notes::busy_machine(run);
+    if run.is_partial() {
+        summary.conclusions[0] = Conclusion::new(
+            text!("summary-partial"),
+            vec![text!("summary-partial-advice")],
+        );
+    }
+    if run.outcome == Outcome::Unknown && run.is_ranked() && !run.results.is_empty() {
+        summary.warnings.push(text!("summary-inconclusive"));
+    }
+    summary
+        .warnings
+        .extend(missing_replication(run, &SaleRequirements::of(run)));
+    summary.warnings.extend(problems(run));
+    summary.warnings.extend(locks::failures(run));
+    summary.warnings.extend(not_started(run, dir));
+    summary.warnings.extend(notes::suspensions(run));
+    summary.warnings.extend(notes::omissions(run));
+    summary
+}
+
+/// Shortens the summary of a comparison to its answer, its warnings and one table.
+pub(super) fn one_screen(run: &Run, cells: &[MapCell], dir: &str) -> Option<Summary> {
+    if has_only_faults(run) || run.is_own_sale() {
+        return None;
+    }
+    let mut summary = summary(run, cells, dir);
+    summary.conclusions.truncate(1);
+    if !run.libraries().is_empty() && !run.has_only_locks() && !run.is_partial() {
+        summary.conclusions.push(locks::answer(run));
+    }
+
+    let contenders = featured(run, cells);
+    let own_code = contenders.iter().filter(|it| it.group == Group::OwnCode);
+    let own_code = own_code.map(|it| it.label.clone()).collect();
+    let table = brief::table(run, contenders);
+    Some(Summary {
+        notes: [brief::notes(run, &table, own_code), summary.notes].concat(),
+        tables: vec![table],
+        lines_max: Summary::LINES_MAX,
+        next: None,
+        ..summary
+    })
+}
+
+fn has_only_faults(run: &Run) -> bool {
+    run.results.is_empty() && !run.faults.is_empty()
+}
+
+fn featured<'a>(run: &'a Run, cells: &[MapCell]) -> Vec<Contender<'a>> {
+    contenders(run, most_named(cells).last().map(|cell| cell.design))
+}
+
+fn of_faults(run: &Run) -> Summary {
+    let mut reasons = vec![run.outcome.summary(), text!("summary-faults")];
+    reasons.extend(notes::fencing(run));
+    Summary {
+        tables: vec![faults::totals(run)],
+        ..Summary::new(setup::header(run), faults::predictions(run), reasons)
+    }
+}
+
+fn of_locks(run: &Run) -> Summary {
+    let mut conclusions = locks::conclusions(run);
+    if let Some(answer) = conclusions.first_mut() {
+        answer.chart = first_chart::chart(run, &featured(run, &[]));
+    }
+    Summary {
+        alert: None,
+        setup: setup::header(run),
+        conclusions,
+        warnings: Vec::new(),
+        tables: Vec::new(),
+        lines_max: usize::MAX,
+        notes: notes::notes(run),
+        next: None,
+    }
+}
+
+/// Opens with the answer and its chart, or with the reason why the run has none. The tables behind it
+/// follow, and a replicated run ends with its outages.
+fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
+    let comparison = overview::conclusion(run);
+    let mut conclusions = if cells.is_empty() {
+        let reasons = if run.is_ranked() {
+            objections(run)
+        } else {
+            vec![run.outcome.summary()]
+        };
+        vec![
+            Conclusion::new(text!("summary-no-recommendation"), reasons),
+            comparison,
+        ]
+    } else {
+        vec![
+            answer::conclusion(run, cells),
+            comparison,
+            map::conclusion(run, cells),
+        ]
+    };
+    conclusions[0].chart = first_chart::chart(run, &featured(run, cells));
+    conclusions.extend(decision::conclusion(run));
+    conclusions.extend(locks::conclusions(run));
+    Summary {
+        alert: None,
+        setup: setup::header(run),
+        conclusions,
+        warnings: notes::client_bound(run).into_iter().collect(),
+        tables: Vec::new(),
+        lines_max: usize::MAX,
+        notes: notes::notes(run),
+        next: Some(text!("summary-own-sale")),
+    }
+}
+
+/// Explains why there is no map although the run is ranked.
+fn objections(run: &Run) -> Vec<Text> {
+    let requirements = SaleRequirements::default();
+    let ranking = Ranking::of(run, &requirements, Field::All, run.headline_condition());
+    if let Some(simplest) = ranking.ranked.first() {
+        return vec![text!("summary-no-rates", row = simplest.row.label())];
+    }
+    ranking
+        .ruled_out
+        .into_iter()
+        .filter(|candidate| shortlist(run).any(|row| row.name == candidate.row.name))
+        .take(LISTED_MAX)
+        .map(|candidate| {
+            let objections = Text::Sentences(candidate.objections());
+            text!(
+                "labelled",
+                label = candidate.row.label(),
+                content = objections
+            )
+        })
+        .collect()
+}
+
+/// Names the first cause of the fault scenarios that could not be run, and how to repeat them.
+fn not_started(run: &Run, dir: &str) -> Option<Text> {
+    let causes: Vec<_> = run.faults.iter().filter_map(Row::failure).collect();
+    Some(text!(
+        "summary-not-started",
+        count = causes.len(),
+        cause = causes.first()?.lines().next()?.trim_end_matches('.'),
+        dir = dir
+    ))
+}
+
+/// Names the rows, scenarios and files that keep the run from passing.
+fn problems(run: &Run) -> Vec<Text> {
+    let trials = run
+        .rows_without_faults()
+        .filter(|row| {
+            !row.is_control() && row.worst() >= Verdict::Unknown && row.failure().is_none()
+        })
+        .map(Row::label);
+    let scenarios = run
+        .faults
+        .iter()
+        .filter(|row| row.expectation() != Expectation::Met && row.failure().is_none())
+        .map(|row| faults::scenario_name(row).into());
+    let rows: Vec<Text> = trials.chain(scenarios).collect();
+    let files = run.damaged_journals();
+
+    let mut problems = Vec::new();
+    if !rows.is_empty() {
+        problems.push(text!(
+            "summary-problems",
+            rows = Text::abbreviated(rows, LISTED_MAX)
+        ));
+    }
+    if !files.is_empty() {
+        problems.push(text!(
+            "damaged-journals",
+            files = Text::abbreviated(files, LISTED_MAX)
+        ));
+    }
+    problems
+}

@@ -1,0 +1,174 @@
+//! Keeps the catalogues consistent with what they describe, and the formats of a report with each other.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use flashlock_document::text::{Language, Text};
+use flashlock_document::{Document, Panel, Plot, format_number};
+use flashlock_service::domain::activity::Booking;
+use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::check::CHECKS;
+use flashlock_trial::fault::{FaultPlan, Profile};
+use flashlock_trial::metrics;
+use strum::IntoEnumIterator;
+
+use crate::by_id;
+use crate::run::{Run, load_run_or_report};
+
+#[test]
+fn every_id_has_a_message_that_matches_its_definition() {
+    for strategy in StrategyKind::iter() {
+        assert_eq!(
+            by_id::use_case(strategy).to_string(),
+            strategy.profile().choose_it_for
+        );
+        assert!(by_id::mechanism(strategy).to_string().ends_with('.'));
+    }
+    for check in CHECKS {
+        assert_eq!(by_id::invariant(check.id).to_string(), check.promise);
+    }
+    for metric in [
+        metrics::SPEED,
+        metrics::LATENCY,
+        metrics::COST,
+        metrics::FLOW,
+        metrics::CHECKOUT,
+        metrics::ANSWERS,
+        metrics::OWN_SALE,
+        metrics::outage::METRICS,
+        metrics::refusal::METRICS,
+        metrics::slice::METRICS,
+        metrics::steady::METRICS,
+    ]
+    .concat()
+    {
+        assert_eq!(by_id::metric(metric.name).to_string(), metric.head);
+    }
+
+    let all_faults = FaultPlan {
+        only: Vec::new(),
+        strategies: Vec::new(),
+        profile: Profile::Full,
+        spare: false,
+    };
+    for scenario in all_faults.cells() {
+        assert_ne!(
+            by_id::fault(scenario.fault.name),
+            scenario.fault.name.into()
+        );
+        assert_ne!(
+            by_id::point(scenario.of.at.name),
+            scenario.of.at.name.into()
+        );
+
+        let name = scenario.name();
+        let reason = by_id::scenario_reason(&name).map(|reason| reason.to_string());
+        assert_eq!(reason.as_deref(), Some(scenario.of.why), "{name}");
+    }
+}
+
+fn published(name: &str) -> Run {
+    load_run_or_report(&Path::new("../../docs/results").join(name)).unwrap()
+}
+
+fn document(run: &Run) -> Document {
+    super::section::document(run, "run".as_ref())
+}
+
+/// Returns the labels in each panel of the first chart.
+fn panels(run: &Run) -> Vec<Vec<String>> {
+    let chart = document(run).summary.conclusions.remove(0).chart;
+    let Plot::Bars(panels) = chart.unwrap().plot else {
+        panic!("the first chart has bars")
+    };
+    let labels = |panel: &Panel| panel.bars.iter().map(|it| it.label.to_string()).collect();
+    panels.iter().map(labels).collect()
+}
+
+fn opening(run: &Run) -> String {
+    Text::Sentences(document(run).summary.conclusions.remove(0).reasons).to_string()
+}
+
+#[test]
+fn the_json_and_the_first_chart_have_the_design_that_the_summary_recommends() {
+    let run = published("replicated");
+    assert_eq!(
+        super::export::json::report(&run)["conclusion"]["name"],
+        "ordinary batch"
+    );
+    assert!(opening(&run).contains(r#"the design "batch""#));
+    assert_eq!(panels(&run).last().unwrap(), &["batch", "update-last"]);
+}
+
+#[test]
+fn no_fast_design_shares_a_scale_with_the_locks_of_the_service() {
+    let panels = panels(&published("compare"));
+    assert_eq!(panels[0], ["update-last", "redis-lock"]);
+    let locks = StrategyKind::iter().filter(|it| it.has_lock() && *it != StrategyKind::NoLock);
+    assert_eq!(
+        BTreeSet::from_iter(panels[1].clone()),
+        locks.map(|it| it.to_string()).collect()
+    );
+}
+
+#[test]
+fn the_conclusion_counts_round_trips_and_has_a_ratio_only_of_ordinary_transactions() {
+    for (name, has_ratio) in [("compare", true), ("locks", true), ("replicated", false)] {
+        let opening = opening(&published(name));
+        assert!(opening.contains("them wait for 7, on any"), "{opening}");
+        assert_eq!(opening.contains("times the rate"), has_ratio, "{opening}");
+    }
+    let mut run = published("compare");
+    run.plan["extra_statements"] = 3.into();
+    assert!(opening(&run).contains("them wait for 10, on any"));
+}
+
+#[test]
+fn the_terminal_shows_one_table_on_one_screen() {
+    for name in ["compare", "mysql", "replicated", "model", "locks"] {
+        let brief = document(&published(name)).brief.unwrap();
+        for language in [Language::En, Language::Zh] {
+            let screen = flashlock_document::export::terminal::summary(&brief, language);
+            let rules = screen.lines().filter(|line| line.starts_with('─'));
+            assert_eq!(rules.count(), 1, "{screen}");
+            assert!(screen.lines().count() <= 45, "{screen}");
+            for row in ["\nupdate-last ", "\nno-lock"] {
+                assert!(screen.contains(row), "{screen}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_terminals_table_has_the_rate_of_each_library() {
+    let run = published("locks");
+    let table = document(&run).brief.unwrap().tables.remove(0);
+    for library in run.libraries() {
+        let mut rows = table.rows.iter();
+        let row = rows.find(|row| row[0].render(Language::En) == library.name);
+        let rate = format_number(library.throughput().unwrap().value);
+        assert_eq!(row.unwrap()[1].render(Language::En), rate);
+    }
+}
+
+#[test]
+fn a_pause_without_async_booking_is_no_evidence_for_it() {
+    let run = published("compare");
+    let faults = |booking| {
+        let mut rows = run.results.iter();
+        let row =
+            rows.find(|it| it.kind() == StrategyKind::RedisLua && it.trial.booking == booking);
+        run.confirmed_faults(row.unwrap()).count()
+    };
+    assert!(faults(Booking::Sync) > 0);
+    assert_eq!(faults(Booking::Async), 0);
+}
+
+#[test]
+fn the_rates_under_a_fixed_delay_are_not_labelled_as_loopback() {
+    let mut run = load_run_or_report("../../docs/results/replicated".as_ref()).unwrap();
+    for (rtt_ms, label) in [(1.0, "1 ms"), (0.25, "0.25 ms"), (0.0, "loopback")] {
+        run.plan["rtt_ms"] = rtt_ms.into();
+        assert_eq!(run.headline_condition().label(&run).to_string(), label);
+    }
+}

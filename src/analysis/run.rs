@@ -1,0 +1,412 @@
+//! The results of a run, computed from its journals. Reports and advice both read this model.
+//!
+//! A *configuration* is a strategy with a guard, a booking mode and a batch size. A *trial* is one
+//! sale with one configuration and one load. A *block* runs every trial once, in random order, and
+//! a [`Row`] aggregates a trial's repetitions across blocks. Throughput comes from *slices*, short
+//! timed trials that belong to the row of their configuration's sell-out trials.
+//!
+//! | Modules | Job |
+//! |---|---|
+//! | `published` | Restores a run from its `report.json` alone |
+//! | `row`, `metrics`, `value` | Aggregate trials into rows, whose metrics have confidence intervals |
+//! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
+//! | `rates`, `spike`, `locks` | Give the rates that every answer rests on, and list the real sales and the libraries |
+//! | `fault`, `timeline` | Describe the result of a fault scenario, and what each process did |
+//! | `coverage`, `suspension`, `outcome` | Compare the run with its plan, count its suspended trials, and give its overall result |
+
+mod condition;
+mod coverage;
+mod design;
+mod fault;
+mod label;
+mod locks;
+mod metrics;
+mod model;
+mod outcome;
+mod published;
+mod rates;
+mod row;
+mod saturation;
+mod significance;
+mod spike;
+mod stall;
+mod suspension;
+pub(crate) mod timeline;
+mod value;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use flashlock_document::{Outcome, Value};
+use flashlock_lab::server::{Database, Durability, Product};
+use flashlock_platform::facts::Facts;
+use flashlock_platform::files::read_json;
+use flashlock_service::domain::activity::{Booking, Guard};
+pub(crate) use flashlock_trial::DURABILITY_FIELD;
+use flashlock_trial::STAND_IN_FIELD;
+use flashlock_trial::check::Verdict;
+pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
+use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
+use flashlock_trial::plan::{Listing, Purpose, Subject, Variant, Workload};
+use flashlock_trial::run_directory::{FAILED_SECTION, LibraryFacts};
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+pub(crate) use self::condition::Condition;
+pub(crate) use self::design::Design;
+pub(crate) use self::fault::{Expectation, FaultVerdict};
+pub(crate) use self::metrics::ACCEPTANCE;
+pub use self::metrics::THROUGHPUT;
+pub(crate) use self::model::Model;
+pub(crate) use self::outcome::outcome_of;
+pub(crate) use self::published::load_built_in;
+#[cfg(test)]
+pub(crate) use self::published::load_extract;
+pub use self::published::load_run_or_report;
+pub(crate) use self::rates::{Rate, Rates};
+pub use self::row::NO_OVERSELLING;
+pub use self::row::Row;
+pub(crate) use self::significance::{Incomparable, Standing};
+pub(crate) use self::stall::Stall;
+pub(crate) use self::value::Difference;
+
+/// Above this share of the cores, work waits for a processor. The kernel uses much of the rest.
+const BUSY_SHARE_MIN: f64 = 0.7;
+/// Marks a plan in memory only, because [`Run`] is released and cannot gain a field.
+const IN_PROGRESS_FIELD: &str = "is_in_progress";
+
+/// The checked and aggregated results of one `compare` or `faults` command.
+#[derive(Debug)]
+pub struct Run {
+    /// The overall result.
+    pub outcome: Outcome,
+    /// The command's options, from `plan.json`.
+    pub plan: Json,
+    /// The versions and settings of the machine and each server, from `environment.json`.
+    pub environment: BTreeMap<String, Facts>,
+    /// The sell-out trials of every configuration, including the control and the A/A run.
+    pub results: Vec<Row>,
+    /// The steps towards saturation, the capacity ramps, and the latency, whole-flow and order
+    /// expiry trials. The variants and the ordinary transactions are here too, and so are the slices
+    /// that only serve to fit the round trips, the sales of the spike, and the libraries of `--lock`.
+    pub loads: Vec<Row>,
+    /// The trials of the parameter sweep (`--vary`), or those with added latency in a default run.
+    pub curves: Vec<Row>,
+    /// The fault scenarios.
+    pub faults: Vec<Row>,
+}
+
+/// Reads the run in `dir`, checks its invariants and computes its metrics.
+///
+/// Fails if a journal, `plan.json` or `environment.json` cannot be read.
+pub fn load(dir: &Path) -> io::Result<Run> {
+    from_rows(dir, Row::read_all(dir, |_| true)?)
+}
+
+/// Like [`load`], for a comparison that is still running. It is ranked as if its remaining stages,
+/// including the faults, will pass.
+pub fn load_in_progress(dir: &Path) -> io::Result<Run> {
+    let mut run = load(dir)?;
+    run.plan[IN_PROGRESS_FIELD] = true.into();
+    Ok(run)
+}
+
+/// Like [`load`], but takes every metric from the sell-out trials.
+pub(crate) fn load_without_slices(dir: &Path) -> io::Result<Run> {
+    from_rows(
+        dir,
+        Row::read_all(dir, |journal| !journal.trial.workload().is_slice())?,
+    )
+}
+
+fn from_rows(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
+    let plan = read_json(&dir.join("plan.json"))?;
+    let environment = read_json(&dir.join("environment.json"))?;
+    Ok(assemble(plan, environment, rows))
+}
+
+fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) -> Run {
+    let mut run = Run {
+        outcome: outcome_of(&rows),
+        plan,
+        environment,
+        results: Vec::new(),
+        loads: Vec::new(),
+        curves: Vec::new(),
+        faults: Vec::new(),
+    };
+
+    if run.outcome == Outcome::Held && run.environment.contains_key(FAILED_SECTION) {
+        run.outcome = Outcome::Unknown;
+    }
+
+    let version = run.database_fact("version");
+    let in_mysql_family = version.map(Product::of_mysql_family);
+    let has_sweep = run.plan["vary"].is_object();
+    for mut row in rows {
+        let only_fits = !has_sweep && Condition::of(&row) == Condition::FITTED;
+        if row.trial.database == Database::Mariadb {
+            row.product = in_mysql_family.unwrap_or(row.product);
+        }
+        let subject = row.trial.subject();
+        let group = match (row.trial.workload(), subject.listing()) {
+            (Workload::Fault, _) => &mut run.faults,
+            (Workload::Sale(Purpose::Own), _) if subject.is_main() => &mut run.results,
+            (_, Listing::Ordinary | Listing::Locks) => &mut run.loads,
+            (workload, _) if workload.is_load_test() || only_fits => &mut run.loads,
+            _ if row.trial.varied.is_some() => &mut run.curves,
+            (Workload::SellOut, Listing::Results) => &mut run.results,
+            _ => &mut run.loads,
+        };
+        group.push(row);
+    }
+    run.add_round_trips();
+    run
+}
+
+impl Run {
+    /// Returns the candidate configurations: the results without the control and the A/A run.
+    pub fn choices(&self) -> impl Iterator<Item = &Row> {
+        self.results.iter().filter(|row| row.is_candidate())
+    }
+
+    /// Returns whether the run can recommend anything. An inconclusive check rules out only its own
+    /// configuration, whereas a violation casts doubt on all.
+    pub(crate) fn is_ranked(&self) -> bool {
+        matches!(self.outcome, Outcome::Held | Outcome::Unknown) && !self.is_partial()
+    }
+
+    /// Returns the ordinary transactions that ran beside the results, starting with the simplest.
+    pub fn ordinary(&self) -> impl Iterator<Item = &Row> {
+        Variant::ordinary().filter_map(|design| {
+            let mut rows = self
+                .loads
+                .iter()
+                .filter(|row| !row.trial.workload().is_load_test());
+            rows.find(|row| row.trial.variant == Some(design) && row.trial.varied.is_none())
+        })
+    }
+
+    /// Returns the number of statements that were added to each ordinary transaction.
+    pub fn extra_statements(&self) -> u8 {
+        u8::deserialize(&self.plan["extra_statements"]).unwrap_or_default()
+    }
+
+    /// Returns whether `row` kept so much of the machine busy that a faster one would raise its rate.
+    pub(crate) fn is_processor_bound(&self, row: &Row) -> bool {
+        // The spike has no throughput, and must do its work while the buyers arrive.
+        let orders_per_s = match row
+            .trial
+            .lasts_ms
+            .filter(|_| row.trial.workload().checks_model())
+        {
+            Some(ms) => row
+                .figure("units_sold")
+                .map(|units| units * 1e3 / ms as f64),
+            None => row.figure(THROUGHPUT),
+        };
+        let per_order = row.figure("cpu_us").zip(orders_per_s);
+        let used = per_order.map(|(cpu_us, rate)| cpu_us * rate / 1e6);
+        // Earlier releases did not record the time of the delay proxy.
+        let harness = row
+            .figure(HARNESS_CORES.name)
+            .or(row.figure("buyers_cores"));
+        self.is_busy(used.unwrap_or_default() + harness.unwrap_or_default())
+    }
+
+    /// Like [`Self::is_processor_bound`], for the rate of refusals.
+    pub(crate) fn are_refusals_processor_bound(&self, row: &Row) -> bool {
+        row.figure(refusal::CORES)
+            .is_some_and(|used| self.is_busy(used))
+    }
+
+    fn is_busy(&self, used: f64) -> bool {
+        let cores = self
+            .machine_fact("cores")
+            .and_then(|cores| cores.parse::<f64>().ok());
+        cores.is_some_and(|cores| used >= cores * BUSY_SHARE_MIN) && !self.is_remote()
+    }
+
+    /// Returns the A/A comparison: the configuration that ran twice in each block, and the ratio
+    /// of its second throughput to its first. The ratio's distance from 1 is measurement noise.
+    pub fn band(&self) -> Option<(&Row, Value)> {
+        let (original, repeat) = self.a_a_run(Condition::BASE)?;
+        Some((original, repeat.throughput_ratio(original)?))
+    }
+
+    /// Returns the results of `row`'s configuration at `load_percent` of its capacity.
+    pub fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
+        self.loads
+            .iter()
+            .find(|load| load.trial.load_percent == Some(load_percent) && load.has_setting_of(row))
+    }
+
+    /// Returns the stepped load ramp that measured the capacity of `row`'s configuration.
+    pub fn stairs(&self, row: &Row) -> Option<&Row> {
+        self.loads
+            .iter()
+            .find(|load| load.capacity().is_some() && load.has_setting_of(row))
+    }
+
+    /// Returns the highest sustainable rate of `row`'s configuration, in orders per second.
+    pub fn capacity(&self, row: &Row) -> Option<Value> {
+        self.stairs(row)?.capacity()
+    }
+
+    /// Returns whether the trial at a fraction of `row`'s capacity exceeded the latency that defines it.
+    pub(crate) fn is_capacity_refuted(&self, row: &Row) -> bool {
+        self.under_load(row, TYPICAL_LOAD_PERCENT)
+            .is_some_and(|load| {
+                // A short trial has too few orders for the higher percentiles.
+                let percentiles = ["booked_p50_ms", "booked_p90_ms", "booked_p99_ms"];
+                percentiles
+                    .iter()
+                    .any(|name| load.figure(name) > Some(SLO_LATENCY_MS))
+            })
+    }
+
+    /// Returns the fault scenarios with `row`'s strategy, variant and guard.
+    pub fn faults_of<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
+        self.faults.iter().filter(|fault| {
+            fault.trial.strategy == row.trial.strategy
+                && fault.trial.variant == row.trial.variant
+                && fault.trial.guard == row.trial.guard
+        })
+    }
+
+    /// Returns the names of the confirmed faults under which `row` did not oversell.
+    pub fn survived<'a>(&'a self, row: &'a Row) -> Vec<&'a str> {
+        self.survived_faults(row)
+            .filter_map(|fault| fault.trial.fault.as_deref())
+            .collect()
+    }
+
+    /// Returns the durability classes of `row`'s lock server, if it has one, and of its database.
+    /// A class is `fsync`, `second`, `memory` or `unknown`.
+    pub fn durability(&self, row: &Row) -> (Option<&str>, &str) {
+        let class_of = |server: &str| {
+            Some(
+                self.environment
+                    .get(server)?
+                    .get(DURABILITY_FIELD)?
+                    .as_str(),
+            )
+        };
+        let lock = match row.trial.subject() {
+            Subject::Library { label, .. } => class_of(&LibraryFacts::section_name(label)),
+            _ => row.servers().first().and_then(|server| class_of(server)),
+        };
+        let database = match row.trial.database {
+            // The service opens SQLite with `synchronous = FULL`.
+            Database::Sqlite => "fsync",
+            database => class_of(&database.to_string()).unwrap_or("unknown"),
+        };
+        (lock, database)
+    }
+
+    /// Returns the durability class of an acknowledged purchase: that of Redis with async booking,
+    /// and otherwise that of the database. Throughput is comparable only within a class.
+    pub fn class(&self, row: &Row) -> &str {
+        let (lock, database) = self.durability(row);
+        lock.filter(|_| row.trial.booking == Booking::Async)
+            .unwrap_or(database)
+    }
+
+    /// Returns the worst verdict on `row` under load and under faults, ignoring the invariants
+    /// that did not apply.
+    ///
+    /// A lock without fencing is at best [`Verdict::Unknown`] until a fault has tested it, because
+    /// load alone does not make a holder outlive its lease.
+    pub fn verdict(&self, row: &Row) -> Verdict {
+        let is_unfenced = row.kind().has_lock() && !row.has_guard(Guard::Fence);
+        let is_untested = is_unfenced && self.confirmed_faults(row).next().is_none();
+        let best_possible = if is_untested {
+            Verdict::Unknown
+        } else {
+            Verdict::Ok
+        };
+
+        self.faults_of(row)
+            .map(Row::worst_under_fault)
+            .chain([row.worst()])
+            .filter(|verdict| *verdict != Verdict::NotTried)
+            .fold(best_possible, Verdict::max)
+    }
+
+    /// Returns [`Self::class`] as an enum, or `None` if the server did not report it.
+    pub(crate) fn purchase_durability(&self, row: &Row) -> Option<Durability> {
+        match self.class(row) {
+            "memory" => Some(Durability::Memory),
+            "second" => Some(Durability::Second),
+            "fsync" => Some(Durability::Fsync),
+            _ => None,
+        }
+    }
+
+    /// Returns the database that the run used, unless it has no journals.
+    pub fn product(&self) -> Option<Product> {
+        let mut rows = self.rows_without_faults().chain(&self.faults);
+        rows.next().map(|row| row.product)
+    }
+
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.plan[IN_PROGRESS_FIELD] == true
+    }
+
+    /// Returns whether the run drove somebody's deployment through its API.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.plan["target"].is_array()
+    }
+
+    /// Returns whether the run is a reader's own sale (`--requirements`).
+    pub(crate) fn is_own_sale(&self) -> bool {
+        self.plan["requirements"].is_object()
+    }
+
+    /// Returns whether MariaDB ran because MySQL was requested and not installed.
+    pub(crate) fn has_stand_in(&self) -> bool {
+        self.database_fact(STAND_IN_FIELD).is_some()
+    }
+
+    /// Returns a field of the machine's section in `environment.json`.
+    pub(crate) fn machine_fact(&self, name: &str) -> Option<&str> {
+        self.environment
+            .get("machine")?
+            .get(name)
+            .map(String::as_str)
+    }
+
+    /// Returns a field of the database's section in `environment.json`.
+    pub(crate) fn database_fact(&self, name: &str) -> Option<&str> {
+        let families = [Database::Postgres, Database::Mariadb];
+        let mut sections = families.iter();
+        let facts = sections.find_map(|family| self.environment.get(&family.to_string()))?;
+        facts.get(name).map(String::as_str)
+    }
+
+    /// Returns whether slices measured the throughput.
+    pub fn has_slices(&self) -> bool {
+        self.results.iter().any(|row| row.slices > 0)
+    }
+
+    /// Returns every row except the fault scenarios.
+    pub fn rows_without_faults(&self) -> impl Iterator<Item = &Row> {
+        self.results.iter().chain(&self.loads).chain(&self.curves)
+    }
+
+    /// Returns the scenarios of `row` in which an independent observation confirmed the fault.
+    pub(crate) fn confirmed_faults<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
+        // Async booking has steps of its own, which a scenario without it never reaches.
+        let covers =
+            |fault: &Row| [Booking::Sync, fault.trial.booking].contains(&row.trial.booking);
+        self.faults_of(row)
+            .filter(move |fault| fault.is_fault_confirmed() && covers(fault))
+    }
+
+    /// Returns the confirmed scenarios in which `row` did not oversell.
+    pub(crate) fn survived_faults<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
+        self.confirmed_faults(row)
+            .filter(|fault| fault.oversold_units() == 0)
+    }
+}

@@ -1,0 +1,164 @@
+//! Compares what a run contains with its plan and with the full fault matrix.
+
+use std::sync::LazyLock;
+
+use flashlock_lab::server::Database;
+use flashlock_platform::facts::Facts;
+use flashlock_service::domain::activity::Guard;
+use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::fault::{Cell, Expect, FaultPlan, Profile, Setup};
+use flashlock_trial::plan::{CONTROL, Servers, Workload};
+use flashlock_trial::run_directory::RUNNING_FIELD;
+use flashlock_trial::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Row, Run};
+
+/// Every fault scenario. Related faults are adjacent, and seeded bugs come last.
+static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| {
+    let everything = FaultPlan {
+        only: Vec::new(),
+        strategies: Vec::new(),
+        profile: Profile::Full,
+        spare: false,
+    };
+    everything.cells()
+});
+
+/// The faults of the release 222d87d, whose runs did not record their number of scenarios.
+const FIRST_FAULTS: &str = "holder_pause long_pause long_work long_work_unrenewed holder_kill \
+    reply_drop renewal_fail_once lock_blackhole redis_empty redis_kill_aof_tail redis_failover \
+    redis_failover_stale evict script_flush redlock_amnesia redlock_minority redlock_majority \
+    node_hang redis_down zk_node_deleted zk_leader_kill clock_step clock_step_minority \
+    clock_step_service db_restart db_slow release_before_commit read_before_lock constant_token";
+
+/// The options in `plan.json` that decide whether a comparison ends with fault scenarios.
+#[derive(Deserialize)]
+struct ComparisonPlan {
+    database: Database,
+    servers: Servers,
+    vary: Option<serde_json::Value>,
+}
+
+impl Run {
+    /// Returns whether the run stopped before it had written all planned journals.
+    ///
+    /// Missing blocks or stages do not show this, because the time limit may skip them. A
+    /// comparison ends with its expiry trials and fault scenarios, so those are checked instead.
+    pub(crate) fn is_partial(&self) -> bool {
+        if self.is_in_progress() {
+            return false;
+        }
+        if let Ok(plan) = FaultPlan::deserialize(&self.plan) {
+            return self.faults.len() < self.planned_scenarios(&plan);
+        }
+        if self.is_remote() {
+            return self.plan[RUNNING_FIELD] == true;
+        }
+        let Ok(plan) = ComparisonPlan::deserialize(&self.plan) else {
+            return false;
+        };
+
+        let has_expiry_trial = self
+            .loads
+            .iter()
+            .any(|row| row.trial.workload() == Workload::Expiry);
+        // A plan that names only the control has no expiry trial.
+        let has_subject =
+            self.choices().next().is_some() || self.plan["strategies"] != json!([CONTROL]);
+        let lacks_expiry_trials = has_subject && !has_expiry_trial;
+
+        let plans_faults = plan.database == Database::Postgres
+            && plan.servers != Servers::Config
+            && plan.vary.is_none();
+        let faults = FaultPlan::holder_pause(self.results.iter().map(Row::kind).collect());
+        // Releases that did not record the number ran these scenarios only on PostgreSQL.
+        let unrecorded = || {
+            if plans_faults {
+                faults.cells().len()
+            } else {
+                0
+            }
+        };
+        let lacks_faults = self.faults.len() < self.recorded_scenarios().unwrap_or_else(unrecorded);
+
+        self.results.is_empty() || lacks_expiry_trials || lacks_faults || self.lacks_crashes()
+    }
+
+    /// Returns how many scenarios `plan` selected when it ran. The matrix may have grown since.
+    fn planned_scenarios(&self, plan: &FaultPlan) -> usize {
+        let existed = |cell: &&Cell| {
+            let is_new_design =
+                cell.variant().is_some() || cell.strategy.parse() == Ok(StrategyKind::DbBuckets);
+            !is_new_design && FIRST_FAULTS.split(' ').any(|name| name == cell.fault.name)
+        };
+        self.recorded_scenarios()
+            .unwrap_or_else(|| plan.cells().iter().filter(existed).count())
+    }
+
+    fn recorded_scenarios(&self) -> Option<usize> {
+        let matrix = self.environment.get(MATRIX_SECTION)?;
+        matrix.get(SCENARIOS_FIELD)?.parse().ok()
+    }
+
+    /// Returns the servers that were skipped because they are not installed, with their packages.
+    /// The stored plan already leaves them out, so they do not make the run partial.
+    pub(crate) fn skipped_servers(&self) -> Option<&Facts> {
+        self.environment.get(SKIPPED_SECTION)
+    }
+
+    /// Returns the file names of the journals that are truncated or have an unreadable line.
+    pub(crate) fn damaged_journals(&self) -> Vec<&str> {
+        self.rows_without_faults()
+            .chain(&self.faults)
+            .flat_map(|row| &row.damaged_journals)
+            .map(String::as_str)
+            .collect()
+    }
+}
+
+impl Row {
+    /// Returns whether a fault can make it oversell. That is so for every lock without fencing,
+    /// even if no scenario can show it reliably: a lease can expire after its last check.
+    pub(crate) fn can_oversell(&self) -> bool {
+        let is_unfenced = self.kind().has_lock() && !self.has_guard(Guard::Fence);
+        is_unfenced || self.trial.trusts_redis() || self.known_oversell().is_some()
+    }
+
+    /// Returns the name of a scenario in which this strategy and guard are known to oversell,
+    /// whether or not the run includes it. Seeded bugs do not count.
+    pub(crate) fn known_oversell(&self) -> Option<String> {
+        self.known_oversells(&self.trial.guard)
+            .next()
+            .map(Cell::name)
+    }
+
+    /// Returns every scenario in which this strategy is known to oversell with `guard`.
+    pub(crate) fn known_oversells(&self, guard: &str) -> impl Iterator<Item = &'static Cell> {
+        MATRIX
+            .iter()
+            .filter(|cell| cell.strategy == self.trial.strategy && !is_seeded_bug(cell))
+            .filter(|cell| cell.variant().is_none() || cell.variant() == self.trial.variant)
+            .filter(move |cell| cell.guard == guard && cell.of.expect == Expect::Oversells)
+    }
+
+    /// Returns where the row's fault and injection point first appear in the fault matrix.
+    pub(crate) fn matrix_position(&self) -> Option<usize> {
+        let id = self.scenario_id()?;
+        MATRIX
+            .iter()
+            .position(|cell| cell.fault.name == id.fault && cell.of.at.name == id.point)
+    }
+
+    /// Returns whether the row's fault is a deliberate bug, which tests the checks and not the
+    /// strategy.
+    pub(crate) fn has_seeded_bug(&self) -> bool {
+        self.matrix_position()
+            .is_some_and(|position| is_seeded_bug(&MATRIX[position]))
+    }
+}
+
+fn is_seeded_bug(cell: &Cell) -> bool {
+    matches!(cell.fault.setup, Setup::Planted(_))
+}

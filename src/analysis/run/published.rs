@@ -1,0 +1,127 @@
+//! Restores a run from its `report.json`, which is all that is published of it, or from the extract
+//! of the published reports that is built in.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use flashlock_platform::facts::Facts;
+use flashlock_platform::files::{file_error, read_json};
+use flashlock_trial::check::Verdict;
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+use super::row::StoredRow;
+use super::{Run, THROUGHPUT, assemble, load};
+
+/// `docs/results/rates.sh` writes this. It has a report for each published deployment, without the
+/// checks that passed.
+const BUILT_IN: &str = include_str!("published.json");
+/// The field of the plan that marks such a report.
+const BUILT_IN_FIELD: &str = "is_built_in";
+
+#[derive(Deserialize)]
+struct Report {
+    plan: Json,
+    environment: BTreeMap<String, Facts>,
+    validity: Validity,
+    results: Vec<StoredRow>,
+    loads: Vec<StoredRow>,
+    curves: Vec<StoredRow>,
+    faults: Vec<StoredRow>,
+    #[serde(default)]
+    ordinary: Vec<StoredRow>,
+    #[serde(default)]
+    spike: Vec<StoredRow>,
+    #[serde(default)]
+    map_checks: Vec<StoredRow>,
+    #[serde(default)]
+    locks: Vec<StoredRow>,
+    #[serde(default)]
+    latency: Vec<StoredRow>,
+    #[serde(default)]
+    crashes: Vec<StoredRow>,
+}
+
+#[derive(Deserialize)]
+struct Validity {
+    a_a_run: Option<StoredRow>,
+    passes_a_a_check: Option<bool>,
+}
+
+/// Reads a run directory, a `report.json`, or a directory that has only that file.
+pub fn load_run_or_report(path: &Path) -> io::Result<Run> {
+    let report = path.join("report.json");
+    if path.is_file() {
+        load_report(path)
+    } else if report.is_file() && !flashlock_trial::run_directory::has_journals(path) {
+        load_report(&report)
+    } else {
+        load(path)
+    }
+}
+
+/// Returns the published runs. The first is on a single PostgreSQL.
+pub(crate) fn load_built_in() -> io::Result<Vec<Run>> {
+    load_extract(BUILT_IN)
+}
+
+/// Reads runs in the format of the built-in rates.
+pub(crate) fn load_extract(json: &str) -> io::Result<Vec<Run>> {
+    let reports: Vec<Report> = serde_json::from_str(json)?;
+    reports
+        .into_iter()
+        .map(|mut report| {
+            report.plan[BUILT_IN_FIELD] = true.into();
+            restore(report, Verdict::Ok)
+        })
+        .collect()
+}
+
+impl Run {
+    pub(crate) fn is_built_in(&self) -> bool {
+        self.plan[BUILT_IN_FIELD] == true
+    }
+}
+
+fn load_report(path: &Path) -> io::Result<Run> {
+    restore(read_json(path)?, Verdict::Unknown).map_err(|error| file_error(path, error))
+}
+
+/// `omitted` is the verdict of a check that the report leaves out.
+fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
+    let Validity {
+        a_a_run,
+        passes_a_a_check,
+    } = report.validity;
+    let is_unvouched = a_a_run.is_none() && passes_a_a_check != Some(true);
+
+    let is_remote = report.plan["target"].is_array();
+    let groups = [
+        report.results,
+        report.loads,
+        report.ordinary,
+        report.spike,
+        report.map_checks,
+        report.locks,
+        report.latency,
+        report.crashes,
+        report.curves,
+        report.faults,
+    ];
+    let rows = groups.into_iter().flatten().chain(a_a_run);
+    let rows: Result<Vec<_>, _> = rows.map(|row| row.restore(is_remote, omitted)).collect();
+    let mut rows = rows.map_err(io::Error::other)?;
+
+    // Reports of earlier releases lack the rates of each block, so only their intervals can show a
+    // difference. They must not if the A/A check did not pass.
+    if is_unvouched {
+        for rate in rows
+            .iter_mut()
+            .filter_map(|row| row.figures.get_mut(THROUGHPUT))
+        {
+            rate.interval = None;
+        }
+    }
+    Ok(assemble(report.plan, report.environment, rows))
+}

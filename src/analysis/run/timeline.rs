@@ -1,0 +1,201 @@
+//! Reconstructs what each service process did during a fault scenario.
+
+use std::ops::Range;
+
+use flashlock_document::timeline::{Action, Process, Step, Timeline};
+use flashlock_lab::proxy::ABORTED;
+use flashlock_service::domain::activity::Guard;
+use flashlock_trial::history::History;
+use flashlock_trial::impact::struck;
+use flashlock_trial::journal::{self, Answer, Event, EventKind, StockWrite};
+
+use super::fault::ScenarioId;
+
+/// The user whose purchase the fault interrupts.
+const VICTIM_USER: &str = "victim";
+/// The faults after which the other process completes the interrupted purchase.
+const HANDOVER_FAULTS: [&str; 2] = ["holder_kill", "long_pause"];
+/// The injection points between a lock holder's read of the stock and its write.
+const POINTS_AFTER_READ: [&str; 3] = ["read", "write", "close"];
+/// PostgreSQL's command tag for an update whose condition matched no row.
+const NO_ROW_UPDATED: &str = "UPDATE 0";
+
+/// Collects the steps of one history.
+struct Builder<'a> {
+    history: &'a History<'a>,
+    scenario: ScenarioId<'a>,
+    fault_ns: Range<u64>,
+    window_ns: Range<u64>,
+    steps: Vec<Step>,
+}
+
+/// Returns `None` unless `history` contains both the injection and the end of a fault.
+pub(super) fn reconstruct(history: &History) -> Option<Timeline> {
+    let (start_ns, end_ns) = struck(history)?;
+    // One order is confirmed before the fault, and the first phase begins after it.
+    let first_order_ns = history
+        .calls()
+        .map(|(_, at, _)| at)
+        .find(|at| *at < start_ns);
+    let load_ns = history
+        .events
+        .iter()
+        .find_map(|Event(at, _, kind)| matches!(kind, EventKind::Phase(_)).then_some(*at));
+
+    let mut builder = Builder {
+        history,
+        scenario: ScenarioId::parse(&history.cell()?.name)?,
+        fault_ns: start_ns..end_ns,
+        window_ns: first_order_ns.unwrap_or(0)..load_ns.unwrap_or(end_ns),
+        steps: Vec::new(),
+    };
+    builder.add_leases();
+    builder.add_writes();
+    builder.add_fault();
+
+    let mut steps = builder.steps;
+    steps.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms));
+    Some(Timeline { steps })
+}
+
+impl Builder<'_> {
+    fn add(&mut self, at_ns: u64, process: Process, action: Action) {
+        if self.window_ns.contains(&at_ns) {
+            let at_ms = (at_ns as f64 - self.fault_ns.start as f64) / 1e6;
+            self.steps.push(Step {
+                at_ms,
+                process,
+                action,
+            });
+        }
+    }
+
+    fn add_leases(&mut self) {
+        let is_fenced = self.history.trial.guard == Guard::Fence.to_string();
+        let mut rival = None;
+        for Event(at, by, kind) in self.history.events {
+            let EventKind::Lock(lock) = kind else {
+                continue;
+            };
+            // The rival takes the lock first, for the order that precedes the fault.
+            let process = if *rival.get_or_insert(by) == by {
+                Process::Rival
+            } else {
+                Process::Victim
+            };
+
+            if let journal::Step::Granted { token, valid_until } = lock.step
+                && self.window_ns.contains(at)
+            {
+                let token = token.filter(|_| is_fenced);
+                self.add(*at, process, Action::Acquire { token });
+                if let Some(expiry_ns) = self.expiry_ns(&lock.owner, valid_until) {
+                    self.add(expiry_ns, process, Action::LeaseExpiry);
+                }
+            }
+        }
+    }
+
+    /// Returns when the lease of `owner` expired, or `None` if its hold ended before that.
+    fn expiry_ns(&self, owner: &str, mut deadline_ns: u64) -> Option<u64> {
+        for Event(at, _, kind) in self.history.events {
+            let lock = kind.try_as_lock_ref().filter(|lock| lock.owner == owner);
+            match lock.map(|lock| &lock.step) {
+                Some(journal::Step::Renewed { valid_until }) => deadline_ns = *valid_until,
+                Some(journal::Step::Released | journal::Step::Lost) if *at <= deadline_ns => {
+                    return None;
+                }
+                _ => {}
+            }
+        }
+        Some(deadline_ns)
+    }
+
+    /// Estimates by how much the times of the writes are too late.
+    ///
+    /// They are converted from the database's clock, which adds the latency of one query to all of
+    /// them. No write can have happened after its deduction was confirmed.
+    fn write_skew_ns(&self) -> u64 {
+        let skews = self
+            .history
+            .writes()
+            .filter(|(_, write)| write.moved < 0)
+            .filter_map(|(index, write)| {
+                let (_, _, purchase) = self
+                    .history
+                    .calls()
+                    .filter(|(_, _, call)| {
+                        call.answer == Answer::Booked && call.user == write.buyers
+                    })
+                    .last()?;
+                let order = purchase.order.as_deref();
+                let confirmed = self
+                    .history
+                    .deductions()
+                    .filter(|deduction| deduction.order == order)
+                    .last()?;
+                self.history.events[index].0.checked_sub(confirmed.at)
+            });
+        skews.max().unwrap_or(0)
+    }
+
+    fn add_writes(&mut self) {
+        let skew_ns = self.write_skew_ns();
+        // The first write belongs to the order that precedes the fault.
+        for (index, write) in self.history.writes().skip(1) {
+            let at_ns = self.history.events[index].0.saturating_sub(skew_ns);
+            let StockWrite {
+                was: before,
+                became: after,
+                moved,
+                ..
+            } = *write;
+            let action = if after == before + moved {
+                Action::Write { before, after }
+            } else {
+                Action::StaleWrite { before, after }
+            };
+            self.add(at_ns, self.writer(write, at_ns), action);
+        }
+    }
+
+    fn writer(&self, write: &StockWrite, at_ns: u64) -> Process {
+        let is_cancellation = write.moved > 0;
+        let is_handed_over =
+            at_ns > self.fault_ns.start && HANDOVER_FAULTS.contains(&self.scenario.fault);
+        if (write.buyers == VICTIM_USER || is_cancellation) && !is_handed_over {
+            Process::Victim
+        } else {
+            Process::Rival
+        }
+    }
+
+    fn add_fault(&mut self) {
+        let Range { start, end } = self.fault_ns;
+        if self.history.trial.kind().has_lock()
+            && POINTS_AFTER_READ.contains(&self.scenario.point)
+            && let Some((_, write)) = self.history.writes().next()
+        {
+            self.add(
+                start,
+                Process::Victim,
+                Action::Read {
+                    stock: write.became,
+                },
+            );
+        }
+
+        self.add(start, Process::Victim, Action::FaultStart);
+        self.add(end, Process::Victim, Action::FaultEnd);
+
+        // The scenario's note starts with the result of the held statement. At the point `book`,
+        // no row is updated because the order is a duplicate.
+        let is_rejected = self
+            .history
+            .fault()
+            .is_some_and(|note| note.starts_with(NO_ROW_UPDATED) || note.starts_with(ABORTED));
+        if is_rejected && self.scenario.point != "book" {
+            self.add(end, Process::Victim, Action::RejectedWrite);
+        }
+    }
+}

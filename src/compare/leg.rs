@@ -1,0 +1,88 @@
+//! The part of a comparison that one set of services measures, and what ends it early.
+
+use std::io;
+use std::time::Duration;
+
+use flashlock_analysis::run::Row;
+use flashlock_document::progress::Progress;
+use flashlock_document::text::{Text, text};
+use flashlock_lab::LabError;
+use flashlock_trial::plan::{Trial, UNLIMITED_STOCK};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// The trials with added latency, or those without.
+pub(super) struct Leg {
+    pub has_latency: bool,
+    /// Whether the summary rests on another leg, which therefore gets most of the time.
+    pub is_brief: bool,
+    /// What sets this leg's journals apart from those of the first.
+    pub suffix: &'static str,
+    pub started: Instant,
+    pub budget: Duration,
+}
+
+/// A configuration under one condition, from whose rate a longer measurement starts.
+#[derive(Clone)]
+pub(super) struct Contender {
+    pub trial: Trial,
+    /// Acceptances per second with async booking, or else orders per second.
+    pub rate: f64,
+}
+
+impl Leg {
+    /// Returns those of `rows` that this leg has measured.
+    pub(super) fn contenders(&self, rows: Vec<&Row>) -> Vec<Contender> {
+        let contender = |row: &Row| {
+            Some(Contender {
+                trial: Trial {
+                    stock: UNLIMITED_STOCK,
+                    ..row.trial.clone()
+                },
+                // An open loop has no throughput, so its arrival rate is all that is known.
+                rate: row
+                    .intake()
+                    .map(|it| it.value)
+                    .or(row.trial.rate)
+                    .filter(|rate| *rate > 0.0)?,
+            })
+        };
+        rows.into_iter()
+            .filter(|row| self.contains(&row.trial))
+            .filter_map(contender)
+            .collect()
+    }
+
+    fn contains(&self, trial: &Trial) -> bool {
+        (trial.rtt_ms > 0.0) == self.has_latency
+    }
+
+    pub(super) fn select(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
+        trials.retain(|trial| self.contains(trial));
+        trials
+    }
+
+    /// Returns the time until `share` of the budget is spent.
+    pub(super) fn time_left(&self, share: f64) -> Duration {
+        self.budget
+            .mul_f64(share)
+            .saturating_sub(self.started.elapsed())
+    }
+
+    pub(super) fn progress(&self, stage: Text, steps: usize) -> Progress {
+        if self.has_latency {
+            Progress::start(text!("progress-delayed", stage = stage), steps)
+        } else {
+            Progress::start(stage, steps)
+        }
+    }
+}
+
+/// Awaits `step`, or abandons it with [`io::ErrorKind::Interrupted`].
+pub(super) async fn unless_interrupted<T>(
+    interrupt: &CancellationToken,
+    step: impl Future<Output = Result<T, LabError>>,
+) -> Result<T, LabError> {
+    let result = interrupt.run_until_cancelled(Box::pin(step)).await;
+    result.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::Interrupted).into()))
+}

@@ -1,0 +1,184 @@
+//! The processes of one row in the table of locks, each with its own adapter.
+
+use std::slice::from_ref;
+use std::time::Duration;
+
+use flashlock_lab::LabError;
+use flashlock_lab::adapter::Launch;
+use flashlock_lab::adapter::protocol::{Hello, VERSION};
+use flashlock_trial::journal::Answer;
+use flashlock_trial::ordinary::{LibraryReports, LibrarySetup};
+use flashlock_trial::plan::{CompareOptions, NamedLock, Trial};
+use flashlock_trial::record::Record;
+use flashlock_trial::run_directory::{LibraryFacts, add_to_environment};
+use flashlock_trial::suspension::repeat_if_suspended;
+use flashlock_trial::testbed::collect_lock_events;
+use flashlock_trial::topology::Service;
+use tokio::time::sleep;
+
+use super::servers::{LockServers, Reachable};
+use crate::deployment::{Deployment, Site};
+use crate::slice;
+
+/// The lease of an adapter that cannot use its library's default. It is the longest that `verify` requests.
+const REQUESTED_LEASE_MS: u64 = 8000;
+/// The service's own pool only serves payments, cancellations and pages here.
+const SERVICE_CONNECTIONS: &str = "2";
+const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) struct Application {
+    /// The row's sell-out trial.
+    pub row: Trial,
+    pub deployment: Deployment,
+    /// `None` for an ordinary transaction without a library.
+    pub reports: Option<LibraryReports>,
+    /// The library's lease, or zero if there is no library.
+    pub lease: Duration,
+}
+
+impl Application {
+    /// Starts and warms the processes of `row`, and describes its library in `environment.json`.
+    pub(super) async fn start(
+        site: Site<'_>,
+        servers: &mut LockServers,
+        row: Trial,
+    ) -> Result<Self, LabError> {
+        let options = site.options;
+        let service = Service {
+            has_jobs: false,
+            env: vec![(
+                "FLASHLOCK_DATABASE_CONNECTIONS_MAX",
+                SERVICE_CONNECTIONS.to_string(),
+            )],
+            ..Service::default()
+        };
+        let application = match options.locks.iter().find(|it| it.label == row.way()) {
+            Some(lock) => Self::with_library(site, servers, row, lock, service).await?,
+            None => Self {
+                deployment: (site.deployment.beside(service, row.server())).await?,
+                row,
+                reports: None,
+                lease: Duration::ZERO,
+            },
+        };
+        let warm_up = slice::warm_up(&application.deployment, &application.row);
+        application.unless_failed(warm_up).await?;
+        Ok(application)
+    }
+
+    async fn with_library(
+        site: Site<'_>,
+        servers: &mut LockServers,
+        row: Trial,
+        lock: &NamedLock,
+        mut service: Service,
+    ) -> Result<Self, LabError> {
+        let options = site.options;
+        let lab = site.deployment.lab()?;
+        let database = &site.deployment.testbed.servers.nodes[0];
+        let Reachable { nodes, addresses } =
+            servers.get(lab, options, database, lock.backend).await?;
+
+        let reports = LibraryReports(lab.dir.join(format!("lock-{}", lock.label)));
+        std::fs::create_dir(&reports.0)?;
+        let setup = LibrarySetup {
+            launch: launch(options, lock, addresses)?,
+            warm_up: options.lock_warm_up(),
+            reports: reports.clone(),
+        };
+        let setup = serde_json::to_string(&setup).map_err(LabError::other)?;
+        service.env.push(("FLASHLOCK_ORDINARY_LOCK", setup));
+
+        let started = site.deployment.beside(service, None).await;
+        let mut deployment = started.map_err(|it| reports.failure().map_or(it, LabError::other))?;
+
+        let library = reports.library()?;
+        let facts = LibraryFacts {
+            lease_ms: library.lease_ms.unwrap_or(REQUESTED_LEASE_MS),
+            is_default_lease: library.lease_ms.is_some(),
+            name: library.name,
+            version: library.version,
+            settings: library.settings,
+        };
+        let mut section = facts.to_section();
+        if let Some(node) = nodes.first() {
+            section.extend(node.shown().await);
+            deployment.testbed.servers.nodes.push(nodes);
+        }
+        let name = LibraryFacts::section_name(&lock.label);
+        add_to_environment(site.out, &name, section)?;
+
+        Ok(Self {
+            row,
+            deployment,
+            reports: Some(reports),
+            lease: Duration::from_millis(facts.lease_ms),
+        })
+    }
+
+    /// Awaits `step`, or abandons it once an adapter has hung, exited or violated the protocol.
+    pub(super) async fn unless_failed<T>(
+        &self,
+        step: impl Future<Output = Result<T, LabError>>,
+    ) -> Result<T, LabError> {
+        let failure = || self.reports.as_ref()?.failure().map(LabError::other);
+        let watch = async {
+            loop {
+                sleep(FAILURE_POLL_INTERVAL).await;
+                if let Some(error) = failure() {
+                    return error;
+                }
+            }
+        };
+        tokio::select! {
+            result = Box::pin(step) => failure().map_or(result, Err),
+            error = watch => Err(error),
+        }
+    }
+
+    pub(super) async fn sell_out(&self, trial: Trial) -> Result<Record, LabError> {
+        let record = repeat_if_suspended(|| self.deployment.sell(trial.clone())).await?;
+        self.deployment.testbed.finish(from_ref(&record)).await?;
+        self.complete(record)
+    }
+
+    pub(super) async fn run_slice(&self, trial: Trial) -> Result<Record, LabError> {
+        self.complete(slice::run(&self.deployment, trial).await?)
+    }
+
+    /// Fails if the trial has no order, because every later one would only wait for its time limit.
+    fn complete(&self, record: Record) -> Result<Record, LabError> {
+        let events = record.journal.events();
+        let mut calls = events.iter().filter_map(|it| it.2.try_as_call_ref());
+        if !calls.any(|call| call.answer == Answer::Booked) {
+            return Err(LabError::other("no buyer of a trial received an order"));
+        }
+        self.add_holds(&record)?;
+        Ok(record)
+    }
+
+    /// Copies the trial's holds into its journal.
+    pub(super) fn add_holds(&self, record: &Record) -> Result<(), LabError> {
+        match &self.reports {
+            Some(reports) => collect_lock_events(&reports.holds(), record),
+            None => Ok(()),
+        }
+    }
+}
+
+fn launch(
+    options: &CompareOptions,
+    lock: &NamedLock,
+    servers: Vec<String>,
+) -> Result<Launch, LabError> {
+    let (program, arguments) = lock.program().map_err(LabError::other)?;
+    let hello = Hello {
+        protocol: VERSION,
+        backend: lock.backend,
+        servers,
+        lease_ms: REQUESTED_LEASE_MS,
+        defaults: true,
+    };
+    let timeout = options.reply_timeout;
+    Ok(Launch::new(&program, &arguments, hello, timeout)?)
+}

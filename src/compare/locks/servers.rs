@@ -1,0 +1,97 @@
+//! The servers on which the libraries keep their locks. The locks of one backend share them.
+
+use std::io;
+
+use flashlock_lab::adapter::protocol::Backend;
+use flashlock_lab::server::Product;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::{Lab, LabError, Node};
+use flashlock_trial::plan::CompareOptions;
+use flashlock_trial::testbed::Servers;
+use flashlock_trial::topology::{Layout, Server, Topology};
+
+/// ZooKeeper's default. It allows sessions of 40 s, whereas the lab's usual tick ends them at 10 s.
+const ZOOKEEPER_TICK: &str = "tickTime=2000";
+
+#[derive(Default)]
+pub(super) struct LockServers(Vec<(Backend, Result<Reachable, String>)>);
+
+/// The nodes of a backend, and the addresses at which adapters reach them with the run's delay.
+#[derive(Clone)]
+pub(super) struct Reachable {
+    pub nodes: Vec<Node>,
+    pub addresses: Vec<String>,
+}
+
+impl LockServers {
+    /// Starts the servers of `backend` on first use. If that is the kind of the sale's `database`,
+    /// the locks are kept there, as an application would keep them.
+    pub(super) async fn get(
+        &mut self,
+        lab: &Lab,
+        options: &CompareOptions,
+        database: &[Node],
+        backend: Backend,
+    ) -> Result<Reachable, LabError> {
+        if let Some((_, known)) = self.0.iter().find(|(it, _)| *it == backend) {
+            return known.clone().map_err(LabError::other);
+        }
+        let started = start(lab, options, database, backend).await;
+        let started = started.map_err(|error| error.to_string());
+        self.0.push((backend, started.clone()));
+        started.map_err(LabError::other)
+    }
+}
+
+async fn start(
+    lab: &Lab,
+    options: &CompareOptions,
+    database: &[Node],
+    backend: Backend,
+) -> Result<Reachable, LabError> {
+    let rtt_ms = options.conditions.rtt_ms.unwrap_or_default();
+    let mut topology = Topology {
+        has_latency: rtt_ms > 0.0,
+        ..Topology::default()
+    };
+    let is_database = matches!(
+        (backend, options.product),
+        (Backend::Postgres, Product::Postgres)
+            | (Backend::Mysql, Product::Mysql | Product::Mariadb)
+    );
+    if !is_database {
+        topology.servers.push(server(options, backend));
+    }
+    let servers = Servers::start(lab, &topology).await?;
+    servers.distance.set_round_trip(rtt_ms);
+
+    let nodes = servers.nodes.first().map_or(&database[..1], Vec::as_slice);
+    let address = |node| Ok(backend.address(node, servers.entry_of(lab, &topology, node)?));
+    Ok(Reachable {
+        addresses: nodes.iter().map(address).collect::<io::Result<_>>()?,
+        nodes: servers.nodes.concat(),
+    })
+}
+
+/// The backend fixes the nodes of Redis, because an adapter must know them. ZooKeeper and etcd follow
+/// `--replicated`.
+fn server(options: &CompareOptions, backend: Backend) -> Server {
+    let kind = backend.kind();
+    let replicas = match backend {
+        // The nodes of this set name each other by addresses that have the delay.
+        Backend::RedisSentinel => REDIS.replica_set(),
+        _ if backend.has_sessions() && options.conditions.replicated => kind.replica_set(),
+        _ => None,
+    };
+    let mut server = Server {
+        layout: replicas.map_or(Layout::Nodes(kind), Layout::Replicated),
+        env: Vec::new(),
+    };
+    if backend == Backend::Zookeeper {
+        server.add_options(ZOOKEEPER_TICK);
+    }
+    if let Some(level) = &options.plan.lock_durability {
+        server.add_options(kind.keeps(level));
+    }
+    server
+}

@@ -1,0 +1,166 @@
+//! Runs the blocks of slices of one leg.
+
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
+use std::time::Duration;
+
+use flashlock_document::text::text;
+use flashlock_lab::LabError;
+use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::plan::{CompareOptions, Deduction, Profile, Trial};
+use flashlock_trial::record::Record;
+use flashlock_trial::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
+use tokio::time::Instant;
+
+use super::deployment::{Deployment, journal_file};
+use super::leg::Leg;
+use super::slice;
+
+/// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
+/// larger database.
+const BLOCKS_PER_RESET: u16 = 25;
+/// A slice lasts until each client has bought once. If the first takes this long, a quick run leaves
+/// the configuration's slope to other profiles. Nor does it repeat the ordinary version column then,
+/// whose retries put it far behind.
+const LONG_SLICE: Duration = Duration::from_millis(600);
+/// Shorter slices are noisy and cheap, so a quick run gives them more than the minimum of blocks.
+const SHORT_SLICE: Duration = Duration::from_millis(250);
+
+pub(super) struct Throughput<'a> {
+    pub options: &'a CompareOptions,
+    pub out: &'a Path,
+    pub deployment: &'a Deployment,
+}
+
+impl Throughput<'_> {
+    /// Runs blocks until `share` of the leg's time is spent.
+    pub(super) async fn run(&self, leg: &Leg, share: f64) -> Result<(), LabError> {
+        let options = self.options;
+        let blocks = if leg.is_brief {
+            RANKED_BLOCKS_MIN as u16
+        } else {
+            options.slice_blocks()
+        };
+        let blocks_min = if options.is_budget_named {
+            1
+        } else {
+            RANKED_BLOCKS_MIN as u16
+        };
+        let warm_ups = leg.select(options.warm_up_slices());
+        if warm_ups.is_empty() {
+            return Ok(());
+        }
+
+        let mut first_slices = HashMap::new();
+        let progress = leg.progress(text!("progress-throughput"), blocks.into());
+        for block in 0..blocks {
+            if block.is_multiple_of(BLOCKS_PER_RESET) {
+                self.reset(&warm_ups).await?;
+            }
+            let started = Instant::now();
+            self.run_block(leg, block, &mut first_slices).await?;
+
+            let unavoidable = blocks_min.saturating_sub(block + 1);
+            progress.advance_within(leg.time_left(share), unavoidable.into());
+            if unavoidable == 0 && started.elapsed() > leg.time_left(share) {
+                break;
+            }
+        }
+        progress.finish();
+        Ok(())
+    }
+
+    /// `first_slices` has the time that the first slice of each row took.
+    async fn run_block(
+        &self,
+        leg: &Leg,
+        block: u16,
+        first_slices: &mut HashMap<String, Duration>,
+    ) -> Result<(), LabError> {
+        let options = self.options;
+        let fitting = leg.select(options.fitting_slices(block));
+        for (index, trial) in leg.select(options.slices(block)).into_iter().enumerate() {
+            let first = first_slices.get(&trial.name()).copied().unwrap_or_default();
+            if self.has_enough(&trial, first) {
+                continue;
+            }
+            let name = format!("slice-{block:03}{}", leg.suffix);
+            let (record, took) = self.measure(trial, &name, index).await?;
+            let trial = &record.trial;
+            first_slices.entry(trial.name()).or_insert(took);
+
+            // The longer delay follows immediately, so that both meet the machine in the same state.
+            let delayed = fitting.iter().find(|it| it.way() == trial.way());
+            if let Some(delayed) = delayed.filter(|_| self.fits_slope(trial, first)) {
+                self.measure(delayed.clone(), &format!("fit-{block:03}"), index)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn has_enough(&self, trial: &Trial, first_slice: Duration) -> bool {
+        let is_far_behind =
+            trial.deduction() == Some(Deduction::Version) && first_slice > LONG_SLICE;
+        let is_precise = usize::from(trial.block) >= RANKED_BLOCKS_MIN && first_slice > SHORT_SLICE;
+        self.options.is_selective() && (is_far_behind || is_precise)
+    }
+
+    fn fits_slope(&self, trial: &Trial, first_slice: Duration) -> bool {
+        let blocks = match self.options.plan.profile {
+            Profile::Quick if first_slice > LONG_SLICE => 1,
+            Profile::Quick => SLOPE_SAMPLES_MIN,
+            // Some configurations run only in every second block.
+            Profile::Standard | Profile::Thorough => 2 * SLOPE_SAMPLES_MIN - 1,
+        };
+        !trial.is_twin && usize::from(trial.block) < blocks
+    }
+
+    /// Runs a slice and writes its journal. Returns its record, and the time that it took.
+    async fn measure(
+        &self,
+        trial: Trial,
+        block_name: &str,
+        index: usize,
+    ) -> Result<(Record, Duration), LabError> {
+        let record = slice::run(self.deployment, trial).await?;
+        record.write(&journal_file(self.out, block_name, index))?;
+        let took = record.started.elapsed();
+        Ok((record, took))
+    }
+
+    /// Restarts the services on empty tables. Then it opens connections and fills caches, with slices
+    /// that are not recorded. A cold connection would prepare its statements while it holds the
+    /// stock, and each takes a round trip.
+    async fn reset(&self, slices: &[Trial]) -> Result<(), LabError> {
+        self.deployment.reset().await?;
+        for trial in warm_ups(slices) {
+            slice::run(self.deployment, trial).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a slice for each configuration of `slices` that has a server or statements of its own.
+fn warm_ups(slices: &[Trial]) -> Vec<Trial> {
+    let mut trials = slices.to_vec();
+    // A batched slice is the quicker way to connect to a lock's server.
+    trials.sort_by_key(|trial| !trial.is_batched());
+
+    let mut strategies = HashSet::new();
+    let mut statements = HashSet::new();
+    trials.retain(|trial| {
+        // All locks outside the database protect the same critical section.
+        let mut section = trial.clone();
+        if trial.kind().has_lock() && trial.server().is_some() && trial.variant.is_none() {
+            section.strategy = StrategyKind::RedisSetNx.to_string();
+        }
+        let is_new_strategy = strategies.insert(trial.strategy.clone());
+        statements.insert(section.way()) || is_new_strategy
+    });
+    for trial in &mut trials {
+        trial.rtt_ms = 0.0;
+        trial.hold_ms = 0.0;
+    }
+    trials
+}

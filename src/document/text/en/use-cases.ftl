@@ -1,0 +1,1 @@
+../../../service/console/text/en/use-cases.ftl

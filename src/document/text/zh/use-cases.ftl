@@ -1,0 +1,1 @@
+../../../service/console/text/zh/use-cases.ftl

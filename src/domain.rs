@@ -1,9 +1,0 @@
-//! The rules of a sale, without I/O.
-
-pub mod activity;
-pub(crate) mod busy;
-pub mod error;
-mod id;
-pub mod order;
-mod order_state;
-pub(crate) mod strategy;

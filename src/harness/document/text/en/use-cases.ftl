@@ -1,1 +1,0 @@
-../../../../service/console/text/en/use-cases.ftl

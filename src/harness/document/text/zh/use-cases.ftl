@@ -1,1 +1,0 @@
-../../../../service/console/text/zh/use-cases.ftl

@@ -1,0 +1,24 @@
+//! The flash-sale service.
+//!
+//! `serve` and `config` wire it together. A request then passes through `http`, `app` and
+//! `strategy` to `gate` (admission in Redis) and `store` (the database). `sink` delivers events.
+
+pub mod app;
+mod auth;
+pub(crate) mod bulkhead;
+pub mod config;
+pub mod console;
+pub mod control;
+pub mod diagnosis;
+pub mod domain;
+pub mod gate;
+pub mod http;
+pub mod legacy;
+pub mod logging;
+mod redis_health;
+mod request_log;
+pub mod serve;
+pub(crate) mod sink;
+pub mod store;
+pub mod strategy;
+pub mod tls;

@@ -1,0 +1,436 @@
+//! The load generator.
+//!
+//! In a closed loop, a fixed number of clients each start a new purchase when their last one
+//! completes. In an open loop, purchases start on a schedule that does not depend on responses.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use flashlock_lab::Node;
+use flashlock_service::domain::activity::Guard;
+use futures::channel::mpsc::{self, UnboundedSender};
+use futures::future::{join, ready};
+use futures::{Stream, StreamExt, stream};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use crate::journal::{Answer, Change, EventKind, Phase, now};
+use crate::open_files;
+use crate::ordinary::FLAG_LIFETIME;
+use crate::plan::{Arrivals, CONTROL, Front, Trial};
+use crate::services::{Counters, SALE_MAX, Sale, Services};
+
+/// The most purchases in flight in an open loop. More would measure the machine's limits instead of
+/// the strategy's.
+const IN_FLIGHT_MAX: usize = 10_000;
+/// One in this many buyers sends two concurrent purchases, with different idempotency keys and to
+/// different services.
+pub(super) const DUPLICATE_EVERY: usize = 20;
+/// How long the load continues after the stock has sold out.
+const SOLD_OUT_DURATION: Duration = Duration::from_millis(200);
+/// Of each group of this many orders, one is cancelled and one is paid.
+const CHANGED_EVERY: usize = 10;
+/// In a trial with a checkout, the time from an order to its payment.
+pub const CHECKOUT_TIME: Duration = Duration::from_millis(100);
+
+/// In a trial with a checkout, one in this many buyers never pays.
+pub const NON_PAYER_EVERY: u32 = 4;
+
+/// The most accepted orders that are polled concurrently, so that polling adds little load.
+pub(super) const POLLS_MAX: usize = 8;
+/// The pause between product page requests during the selling phase.
+const PAGE_VIEW_INTERVAL: Duration = Duration::from_millis(5);
+/// The time limit of a control that has oversold or, with fencing, is in a livelock.
+const CONTROL_MAX: Duration = Duration::from_secs(3);
+/// The load stops once this multiple of the stock is sold, which bounds the reported oversell.
+pub(crate) const RUNAWAY_FACTOR: u32 = 2;
+/// A ramp stops once a purchase takes longer than this, wherever the bottleneck is.
+const OVERLOAD_LATENCY: Duration = Duration::from_millis(500);
+/// The duration of one step of a ramp ([`Arrivals::Stairs`]).
+pub const STAIR: Duration = Duration::from_secs(1);
+/// The factor by which each step of a ramp raises the rate.
+const RAMP_FACTOR: f64 = 1.2;
+
+/// The load generator for one trial.
+#[derive(Debug)]
+pub struct Buyers<'a> {
+    /// The services that receive the load.
+    pub shop: &'a Services,
+    /// The activity to buy from, and the journal to record in.
+    pub sale: &'a Sale<'a>,
+    /// The parameters of the workload.
+    pub trial: &'a Trial,
+    next_buyer: AtomicUsize,
+    /// Whether each SKU has been reported sold out since stock was last returned.
+    sold_out: Vec<AtomicBool>,
+    /// When stock was last returned. Sold-out responses to earlier purchases may be out of date.
+    restocked_at: AtomicU64,
+    is_overloaded: AtomicBool,
+    sold: AtomicU32,
+    booked: Mutex<Vec<BookedOrder>>,
+}
+
+impl<'a> Buyers<'a> {
+    /// Creates a load generator without sending any requests.
+    pub fn new(shop: &'a Services, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
+        Self {
+            shop,
+            sale,
+            trial,
+            next_buyer: AtomicUsize::new(0),
+            sold_out: (0..trial.skus.max(1))
+                .map(|_| AtomicBool::new(false))
+                .collect(),
+            restocked_at: AtomicU64::new(0),
+            is_overloaded: AtomicBool::new(false),
+            sold: AtomicU32::new(0),
+            booked: Mutex::default(),
+        }
+    }
+
+    /// Runs the workload through each [`Phase`], and records the resource counters of `servers`
+    /// between phases.
+    ///
+    /// If the stock does not sell out, the phases that depend on that are skipped. A whole-flow
+    /// trial and one with a checkout skip them too, because their buyers have already paid.
+    pub async fn sell_out(&self, servers: &[&Node]) {
+        self.begin_phase(Phase::Selling, servers).await;
+        self.sell_initial_stock().await;
+
+        if self.is_sold_out() && !self.trial.is_whole_flow && !self.trial.has_checkout() {
+            self.begin_phase(Phase::Refusing, servers).await;
+            let started = now();
+            self.generate_load(|| elapsed(started) < SOLD_OUT_DURATION)
+                .await;
+
+            self.begin_phase(Phase::Returning, servers).await;
+            self.sell_returned_stock().await;
+        }
+
+        self.begin_phase(Phase::Over, servers).await;
+    }
+
+    async fn begin_phase(&self, phase: Phase, servers: &[&Node]) {
+        // Apart from CPU time, the work of the servers is reported only up to a sell-out.
+        let counters = match phase {
+            Phase::Selling | Phase::Refusing => Counters::All,
+            Phase::Returning | Phase::Over => Counters::CpuOnly,
+        };
+        self.shop.count(self.sale.journal, servers, counters).await;
+        self.sale.journal.add("buyers", EventKind::Phase(phase));
+    }
+
+    /// Buys the initial stock while sampling the latency of the product page.
+    pub async fn sell_initial_stock(&self) {
+        let started = now();
+        let is_done = AtomicBool::new(false);
+        let purchases = async {
+            self.generate_load(|| {
+                !self.should_stop_selling() && elapsed(started) < self.time_max()
+            })
+            .await;
+            is_done.store(true, Ordering::Relaxed);
+        };
+        let page_views = async {
+            while !is_done.load(Ordering::Relaxed) {
+                self.shop.look(self.sale).await;
+                tokio::time::sleep(PAGE_VIEW_INTERVAL).await;
+            }
+        };
+        join(purchases, page_views).await;
+    }
+
+    /// The unguarded control gets the time of any other strategy to oversell, however slow its orders are.
+    fn time_max(&self) -> Duration {
+        let has_oversold = self.sold.load(Ordering::Relaxed) > self.trial.stock;
+        let is_decided = has_oversold || !self.trial.has_guard(Guard::None);
+        match self.trial.lasts_ms {
+            Some(duration_ms) => Duration::from_millis(duration_ms),
+            None if self.trial.strategy == CONTROL && is_decided => CONTROL_MAX,
+            None => SALE_MAX,
+        }
+    }
+
+    fn should_stop_selling(&self) -> bool {
+        // A strategy that has sold twice its stock might never report that it is sold out.
+        let is_runaway = !self.trial.deducts_on_payment()
+            && self.sold.load(Ordering::Relaxed) >= RUNAWAY_FACTOR * self.trial.stock;
+        let is_ramp_over =
+            self.trial.arrivals == Arrivals::Stairs && self.is_overloaded.load(Ordering::Relaxed);
+        self.is_sold_out() || is_runaway || is_ramp_over
+    }
+
+    /// Cancels and pays for some orders while new buyers compete for the returned units.
+    async fn sell_returned_stock(&self) {
+        let started = now();
+        let is_returned = AtomicBool::new(false);
+        let changes = async {
+            self.cancel_and_pay().await;
+            // Only a sold-out response after this point shows that the returned units were sold.
+            self.reset_sold_out();
+            is_returned.store(true, Ordering::Relaxed);
+        };
+        let is_resold = || is_returned.load(Ordering::Relaxed) && self.is_sold_out();
+        let purchases = self.generate_load(|| !is_resold() && elapsed(started) < SALE_MAX);
+        join(changes, purchases).await;
+    }
+
+    /// Buys any units that were returned after [`Self::sell_out`].
+    pub async fn buy_rest(&self) {
+        self.reset_sold_out();
+        let started = now();
+        self.generate_load(|| !self.is_sold_out() && elapsed(started) < SALE_MAX)
+            .await;
+    }
+
+    fn is_sold_out(&self) -> bool {
+        self.sold_out
+            .iter()
+            .all(|sold_out| sold_out.load(Ordering::Relaxed))
+    }
+
+    /// Discards all sold-out responses, including those to purchases that are still in flight.
+    fn reset_sold_out(&self) {
+        // A sold-out flag may refuse returned units until it expires, so the load outlasts it.
+        let stale_ns = match self.trial.front() {
+            Some(Front::Flag) => FLAG_LIFETIME.as_nanos() as u64,
+            _ => 0,
+        };
+        self.restocked_at.store(now() + stale_ns, Ordering::Relaxed);
+        self.sold_out
+            .iter()
+            .for_each(|sold_out| sold_out.store(false, Ordering::Relaxed));
+    }
+
+    /// Starts purchases while `should_continue` returns true, then waits for all their outcomes.
+    async fn generate_load(&self, should_continue: impl Fn() -> bool) {
+        let (schedule, concurrency) = match self.trial.rate {
+            Some(rate) => (
+                arrivals(self.trial.arrivals, rate, self.trial.seed).left_stream(),
+                IN_FLIGHT_MAX.min(open_files::requests_max()),
+            ),
+            None => (
+                stream::repeat_with(now).right_stream(),
+                self.trial.crowd.into(),
+            ),
+        };
+
+        let (accepted, orders) = mpsc::unbounded();
+        let purchases = async move {
+            let schedule = schedule.take_while(|_| ready(should_continue()));
+            schedule
+                .for_each_concurrent(concurrency, |due| self.buy(due, &accepted))
+                .await;
+        };
+        let polling = orders.for_each_concurrent(POLLS_MAX, |order| self.poll_order(order));
+        // Polling would double the load whose latency is being measured.
+        if self.trial.rate.is_some() && self.trial.lasts_ms.is_some() && self.shop.can_poll_late() {
+            purchases.await;
+            polling.await;
+        } else {
+            join(purchases, polling).await;
+        }
+    }
+
+    async fn poll_order(&self, accepted: Accepted) {
+        let Accepted {
+            user,
+            key,
+            due,
+            order,
+        } = accepted;
+        if self
+            .shop
+            .is_booked(self.sale, &user, key, due, &order)
+            .await
+        {
+            self.add_booked(user, order).await;
+        }
+    }
+
+    async fn buy(&self, due: u64, accepted: &UnboundedSender<Accepted>) {
+        let number = self.next_buyer.fetch_add(1, Ordering::Relaxed);
+        let buyer = Buyer {
+            number,
+            sku: self.choose_sku(number),
+            due,
+        };
+
+        let first = self.purchase(&buyer, 0, accepted);
+        if number.is_multiple_of(DUPLICATE_EVERY) {
+            join(first, self.purchase(&buyer, 1, accepted)).await;
+        } else {
+            first.await;
+        }
+
+        if elapsed(due) > OVERLOAD_LATENCY {
+            self.is_overloaded.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Assigns SKUs round-robin, skipping those that are sold out unless all are.
+    fn choose_sku(&self, buyer: usize) -> usize {
+        let count = self.sold_out.len();
+        (buyer..buyer + count)
+            .map(|sku| sku % count)
+            .find(|sku| !self.sold_out[*sku].load(Ordering::Relaxed))
+            .unwrap_or(buyer % count)
+    }
+
+    async fn purchase(&self, buyer: &Buyer, key: u8, accepted: &UnboundedSender<Accepted>) {
+        let &Buyer { number, sku, due } = buyer;
+        let user = format!("u{number}");
+        let via = number + usize::from(key);
+
+        match self
+            .shop
+            .buy_sku(self.sale, via, &user, key, due, sku)
+            .await
+        {
+            (Answer::Booked | Answer::Replayed, Some(order)) => self.add_booked(user, order).await,
+            (Answer::Accepted, Some(order)) => {
+                // Sending cannot fail, because the receiver outlives all purchases.
+                let _ = accepted.unbounded_send(Accepted {
+                    user,
+                    key,
+                    due,
+                    order,
+                });
+            }
+            (Answer::SoldOut, _) if due >= self.restocked_at.load(Ordering::Relaxed) => {
+                self.sold_out[sku].store(true, Ordering::Relaxed);
+            }
+            _ => {}
+        }
+    }
+
+    async fn add_booked(&self, user: String, order: String) {
+        let number = self.sold.fetch_add(1, Ordering::Relaxed);
+        let checks_out = self.trial.has_checkout() && !number.is_multiple_of(NON_PAYER_EVERY);
+        if checks_out {
+            tokio::time::sleep(CHECKOUT_TIME).await;
+        }
+        if checks_out || self.trial.is_whole_flow {
+            self.shop
+                .change(self.sale, number as usize, Change::PAYMENT, &user, &order)
+                .await;
+        }
+        self.booked
+            .lock()
+            .expect("the mutex is not poisoned")
+            .push(BookedOrder { user, order });
+    }
+
+    async fn cancel_and_pay(&self) {
+        let booked = self
+            .booked
+            .lock()
+            .expect("the mutex is not poisoned")
+            .clone();
+        stream::iter(booked)
+            .enumerate()
+            .for_each_concurrent(usize::from(self.trial.crowd), |(n, order)| {
+                self.change_order(n, order)
+            })
+            .await;
+    }
+
+    async fn change_order(&self, n: usize, booked: BookedOrder) {
+        let kind = match n % CHANGED_EVERY {
+            0 => Change::CANCEL,
+            1 => Change::PAYMENT,
+            _ => return,
+        };
+        self.shop
+            .change(self.sale, n, kind, &booked.user, &booked.order)
+            .await;
+    }
+}
+
+/// A simulated user who wants one unit of `sku` at the time `due`.
+struct Buyer {
+    number: usize,
+    sku: usize,
+    due: u64,
+}
+
+#[derive(Debug, Clone)]
+struct BookedOrder {
+    user: String,
+    order: String,
+}
+
+/// An order for which a gate has reserved stock, and which is not booked yet.
+struct Accepted {
+    user: String,
+    key: u8,
+    due: u64,
+    order: String,
+}
+
+/// Returns the arrivals per second at the time `since` after the first, for a base rate of `rate`.
+pub fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
+    let step = (since.as_nanos() / STAIR.as_nanos()) as i32;
+    match arrivals {
+        Arrivals::Constant | Arrivals::Poisson => rate,
+        Arrivals::Step if step == 0 => rate / 10.0,
+        Arrivals::Step => rate,
+        Arrivals::Stairs => rate * RAMP_FACTOR.powi(step),
+    }
+}
+
+/// Yields the scheduled time of each purchase when that time arrives.
+///
+/// The schedule runs on a dedicated thread, because Tokio's timers can be a millisecond late.
+pub fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
+    let (sender, receiver) = mpsc::unbounded();
+    std::thread::spawn(move || {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let started = now();
+        let mut due = started;
+        while sender.unbounded_send(due).is_ok() {
+            // Exponentially distributed gaps give a Poisson process.
+            let gap = if arrivals == Arrivals::Constant {
+                1.0
+            } else {
+                -rng.random::<f64>().ln()
+            };
+            due +=
+                (gap / rate_at(arrivals, rate, Duration::from_nanos(due - started)) * 1e9) as u64;
+            std::thread::sleep(Duration::from_nanos(due.saturating_sub(now())));
+        }
+    });
+    receiver
+}
+
+fn elapsed(since: u64) -> Duration {
+    Duration::from_nanos(now() - since)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::Record;
+
+    #[test]
+    fn the_unguarded_control_is_not_stopped_early_before_it_has_oversold() {
+        let services = Services::of(Vec::new()).unwrap();
+        for (guard, sold, expected) in [
+            ("none", 100, SALE_MAX),
+            ("none", 101, CONTROL_MAX),
+            ("fence", 0, CONTROL_MAX),
+        ] {
+            let record = Record::new(Trial {
+                strategy: CONTROL.to_string(),
+                guard: guard.to_string(),
+                stock: 100,
+                ..Trial::default()
+            });
+            let sale = record.sale();
+            let buyers = Buyers::new(&services, &sale, &record.trial);
+            buyers.sold.store(sold, Ordering::Relaxed);
+            assert_eq!(buyers.time_max(), expected, "{guard}, {sold}");
+        }
+    }
+}

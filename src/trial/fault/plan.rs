@@ -1,0 +1,143 @@
+//! Selects cells of the fault matrix by name, strategy and profile.
+
+use std::collections::HashSet;
+
+use flashlock_lab::server::Product;
+use flashlock_service::domain::strategy::StrategyKind;
+use serde::{Deserialize, Serialize};
+
+use super::catalogue::{self, process};
+use super::{Cell, Profile, all};
+
+/// The options of `flashlock faults`. [`FaultPlan`] is released and cannot gain fields.
+#[derive(Debug, clap::Args)]
+pub struct FaultOptions {
+    #[command(flatten)]
+    pub plan: FaultPlan,
+    /// Database that stores the orders. MariaDB stands in for MySQL if that is not installed
+    #[arg(long, default_value_t, value_parser = Product::parser(|it| it.server().is_some()))]
+    pub database: Product,
+}
+
+/// A selection of fault scenarios.
+#[derive(Debug, clap::Args, Serialize, Deserialize)]
+pub struct FaultPlan {
+    /// Scenarios to run, as FAULT, FAULT.STRATEGY, FAULT.STRATEGY.GUARD or
+    /// FAULT.STRATEGY.GUARD.POINT (default: those of --profile)
+    #[arg(value_parser = parse_cell_name)]
+    pub only: Vec<String>,
+    /// Strategies to test (default: every one that has a selected scenario)
+    #[arg(long, value_delimiter = ',')]
+    pub strategies: Vec<StrategyKind>,
+    /// Set of scenarios to run. A name that matches nothing in this set selects from all scenarios
+    #[arg(long, value_enum, default_value = "quick")]
+    pub profile: Profile,
+    /// Run one scenario per fault without injecting it, to check that none is reported as confirmed
+    #[arg(long, hide = true, alias = "dry-run")]
+    pub spare: bool,
+}
+
+impl FaultPlan {
+    /// Returns a plan that pauses the lock holder, which shows the effect of a guard.
+    pub fn holder_pause(strategies: Vec<StrategyKind>) -> Self {
+        let only = vec![process::HOLDER_PAUSE.name.to_string()];
+        Self {
+            only,
+            strategies,
+            profile: Profile::Quick,
+            spare: false,
+        }
+    }
+
+    /// Returns the selected cells in matrix order.
+    pub fn cells(&self) -> Vec<Cell> {
+        let mut cells: Vec<_> = self
+            .candidates()
+            .filter(|cell| self.selects(cell))
+            .collect();
+        if self.spare {
+            let mut faults = HashSet::new();
+            cells.retain(|cell| faults.insert(cell.fault.name));
+        }
+        cells
+    }
+
+    /// Returns all cells of the selected strategies.
+    fn candidates(&self) -> impl Iterator<Item = Cell> {
+        let names: Vec<&str> = self.strategies.iter().map(Into::into).collect();
+        all().filter(move |cell| names.is_empty() || names.contains(&cell.strategy))
+    }
+
+    fn selects(&self, cell: &Cell) -> bool {
+        if self.only.is_empty() {
+            return self.is_in_profile(cell);
+        }
+
+        // A name with no match in the profile selects its cells from the whole matrix.
+        self.only
+            .iter()
+            .filter(|name| name_matches(name, cell))
+            .any(|name| self.is_in_profile(cell) || !self.has_match_in_profile(name))
+    }
+
+    fn is_in_profile(&self, cell: &Cell) -> bool {
+        self.profile == Profile::Full || cell.of.profile == Profile::Quick
+    }
+
+    fn has_match_in_profile(&self, name: &str) -> bool {
+        self.candidates()
+            .any(|cell| name_matches(name, &cell) && self.is_in_profile(&cell))
+    }
+}
+
+/// Returns whether `name` is the cell's name or a prefix of it that ends at a dot.
+fn name_matches(name: &str, cell: &Cell) -> bool {
+    let own = cell.name();
+    own.strip_prefix(name)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+fn parse_cell_name(name: &str) -> Result<String, String> {
+    if all().any(|cell| name_matches(name, &cell)) {
+        return Ok(name.to_string());
+    }
+    let faults: Vec<_> = catalogue::all().map(|known| known.fault.name).collect();
+    Err(format!(
+        "unknown scenario; the faults are {}",
+        faults.join(", ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cell_names_are_unique() {
+        let names: Vec<_> = all().map(|cell| cell.name()).collect();
+        let unique: HashSet<_> = names.iter().collect();
+        assert_eq!(unique.len(), names.len(), "{names:#?}");
+        parse_cell_name("holder_pause.redis-set-nx").unwrap();
+        parse_cell_name("holder_pause.redis").unwrap_err();
+    }
+
+    #[test]
+    fn a_cell_is_found_by_its_name() {
+        let plan = |only: &[&str], profile| {
+            let only = only.iter().map(|name| name.to_string()).collect();
+            FaultPlan {
+                only,
+                strategies: Vec::new(),
+                profile,
+                spare: false,
+            }
+            .cells()
+            .len()
+        };
+        assert_eq!(
+            plan(&["holder_pause.redis-set-nx.lease.commit"], Profile::Quick),
+            1
+        );
+        assert!(plan(&[], Profile::Quick) < plan(&[], Profile::Full));
+    }
+}

@@ -1,0 +1,219 @@
+//! Distributes the cells of a plan over testbeds and runs them.
+
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+
+use flashlock_document::progress::Progress;
+use flashlock_document::text::text;
+use flashlock_lab::server::redis::REDIS;
+use flashlock_lab::server::{Database, Product};
+use flashlock_lab::{Lab, LabError};
+use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::Serialize;
+
+use super::catalogue::{Definition, outage};
+use super::scenario::{CellRunner, setup};
+use super::{Cell, FaultPlan, Injection};
+use crate::installed::Selection;
+use crate::plan::{Conditions, Variant, servers_of};
+use crate::run_directory::{begin, describe_with, planned_scenarios};
+
+/// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
+const TESTBEDS_MAX: usize = 4;
+
+/// The content of `plan.json`.
+#[derive(Serialize)]
+struct StoredPlan<'a> {
+    #[serde(flatten)]
+    plan: &'a FaultPlan,
+    /// `None` stands for PostgreSQL, so that plans stay comparable with those of earlier releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    database: Option<Database>,
+}
+
+pub(super) struct Job {
+    pub cell: Cell,
+    pub journal: PathBuf,
+}
+
+impl Job {
+    fn runs_alone(&self) -> bool {
+        Definition::of(self.cell.fault).runs_alone
+    }
+}
+
+/// Runs the plan on PostgreSQL in a new lab, and writes the results to `out`, which must be empty or
+/// absent.
+///
+/// A plan that names no scenario or strategy skips the lock servers that are not installed.
+pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
+    run_on(plan, Product::Postgres, out).await
+}
+
+/// Like [`run`], on any database server.
+pub async fn run_on(plan: &FaultPlan, database: Product, out: &Path) -> Result<(), LabError> {
+    if plan.cells().is_empty() {
+        return Err(LabError::other(
+            "no scenario matches the selected names and strategies",
+        ));
+    }
+
+    let mut selection = Selection::new()?;
+    let database = selection.database(database);
+    let server = database.server();
+    let server = server.ok_or(LabError::other("fault scenarios need a database server"))?;
+    selection.require(&[server])?;
+    for strategy in &plan.strategies {
+        selection.require(servers_of(*strategy))?;
+    }
+    let plan = &FaultPlan {
+        only: plan.only.clone(),
+        strategies: if plan.only.is_empty() && plan.strategies.is_empty() {
+            selection.strategies()
+        } else {
+            plan.strategies.clone()
+        },
+        ..*plan
+    };
+    let mut cells = plan.cells();
+    if selection.has_skipped(&REDIS) {
+        cells.retain(|cell| !cell.variant().is_some_and(Variant::needs_redis));
+    }
+
+    let stored = StoredPlan {
+        plan,
+        database: Some(database.family()).filter(|family| *family != Database::Postgres),
+    };
+    begin(out, &stored)?;
+    let lab = Lab::new()?;
+    let mut environment = selection.environment();
+    environment.extend([planned_scenarios(cells.len())]);
+    describe_with(out, &[lab.start(server, &[]).await?], environment).await?;
+    let runner = CellRunner::new(&lab, database, Conditions::default(), injection(plan));
+    run_cells(&runner, &cells, out).await
+}
+
+/// Runs the plan's cells on PostgreSQL and writes one journal per attempt to `out`.
+///
+/// Every testbed has its own servers, so concurrent faults do not affect each other.
+pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
+    play_on(lab, plan, Product::Postgres, Conditions::default(), out).await
+}
+
+/// Like [`play`], on any database server and under fixed conditions.
+pub async fn play_on(
+    lab: &Lab,
+    plan: &FaultPlan,
+    database: Product,
+    conditions: Conditions,
+    out: &Path,
+) -> Result<(), LabError> {
+    let runner = CellRunner::new(lab, database, conditions, injection(plan));
+    run_cells(&runner, &plan.cells(), out).await
+}
+
+fn injection(plan: &FaultPlan) -> Injection {
+    if plan.spare {
+        Injection::DryRun
+    } else {
+        Injection::Enabled
+    }
+}
+
+async fn run_cells(runner: &CellRunner<'_>, cells: &[Cell], out: &Path) -> Result<(), LabError> {
+    let job = |(index, &cell): (usize, &Cell)| Job {
+        cell,
+        journal: out.join(format!("fault-{index:03}.jsonl")),
+    };
+    run_jobs(runner, cells.iter().enumerate().map(job).collect()).await
+}
+
+pub(super) async fn run_jobs(runner: &CellRunner<'_>, jobs: Vec<Job>) -> Result<(), LabError> {
+    let progress = Progress::start(text!("progress-faults"), jobs.len());
+    let mut groups = group_jobs(jobs, runner);
+    // Start the largest groups first, so that none of them runs alone at the end.
+    groups.sort_by_key(|group| Reverse(group.len()));
+
+    let (alone, together): (Vec<_>, Vec<_>) = groups
+        .into_iter()
+        .partition(|group| group.iter().any(Job::runs_alone));
+    let run = |group: Vec<Job>| {
+        let progress = &progress;
+        async move {
+            run_group(runner.sibling(), &group, progress)
+                .await
+                .map(drop)
+        }
+    };
+    stream::iter(together)
+        .map(run)
+        .buffer_unordered(TESTBEDS_MAX)
+        .try_collect::<()>()
+        .await?;
+    for groups in alone.chunks(TESTBEDS_MAX) {
+        run_ending_alone(runner, groups, &progress).await?;
+    }
+    progress.finish();
+    Ok(())
+}
+
+/// Groups the cells that can run one after another on the same testbed.
+fn group_jobs(jobs: Vec<Job>, runner: &CellRunner<'_>) -> Vec<Vec<Job>> {
+    let shared_topology = |cell: &Cell| {
+        let is_shared = Definition::of(cell.fault).topology.is_none();
+        let servers = (
+            setup(cell, runner.injection),
+            runner.replicates(cell),
+            outage::server_options(cell),
+        );
+        is_shared.then(|| (cell.strategy, cell.variant(), servers))
+    };
+
+    let mut groups: Vec<Vec<Job>> = Vec::new();
+    for job in jobs {
+        let topology = shared_topology(&job.cell);
+        let existing = groups
+            .iter_mut()
+            .find(|group| topology.is_some() && shared_topology(&group[0].cell) == topology);
+        match existing {
+            Some(group) => group.push(job),
+            None => groups.push(vec![job]),
+        }
+    }
+    groups
+}
+
+/// Runs `groups` concurrently up to their first job that needs the machine to itself, and then one
+/// after another.
+async fn run_ending_alone(
+    runner: &CellRunner<'_>,
+    groups: &[Vec<Job>],
+    progress: &Progress,
+) -> Result<(), LabError> {
+    let mut beginnings = Vec::new();
+    let mut endings = Vec::new();
+    for jobs in groups {
+        let shared = jobs.iter().take_while(|job| !job.runs_alone()).count();
+        beginnings.push(run_group(runner.sibling(), &jobs[..shared], progress));
+        endings.push(&jobs[shared..]);
+    }
+
+    for (runner, jobs) in std::iter::zip(try_join_all(beginnings).await?, endings) {
+        run_group(runner, jobs, progress).await?;
+    }
+    Ok(())
+}
+
+/// Runs `jobs` in order, and returns the runner, whose testbed is still running.
+async fn run_group<'a>(
+    mut runner: CellRunner<'a>,
+    jobs: &[Job],
+    progress: &Progress,
+) -> Result<CellRunner<'a>, LabError> {
+    for Job { cell, journal } in jobs {
+        runner.run(cell, journal).await?;
+        progress.advance();
+    }
+    Ok(runner)
+}

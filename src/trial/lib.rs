@@ -1,0 +1,56 @@
+//! Load generation, fault injection and checking for `flashlock compare` and `flashlock faults`.
+//!
+//! A *trial* is one sale with one strategy under one workload. Each trial writes a journal, and all
+//! verdicts and metrics are computed from journals alone.
+//!
+//! | Step | Modules |
+//! |---|---|
+//! | Choose and run the trials | [`plan`], [`fault`] |
+//! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
+//! | Generate load | [`buyers`], `spike`, [`services`] |
+//! | Repeat a trial during which the run was suspended | `suspension` |
+//! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
+//! | Check invariants | [`history`], [`check`], [`explain`] |
+//! | Compute metrics | [`metrics`], [`holds`], [`impact`], [`stats`] |
+//! | Predict the waits of a sale from two rates | `queueing` |
+//!
+//! Every trial has one lifecycle: start a topology, run the load, inject and confirm a fault, settle, read
+//! everything, and check. `lifecycle` owns a scenario's timeout, retries and journal. A comparison runs many
+//! trials between one start and `finish`. With `--target`, the testbed starts nothing and reads through REST.
+//!
+//! The service knows the harness through one value, `Instruments`, which it receives at startup.
+
+pub mod buyers;
+pub mod check;
+pub mod explain;
+pub mod fault;
+pub mod final_state;
+pub mod history;
+pub mod holds;
+pub mod impact;
+pub mod incident;
+pub mod journal;
+pub mod metrics;
+pub mod ordinary;
+pub mod plan;
+pub mod services;
+pub mod stats;
+
+pub mod installed;
+pub mod lifecycle;
+mod metric;
+pub mod open_files;
+pub mod queueing;
+pub mod record;
+pub mod remote;
+pub mod run_directory;
+pub mod spike;
+pub mod statements;
+pub mod stored;
+pub mod suspension;
+pub mod testbed;
+pub mod topology;
+
+pub use self::run_directory::{
+    DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, STAND_IN_FIELD,
+};

@@ -1,0 +1,62 @@
+//! The conditions that hold for every trial of a comparison.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Parameter, Trial};
+
+/// A typical round-trip time between two availability zones of one region.
+pub const CROSS_ZONE_RTT_MS: f64 = 1.0;
+/// At this delay, round trips outweigh the processor's time, so that their number can be fitted.
+pub const FITTED_RTT_MS: f64 = 3.0;
+
+/// The fixed values of parameters that a sweep could otherwise vary, and the servers' replication.
+#[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args, Serialize, Deserialize)]
+pub struct Conditions {
+    /// Milliseconds added to each round trip from the service to a server. Without any condition or
+    /// sweep, throughput is measured both on loopback and at 1 ms
+    #[arg(long, value_name = "MS", value_parser = |text: &str| Parameter::RttMs.parse(text))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rtt_ms: Option<f64>,
+    /// Milliseconds of extra work in each transaction while its stock is locked
+    #[arg(long, value_name = "MS", value_parser = |text: &str| Parameter::HoldMs.parse(text))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold_ms: Option<f64>,
+    /// Number of service processes [default: 2]
+    #[arg(long, value_name = "N", value_parser = |text: &str| parse_count(Parameter::Processes, text))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub processes: Option<u16>,
+    /// Number of SKUs that share the stock and the buyers evenly [default: 1]
+    #[arg(long, value_name = "N", value_parser = |text: &str| parse_count(Parameter::Skus, text))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skus: Option<u16>,
+    /// Run the servers as they are deployed, with a synchronous standby, Sentinel and clusters of
+    /// three, and measure the outages when a process or a node fails. Implies --rtt-ms 1 by default
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replicated: bool,
+}
+
+impl Conditions {
+    /// Returns the parameters that are fixed, with their values.
+    pub fn fixed(self) -> impl Iterator<Item = (Parameter, f64)> {
+        [
+            (Parameter::RttMs, self.rtt_ms),
+            (Parameter::HoldMs, self.hold_ms),
+            (Parameter::Processes, self.processes.map(f64::from)),
+            (Parameter::Skus, self.skus.map(f64::from)),
+        ]
+        .into_iter()
+        .filter_map(|(parameter, value)| Some((parameter, value?)))
+    }
+
+    pub fn apply(self, mut trial: Trial) -> Trial {
+        for (parameter, value) in self.fixed() {
+            parameter.set(&mut trial, value);
+        }
+        trial
+    }
+}
+
+fn parse_count(parameter: Parameter, text: &str) -> Result<u16, String> {
+    parameter.parse(text).map(|count| count as u16)
+}

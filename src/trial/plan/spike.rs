@@ -1,0 +1,120 @@
+//! Plans the spike: one oversubscribed sale for each finalist, with and without Redis in front.
+
+use std::time::Duration;
+
+use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
+use flashlock_service::domain::strategy::StrategyKind;
+
+use super::{
+    Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Front, Parameter, Purpose, Trial, Workload,
+};
+use crate::queueing::{ARRIVALS_S, Demand};
+use crate::stats::RANKED_BLOCKS_MIN;
+
+/// The winners fit into the request threads of an ordinary shop, so they block no loser there.
+const STOCK_MAX: u32 = 100;
+/// Buyers arrive faster than an ordinary transaction books one row at 1 ms. At twice this rate, two
+/// shared cores saturate, and the answer would describe the machine instead of the designs.
+const BUYERS_PER_UNIT: u32 = 50;
+const MAP_CHECKS_MAX: usize = 4;
+/// The usual time of one sale, including the restart of the services and their warm-up.
+const TIME_PER_SALE: Duration = Duration::from_secs(8);
+
+/// The service's conditional update, with and without its gate.
+const STRATEGIES: [StrategyKind; 2] = [StrategyKind::RedisLua, StrategyKind::DbConditionalUpdate];
+
+impl CompareOptions {
+    /// Returns the sales of the spike, under the condition of the summary. There are none if they
+    /// would take more than half of the time budget.
+    pub fn spikes(&self) -> Vec<Trial> {
+        let plan = &self.plan;
+        let is_ranked = plan.has_slices() && usize::from(plan.blocks) >= RANKED_BLOCKS_MIN;
+        if !is_ranked
+            || self.favours_outages()
+            || plan.vary.is_some()
+            || self.target.is_some()
+            || self.sets(Parameter::HoldMs)
+        {
+            return Vec::new();
+        }
+
+        let mut finalists = self.sell_outs(0);
+        finalists.retain(is_finalist);
+        let has_rival = |trial: &&Trial| {
+            finalists.iter().any(|other| {
+                other.transactions() == trial.transactions() && other.server() != trial.server()
+            })
+        };
+        let sales: Vec<_> = finalists
+            .iter()
+            .filter(has_rival)
+            .map(|trial| self.spike(trial))
+            .collect();
+        if 2 * time_for(sales.len()).as_secs() > plan.time_max_s {
+            return Vec::new();
+        }
+        sales
+    }
+
+    /// Returns the part of the time budget that is reserved for the spike and the checks of the map.
+    pub fn spike_time(&self) -> Duration {
+        time_for(self.spikes().len() + self.map_checks_max())
+    }
+
+    /// Returns how many sales may check the map. A run with a smaller spike, or with too little time,
+    /// has none.
+    pub fn map_checks_max(&self) -> usize {
+        let spikes = self.spikes().len();
+        let has_time = 2 * time_for(spikes + MAP_CHECKS_MAX).as_secs() <= self.plan.time_max_s;
+        if spikes > 0 && has_time && self.plan.stock >= STOCK_MAX {
+            MAP_CHECKS_MAX
+        } else {
+            0
+        }
+    }
+
+    /// Returns the sale that checks `design` in the map's cell for `demand`.
+    pub fn map_check(&self, design: &Trial, demand: Demand) -> Trial {
+        Trial {
+            block: 0,
+            stock: demand.units as u32,
+            rate: Some(demand.buyers_per_s),
+            load_percent: Workload::Sale(Purpose::MapCheck).load_percent(),
+            ..self.spike(design)
+        }
+    }
+
+    fn spike(&self, finalist: &Trial) -> Trial {
+        let stock = finalist.stock.min(STOCK_MAX);
+        let mut trial = Trial {
+            stock,
+            skus: finalist.skus.min(stock as u16),
+            rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS_S),
+            arrivals: Arrivals::Poisson,
+            lasts_ms: Some((ARRIVALS_S * 1e3) as u64),
+            load_percent: Workload::Sale(Purpose::Spike).load_percent(),
+            ..finalist.clone()
+        };
+        if self.adds_cross_zone_rows() {
+            trial.rtt_ms = CROSS_ZONE_RTT_MS;
+            trial.varied = Some((Parameter::RttMs.to_string(), CROSS_ZONE_RTT_MS));
+        }
+        trial
+    }
+}
+
+fn is_finalist(trial: &Trial) -> bool {
+    match trial.variant {
+        Some(design) => design.is_recipe() && trial.front() != Some(Front::None),
+        None => {
+            STRATEGIES.contains(&trial.kind())
+                && trial.batch_max == DEFAULT_BATCH_MAX
+                && trial.booking == Booking::Sync
+                && !trial.is_twin
+        }
+    }
+}
+
+fn time_for(sales: usize) -> Duration {
+    TIME_PER_SALE * sales as u32
+}

@@ -1,0 +1,503 @@
+//! Service processes under test, and an HTTP client that records its requests in a journal.
+
+mod connection;
+mod counters;
+mod response;
+mod terms;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flashlock_lab::server::flashlock::FLASHLOCK;
+use flashlock_lab::{Lab, LabError, Node, Variable};
+use futures::future::{join_all, try_join_all};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use strum::IntoEnumIterator;
+use uuid::Uuid;
+
+use self::connection::Connections;
+pub(crate) use self::counters::Counters;
+pub use self::counters::count_own_cpu;
+pub use self::response::Limits;
+use self::response::{
+    Attempt, Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
+};
+use self::terms::activity_terms;
+pub use self::terms::sku_name;
+use crate::journal::{Answer, Call, Change, Event, EventKind, Journal, now, then};
+use crate::plan::{Design, Trial, Variant};
+use crate::remote::Remote;
+
+/// The time limit for selling out the stock, and for retrying any one request.
+pub const SALE_MAX: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// The last group of an activity's id starts with these digits if the harness created it. The console
+/// marks such activities.
+pub const ID_MARKER: u32 = 0xf1a5_410c;
+
+/// A group of service processes and a client for them.
+#[derive(Debug, Clone)]
+pub struct Services {
+    /// The processes that receive requests.
+    pub services: Vec<Arc<Node>>,
+    /// The deployment that receives the requests instead, if the lab did not start it.
+    remote: Option<Arc<Remote>>,
+    http: reqwest::Client,
+    /// The connections for purchases from the lab's processes.
+    connections: Arc<Connections>,
+    limits: Limits,
+}
+
+impl Services {
+    /// Starts `count` service processes, at least one, with the environment `env`.
+    pub async fn start(lab: &Lab, count: usize, env: &[Variable]) -> Result<Self, LabError> {
+        let control = ("FLASHLOCK_ALLOW_CONTROL", "true".to_string());
+        let env: Vec<_> = env.iter().cloned().chain([control]).collect();
+
+        // Let one process create the schema first. Concurrent starts on an empty database can fail.
+        let first = lab.start(&FLASHLOCK, &env).await?;
+        let others = try_join_all((1..count).map(|_| lab.start(&FLASHLOCK, &env))).await?;
+        Self::of(
+            first
+                .into_iter()
+                .chain(others.into_iter().flatten())
+                .map(Arc::new)
+                .collect(),
+        )
+    }
+
+    /// Creates a client for running services. Retries rotate through them in this order.
+    pub fn of(services: Vec<Arc<Node>>) -> Result<Self, LabError> {
+        Ok(Self {
+            services,
+            remote: None,
+            http: http_client(REQUEST_TIMEOUT)?,
+            connections: Connections::new(REQUEST_TIMEOUT),
+            limits: Limits::Off,
+        })
+    }
+
+    /// Creates a client for a deployment that the lab did not start.
+    pub fn at(remote: Remote) -> Self {
+        Self {
+            services: Vec::new(),
+            http: remote.http.clone(),
+            remote: Some(Arc::new(remote)),
+            connections: Connections::new(REQUEST_TIMEOUT),
+            limits: Limits::Off,
+        }
+    }
+
+    pub fn remote(&self) -> Option<&Remote> {
+        self.remote.as_deref()
+    }
+
+    /// Returns whether a poll learns when an order was booked, however long ago that was. Another
+    /// host's clock is not comparable with this one's, so there only the time of the poll counts.
+    pub(super) fn can_poll_late(&self) -> bool {
+        self.remote.is_none()
+    }
+
+    /// Returns the number of processes or URLs that requests rotate through.
+    pub fn endpoints(&self) -> usize {
+        self.remote()
+            .map_or(self.services.len(), |remote| remote.urls.len())
+    }
+
+    /// Returns the processes that receive requests.
+    pub fn processes(&self) -> &[Arc<Node>] {
+        &self.services
+    }
+
+    /// Sets the rate limits of the activities that this client creates.
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Returns a client with connections of its own, which abandons a request after `timeout`.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> reqwest::Result<Self> {
+        Ok(Self {
+            http: http_client(timeout)?,
+            connections: Connections::new(timeout),
+            ..self.clone()
+        })
+    }
+
+    /// Returns a client for the processes that `trial` uses. It shares this client's connections.
+    pub fn for_trial(&self, trial: &Trial) -> Self {
+        let count = trial.processes.map_or(self.services.len(), usize::from);
+        self.through(&self.services[..count])
+    }
+
+    /// Returns a client for other processes. It shares this client's connections.
+    pub fn through(&self, processes: &[Arc<Node>]) -> Self {
+        Self {
+            services: processes.to_vec(),
+            ..self.clone()
+        }
+    }
+
+    /// Creates the activity for `trial` and returns its id.
+    ///
+    /// If the strategy has a gate, waits until it is loaded, as it would be for a scheduled sale.
+    pub async fn open(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
+        let id = marked_id(trial.variant);
+        self.create(id, trial).await?;
+        if trial.has_gate() {
+            self.settle(id, usize::MAX).await;
+        }
+        Ok(id)
+    }
+
+    /// Like [`Self::open`], but with a given id, and it loads the gate instead of waiting for the
+    /// job that does so.
+    pub(crate) async fn open_as(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
+        self.create(id, trial).await?;
+        if trial.has_gate() {
+            let _left_to_the_job = self.operate(id, "reconciliation").await;
+            self.settle(id, usize::MAX).await;
+        }
+        Ok(())
+    }
+
+    /// Ends an activity, so that background jobs stop maintaining it.
+    pub async fn close(&self, activity: Uuid) {
+        match self.remote() {
+            Some(remote) => remote.close(activity).await,
+            None => drop(self.operate(activity, "close").await),
+        }
+    }
+
+    async fn operate(&self, activity: Uuid, action: &str) -> reqwest::Result<()> {
+        let url = format!("{}/v1/activities/{activity}/{action}", self.url(0));
+        send(self.http.post(url).json(&json!({}))).await
+    }
+
+    /// The client chooses the id, which makes it safe to retry after a lost response.
+    async fn create(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
+        if let Some(remote) = self.remote() {
+            remote.own(id);
+        }
+        let terms = activity_terms(id, trial, self.limits);
+        let url = format!("{}/v1/activities", self.url(0));
+
+        let started = now();
+        while let Err(error) = send(self.http.post(&url).json(&terms)).await {
+            match Failure::of(&error) {
+                Failure::Conflict => break,
+                Failure::Rejected => return Err(error),
+                Failure::Transient if has_timed_out(started) => return Err(error),
+                Failure::Transient => tokio::time::sleep(RETRY_DELAY).await,
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the activity's gate agrees with its stock and no SKU has more than
+    /// `live_orders_max` live orders.
+    ///
+    /// Gives up after [`SALE_MAX`] and leaves any remaining difference for the checks to report.
+    pub async fn settle(&self, activity: Uuid, live_orders_max: usize) {
+        let url = format!("{}/v1/activities/{activity}/reconciliation", self.url(0));
+        let started = now();
+        while !has_timed_out(started) {
+            let report: Value = self.get(&url).await.unwrap_or_default();
+            if is_settled(&report, live_orders_max) {
+                return;
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    pub async fn get<T: DeserializeOwned>(&self, url: &str) -> reqwest::Result<T> {
+        self.http.get(url).send().await?.json().await
+    }
+
+    /// Buys one unit of the first SKU. See [`Self::buy_sku`].
+    pub async fn buy(
+        &self,
+        sale: &Sale<'_>,
+        via: usize,
+        user: &str,
+        key: u8,
+        due: u64,
+    ) -> (Answer, Option<String>) {
+        self.buy_sku(sale, via, user, key, due, 0).await
+    }
+
+    /// Buys one unit of SKU number `sku` and returns the last outcome with its order id.
+    ///
+    /// The first attempt goes to service number `via`. Retries reuse the idempotency `key` and stop
+    /// [`SALE_MAX`] after the scheduled time `due`. Every attempt is recorded.
+    pub async fn buy_sku(
+        &self,
+        sale: &Sale<'_>,
+        via: usize,
+        user: &str,
+        key: u8,
+        due: u64,
+        sku: usize,
+    ) -> (Answer, Option<String>) {
+        let purchase = Purchase {
+            user,
+            key,
+            due,
+            sku,
+        };
+        for attempt in 0.. {
+            let (answer, order) = self.attempt(sale, via + attempt, &purchase).await;
+            if !answer.is_retryable() || has_timed_out(due) {
+                return (answer, order);
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        unreachable!("the retry loop ends only by returning")
+    }
+
+    /// Sends a purchase to service number `via` once, and records the outcome.
+    pub async fn attempt(
+        &self,
+        sale: &Sale<'_>,
+        via: usize,
+        purchase: &Purchase<'_>,
+    ) -> (Answer, Option<String>) {
+        let attempt = self.attempt_since(now(), sale, via, purchase).await;
+        (attempt.answer, attempt.order)
+    }
+
+    /// Like [`Self::attempt`], for a request that has waited for a connection since `sent`.
+    pub(crate) async fn attempt_since(
+        &self,
+        sent: u64,
+        sale: &Sale<'_>,
+        via: usize,
+        purchase: &Purchase<'_>,
+    ) -> Attempt {
+        let &Purchase {
+            user,
+            key,
+            due,
+            sku,
+        } = purchase;
+        let path = format!("/v1/activities/{}/orders", sale.activity);
+        let body = format!(
+            r#"{{"user_id":{},"lines":[{{"sku":"{}","quantity":1}}]}}"#,
+            Value::from(self.user_id(user)),
+            sku_name(sku)
+        );
+        let response = if self.remote.is_some() {
+            let request = self.http.post(self.url(via) + &path);
+            // Boxed, because every waiting buyer would otherwise reserve room for it.
+            Box::pin(send_purchase(request, key, body)).await
+        } else {
+            let node = &self.services[via % self.services.len()];
+            let service = node.address();
+            self.connections.post(service, &path, key, &body).await.ok()
+        };
+        let attempt = purchase_outcome(response, self.limits);
+
+        let call = Call {
+            due,
+            sent,
+            user: user.to_string(),
+            key,
+            answer: attempt.answer,
+            order: attempt.order.clone(),
+        };
+        sale.journal.add("buyer", EventKind::Call(call));
+        attempt
+    }
+
+    fn url(&self, via: usize) -> String {
+        let index = via % self.endpoints();
+        match self.remote() {
+            Some(remote) => remote.urls[index].clone(),
+            None => self.services[index].url(),
+        }
+    }
+
+    /// Returns the id under which the service knows the buyer that journals call `user`.
+    fn user_id(&self, user: &str) -> String {
+        self.remote()
+            .map_or_else(|| user.to_string(), |_| Remote::user_id(user))
+    }
+
+    /// Polls an asynchronously accepted order until it is decided, records the outcome, and returns
+    /// whether it was booked.
+    pub async fn is_booked(
+        &self,
+        sale: &Sale<'_>,
+        user: &str,
+        key: u8,
+        due: u64,
+        order: &str,
+    ) -> bool {
+        let url = format!(
+            "{}/v1/orders/{order}?user_id={}",
+            self.url(0),
+            self.user_id(user)
+        );
+        let started = now();
+        let mut answer = Answer::Open;
+        let mut at = started;
+        while answer == Answer::Open && !has_timed_out(started) {
+            let body: Body = self.get(&url).await.unwrap_or_default();
+            // Prefer the database's timestamp, because polling can lag far behind the booking.
+            at = body
+                .created_at
+                .filter(|_| self.can_poll_late())
+                .map_or_else(now, |at| then(at.as_millisecond()).max(due));
+            answer = body.booking_outcome();
+            if answer == Answer::Open {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+
+        // The booking belongs to the original request, so it keeps that request's start time.
+        let call = Call {
+            due,
+            sent: due,
+            user: user.to_string(),
+            key,
+            answer,
+            order: Some(order.to_string()),
+        };
+        sale.journal
+            .add_event(Event(at, "buyer".into(), EventKind::Call(call)));
+        answer == Answer::Booked
+    }
+
+    /// Requests the product page and records the latency if the request succeeds.
+    pub async fn look(&self, sale: &Sale<'_>) {
+        let sent = now();
+        if self.load_page(sale.activity, 0).await.is_ok() {
+            sale.journal.add("buyer", EventKind::Look { sent });
+        }
+    }
+
+    /// Requests the product page from service number `via`.
+    pub(crate) async fn load_page(&self, activity: Uuid, via: usize) -> reqwest::Result<()> {
+        send(
+            self.http
+                .get(format!("{}/v1/activities/{activity}", self.url(via))),
+        )
+        .await
+    }
+
+    /// Pays for an order (`kind` is `payments`) or cancels it (`cancel`), and records the outcome.
+    /// Transient failures are retried for up to [`SALE_MAX`].
+    pub async fn change(
+        &self,
+        sale: &Sale<'_>,
+        via: usize,
+        kind: &'static str,
+        user: &str,
+        order: &str,
+    ) {
+        let mut terms = json!({"user_id": self.user_id(user)});
+        if kind == Change::PAYMENT {
+            // A payment on somebody's deployment could ship goods.
+            if self.remote.is_some() {
+                return;
+            }
+            terms["provider"] = json!("bank");
+            terms["provider_txn"] = json!(order);
+        }
+        let sent = now();
+        for attempt in 0.. {
+            let url = format!("{}/v1/orders/{order}/{kind}", self.url(via + attempt));
+            let result = send_change(self.http.post(url).json(&terms)).await;
+            let failure = result.as_ref().err().map(Failure::of);
+
+            if failure != Some(Failure::Transient) || has_timed_out(sent) {
+                let is_refund_due = result.is_ok_and(|body| body.is_refund_due());
+                let kind = if is_refund_due {
+                    Change::REFUND_DUE
+                } else {
+                    kind
+                };
+                let change = Change {
+                    sent,
+                    kind: kind.into(),
+                    order: order.to_string(),
+                    is_done: failure.is_none(),
+                };
+                sale.journal.add("buyer", EventKind::Change(change));
+                return;
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Stops all service processes, so that the final state can be read.
+    pub async fn stop(&self) {
+        join_all(self.services.iter().map(|node| node.process.stop())).await;
+    }
+
+    /// The earlier name of [`Self::stop`].
+    pub async fn rest(&self) {
+        self.stop().await;
+    }
+
+    /// Restarts the service processes that have exited.
+    pub async fn revive(&self) -> Result<(), LabError> {
+        let ended = self
+            .services
+            .iter()
+            .filter(|node| node.process.ended().is_some());
+        try_join_all(ended.map(|node| node.restart())).await?;
+        Ok(())
+    }
+}
+
+/// An activity and the journal that records its events.
+#[derive(Debug)]
+pub struct Sale<'a> {
+    pub activity: Uuid,
+    pub journal: &'a Journal,
+}
+
+/// A purchase of one unit, which all its attempts share. See [`Call`] for the fields.
+pub struct Purchase<'a> {
+    pub user: &'a str,
+    pub key: u8,
+    pub due: u64,
+    /// The number of the SKU.
+    pub sku: usize,
+}
+
+/// The services use plain HTTP on loopback, so the client needs neither a proxy nor the system's
+/// certificates, which are slow to load.
+fn http_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
+    flashlock_platform::http::http_client()
+        .no_proxy()
+        .tls_certs_only([])
+        .timeout(timeout)
+        .build()
+}
+
+/// Returns a random activity id that contains [`ID_MARKER`], and then the design of an ordinary
+/// transaction, which every process thereby learns.
+pub(super) fn marked_id(variant: Option<Variant>) -> Uuid {
+    let mut bytes = Uuid::new_v4().into_bytes();
+    bytes[10..14].copy_from_slice(&ID_MARKER.to_be_bytes());
+    bytes[14] = variant.map_or(0, |variant| variant as u8);
+    Uuid::from_bytes(bytes)
+}
+
+/// Returns the design of the ordinary transaction that [`marked_id`] put into `activity`.
+pub(super) fn design_of(activity: Uuid) -> Option<Design> {
+    let bytes = activity.as_bytes();
+    let is_marked = bytes[10..14] == ID_MARKER.to_be_bytes();
+    match Variant::iter().find(|variant| is_marked && *variant as u8 == bytes[14])? {
+        Variant::Library => Variant::RedisLock.design(),
+        variant => variant.design(),
+    }
+}
+
+fn has_timed_out(since: u64) -> bool {
+    Duration::from_nanos(now() - since) > SALE_MAX
+}

@@ -1,0 +1,247 @@
+//! The load of the spike and of a reader's own sale: a fixed number of buyers arrive on schedule,
+//! whatever the service does, and each retries until it has a decision.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use flashlock_lab::Node;
+use futures::StreamExt;
+use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use futures::future::{join, ready};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use crate::buyers::{DUPLICATE_EVERY, POLLS_MAX, arrivals};
+use crate::journal::{Answer, Call, EventKind, Phase, now};
+use crate::plan::Trial;
+use crate::record::Record;
+use crate::services::{Counters, Purchase, SALE_MAX, Services};
+use crate::{open_files, statements};
+
+/// No request is sent after this time. Those in flight still complete.
+pub const SALE_LIMIT: Duration = Duration::from_secs(45);
+/// The spike ends after this time, and abandons the requests that are in flight.
+pub const SPIKE_LIMIT: Duration = Duration::from_secs(10);
+/// A buyer gives up this long after arriving.
+pub const PATIENCE: Duration = Duration::from_secs(30);
+/// Each retry waits twice as long as the one before, and at least for the response's `Retry-After`.
+const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
+
+struct Spike<'a> {
+    services: &'a Services,
+    record: &'a Record,
+    /// The wait for a connection counts towards a buyer's latency.
+    connections: Semaphore,
+    /// Whether this machine allows too few open files, so that a wait for a connection is the load
+    /// generator's delay rather than the service's.
+    lacks_connections: bool,
+    stop_at: Instant,
+    /// Receives the purchases that were answered with 202, and the ids of their orders.
+    accepted: UnboundedSender<(Attempts, String)>,
+}
+
+/// The requests that share one idempotency key.
+#[derive(Clone, Copy)]
+struct Attempts {
+    buyer: usize,
+    key: u8,
+    due: u64,
+}
+
+/// Returns the time after which the sale of `trial` is stopped.
+pub fn time_limit(trial: &Trial) -> Duration {
+    if trial.workload().checks_model() {
+        SPIKE_LIMIT
+    } else {
+        SALE_LIMIT
+    }
+}
+
+/// Runs the sale of `record`, and records the resource counters of `servers` around it.
+pub async fn run(services: &Services, record: &Record, servers: &[&Node]) {
+    let Record { trial, journal, .. } = record;
+    statements::sample(journal, servers).await;
+    services.count(journal, servers, Counters::CpuOnly).await;
+    journal.add("buyers", EventKind::Phase(Phase::Selling));
+
+    let (accepted, orders) = mpsc::unbounded();
+    let spike = Spike {
+        services,
+        record,
+        connections: Semaphore::new(open_files::connections_max()),
+        lacks_connections: open_files::restricts_load(),
+        stop_at: Instant::now() + time_limit(trial),
+        accepted,
+    };
+    let purchases = async move {
+        arrivals(trial.arrivals, trial.rate.unwrap_or(1.0), trial.seed)
+            .take(trial.buyers().unwrap_or_default())
+            .take_while(|_| ready(Instant::now() < spike.stop_at))
+            .enumerate()
+            .for_each_concurrent(None, |(buyer, due)| spike.visit(buyer, due))
+            .await;
+    };
+    let polling = poll(services, record, orders);
+    // Polling would add to the load of the sale.
+    if services.can_poll_late() {
+        purchases.await;
+        polling.await;
+    } else {
+        join(purchases, polling).await;
+    }
+
+    services.count(journal, servers, Counters::CpuOnly).await;
+    statements::sample(journal, servers).await;
+    journal.add("buyers", EventKind::Phase(Phase::Over));
+}
+
+impl Attempts {
+    /// Records that the outcome of the purchase is unknown.
+    fn leave_open(self, record: &Record, sent: u64, order: Option<String>) {
+        let call = Call {
+            due: self.due,
+            sent,
+            user: format!("u{}", self.buyer),
+            key: self.key,
+            answer: Answer::Open,
+            order,
+        };
+        record.journal.add("buyer", EventKind::Call(call));
+    }
+}
+
+impl Spike<'_> {
+    async fn visit(&self, buyer: usize, due: u64) {
+        let purchase = |key| self.purchase(Attempts { buyer, key, due });
+        if buyer.is_multiple_of(DUPLICATE_EVERY) {
+            // Boxed, because every waiting buyer would otherwise reserve room for two purchases.
+            Box::pin(join(purchase(0), purchase(1))).await;
+        } else {
+            purchase(0).await;
+        }
+    }
+
+    async fn purchase(&self, attempts: Attempts) {
+        let Attempts { buyer, key, due } = attempts;
+        let purchase = Purchase {
+            user: &format!("u{buyer}"),
+            key,
+            due,
+            sku: buyer % usize::from(self.record.trial.skus.max(1)),
+        };
+        let waited = Duration::from_nanos(now().saturating_sub(due));
+        let give_up_at = self
+            .stop_at
+            .min(Instant::now() + PATIENCE.saturating_sub(waited));
+
+        let mut delay = FIRST_RETRY_DELAY;
+        for via in buyer + usize::from(key).. {
+            let queued = now();
+            let Ok(connection) = timeout_at(give_up_at, self.connections.acquire()).await else {
+                return;
+            };
+            let sent = if self.lacks_connections {
+                now()
+            } else {
+                queued
+            };
+            let sale = self.record.sale();
+            let request = self.services.attempt_since(sent, &sale, via, &purchase);
+            let attempt = tokio::select! {
+                attempt = request => attempt,
+                () = sleep_until(self.stop_at), if self.record.trial.workload().checks_model() => {
+                    return attempts.leave_open(self.record, sent, None);
+                }
+            };
+            drop(connection);
+
+            if let (Answer::Accepted, Some(order)) = (attempt.answer, attempt.order) {
+                // Sending cannot fail, because the receiver outlives all purchases.
+                let _ = self.accepted.unbounded_send((attempts, order));
+            }
+            let pause = delay.max(attempt.retry_after.unwrap_or_default());
+            // Jitter keeps buyers who were refused together from returning together.
+            let pause = pause.mul_f64(rand::random_range(1.0..1.5));
+            if !attempt.answer.is_retryable() || Instant::now() + pause >= give_up_at {
+                return;
+            }
+            sleep(pause).await;
+            delay = RETRY_DELAY_MAX.min(delay * 2);
+        }
+    }
+}
+
+/// Learns when each accepted order was booked. Once one stays undecided for [`SALE_MAX`], booking
+/// has stopped, and the outcomes of the rest are left open.
+async fn poll(services: &Services, record: &Record, orders: UnboundedReceiver<(Attempts, String)>) {
+    let has_stopped = AtomicBool::new(false);
+    let poll_one = async |(attempts, order): (Attempts, String)| {
+        if has_stopped.load(Ordering::Relaxed) {
+            return attempts.leave_open(record, attempts.due, Some(order));
+        }
+        let Attempts { buyer, key, due } = attempts;
+        let user = format!("u{buyer}");
+        let started = Instant::now();
+        services
+            .is_booked(&record.sale(), &user, key, due, &order)
+            .await;
+        has_stopped.fetch_or(started.elapsed() >= SALE_MAX, Ordering::Relaxed);
+    };
+    orders.for_each_concurrent(POLLS_MAX, &poll_one).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::http::StatusCode;
+    use clap::{Args, FromArgMatches};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::history::History;
+    use crate::plan::CompareOptions;
+    use crate::remote::Remote;
+
+    /// Sends the double click of one buyer of the spike to `routes`, and returns every outcome.
+    async fn outcomes(routes: Router) -> Vec<Answer> {
+        let options = |arguments: &[&str]| {
+            let command = CompareOptions::augment_args(clap::Command::new("compare"));
+            CompareOptions::from_arg_matches(&command.get_matches_from(arguments)).unwrap()
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        let target = options(&["compare", "--target", &url]).target.unwrap();
+
+        let record = Record::new(Trial {
+            rate: Some(1000.0),
+            lasts_ms: Some(1),
+            ..options(&["compare"]).spikes().remove(0)
+        });
+        run(&Services::at(Remote::new(&target).unwrap()), &record, &[]).await;
+        let events = record.journal.events();
+        let calls = History::new(&record.trial, &events).calls();
+        calls.map(|(_, _, call)| call.answer).collect()
+    }
+
+    #[tokio::test]
+    async fn a_buyer_does_not_return_before_retry_after() {
+        let busy = |seconds: &'static str| {
+            let body = r#"{"type":"/problems/busy"}"#;
+            Router::new().fallback((
+                StatusCode::SERVICE_UNAVAILABLE,
+                [("retry-after", seconds)],
+                body,
+            ))
+        };
+        assert_eq!(outcomes(busy("60")).await, [Answer::Busy; 2]);
+        assert_eq!(outcomes(busy("5")).await, [Answer::Busy; 4]);
+    }
+
+    #[tokio::test]
+    async fn a_request_that_outlasts_the_spike_has_an_unknown_outcome() {
+        let hang = Router::new().fallback(std::future::pending::<()>);
+        assert_eq!(outcomes(hang).await, [Answer::Open; 2]);
+    }
+}
