@@ -166,6 +166,16 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
 }
 
 impl Run {
+    /// Returns the sell-out trials of every strategy, including the control and the A/A run.
+    pub fn results(&self) -> &[Row] {
+        &self.results
+    }
+
+    /// Returns the fault scenarios.
+    pub fn faults(&self) -> &[Row] {
+        &self.faults
+    }
+
     /// Returns the candidate configurations: the results without the control and the A/A run.
     pub fn choices(&self) -> impl Iterator<Item = &Row> {
         self.results.iter().filter(|row| row.is_candidate())

@@ -35,7 +35,7 @@ use flashlock_trial::fault::catalogue::outage;
 use flashlock_trial::fault::{self, FaultPlan};
 use flashlock_trial::installed::Selection;
 use flashlock_trial::open_files;
-use flashlock_trial::plan::{CompareOptions, Plan, Servers, Target};
+use flashlock_trial::plan::{CompareOptions, Parameter, Plan, Servers, Target};
 use flashlock_trial::remote::Remote;
 use flashlock_trial::run_directory::{
     Environment, REQUIREMENTS_FILE, RUNNING_FIELD, planned_scenarios, record_in,
@@ -126,7 +126,7 @@ async fn start(
 ) -> Result<(CompareOptions, Deployment), LabError> {
     requested.separate_replicas();
     open_files::raise_limit();
-    open_files::fit(&mut requested)?;
+    fit_to_open_files(&mut requested)?;
     if let Some(target) = requested.target.clone() {
         select_offered(&mut requested, &target).await?;
         let deployment = deploy(&requested, out, Environment::new()).await?;
@@ -143,6 +143,25 @@ async fn start(
             Err(error) => selection.note_failure(error)?,
         }
     }
+}
+
+/// Lowers the clients to the limit of open files. Fails if that would change the values of a sweep.
+fn fit_to_open_files(options: &mut CompareOptions) -> Result<(), LabError> {
+    options.clients_max = u16::try_from(open_files::connections_max()).unwrap_or(u16::MAX);
+    let plan = &mut options.plan;
+    let clients_max = u16::try_from(open_files::requests_max()).unwrap_or(u16::MAX);
+    plan.crowd = plan.crowd.min(clients_max);
+
+    let mut values = plan.vary.iter().flat_map(|vary| &vary.values);
+    if plan.varied_parameter() == Some(Parameter::Crowd)
+        && values.any(|it| *it > clients_max.into())
+    {
+        return Err(LabError::other(format!(
+            "the limit of {} open files allows {clients_max} clients: raise it, or lower --vary",
+            open_files::limit()
+        )));
+    }
+    Ok(())
 }
 
 /// Describes the run in `out`, and starts its deployment.
@@ -184,13 +203,10 @@ fn select_installed(
     let has_candidates = options.own_sale.is_some() && options.plan.servers == Servers::Lab;
     if has_candidates && !options.has_named_strategies {
         selection.retain_runnable(&mut options.plan.strategies)?;
-    } else {
-        options.plan = selection.plan(&options.plan);
+    } else if options.plan.servers == Servers::Lab {
+        selection.narrow(&mut options.product, &mut options.plan.strategies);
     }
-    // Without PostgreSQL, the default plan has fallen back to another family.
-    if options.product.family() != options.plan.database {
-        options.product = options.plan.database.into();
-    }
+    options.plan.database = options.product.family();
     options.retain_default_ordinary();
     if options.plan.servers == Servers::Lab {
         selection.require(&required_servers(options))?;

@@ -89,7 +89,7 @@ impl Run {
     }
 
     /// Returns the parameter that differs between the run's conditions.
-    pub(crate) fn varied_parameter(&self) -> Option<Parameter> {
+    pub fn varied_parameter(&self) -> Option<Parameter> {
         self.headline_condition().0.map(|(parameter, _)| parameter)
     }
 
