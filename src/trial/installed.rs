@@ -10,13 +10,13 @@ use flashlock_lab::server::mysql::{self, MYSQL};
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::server::redis::{REDIS, REDLOCK};
 use flashlock_lab::server::zookeeper::ZOOKEEPER;
-use flashlock_lab::server::{Database, Product, ServerKind, named};
+use flashlock_lab::server::{Product, ServerKind, named};
 use flashlock_lab::version::{self, Outdated};
 use flashlock_platform::print_notice;
 use flashlock_service::domain::strategy::StrategyKind;
 use strum::IntoEnumIterator;
 
-use crate::plan::{Plan, Servers, servers_of};
+use crate::plan::servers_of;
 use crate::run_directory::{
     Environment, FAILED_SECTION, OUTDATED_SECTION, SKIPPED_SECTION, STAND_IN_FIELD,
 };
@@ -178,23 +178,21 @@ impl Selection {
         environment
     }
 
-    /// Returns the part of `plan` that can run. A plan that names its strategies is not changed, so
-    /// that it fails if a server is missing.
-    pub fn plan(&mut self, plan: &Plan) -> Plan {
-        let mut plan = plan.clone();
-        if plan.servers == Servers::Config || !plan.strategies.is_empty() {
-            return plan;
+    /// Replaces the defaults of a comparison with what can run here. If `strategies` are named, nothing
+    /// changes, so that the comparison fails if a server is missing.
+    pub fn narrow(&mut self, database: &mut Product, strategies: &mut Vec<StrategyKind>) {
+        if !strategies.is_empty() {
+            return;
         }
 
-        if plan.database == Database::Postgres && !self.admits(&POSTGRES) {
-            plan.database = if self.admits(&MARIADB) {
-                Database::Mariadb
+        if *database == Product::Postgres && !self.admits(&POSTGRES) {
+            *database = if self.admits(&MARIADB) {
+                Product::Mariadb
             } else {
-                Database::Sqlite
+                Product::Sqlite
             };
         }
-        plan.strategies = self.strategies();
-        plan
+        *strategies = self.strategies();
     }
 
     /// Drops the strategies whose servers are missing. Fails if that leaves none.
@@ -236,7 +234,6 @@ impl Selection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::tests::plan;
 
     fn without_servers() -> Selection {
         let mut selection = Selection::new().unwrap();
@@ -249,14 +246,12 @@ mod tests {
     #[test]
     fn without_any_server_the_default_plan_runs_on_sqlite() {
         let mut selection = without_servers();
-        let plan = selection.plan(&plan(&[]).unwrap());
-        assert_eq!(plan.database, Database::Sqlite);
-        assert!(plan.subjects().contains(&StrategyKind::DbVersion));
-        assert!(
-            plan.subjects()
-                .iter()
-                .all(|kind| kind.spec().server.is_none())
-        );
+        let mut database = Product::Postgres;
+        let mut strategies = Vec::new();
+        selection.narrow(&mut database, &mut strategies);
+        assert_eq!(database, Product::Sqlite);
+        assert!(strategies.contains(&StrategyKind::DbVersion));
+        assert!(strategies.iter().all(|kind| kind.spec().server.is_none()));
         assert_eq!(
             selection.environment()[SKIPPED_SECTION]["postgres"],
             "postgresql"
@@ -265,8 +260,10 @@ mod tests {
 
     #[test]
     fn a_named_strategy_is_not_skipped() {
-        let plan = without_servers().plan(&plan(&["--strategies=etcd"]).unwrap());
-        assert_eq!(plan.database, Database::Postgres);
-        assert_eq!(plan.strategies, [StrategyKind::Etcd]);
+        let mut database = Product::Postgres;
+        let mut strategies = vec![StrategyKind::Etcd];
+        without_servers().narrow(&mut database, &mut strategies);
+        assert_eq!(database, Product::Postgres);
+        assert_eq!(strategies, [StrategyKind::Etcd]);
     }
 }

@@ -1,12 +1,9 @@
 //! Fits the load to this process's limit of open files.
 
-use std::io;
-
 use flashlock_platform::facts::Facts;
 use flashlock_service::http::ConnectionLimit;
 use rustix::process::{Resource, getrlimit};
 
-use crate::plan::{CompareOptions, Parameter};
 use crate::run_directory::{CONNECTIONS_FIELD, OPEN_FILES_FIELD};
 
 /// No sale has more concurrent requests, whatever the limit.
@@ -21,7 +18,7 @@ pub fn raise_limit() {
     ConnectionLimit::of_process();
 }
 
-pub(crate) fn limit() -> usize {
+pub fn limit() -> usize {
     let files = getrlimit(Resource::Nofile).current;
     files
         .and_then(|files| files.try_into().ok())
@@ -40,31 +37,12 @@ pub fn requests_max() -> usize {
 }
 
 /// Returns the number of connections that the buyers of a sale share, as they would behind a gateway.
-pub(super) fn connections_max() -> usize {
+pub fn connections_max() -> usize {
     requests_max().min(CONNECTIONS_MAX)
 }
 
 pub(super) fn restricts_load() -> bool {
     requests_max() < CONNECTIONS_MAX
-}
-
-/// Lowers the clients of `options` to the limit. Fails if that would change the values of a sweep.
-pub fn fit(options: &mut CompareOptions) -> io::Result<()> {
-    options.clients_max = u16::try_from(connections_max()).unwrap_or(u16::MAX);
-    let plan = &mut options.plan;
-    let clients_max = u16::try_from(requests_max()).unwrap_or(u16::MAX);
-    plan.crowd = plan.crowd.min(clients_max);
-
-    let mut values = plan.vary.iter().flat_map(|vary| &vary.values);
-    if plan.varied_parameter() == Some(Parameter::Crowd)
-        && values.any(|it| *it > clients_max.into())
-    {
-        return Err(io::Error::other(format!(
-            "the limit of {} open files allows {clients_max} clients: raise it, or lower --vary",
-            limit()
-        )));
-    }
-    Ok(())
 }
 
 /// Returns the fields of `environment.json` that record a restriction of the load.

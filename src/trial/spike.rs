@@ -195,29 +195,35 @@ async fn poll(services: &Services, record: &Record, orders: UnboundedReceiver<(A
 mod tests {
     use axum::Router;
     use axum::http::StatusCode;
-    use clap::{Args, FromArgMatches};
+    use flashlock_service::domain::strategy::StrategyKind;
     use tokio::net::TcpListener;
 
     use super::*;
     use crate::history::History;
-    use crate::plan::CompareOptions;
+    use crate::plan::{Purpose, Target, Workload};
     use crate::remote::Remote;
 
     /// Sends the double click of one buyer of the spike to `routes`, and returns every outcome.
     async fn outcomes(routes: Router) -> Vec<Answer> {
-        let options = |arguments: &[&str]| {
-            let command = CompareOptions::augment_args(clap::Command::new("compare"));
-            CompareOptions::from_arg_matches(&command.get_matches_from(arguments)).unwrap()
-        };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(axum::serve(listener, routes).into_future());
-        let target = options(&["compare", "--target", &url]).target.unwrap();
+        let target = Target {
+            urls: vec![url],
+            token: None,
+        };
 
         let record = Record::new(Trial {
+            strategy: StrategyKind::RedisLua.to_string(),
+            guard: "none".to_string(),
+            batch_max: 64,
+            stock: 100,
+            skus: 1,
+            crowd: 64,
             rate: Some(1000.0),
             lasts_ms: Some(1),
-            ..options(&["compare"]).spikes().remove(0)
+            load_percent: Workload::Sale(Purpose::Spike).load_percent(),
+            ..Trial::default()
         });
         run(&Services::at(Remote::new(&target).unwrap()), &record, &[]).await;
         let events = record.journal.events();

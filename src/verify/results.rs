@@ -8,6 +8,7 @@ use flashlock_analysis::run::{self, NO_OVERSELLING, Row};
 use flashlock_document::timeline::Timeline;
 use flashlock_document::{Outcome, shell_word};
 use flashlock_platform::facts::Facts;
+use flashlock_platform::files::read_json;
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::check::Verdict;
 use flashlock_trial::fault::catalogue::clock::CLOCK_STEP_SERVICE;
@@ -120,7 +121,7 @@ impl Verification {
         let mut faults: Vec<_> = record
             .scenarios
             .drain(..)
-            .map(|scenario| FaultResult::new(scenario, &run.faults, record.is_finished))
+            .map(|scenario| FaultResult::new(scenario, run.faults(), record.is_finished))
             .collect();
         let stops_renewing = record
             .checks
@@ -145,7 +146,7 @@ impl Verification {
 
         Ok(Some(Self {
             outcome: outcome(&record, &faults, damaged_lines),
-            command: command(&record, &run.plan),
+            command: command(&record, &read_json(&dir.join("plan.json"))?),
             damaged_lines,
             tokens_issued_by: if record.library.capabilities.fencing_token {
                 Issuer::Library

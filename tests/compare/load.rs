@@ -70,7 +70,7 @@ async fn open_loop_latency_reveals_a_stall() {
     }
     let run = flashlock_analysis::run::load(out.path()).unwrap();
     let p90_ms = run
-        .results
+        .results()
         .iter()
         .find_map(|row| row.figure("booked_p90_ms"));
     assert!(p90_ms > Some(500.0), "{p90_ms:?}");
