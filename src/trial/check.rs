@@ -224,15 +224,15 @@ impl Check {
             return Some(Evaluation::new(Verdict::Unknown, description));
         }
 
-        // Earlier releases did not read the gate in most fault scenarios. Their runs keep their
-        // outcome, but do not claim that the invariant held.
+        // A stored journal may neither contain nor require the gate. Its run keeps its outcome, but does
+        // not claim that the invariant held.
         let is_gate = evidence == Evidence::Gate && history.trial.has_gate();
         is_gate.then(|| Evaluation::new(Verdict::NotTried, text!("finding-gate-not-recorded")))
     }
 }
 
 impl Finding {
-    /// Returns whether the check did not apply because an earlier release did not record the gate.
+    /// Returns whether the check did not apply because the journal does not record the gate.
     pub fn lacks_gate(&self) -> bool {
         self.verdict == Verdict::NotTried && !self.says.is_empty()
     }

@@ -10,7 +10,7 @@ mod place;
 mod plan;
 mod repeat;
 mod runner;
-pub(super) mod scenario;
+mod scenario;
 mod strategies;
 mod testbed;
 mod workload;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use flashlock_lab::LabError;
 use flashlock_lab::proxy::{ABORTED, Point};
 use flashlock_lab::server::Database;
-use flashlock_service::domain::activity::Guard::{self, Fence, None as Unguarded};
+use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::{Spec, StrategyKind};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -32,9 +32,9 @@ pub use self::plan::FaultOptions;
 pub use self::plan::FaultPlan;
 pub use self::repeat::repeat;
 pub use self::runner::{play, run};
-pub use self::runner::{play_on, run_on};
+pub(crate) use self::runner::{play_on, run_on};
+pub use self::strategies::GATES;
 use self::strategies::Strategies::{self, Except, Matching, Only, With};
-pub use self::strategies::{GATES, LOCKS};
 pub use self::testbed::{FaultTestbed, Setup, Way};
 pub use self::testbed::{Injection, topology};
 use self::workload::Workload;
@@ -214,29 +214,30 @@ pub fn is_standalone(name: &str) -> bool {
         .any(|known| Some(known.fault.name) == fault && known.workload != Workload::HeldRequest)
 }
 
-/// Returns the names of the quick cells in which `strategy`, with its default guard, must not
-/// oversell or lose track of its stock.
-pub fn cells_that_hold(strategy: StrategyKind) -> Vec<String> {
-    let guard = guard_name(if strategy.has_lock() {
-        Fence
-    } else {
-        Unguarded
-    });
-    let is_evidence = |cell: &Cell| {
-        let is_default = cell.strategy == <&str>::from(strategy) && cell.guard == guard;
-        is_default
-            && cell.of.profile == Profile::Quick
-            && cell.of.expect != Expect::Oversells
-            && !cell.fault.breaks.contains(&"S2")
-    };
-    all().filter(is_evidence).map(|cell| cell.name()).collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use flashlock_service::domain::activity::Guard::{Fence, None as Unguarded};
     use strum::IntoEnumIterator;
 
     use super::*;
+
+    /// Returns the names of the quick cells in which `strategy`, with its default guard, must not
+    /// oversell or lose track of its stock.
+    fn cells_that_hold(strategy: StrategyKind) -> Vec<String> {
+        let guard = guard_name(if strategy.has_lock() {
+            Fence
+        } else {
+            Unguarded
+        });
+        let is_evidence = |cell: &Cell| {
+            let is_default = cell.strategy == <&str>::from(strategy) && cell.guard == guard;
+            is_default
+                && cell.of.profile == Profile::Quick
+                && cell.of.expect != Expect::Oversells
+                && !cell.fault.breaks.contains(&"S2")
+        };
+        all().filter(is_evidence).map(|cell| cell.name()).collect()
+    }
 
     #[test]
     fn published_evidence_matches_the_matrix() {

@@ -252,11 +252,6 @@ impl<'a> History<'a> {
         })
     }
 
-    /// The earlier name of [`Self::confirmation`].
-    pub fn landed(&self) -> Option<(i64, bool)> {
-        self.confirmation()
-    }
-
     /// Returns the final total and available units, summed over all SKUs.
     pub fn stock(&self) -> Option<(i64, i64)> {
         let skus = self
@@ -410,20 +405,6 @@ impl<'a> History<'a> {
 
         let growth = last.iter().sum::<u64>().checked_sub(initial.iter().sum())?;
         Some(growth as f64)
-    }
-
-    /// Returns the sales curve as pairs of seconds since the first purchase and units sold.
-    pub fn sold_over_time(&self) -> Vec<(f64, f64)> {
-        let Some((start, _)) = self.selling_period() else {
-            return Vec::new();
-        };
-        let booked = self
-            .calls_in(Phase::Selling)
-            .filter(|(_, call)| call.answer == Booked);
-        let at = booked.map(|(at, _)| (at - start) as f64 / 1e9);
-        at.zip(1..)
-            .map(|(s, units)| (s, f64::from(units)))
-            .collect()
     }
 }
 

@@ -322,20 +322,12 @@ pub fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Reads the journals that [`files`] lists. A truncated journal yields the events before its first
-/// unreadable line.
+/// Reads the trial of one journal, and returns it with an iterator that reads the events. A truncated
+/// journal yields the events before its first unreadable line.
 ///
 /// # Errors
 ///
-/// Fails if a file cannot be opened, or if its first line is not a trial with a known strategy.
-pub fn read(dir: &Path) -> io::Result<Vec<(Trial, Vec<Event>)>> {
-    files(dir)?
-        .iter()
-        .map(|path| open(path).map(|(trial, events)| (trial, events.collect())))
-        .collect()
-}
-
-/// Reads the trial of one journal, and returns it with an iterator that reads the events.
+/// Fails if the file cannot be opened, or if its first line is not a trial with a known strategy.
 pub(crate) fn open(path: &Path) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
     JsonLines::open(path)
         .and_then(parse)
@@ -362,10 +354,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("sale.jsonl");
         std::fs::write(&path, r#"{"strategy":"redis-set-nx"}"#).unwrap();
-        assert_eq!(read(&path).unwrap()[0].0.kind(), StrategyKind::RedisSetNx);
+        assert_eq!(open(&path).unwrap().0.kind(), StrategyKind::RedisSetNx);
 
         std::fs::write(&path, r#"{"strategy":"redis-setnx"}"#).unwrap();
-        let error = read(&path).unwrap_err().to_string();
+        let error = open(&path).err().unwrap().to_string();
         assert!(
             error.ends_with(r#"sale.jsonl: unknown strategy "redis-setnx""#),
             "{error}"

@@ -8,8 +8,7 @@ mod terms;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock_lab::server::flashlock::FLASHLOCK;
-use flashlock_lab::{Lab, LabError, Node, Variable};
+use flashlock_lab::{LabError, Node};
 use futures::future::{join_all, try_join_all};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -52,23 +51,6 @@ pub struct Services {
 }
 
 impl Services {
-    /// Starts `count` service processes, at least one, with the environment `env`.
-    pub async fn start(lab: &Lab, count: usize, env: &[Variable]) -> Result<Self, LabError> {
-        let control = ("FLASHLOCK_ALLOW_CONTROL", "true".to_string());
-        let env: Vec<_> = env.iter().cloned().chain([control]).collect();
-
-        // Let one process create the schema first. Concurrent starts on an empty database can fail.
-        let first = lab.start(&FLASHLOCK, &env).await?;
-        let others = try_join_all((1..count).map(|_| lab.start(&FLASHLOCK, &env))).await?;
-        Self::of(
-            first
-                .into_iter()
-                .chain(others.into_iter().flatten())
-                .map(Arc::new)
-                .collect(),
-        )
-    }
-
     /// Creates a client for running services. Retries rotate through them in this order.
     pub fn of(services: Vec<Arc<Node>>) -> Result<Self, LabError> {
         Ok(Self {
@@ -140,21 +122,9 @@ impl Services {
         }
     }
 
-    /// Creates the activity for `trial` and returns its id.
-    ///
-    /// If the strategy has a gate, waits until it is loaded, as it would be for a scheduled sale.
-    pub async fn open(&self, trial: &Trial) -> Result<Uuid, reqwest::Error> {
-        let id = marked_id(trial.variant);
-        self.create(id, trial).await?;
-        if trial.has_gate() {
-            self.settle(id, usize::MAX).await;
-        }
-        Ok(id)
-    }
-
-    /// Like [`Self::open`], but with a given id, and it loads the gate instead of waiting for the
-    /// job that does so.
-    pub(crate) async fn open_as(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
+    /// Creates the activity `id` for `trial`. If the strategy has a gate, loads it, as a job would before
+    /// a scheduled sale.
+    pub async fn open(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
         self.create(id, trial).await?;
         if trial.has_gate() {
             let _left_to_the_job = self.operate(id, "reconciliation").await;
@@ -435,11 +405,6 @@ impl Services {
     /// Stops all service processes, so that the final state can be read.
     pub async fn stop(&self) {
         join_all(self.services.iter().map(|node| node.process.stop())).await;
-    }
-
-    /// The earlier name of [`Self::stop`].
-    pub async fn rest(&self) {
-        self.stop().await;
     }
 
     /// Restarts the service processes that have exited.

@@ -126,9 +126,7 @@ impl Testbed {
     /// Creates the activity of a trial, loads its gate, and applies the trial's delays.
     pub async fn open(&self, record: &Record) -> Result<(), LabError> {
         self.servers.distance.set_round_trip(0.0);
-        self.services
-            .open_as(record.activity, &record.trial)
-            .await?;
+        self.services.open(record.activity, &record.trial).await?;
         if self.topology.has_hold && record.trial.hold_ms > 0.0 {
             hold::apply(&self.servers.database_url(), record).await?;
         }

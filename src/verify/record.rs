@@ -28,7 +28,7 @@ pub struct Record {
     pub library: Library,
     pub only: Vec<String>,
     pub is_finished: bool,
-    /// The duration of the run, or 0 if its release did not record it.
+    /// The duration of the run, or 0 if the file lacks it.
     #[serde(default)]
     pub seconds: f64,
     /// The selected checks that have no result, or lack some.

@@ -5,14 +5,14 @@ use std::path::Path;
 use flashlock_analysis::report::present;
 use flashlock_document::{Outcome, Presentation};
 use flashlock_lab::server::Database;
-use flashlock_trial::journal::{Answer, Call, Cell, Journal, Phase, What};
+use flashlock_trial::journal::{Answer, Call, Cell, EventKind, Journal, Phase};
 use flashlock_trial::plan::Trial;
 use serde_json::Value;
 
 /// Returns the history of a sale of two units in which each user in `sold` has a confirmed order.
-fn sale(sold: &[&str]) -> Vec<What> {
+fn sale(sold: &[&str]) -> Vec<EventKind> {
     let call = |user: &str, answer, order| {
-        What::Call(Call {
+        EventKind::Call(Call {
             due: 1,
             sent: 1,
             user: user.to_string(),
@@ -21,15 +21,15 @@ fn sale(sold: &[&str]) -> Vec<What> {
             order,
         })
     };
-    let mut events = vec![What::Phase(Phase::Selling)];
+    let mut events = vec![EventKind::Phase(Phase::Selling)];
     events.extend(
         sold.iter()
             .map(|user| call(user, Answer::Booked, Some(format!("activity.{user}")))),
     );
     events.extend([
         call("late", Answer::SoldOut, None),
-        What::Phase(Phase::Over),
-        What::Stock {
+        EventKind::Phase(Phase::Over),
+        EventKind::Stock {
             total: 2,
             available: 0,
         },
@@ -38,7 +38,7 @@ fn sale(sold: &[&str]) -> Vec<What> {
         let id = user.to_string();
         let user = user.to_string();
         let state = "PENDING_PAYMENT".to_string();
-        What::Order {
+        EventKind::Order {
             id,
             user,
             state,
@@ -50,7 +50,7 @@ fn sale(sold: &[&str]) -> Vec<What> {
     events
 }
 
-fn write(dir: &Path, file: &str, fault: Option<&str>, events: Vec<What>) {
+fn write(dir: &Path, file: &str, fault: Option<&str>, events: Vec<EventKind>) {
     let strategy = "redis-set-nx".to_string();
     let guard = "none".to_string();
     let trial = Trial {
@@ -62,12 +62,12 @@ fn write(dir: &Path, file: &str, fault: Option<&str>, events: Vec<What>) {
     let journal = Journal::default();
     events
         .into_iter()
-        .for_each(|what| journal.add("stage", what));
+        .for_each(|kind| journal.add("stage", kind));
     journal.write(&dir.join(file), &trial).unwrap();
 }
 
 /// Returns a scenario that oversells one unit and is expected to oversell `oversold` units.
-fn cell(oversold: i64, is_answer_right: bool) -> Vec<What> {
+fn cell(oversold: i64, is_answer_right: bool) -> Vec<EventKind> {
     let name = "holder_pause.redis-set-nx.none.write".into();
     let breaks = if oversold > 0 {
         vec!["S1".into(), "S2".into()]
@@ -80,10 +80,10 @@ fn cell(oversold: i64, is_answer_right: bool) -> Vec<What> {
         recovery_ms_max: 5000,
         why: "it has to".into(),
     };
-    let mut events = vec![What::Cell(cell), What::Struck];
+    let mut events = vec![EventKind::Cell(cell), EventKind::Struck];
     events.extend(sale(&["u1", "u2", "u3"]));
-    events.push(What::Healed);
-    events.push(What::Landed {
+    events.push(EventKind::Healed);
+    events.push(EventKind::Landed {
         sold: 1,
         waiting: 0,
         oversold,
@@ -117,7 +117,7 @@ fn report_on(write: impl Fn(&Path)) -> Reported {
 
 #[test]
 fn a_scenario_passes_only_with_the_predicted_outcome() {
-    let outcome = |events: &dyn Fn() -> Vec<What>| {
+    let outcome = |events: &dyn Fn() -> Vec<EventKind>| {
         report_on(|dir| write(dir, "cell.jsonl", Some("pause"), events())).outcome
     };
     assert_eq!(outcome(&|| cell(1, true)), Outcome::Held);
@@ -140,14 +140,14 @@ fn a_scenario_passes_only_with_the_predicted_outcome() {
     let without_proof = || {
         cell(1, true)
             .into_iter()
-            .filter(|what| !matches!(what, What::Landed { .. }))
+            .filter(|kind| !matches!(kind, EventKind::Landed { .. }))
             .collect()
     };
     assert_eq!(outcome(&without_proof), Outcome::Unknown);
 
     let too_late = || {
         let mut events = cell(1, true);
-        let What::Cell(cell) = &mut events[0] else {
+        let EventKind::Cell(cell) = &mut events[0] else {
             panic!("the first event must be the cell")
         };
         cell.recovery_ms_max = 0;
@@ -160,10 +160,11 @@ fn a_scenario_passes_only_with_the_predicted_outcome() {
     );
 
     let with_a_lost_order = || {
-        let is_lost = |what: &What| matches!(what, What::Order { user, .. } if user == "u1");
+        let is_lost =
+            |kind: &EventKind| matches!(kind, EventKind::Order { user, .. } if user == "u1");
         cell(1, true)
             .into_iter()
-            .filter(|what| !is_lost(what))
+            .filter(|kind| !is_lost(kind))
             .collect()
     };
     assert_eq!(
@@ -173,16 +174,16 @@ fn a_scenario_passes_only_with_the_predicted_outcome() {
     );
 }
 
-fn unconfirmed(mut events: Vec<What>) -> Vec<What> {
-    events.retain(|what| !matches!(what, What::Landed { .. }));
+fn unconfirmed(mut events: Vec<EventKind>) -> Vec<EventKind> {
+    events.retain(|kind| !matches!(kind, EventKind::Landed { .. }));
     events
 }
 
 /// Returns a confirmed scenario that is predicted to oversell nothing, and does not.
-fn safe_cell() -> Vec<What> {
+fn safe_cell() -> Vec<EventKind> {
     let mut events = cell(0, true);
-    events.retain(|what| match what {
-        What::Call(Call { user, .. }) | What::Order { user, .. } => user != "u3",
+    events.retain(|kind| match kind {
+        EventKind::Call(Call { user, .. }) | EventKind::Order { user, .. } => user != "u3",
         _ => true,
     });
     events
@@ -190,7 +191,7 @@ fn safe_cell() -> Vec<What> {
 
 #[test]
 fn a_violation_counts_even_if_its_fault_was_not_confirmed() {
-    let attempts = |first: &dyn Fn() -> Vec<What>, last: &dyn Fn() -> Vec<What>| {
+    let attempts = |first: &dyn Fn() -> Vec<EventKind>, last: &dyn Fn() -> Vec<EventKind>| {
         let Reported {
             outcome, faults, ..
         } = report_on(|dir| {
@@ -229,8 +230,8 @@ fn only_mariadb_bounds_the_stall_of_an_open_transaction() {
                 ..Trial::default()
             };
             let journal = Journal::default();
-            for what in sale(&["u1", "u2"]) {
-                journal.add("buyer", what);
+            for kind in sale(&["u1", "u2"]) {
+                journal.add("buyer", kind);
             }
             journal.write(&dir.join("sale.jsonl"), &trial).unwrap();
         });
@@ -271,7 +272,7 @@ fn a_strategy_is_as_safe_as_its_worst_fault() {
 /// Measurements are discarded if a server exited during the trial.
 #[test]
 fn a_sale_that_lost_a_server_is_void() {
-    let void = |more: Vec<What>| {
+    let void = |more: Vec<EventKind>| {
         let events = || {
             sale(&["u1", "u2"])
                 .into_iter()
@@ -281,5 +282,5 @@ fn a_sale_that_lost_a_server_is_void() {
         report_on(|dir| write(dir, "sale.jsonl", None, events())).report["results"][0]["void"]
             .clone()
     };
-    assert_eq!([void(vec![]), void(vec![What::Died])], [0, 1]);
+    assert_eq!([void(vec![]), void(vec![EventKind::Died])], [0, 1]);
 }

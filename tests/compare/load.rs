@@ -1,8 +1,10 @@
 //! Tests that the load generator avoids coordinated omission.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flashlock_lab::Lab;
+use flashlock_lab::server::flashlock::FLASHLOCK;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_trial::buyers::Buyers;
 use flashlock_trial::history::History;
@@ -11,6 +13,7 @@ use flashlock_trial::plan::Trial;
 use flashlock_trial::services::{Sale, Services};
 use futures::join;
 use tokio::time::sleep;
+use uuid::Uuid;
 
 use super::binary;
 
@@ -20,9 +23,9 @@ use super::binary;
 async fn open_loop_latency_reveals_a_stall() {
     let lab = Lab::of_process();
     let postgres = lab.shared(&POSTGRES).await.unwrap();
-    let shop = Services::start(lab, 1, &[flashlock_lab::option(&postgres), binary()])
-        .await
-        .unwrap();
+    let env = [flashlock_lab::option(&postgres), binary()];
+    let nodes = lab.start(&FLASHLOCK, &env).await.unwrap();
+    let shop = Services::of(nodes.into_iter().map(Arc::new).collect()).unwrap();
     let stall = async || {
         sleep(Duration::from_millis(500)).await;
         shop.services[0].process.pause().await;
@@ -43,9 +46,10 @@ async fn open_loop_latency_reveals_a_stall() {
         };
         let journal = Journal::default();
         let sale = Sale {
-            activity: shop.open(&trial).await.unwrap(),
+            activity: Uuid::new_v4(),
             journal: &journal,
         };
+        shop.open(sale.activity, &trial).await.unwrap();
         let buyers = Buyers::new(&shop, &sale, &trial);
         join!(buyers.sell_out(&[]), stall());
 

@@ -5,7 +5,7 @@ use flashlock_trial::history::History;
 use flashlock_trial::journal::Answer::{
     AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
-use flashlock_trial::journal::{Call, Change, Event, LockStep, Step, StockWrite, What};
+use flashlock_trial::journal::{Call, Change, Event, EventKind, LockStep, Step, StockWrite};
 use flashlock_trial::plan::Trial;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -36,7 +36,7 @@ fn call() -> impl Strategy<Value = Event> {
             Event(
                 sent + took,
                 "buyer".into(),
-                What::Call(Call {
+                EventKind::Call(Call {
                     due: sent,
                     sent,
                     user: format!("u{user}"),
@@ -59,7 +59,7 @@ fn change() -> impl Strategy<Value = Event> {
             Event(
                 sent + 1,
                 "buyer".into(),
-                What::Change(Change {
+                EventKind::Change(Change {
                     sent,
                     kind: kind.into(),
                     order,
@@ -75,7 +75,7 @@ fn write() -> impl Strategy<Value = Event> {
         Event(
             50,
             "database".into(),
-            What::Write(StockWrite {
+            EventKind::Write(StockWrite {
                 was,
                 became,
                 moved: -1,
@@ -102,7 +102,11 @@ fn acquire() -> impl Strategy<Value = Event> {
             owner: format!("{process}-{call}"),
             step,
         };
-        Event(at * SECOND, process.to_string().into(), What::Lock(lock))
+        Event(
+            at * SECOND,
+            process.to_string().into(),
+            EventKind::Lock(lock),
+        )
     })
 }
 
@@ -118,7 +122,7 @@ fn orders() -> impl Strategy<Value = Vec<Event>> {
                 Event(
                     99,
                     "database".into(),
-                    What::Order {
+                    EventKind::Order {
                         id,
                         user,
                         state,
@@ -146,13 +150,15 @@ fn journal() -> impl Strategy<Value = Vec<Event>> {
             events.push(Event(
                 99,
                 "database".into(),
-                What::Stock { total, available },
+                EventKind::Stock { total, available },
             ));
             events.extend(
-                gate.map(|(left, holds)| Event(99, "redis".into(), What::Gate { left, holds })),
+                gate.map(|(left, holds)| {
+                    Event(99, "redis".into(), EventKind::Gate { left, holds })
+                }),
             );
             events.extend(orders);
-            events.push(Event(99, "journal".into(), What::End));
+            events.push(Event(99, "journal".into(), EventKind::End));
             events
         },
     )
@@ -172,21 +178,21 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
     let calls: Vec<(u64, &Call)> = events
         .iter()
         .filter_map(|Event(at, _, what)| match what {
-            What::Call(call) => Some((*at, call)),
+            EventKind::Call(call) => Some((*at, call)),
             _ => None,
         })
         .collect();
     let returns: Vec<(u64, &Change)> = events
         .iter()
         .filter_map(|Event(at, _, what)| match what {
-            What::Change(change) if change.kind != "payments" => Some((*at, change)),
+            EventKind::Change(change) if change.kind != "payments" => Some((*at, change)),
             _ => None,
         })
         .collect();
     let orders: Vec<Order<'_>> = events
         .iter()
         .filter_map(|Event(_, _, what)| match what {
-            What::Order {
+            EventKind::Order {
                 id,
                 user,
                 state,
@@ -205,7 +211,7 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
         })
         .collect();
     let (total, available) = events.iter().find_map(|Event(_, _, what)| match what {
-        What::Stock { total, available } => Some((*total, *available)),
+        EventKind::Stock { total, available } => Some((*total, *available)),
         _ => None,
     })?;
     let sold: i64 = orders
@@ -243,7 +249,7 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
         }
         "S2" => {
             let gate = events.iter().find_map(|Event(_, _, what)| match what {
-                What::Gate { left, holds } => Some((available - left).abs() + holds),
+                EventKind::Gate { left, holds } => Some((available - left).abs() + holds),
                 _ => None,
             });
             (total - available - sold).abs() + gate.unwrap_or_default()
@@ -358,7 +364,7 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
             let tokens: Vec<i64> = events
                 .iter()
                 .filter_map(|Event(_, _, what)| match what {
-                    What::Write(write) => Some(write.fence[1]),
+                    EventKind::Write(write) => Some(write.fence[1]),
                     _ => None,
                 })
                 .collect();
@@ -372,7 +378,7 @@ fn count(id: &str, events: &[Event]) -> Option<i64> {
         "L7" => {
             let steps = || {
                 events.iter().filter_map(|Event(at, by, what)| match what {
-                    What::Lock(lock) => Some((*at, by, lock)),
+                    EventKind::Lock(lock) => Some((*at, by, lock)),
                     _ => None,
                 })
             };

@@ -9,7 +9,7 @@ use flashlock_trial::history::History;
 use flashlock_trial::journal::Answer::{
     self, AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
-use flashlock_trial::journal::{Call, Change, Event, LockStep, Step, StockWrite, What};
+use flashlock_trial::journal::{Call, Change, Event, EventKind, LockStep, Step, StockWrite};
 use flashlock_trial::plan::Trial;
 
 fn call(at: u64, user: &str, key: u8, answer: Answer, order: Option<&str>) -> Event {
@@ -22,7 +22,7 @@ fn call(at: u64, user: &str, key: u8, answer: Answer, order: Option<&str>) -> Ev
         answer,
         order,
     };
-    Event(at, "buyer".into(), What::Call(call))
+    Event(at, "buyer".into(), EventKind::Call(call))
 }
 
 fn order(id: &str, user: &str, state: &str, units: i64, events: i64) -> Event {
@@ -32,7 +32,7 @@ fn order(id: &str, user: &str, state: &str, units: i64, events: i64) -> Event {
     Event(
         99,
         "postgres".into(),
-        What::Order {
+        EventKind::Order {
             id,
             user,
             state: state.to_string(),
@@ -47,7 +47,7 @@ fn stock(available: i64) -> Event {
     Event(
         99,
         "postgres".into(),
-        What::Stock {
+        EventKind::Stock {
             total: 2,
             available,
         },
@@ -61,7 +61,7 @@ fn returned(kind: &'static str, sent: u64, id: &str) -> Event {
         order: format!("activity.{id}"),
         is_done: true,
     };
-    Event(sent + 5, "buyer".into(), What::Change(change))
+    Event(sent + 5, "buyer".into(), EventKind::Change(change))
 }
 
 /// Returns the stock write of a purchase of one unit.
@@ -70,7 +70,7 @@ fn write(was: i64, became: i64, token: i64, buyer: &str) -> Event {
     Event(
         60,
         "database".into(),
-        What::Write(StockWrite {
+        EventKind::Write(StockWrite {
             was,
             became,
             moved: -1,
@@ -81,7 +81,7 @@ fn write(was: i64, became: i64, token: i64, buyer: &str) -> Event {
 }
 
 fn gate(left: i64, holds: i64) -> Event {
-    Event(99, "redis".into(), What::Gate { left, holds })
+    Event(99, "redis".into(), EventKind::Gate { left, holds })
 }
 
 /// Returns a lock grant with the given fencing token.
@@ -93,7 +93,7 @@ fn granted(at: u64, token: i64) -> Event {
     Event(
         at,
         "service".into(),
-        What::Lock(LockStep {
+        EventKind::Lock(LockStep {
             name: "sale".into(),
             owner: at.to_string(),
             step,
@@ -106,7 +106,7 @@ fn called(step: Step, at: u64) -> Event {
     Event(
         at,
         "service".into(),
-        What::Lock(LockStep {
+        EventKind::Lock(LockStep {
             name: "sale".into(),
             owner: "call".into(),
             step,
@@ -135,7 +135,7 @@ fn valid_history() -> Vec<Event> {
         granted(11, 2),
         called(Step::Called { answer_by: 50 }, 9),
         called(Step::Returned, 12),
-        Event(99, "journal".into(), What::End),
+        Event(99, "journal".into(), EventKind::End),
     ]
 }
 
@@ -310,7 +310,7 @@ fn missing_evidence_gives_no_verdict() {
     let nothing = [
         call(20, "u1", 0, Busy, None),
         stock(2),
-        Event(99, "journal".into(), What::End),
+        Event(99, "journal".into(), EventKind::End),
     ];
     assert_eq!(
         failed_checks(&nothing),
@@ -361,7 +361,7 @@ fn a_lost_update_is_explained() {
         call(41, "u6", 0, Booked, Some("6")),
         order("6", "u6", "PENDING_PAYMENT", 1, 1),
         write(0, 1, 2, "u6"),
-        Event(99, "journal".into(), What::End),
+        Event(99, "journal".into(), EventKind::End),
     ];
     events.pop();
     events.extend(more);

@@ -45,22 +45,9 @@ pub(super) struct CellRunner<'a> {
 }
 
 /// One cell on the testbed of a [`CellRunner`].
-struct SharedRun<'a, 'lab> {
+struct CellRun<'a, 'lab> {
     runner: &'a mut CellRunner<'lab>,
     cell: &'a Cell,
-}
-
-/// One cell on a testbed that the caller has prepared.
-struct DirectRun<'a> {
-    testbed: &'a mut FaultTestbed,
-    cell: &'a Cell,
-    injection: Injection,
-}
-
-/// Writes a journal to `file` which records that `cell` could not be run.
-pub fn give_up(cell: &Cell, why: &LabError, file: &Path) -> io::Result<()> {
-    print_failure(cell, why);
-    scenario(cell, Database::Postgres, 1, file).give_up(why)
 }
 
 /// Returns the setup of the cell's testbed. A dry run leaves out a seeded bug, which is a fault.
@@ -115,9 +102,9 @@ impl<'a> CellRunner<'a> {
         if self.testbed.is_none() {
             self.turn = Arc::clone(&self.starts).acquire_owned().await.ok();
         }
-        let mut run = SharedRun { runner: self, cell };
+        let mut run = CellRun { runner: self, cell };
         if let Ending::Failed(error) = scenario.run(&mut run).await? {
-            print_failure(cell, &error);
+            print_notice(format_args!("{}: {error}", cell.name()));
         }
         Ok(())
     }
@@ -162,7 +149,7 @@ impl<'a> CellRunner<'a> {
     }
 }
 
-impl Experiment for SharedRun<'_, '_> {
+impl Experiment for CellRun<'_, '_> {
     async fn prepare(&mut self) -> Result<Testbed, LabError> {
         let runner = &mut *self.runner;
         let _turn = runner.turn.take();
@@ -186,64 +173,10 @@ impl Experiment for SharedRun<'_, '_> {
 
     async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
         let testbed = self.runner.testbed.as_mut();
-        let mut direct = DirectRun {
-            testbed: testbed.expect("the testbed is prepared"),
-            cell: self.cell,
-            injection: self.runner.injection,
-        };
-        direct.run(record).await
-    }
-}
-
-impl Experiment for DirectRun<'_> {
-    async fn prepare(&mut self) -> Result<Testbed, LabError> {
-        Ok(self.testbed.all.clone())
-    }
-
-    async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
+        let testbed = testbed.expect("the testbed is prepared");
         let workload = Definition::of(self.cell.fault).workload;
-        let run = workload.run(self.testbed, self.cell, self.injection, record);
+        let run = workload.run(testbed, self.cell, self.runner.injection, record);
         run.await.map(Some)
-    }
-}
-
-impl FaultTestbed {
-    /// Runs `cell` once, writes its journal to `file`, and returns whether the fault was confirmed.
-    /// In a dry run, the fault is not injected.
-    ///
-    /// A cell that fails or times out is recorded with an unknown outcome instead of returning an
-    /// error. So is one that needs a topology of its own, which only [`play`](super::play) starts.
-    pub async fn play_to_file(
-        &mut self,
-        cell: &Cell,
-        is_dry_run: bool,
-        file: &Path,
-    ) -> Result<bool, LabError> {
-        if Definition::of(cell.fault).topology.is_some() || cell.is_outage() {
-            let error = LabError::other("this fault needs a topology of its own");
-            give_up(cell, &error, file)?;
-            return Ok(false);
-        }
-
-        let mut run = DirectRun {
-            testbed: self,
-            cell,
-            injection: if is_dry_run {
-                Injection::DryRun
-            } else {
-                Injection::Enabled
-            },
-        };
-        let ending = scenario(cell, Database::Postgres, 1, file)
-            .run(&mut run)
-            .await?;
-        if let Ending::Failed(error) = &ending {
-            print_failure(cell, error);
-        }
-        if let Err(error) = self.revive().await {
-            print_failure(cell, &error);
-        }
-        Ok(matches!(ending, Ending::Conclusive))
     }
 }
 
@@ -324,8 +257,4 @@ fn prediction(cell: &Cell, trial: &Trial) -> journal::Cell {
         recovery_ms_max: recovery_max.as_millis() as u64,
         why: cell.of.why.into(),
     }
-}
-
-fn print_failure(cell: &Cell, error: &LabError) {
-    print_notice(format_args!("{}: {error}", cell.name()));
 }

@@ -40,28 +40,5 @@ pub(super) const RENEWED_LOCKS: Strategies = Matching(|spec| spec.renewal == Ren
 pub(super) const ALL_GATES: Strategies = Matching(|spec| spec.family == Family::Gate);
 pub(super) const IN_DATABASE: Strategies = Matching(|spec| spec.family == Family::Database);
 
-/// The names of the strategies that use a distributed lock with a lease.
-pub const LOCKS: &[&str] = &[
-    "redis-set-nx",
-    "redlock",
-    "rslock",
-    "zookeeper",
-    "etcd",
-    "db-unique-insert",
-];
-
 /// The names of the strategies that reserve stock in Redis before writing to the database.
 pub const GATES: &[&str] = &["redis-lua", "redis-watch"];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_public_name_lists_match_the_specs() {
-        for (names, strategies) in [(LOCKS, ALL_LOCKS), (GATES, ALL_GATES)] {
-            let derived: Vec<&str> = strategies.resolve().iter().map(Into::into).collect();
-            assert_eq!(names, derived);
-        }
-    }
-}

@@ -177,16 +177,6 @@ pub fn topology(
 }
 
 impl FaultTestbed {
-    /// Starts PostgreSQL, the servers that `strategy` needs, the proxies and both service processes.
-    pub async fn open(lab: &Lab, strategy: &str, setup: Setup) -> Result<Self, LabError> {
-        let subject = Trial {
-            strategy: strategy.to_string(),
-            ..Trial::default()
-        };
-        let topology = topology(lab, Product::Postgres, &subject, setup)?;
-        Self::start(lab, Product::Postgres, topology).await
-    }
-
     /// Starts a topology that has a database of `product` and a proxied service.
     pub async fn start(lab: &Lab, product: Product, topology: Topology) -> Result<Self, LabError> {
         let victim = topology.services.iter().position(|it| it.is_proxied);
@@ -231,11 +221,6 @@ impl FaultTestbed {
         self.current.activity = activity;
         self.current.key_name = format!("{activity}{suffix}");
         Ok(())
-    }
-
-    /// Stops the service processes and drops the servers.
-    pub async fn close(self) {
-        self.all.stop().await;
     }
 
     /// Returns whether a replicated server has lost a node. A restart would not restore its roles.

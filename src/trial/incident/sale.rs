@@ -14,7 +14,7 @@ use crate::journal::{EventKind, Phase};
 use crate::lifecycle::{Experiment, Observation, Scenario};
 use crate::plan::Trial;
 use crate::record::Record;
-use crate::services::{Limits, Sale};
+use crate::services::{Counters, Limits, Sale};
 use crate::testbed::{Servers, Testbed};
 use crate::topology::{Service, Topology};
 
@@ -144,7 +144,9 @@ impl Experiment for IncidentSale<'_> {
         };
 
         let services = &testbed.services;
-        services.count_work(journal, &[self.database()]).await;
+        services
+            .count(journal, &[self.database()], Counters::All)
+            .await;
         let impatient = services.with_timeout(self.load.timeout)?;
         let sale = record.sale();
         let clients = Clients::connect(&impatient, &sale, trial, self.load.retry_delay).await;
@@ -152,7 +154,9 @@ impl Experiment for IncidentSale<'_> {
         journal.add("buyers", EventKind::Phase(Phase::Selling));
         let side_effect = self.side_effect(testbed, &unrelated, trial);
         let ((), observation) = join(clients.buy(), side_effect).await;
-        services.count_work(journal, &[self.database()]).await;
+        services
+            .count(journal, &[self.database()], Counters::All)
+            .await;
         journal.add("buyers", EventKind::Phase(Phase::Over));
         observation
     }

@@ -30,11 +30,6 @@ pub enum Counters {
 impl Services {
     /// Records the resource counters of the load generator, the services and `servers`, and any
     /// process that has exited.
-    pub async fn count_work(&self, journal: &Journal, servers: &[&Node]) {
-        self.count(journal, servers, Counters::All).await;
-    }
-
-    /// Like [`Self::count_work`], for a selection of the servers' counters.
     pub async fn count(&self, journal: &Journal, servers: &[&Node], counters: Counters) {
         let nodes: Vec<&Node> = self
             .services

@@ -136,7 +136,7 @@ impl CheckResult {
     }
 
     /// Returns whether A goes on holding the lock, so that others wait for it and not for the fault.
-    /// A result without a history is from a release in which A then released it.
+    /// A stored result can lack its history, and A has then released the lock.
     pub(crate) fn keeps_lock_after_fault(&self) -> bool {
         let is_renewal = |at: Position| at.operation == LockOperation::Renew;
         self.history.is_some() && matches!(self.check, Check::LostReply(at) if is_renewal(at))

@@ -35,7 +35,7 @@ fn sale_with_deduction_on_payment() -> Vec<Event> {
         call(22, "u3", 0, Booked, Some("3")),
         call(23, "u4", 0, Booked, Some("4")),
         call(90, "u5", 0, SoldOut, None),
-        Event(99, "journal".into(), What::End),
+        Event(99, "journal".into(), EventKind::End),
     ]
 }
 
@@ -96,7 +96,7 @@ fn a_gate_may_refuse_a_unit_only_while_a_duplicate_reserves_it() {
             stock(0),
             order("1", "u1", "PENDING_PAYMENT", 1, 1),
             order("3", "u3", "PENDING_PAYMENT", 1, 1),
-            Event(99, "journal".into(), What::End),
+            Event(99, "journal".into(), EventKind::End),
         ]
     };
     assert_eq!(violations(Some(Variant::Gate), &sale(45)), "");
@@ -117,20 +117,20 @@ fn each_purchase_that_bypassed_a_slow_gate_explains_one_late_order() {
         // The counter is cumulative, so fallbacks from earlier sales explain nothing.
         let sample = |at, total| {
             let counters = [("flashlock_gate_fallbacks_total".into(), total)];
-            Event(at, "flashlock".into(), What::Work(counters.into()))
+            Event(at, "flashlock".into(), EventKind::Work(counters.into()))
         };
         [
             sample(1, 5),
-            Event(2, "buyers".into(), What::Phase(Phase::Selling)),
+            Event(2, "buyers".into(), EventKind::Phase(Phase::Selling)),
             call(20, "u1", 0, SoldOut, None),
             call(40, "u2", 0, Booked, Some("2")),
             call(41, "u3", 0, Booked, Some("3")),
             sample(50, 5 + fallbacks),
-            Event(51, "buyers".into(), What::Phase(Phase::Over)),
+            Event(51, "buyers".into(), EventKind::Phase(Phase::Over)),
             stock(0),
             order("2", "u2", "PENDING_PAYMENT", 1, 1),
             order("3", "u3", "PENDING_PAYMENT", 1, 1),
-            Event(99, "journal".into(), What::End),
+            Event(99, "journal".into(), EventKind::End),
         ]
     };
     let verdicts = [0, 1, 2].map(|fallbacks| violations(Some(Variant::Gate), &sale(fallbacks)));

@@ -2,7 +2,7 @@
 
 use flashlock_trial::check::{Verdict, worst};
 use flashlock_trial::history::History;
-use flashlock_trial::journal::{Event, LockStep, Step, What};
+use flashlock_trial::journal::{Event, EventKind, LockStep, Step};
 use flashlock_trial::plan::{Trial, Variant};
 
 use super::stock;
@@ -23,10 +23,10 @@ fn exclusion(holds: &[(&str, u64, u64)]) -> (Verdict, i64) {
                 owner: owner.to_string(),
                 step,
             };
-            events.push(Event(at, "service".into(), What::Lock(lock)));
+            events.push(Event(at, "service".into(), EventKind::Lock(lock)));
         }
     }
-    events.extend([stock(2), Event(99, "journal".into(), What::End)]);
+    events.extend([stock(2), Event(99, "journal".into(), EventKind::End)]);
     let trial = Trial {
         variant: Some(Variant::Library),
         guard: "mine on redis".to_string(),
