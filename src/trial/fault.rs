@@ -25,7 +25,6 @@ use flashlock_service::domain::strategy::{Spec, StrategyKind};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use self::catalogue::Definition;
 pub use self::place::CLOSE;
 pub use self::place::WRITE;
 pub use self::plan::FaultOptions;
@@ -39,6 +38,7 @@ pub use self::testbed::{FaultTestbed, Setup, Way};
 pub use self::testbed::{Injection, topology};
 use self::workload::Workload;
 use crate::plan::{Subject, Variant, guard_name};
+use crate::topology::Topology;
 
 /// The name in journals of the pause that a comparison runs where this matrix cannot.
 pub const PAUSE_UNDER_LOAD: &str = "process_pause";
@@ -52,6 +52,12 @@ pub struct Fault {
     pub cells: &'static [Cells],
     /// The testbed configuration that the fault needs.
     pub setup: Setup,
+    /// Changes the topology that [`Self::setup`] describes. Each attempt then gets a new testbed.
+    pub topology: Option<fn(&Cell, &mut Topology)>,
+    /// The load that the fault interrupts.
+    pub workload: Workload,
+    /// Whether its timing is too tight to share the machine with other scenarios.
+    pub runs_alone: bool,
     /// The lease that the activity requests for its lock.
     pub lease_ms: u64,
     /// The ids of invariants that must be violated, whether or not the cell oversells.
@@ -182,7 +188,7 @@ impl Cell {
 
     /// Returns whether the scenario measures an outage of a steady sale.
     fn is_outage(&self) -> bool {
-        Definition::of(self.fault).workload == Workload::SteadySale
+        self.fault.workload == Workload::SteadySale
     }
 
     fn spec(&self) -> Option<Spec> {
@@ -192,7 +198,7 @@ impl Cell {
 
 fn all() -> impl Iterator<Item = Cell> {
     let mut cells = Vec::new();
-    for Definition { fault, .. } in catalogue::all() {
+    for fault in catalogue::all() {
         for of in fault.cells {
             for strategy in of.strategies.resolve() {
                 cells.extend(of.guards.iter().map(|&guard| Cell {
@@ -211,7 +217,7 @@ fn all() -> impl Iterator<Item = Cell> {
 pub fn is_standalone(name: &str) -> bool {
     let fault = name.split('.').next();
     catalogue::all()
-        .any(|known| Some(known.fault.name) == fault && known.workload != Workload::HeldRequest)
+        .any(|known| Some(known.name) == fault && known.workload != Workload::HeldRequest)
 }
 
 #[cfg(test)]

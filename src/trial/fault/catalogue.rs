@@ -46,55 +46,8 @@ use super::{Cell, Cells, Fault, FaultTestbed, Place, Setup, Way};
 use crate::plan::Variant::{DeductOnPayment, Gate, SharedLimits, SkuLocks};
 use crate::topology::Topology;
 
-/// A fault with its topology and its workload. [`Fault`] is released and cannot gain fields.
-#[derive(Clone, Copy)]
-pub(super) struct Definition {
-    pub fault: &'static Fault,
-    /// Changes the topology that [`Fault::setup`] describes. Each attempt at such a fault gets a
-    /// new testbed.
-    pub topology: Option<fn(&Cell, &mut Topology)>,
-    pub workload: Workload,
-    /// Whether its timing is too tight to share the machine with other scenarios.
-    pub runs_alone: bool,
-}
-
-impl Definition {
-    const fn new(fault: &'static Fault) -> Self {
-        Self {
-            fault,
-            topology: None,
-            workload: Workload::HeldRequest,
-            runs_alone: false,
-        }
-    }
-
-    const fn with_topology(mut self, change: fn(&Cell, &mut Topology)) -> Self {
-        self.topology = Some(change);
-        self
-    }
-
-    const fn with_workload(mut self, workload: Workload) -> Self {
-        self.workload = workload;
-        self
-    }
-
-    const fn alone(mut self) -> Self {
-        self.runs_alone = true;
-        self
-    }
-
-    /// Returns the definition of `fault`. One that is not in the catalogue holds a request.
-    pub(super) fn of(fault: &'static Fault) -> Self {
-        let known = all().find(|known| known.fault.name == fault.name);
-        Self {
-            fault,
-            ..known.unwrap_or(Self::new(fault))
-        }
-    }
-}
-
 /// Returns all faults. Related ones are adjacent, and seeded bugs come last.
-pub(super) fn all() -> impl Iterator<Item = Definition> {
+pub(super) fn all() -> impl Iterator<Item = &'static Fault> {
     let modules = [
         process::FAULTS,
         network::FAULTS,
@@ -107,7 +60,7 @@ pub(super) fn all() -> impl Iterator<Item = Definition> {
         outage::FAULTS,
         seeded::FAULTS,
     ];
-    modules.into_iter().flatten().copied()
+    modules.into_iter().flatten()
 }
 
 /// The settings that most faults share.
@@ -115,6 +68,9 @@ const DEFAULTS: Fault = Fault {
     name: "",
     cells: &[],
     setup: Setup::Plain,
+    topology: None,
+    workload: Workload::HeldRequest,
+    runs_alone: false,
     lease_ms: 1000,
     breaks: &[],
     is_renewed: true,

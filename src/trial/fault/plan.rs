@@ -101,7 +101,7 @@ fn parse_cell_name(name: &str) -> Result<String, String> {
     if all().any(|cell| name_matches(name, &cell)) {
         return Ok(name.to_string());
     }
-    let faults: Vec<_> = catalogue::all().map(|known| known.fault.name).collect();
+    let faults: Vec<_> = catalogue::all().map(|fault| fault.name).collect();
     Err(format!(
         "unknown scenario; the faults are {}",
         faults.join(", ")

@@ -12,7 +12,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
-use super::catalogue::{Definition, outage};
+use super::catalogue::outage;
 use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::installed::Selection;
@@ -39,7 +39,7 @@ pub(super) struct Job {
 
 impl Job {
     fn runs_alone(&self) -> bool {
-        Definition::of(self.cell.fault).runs_alone
+        self.cell.fault.runs_alone
     }
 }
 
@@ -161,7 +161,7 @@ pub(super) async fn run_jobs(runner: &CellRunner<'_>, jobs: Vec<Job>) -> Result<
 /// Groups the cells that can run one after another on the same testbed.
 fn group_jobs(jobs: Vec<Job>, runner: &CellRunner<'_>) -> Vec<Vec<Job>> {
     let shared_topology = |cell: &Cell| {
-        let is_shared = Definition::of(cell.fault).topology.is_none();
+        let is_shared = cell.fault.topology.is_none();
         let servers = (
             setup(cell, runner.injection),
             runner.replicates(cell),

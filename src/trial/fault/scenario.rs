@@ -12,7 +12,7 @@ use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Family, StrategyKind};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::catalogue::{Definition, outage};
+use super::catalogue::outage;
 use super::place::PAY;
 use super::workload::{HOLD_MAX, RIVALS, Workload, lease, steady_sale};
 use super::{Cell, Expect, FaultTestbed, Injection, Setup, topology};
@@ -136,7 +136,7 @@ impl<'a> CellRunner<'a> {
         let subject = self.trial(cell);
         let setup = setup(cell, self.injection);
         let mut topology = topology(self.lab, self.database, &subject, setup)?;
-        if let Some(change) = Definition::of(cell.fault).topology {
+        if let Some(change) = cell.fault.topology {
             change(cell, &mut topology);
         }
         if let Some(options) = outage::server_options(cell) {
@@ -153,7 +153,7 @@ impl Experiment for CellRun<'_, '_> {
     async fn prepare(&mut self) -> Result<Testbed, LabError> {
         let runner = &mut *self.runner;
         let _turn = runner.turn.take();
-        let is_shared = Definition::of(self.cell.fault).topology.is_none();
+        let is_shared = self.cell.fault.topology.is_none();
         if let Some(used) = runner.testbed.take()
             && is_shared
             && !used.has_failed_over()
@@ -174,7 +174,7 @@ impl Experiment for CellRun<'_, '_> {
     async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
         let testbed = self.runner.testbed.as_mut();
         let testbed = testbed.expect("the testbed is prepared");
-        let workload = Definition::of(self.cell.fault).workload;
+        let workload = self.cell.fault.workload;
         let run = workload.run(testbed, self.cell, self.runner.injection, record);
         run.await.map(Some)
     }
@@ -201,7 +201,7 @@ fn trial(cell: &Cell, database: Database) -> Trial {
         strategy: cell.strategy.to_string(),
         guard: cell.guard.to_string(),
         database,
-        booking: match Definition::of(cell.fault).workload {
+        booking: match cell.fault.workload {
             Workload::Backlog(_) => Booking::Async,
             Workload::HeldRequest | Workload::StandbyLag | Workload::SteadySale => Booking::Sync,
         },

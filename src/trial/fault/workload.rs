@@ -19,8 +19,8 @@ use crate::services::{Sale, Services};
 /// The number of buyers in a group.
 const GROUP: usize = 5;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Workload {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Workload {
     /// A proxy holds one request of the victim, while rivals buy.
     HeldRequest,
     /// Accepted orders wait in the queue.

@@ -2,11 +2,7 @@
 
 use super::*;
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&CLOCK_STEP),
-    Definition::new(&CLOCK_STEP_MINORITY),
-    Definition::new(&CLOCK_STEP_SERVICE),
-];
+pub(super) const FAULTS: &[Fault] = &[CLOCK_STEP, CLOCK_STEP_MINORITY, CLOCK_STEP_SERVICE];
 
 /// The tested locks whose servers expire leases by wall-clock time.
 const WALL_CLOCK_LOCKS: Strategies = Only(&[RedisSetNx, DbUniqueInsert, Redlock]);

@@ -6,15 +6,11 @@ use flashlock_lab::server::{Consensus, etcd, zookeeper};
 use super::*;
 use crate::topology::Layout;
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&ZK_NODE_DELETED),
-    Definition::new(&ZK_LEADER_KILL),
-    Definition::new(&ZK_LEADER_PARTITION)
-        .with_topology(partitioned_zookeeper)
-        .alone(),
-    Definition::new(&ETCD_LEADER_PARTITION)
-        .with_topology(partitioned_etcd)
-        .alone(),
+pub(super) const FAULTS: &[Fault] = &[
+    ZK_NODE_DELETED,
+    ZK_LEADER_KILL,
+    ZK_LEADER_PARTITION,
+    ETCD_LEADER_PARTITION,
 ];
 
 /// An operator deletes the ZooKeeper node that represents the victim's lock.
@@ -59,6 +55,8 @@ async fn kill_leader(testbed: &FaultTestbed) -> Result<(), LabError> {
 const ZK_LEADER_PARTITION: Fault = Fault {
     name: "zk_leader_partition",
     cells: &partition_cells(Only(&[Zookeeper])),
+    topology: Some(partitioned_zookeeper),
+    runs_alone: true,
     recovery: Duration::from_secs(6),
     witness: |testbed| Box::pin(leading_side(testbed, &zookeeper::CONSENSUS)),
     strike: |testbed| Box::pin(async { testbed.partition().map(Partition::begin) }),
@@ -70,6 +68,7 @@ const ZK_LEADER_PARTITION: Fault = Fault {
 const ETCD_LEADER_PARTITION: Fault = Fault {
     name: "etcd_leader_partition",
     cells: &partition_cells(Only(&[StrategyKind::Etcd])),
+    topology: Some(partitioned_etcd),
     witness: |testbed| Box::pin(leading_side(testbed, &etcd::CONSENSUS)),
     ..ZK_LEADER_PARTITION
 };

@@ -5,16 +5,7 @@ use flashlock_lab::server::{mariadb, mysql, postgres};
 use super::*;
 use crate::topology::{Layout, Service};
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&DB_RESTART),
-    Definition::new(&DB_SLOW),
-    Definition::new(&DB_FAILOVER)
-        .with_topology(with_standby)
-        .with_workload(Workload::StandbyLag),
-    Definition::new(&DB_FAILOVER_SYNC)
-        .with_topology(with_standby)
-        .with_workload(Workload::StandbyLag),
-];
+pub(super) const FAULTS: &[Fault] = &[DB_RESTART, DB_SLOW, DB_FAILOVER, DB_FAILOVER_SYNC];
 
 /// The database crashes during the victim's transaction and restarts.
 pub const DB_RESTART: Fault = Fault {
@@ -66,6 +57,8 @@ const DB_FAILOVER: Fault = Fault {
     cells: &failover_cells(
         "Confirmed orders are lost and their units are sold again, with any strategy.",
     ),
+    topology: Some(with_standby),
+    workload: Workload::StandbyLag,
     // The new primary's stock matches its own orders, so S2 holds.
     breaks: &["S1", "S4"],
     recovery: Duration::from_secs(15),

@@ -5,11 +5,7 @@ use futures::future::join_all;
 
 use super::*;
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&REPLY_DROP),
-    Definition::new(&RENEWAL_FAIL_ONCE),
-    Definition::new(&LOCK_BLACKHOLE),
-];
+pub(super) const FAULTS: &[Fault] = &[REPLY_DROP, RENEWAL_FAIL_ONCE, LOCK_BLACKHOLE];
 
 /// The first Redis command that names the lock acquires it, and the second releases it.
 const TAKE: &[&str] = &["}:lock"];

@@ -13,23 +13,20 @@ use crate::plan::Trial;
 use crate::topology::SENTINEL_DETECTION;
 
 /// In this order, only the last needs a new testbed, because a lost node does not return.
-pub(super) const FAULTS: &[Definition] = &[
-    outage(&PROCESS_LOSS),
-    outage(&PROCESS_FREEZE),
-    outage(&NODE_LOSS),
-    outage(&NODE_FREEZE),
-];
+pub(super) const FAULTS: &[Fault] = &[PROCESS_LOSS, PROCESS_FREEZE, NODE_LOSS, NODE_FREEZE];
 
-/// Another scenario would take the processor from an outage, and cause gaps of its own.
-const fn outage(fault: &'static Fault) -> Definition {
-    Definition::new(fault)
-        .with_workload(Workload::SteadySale)
-        .alone()
-}
+/// The settings that all outages share.
+const OUTAGE: Fault = Fault {
+    workload: Workload::SteadySale,
+    // Another scenario would take the processor from an outage, and cause gaps of its own.
+    runs_alone: true,
+    lease_ms: DEFAULT_LEASE_MS,
+    ..DEFAULTS
+};
 
 /// Returns the names of the faults that measure outages.
 pub fn names() -> impl Iterator<Item = String> {
-    FAULTS.iter().map(|it| it.fault.name.to_string())
+    FAULTS.iter().map(|fault| fault.name.to_string())
 }
 
 /// The idle transaction timeout that the service sets on each database connection.
@@ -57,10 +54,9 @@ pub const PROCESS_LOSS: Fault = Fault {
         cells(Full, Only(&[DbConditionalUpdate, RedisLua]), &[Unguarded], ROW, Survives, ANY_RESPONSE,
             "The database frees the row when the connection closes, without a timeout."),
     ],
-    lease_ms: DEFAULT_LEASE_MS,
     witness: |testbed| Box::pin(async { Ok(testbed.victim.describe_state()) }),
     strike: |testbed| Box::pin(kill_victim(testbed)),
-    ..DEFAULTS
+    ..OUTAGE
 };
 
 /// The process of [`PROCESS_LOSS`] freezes instead, and never resumes.
@@ -98,10 +94,9 @@ pub const NODE_LOSS: Fault = Fault {
         cells(Full, Only(&[RedisLua]), &[Unguarded], WRITE, Survives, ANY_RESPONSE,
             "The database sells alone until the sentinels have promoted a replica."),
     ],
-    lease_ms: DEFAULT_LEASE_MS,
     witness: |testbed| Box::pin(describe_nodes(testbed)),
     strike: |testbed| Box::pin(kill_node(testbed)),
-    ..DEFAULTS
+    ..OUTAGE
 };
 
 /// The node of [`NODE_LOSS`] freezes instead, and never resumes.
@@ -213,7 +208,7 @@ mod tests {
     #[test]
     fn the_explanations_state_the_settings_that_apply() {
         assert_eq!(DEFAULT_LEASE_MS as i64, LockTerms::default().ttl_ms);
-        let cells = FAULTS.iter().flat_map(|it| it.fault.cells);
+        let cells = FAULTS.iter().flat_map(|fault| fault.cells);
         let explanations: String = cells.map(|it| it.why).collect();
         for (setting, seconds) in [
             ("lock.ttl_ms", DEFAULT_LEASE_MS / 1000),

@@ -2,12 +2,12 @@
 
 use super::*;
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&HOLDER_PAUSE),
-    Definition::new(&LONG_PAUSE),
-    Definition::new(&LONG_WORK),
-    Definition::new(&LONG_WORK_UNRENEWED),
-    Definition::new(&HOLDER_KILL),
+pub(super) const FAULTS: &[Fault] = &[
+    HOLDER_PAUSE,
+    LONG_PAUSE,
+    LONG_WORK,
+    LONG_WORK_UNRENEWED,
+    HOLDER_KILL,
 ];
 
 /// The database has read the stock, but the victim has not received the result. Matching

@@ -9,13 +9,13 @@ use futures::join;
 use super::*;
 use crate::topology::{Layout, Role, Service};
 
-pub(super) const FAULTS: &[Definition] = &[
-    queue_fault(&CONSUMER_KILL, Loss::None, with_consumers),
-    queue_fault(&ACK_LOST, Loss::None, with_consumers),
-    queue_fault(&DUPLICATE, Loss::None, with_consumers),
-    queue_fault(&AOF_TAIL, Loss::SecondGroup, with_consumers),
-    queue_fault(&FAILOVER, Loss::SecondGroup, with_replicas),
-    queue_fault(&FAILOVER_WITH_WAIT, Loss::None, with_awaited_replicas),
+pub(super) const FAULTS: &[Fault] = &[
+    CONSUMER_KILL,
+    ACK_LOST,
+    DUPLICATE,
+    AOF_TAIL,
+    FAILOVER,
+    FAILOVER_WITH_WAIT,
 ];
 
 const ON_ONE_MASTER: Place = in_database("backlog", WRITE.point);
@@ -42,6 +42,8 @@ const PROMOTE_REPLICA: &str = r#"
 const CONSUMER_KILL: Fault = Fault {
     name: "queue_consumer_kill",
     cells: &queue_cells("Another consumer reclaims the entries and books them."),
+    topology: Some(with_consumers),
+    workload: Workload::Backlog(Loss::None),
     // This covers reclaiming entries, and a cluster's recovery.
     recovery: Duration::from_secs(12),
     witness: |testbed| Box::pin(pending_entries(testbed)),
@@ -71,6 +73,7 @@ const DUPLICATE: Fault = Fault {
 const AOF_TAIL: Fault = Fault {
     name: "queue_aof_tail",
     cells: &queue_cells("Accepted orders in the tail are lost, and their units are sold again."),
+    workload: Workload::Backlog(Loss::SecondGroup),
     prepare: |testbed| Box::pin(async { testbed.on_queue(MARK_LOG).await.map(drop) }),
     witness: |testbed| Box::pin(newest_entry(testbed)),
     strike: |testbed| Box::pin(restart_without_tail(testbed)),
@@ -82,6 +85,7 @@ const AOF_TAIL: Fault = Fault {
 const FAILOVER: Fault = Fault {
     name: "queue_failover",
     cells: &queue_cells("Unreplicated accepted orders are lost, and their units are sold again."),
+    topology: Some(with_replicas),
     prepare: |testbed| Box::pin(async { testbed.on_queue(DETACH_REPLICA).await.map(drop) }),
     strike: |testbed| Box::pin(promote_replica(testbed)),
     ..AOF_TAIL
@@ -91,6 +95,8 @@ const FAILOVER: Fault = Fault {
 const FAILOVER_WITH_WAIT: Fault = Fault {
     name: "queue_failover_wait",
     cells: &queue_cells("Unreplicated purchases receive 503, so no accepted order is lost."),
+    topology: Some(with_awaited_replicas),
+    workload: Workload::Backlog(Loss::None),
     ..FAILOVER
 };
 
@@ -101,16 +107,6 @@ const fn queue_cells(why: &'static str) -> [Cells; 3] {
         cells(Full, Only(&[RedisWatch]), &[Unguarded], ON_ONE_MASTER, Survives, ANY_RESPONSE, why),
         cells(Full, ALL_GATES, &[Unguarded], ON_CLUSTER, Survives, ANY_RESPONSE, why),
     ]
-}
-
-const fn queue_fault(
-    fault: &'static Fault,
-    loss: Loss,
-    topology: fn(&Cell, &mut Topology),
-) -> Definition {
-    Definition::new(fault)
-        .with_topology(topology)
-        .with_workload(Workload::Backlog(loss))
 }
 
 /// Leaves one process that accepts orders without consuming them, and adds two stopped consumers.

@@ -2,13 +2,13 @@
 
 use super::*;
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&REDIS_EMPTY),
-    Definition::new(&REDIS_KILL_AOF_TAIL),
-    Definition::new(&REDIS_FAILOVER),
-    Definition::new(&REDIS_FAILOVER_STALE),
-    Definition::new(&EVICTION),
-    Definition::new(&SCRIPT_FLUSH),
+pub(super) const FAULTS: &[Fault] = &[
+    REDIS_EMPTY,
+    REDIS_KILL_AOF_TAIL,
+    REDIS_FAILOVER,
+    REDIS_FAILOVER_STALE,
+    EVICTION,
+    SCRIPT_FLUSH,
 ];
 
 /// Redis loses all keys, including the victim's lock.

@@ -2,12 +2,12 @@
 
 use super::*;
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&REDLOCK_AMNESIA),
-    Definition::new(&REDLOCK_MINORITY),
-    Definition::new(&REDLOCK_MAJORITY),
-    Definition::new(&NODE_HANG),
-    Definition::new(&REDIS_DOWN),
+pub(super) const FAULTS: &[Fault] = &[
+    REDLOCK_AMNESIA,
+    REDLOCK_MINORITY,
+    REDLOCK_MAJORITY,
+    NODE_HANG,
+    REDIS_DOWN,
 ];
 
 /// Three of five RedLock nodes restart with no data. Because they have persistence enabled, they

@@ -5,11 +5,11 @@ use flashlock_service::domain::strategy::Fencing;
 use super::process::{HOLDER_PAUSE, READ};
 use super::*;
 
-pub(super) const FAULTS: &[Definition] = &[
-    Definition::new(&RELEASE_BEFORE_COMMIT),
-    Definition::new(&READ_BEFORE_LOCK),
-    Definition::new(&CONSTANT_TOKEN),
-    Definition::new(&LEAKED_RESERVATION),
+pub(super) const FAULTS: &[Fault] = &[
+    RELEASE_BEFORE_COMMIT,
+    READ_BEFORE_LOCK,
+    CONSTANT_TOKEN,
+    LEAKED_RESERVATION,
 ];
 
 /// Locks outside the database that issue their own fencing tokens.

@@ -19,8 +19,8 @@ use crate::services::Sale;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The accepted orders that a fault is expected to lose.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Loss {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
     None,
     /// Those that were accepted after the fault's `prepare` hook.
     SecondGroup,
