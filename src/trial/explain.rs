@@ -80,7 +80,11 @@ fn is_routine(kind: &EventKind) -> bool {
         EventKind::Lock(lock) => matches!(lock.step, Step::Called { .. } | Step::Returned),
         kind => matches!(
             kind,
-            EventKind::Call(_) | EventKind::Work(_) | EventKind::Look { .. }
+            EventKind::Call(_)
+                | EventKind::Work(_)
+                | EventKind::Required(_)
+                | EventKind::Suspended { .. }
+                | EventKind::Look { .. }
         ),
     }
 }
@@ -156,7 +160,10 @@ fn describe(kind: &EventKind) -> String {
         } => format!("final order of {user}: {state}, {units} units"),
         EventKind::Phase(phase) => format!("{phase:?}"),
         EventKind::Died => "exited unexpectedly".to_string(),
-        EventKind::Work(_) | EventKind::Look { .. } => "measurement".to_string(),
+        EventKind::Work(_)
+        | EventKind::Required(_)
+        | EventKind::Suspended { .. }
+        | EventKind::Look { .. } => "measurement".to_string(),
         EventKind::End => "end of journal".to_string(),
     }
 }

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use crate::journal::Answer::{self, Booked, Replayed, SoldOut};
 use crate::journal::{
-    Call, Cell, Change, Event, EventKind, Evidence, Phase, REQUIRED, REST, StockWrite, Suspension,
-    WATCH,
+    Call, Cell, Change, Event, EventKind, Evidence, Phase, REST, StockWrite, Suspension,
 };
 use crate::plan::Trial;
 
@@ -77,7 +76,9 @@ impl<'a> History<'a> {
 
     /// Returns whether the journal declares that it must contain `evidence`.
     pub(crate) fn requires(&self, evidence: Evidence) -> bool {
-        !counter_samples(self.events, &[REQUIRED], evidence.into()).is_empty()
+        self.events
+            .iter()
+            .any(|Event(_, _, kind)| kind.try_as_required_ref() == Some(&evidence))
     }
 
     /// Returns whether the journal contains any event of this kind of evidence.
@@ -106,10 +107,18 @@ impl<'a> History<'a> {
         self.events.iter().any(is_death) || self.suspension(Suspension::Void).is_some()
     }
 
-    /// Returns the longest suspension of the run that had this `effect` on the trial.
-    pub fn suspension(&self, effect: Suspension) -> Option<Duration> {
-        self.counter(WATCH, effect.into())
-            .map(Duration::from_millis)
+    /// Returns the longest suspension of the run that had the `wanted` effect on the trial.
+    pub fn suspension(&self, wanted: Suspension) -> Option<Duration> {
+        self.events
+            .iter()
+            .rev()
+            .find_map(|Event(_, _, kind)| match *kind {
+                EventKind::Suspended {
+                    effect,
+                    duration_ms,
+                } if effect == wanted => Some(Duration::from_millis(duration_ms)),
+                _ => None,
+            })
     }
 
     /// Returns every purchase attempt with its event index and response time.

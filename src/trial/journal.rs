@@ -3,6 +3,8 @@
 //!
 //! All verdicts and metrics are computed from these files alone.
 
+mod stored;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -31,6 +33,7 @@ pub(super) const FIRST_EVENT_LINE: usize = 2;
 ///
 /// Timestamps are nanoseconds of `CLOCK_MONOTONIC`, which all processes on a machine share.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(from = "stored::Line")]
 pub struct Event(pub u64, pub Text, pub EventKind);
 
 /// The content of an event.
@@ -48,6 +51,23 @@ pub enum EventKind {
     Look { sent: u64 },
     /// The cumulative resource counters of one process, such as CPU time, commands and log bytes.
     Work(BTreeMap<Text, u64>),
+    /// The journal must contain this evidence.
+    #[serde(
+        rename = "work",
+        serialize_with = "stored::required",
+        skip_deserializing
+    )]
+    Required(Evidence),
+    /// The run was suspended, for `duration_ms` at the longest.
+    #[serde(
+        rename = "work",
+        serialize_with = "stored::suspended",
+        skip_deserializing
+    )]
+    Suspended {
+        effect: Suspension,
+        duration_ms: u64,
+    },
     /// A service process has observed a lock event.
     Lock(LockStep),
     /// A database trigger has recorded a committed stock write.
@@ -94,7 +114,7 @@ pub enum EventKind {
 }
 
 /// Events that only some trials record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum Evidence {
     Gate,
@@ -102,11 +122,8 @@ pub enum Evidence {
     LockEvents,
 }
 
-/// The observer of the entries that [`Journal::require`] adds.
-pub(super) const REQUIRED: &str = "required";
-
-/// What a suspension of the run did to a trial. Its counter holds the longest one, in milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+/// What a suspension of the run did to a trial.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr)]
 pub enum Suspension {
     /// An earlier attempt was suspended and discarded.
     #[strum(serialize = "repeated_after_ms")]
@@ -115,9 +132,6 @@ pub enum Suspension {
     #[strum(serialize = "suspended_ms")]
     Void,
 }
-
-/// The observer of the entries that [`Journal::add_suspension`] adds.
-pub(super) const WATCH: &str = "watch";
 
 /// The observer of a final state that was read through the API, which does not show the outbox.
 pub const REST: &str = "rest";
@@ -277,18 +291,21 @@ impl Journal {
     }
 
     /// Declares that the journal must contain `evidence`. Otherwise, a check could not tell missing
-    /// events from events that the trial, or an earlier release, does not record.
-    ///
-    /// The entry is a counter, because [`EventKind`] is released and cannot gain a variant.
+    /// events from events that the trial does not record.
     pub fn require(&self, evidence: Evidence) {
-        let name = <&str>::from(evidence).into();
-        self.add(REQUIRED, EventKind::Work([(name, 1)].into()));
+        self.add(stored::REQUIRED, EventKind::Required(evidence));
     }
 
-    /// Records that the run was suspended for `duration`. The entry is a counter too.
+    /// Records that the run was suspended for `duration`.
     pub(crate) fn add_suspension(&self, effect: Suspension, duration: Duration) {
-        let counter = (<&str>::from(effect).into(), duration.as_millis() as u64);
-        self.add(WATCH, EventKind::Work([counter].into()));
+        let duration_ms = duration.as_millis() as u64;
+        self.add(
+            stored::WATCH,
+            EventKind::Suspended {
+                effect,
+                duration_ms,
+            },
+        );
     }
 
     /// Returns a copy of the events in insertion order.
