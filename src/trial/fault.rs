@@ -30,8 +30,8 @@ pub use self::place::WRITE;
 pub use self::plan::FaultOptions;
 pub use self::plan::FaultPlan;
 pub use self::repeat::repeat;
-pub use self::runner::{play, run};
-pub(crate) use self::runner::{play_on, run_on};
+pub use self::runner::{play, run, run_cells};
+pub use self::runner::{play_on, run_on};
 pub use self::strategies::GATES;
 use self::strategies::Strategies::{self, Except, Matching, Only, With};
 pub use self::testbed::{FaultTestbed, Setup, Way};
@@ -196,7 +196,8 @@ impl Cell {
     }
 }
 
-fn all() -> impl Iterator<Item = Cell> {
+/// Returns every scenario. Related faults are adjacent, and seeded bugs come last.
+pub fn matrix() -> impl Iterator<Item = Cell> {
     let mut cells = Vec::new();
     for fault in catalogue::all() {
         for of in fault.cells {
@@ -242,7 +243,10 @@ mod tests {
                 && cell.of.expect != Expect::Oversells
                 && !cell.fault.breaks.contains(&"S2")
         };
-        all().filter(is_evidence).map(|cell| cell.name()).collect()
+        matrix()
+            .filter(is_evidence)
+            .map(|cell| cell.name())
+            .collect()
     }
 
     #[test]

@@ -7,7 +7,7 @@ use flashlock_service::domain::strategy::StrategyKind;
 use serde::{Deserialize, Serialize};
 
 use super::catalogue::{self, process};
-use super::{Cell, Profile, all};
+use super::{Cell, Profile, matrix};
 
 /// The options of `flashlock faults`. [`FaultPlan`] is released and cannot gain fields.
 #[derive(Debug, clap::Args)]
@@ -38,14 +38,23 @@ pub struct FaultPlan {
 }
 
 impl FaultPlan {
+    /// Returns the plan of the named scenarios, or of all if there are no names.
+    pub fn named(only: Vec<String>) -> Self {
+        Self {
+            only,
+            strategies: Vec::new(),
+            profile: Profile::Full,
+            spare: false,
+        }
+    }
+
     /// Returns a plan that pauses the lock holder, which shows the effect of a guard.
     pub fn holder_pause(strategies: Vec<StrategyKind>) -> Self {
         let only = vec![process::HOLDER_PAUSE.name.to_string()];
         Self {
-            only,
             strategies,
             profile: Profile::Quick,
-            spare: false,
+            ..Self::named(only)
         }
     }
 
@@ -65,7 +74,7 @@ impl FaultPlan {
     /// Returns all cells of the selected strategies.
     fn candidates(&self) -> impl Iterator<Item = Cell> {
         let names: Vec<&str> = self.strategies.iter().map(Into::into).collect();
-        all().filter(move |cell| names.is_empty() || names.contains(&cell.strategy))
+        matrix().filter(move |cell| names.is_empty() || names.contains(&cell.strategy))
     }
 
     fn selects(&self, cell: &Cell) -> bool {
@@ -98,7 +107,7 @@ fn name_matches(name: &str, cell: &Cell) -> bool {
 }
 
 fn parse_cell_name(name: &str) -> Result<String, String> {
-    if all().any(|cell| name_matches(name, &cell)) {
+    if matrix().any(|cell| name_matches(name, &cell)) {
         return Ok(name.to_string());
     }
     let faults: Vec<_> = catalogue::all().map(|fault| fault.name).collect();
@@ -114,7 +123,7 @@ mod tests {
 
     #[test]
     fn cell_names_are_unique() {
-        let names: Vec<_> = all().map(|cell| cell.name()).collect();
+        let names: Vec<_> = matrix().map(|cell| cell.name()).collect();
         let unique: HashSet<_> = names.iter().collect();
         assert_eq!(unique.len(), names.len(), "{names:#?}");
         parse_cell_name("holder_pause.redis-set-nx").unwrap();
@@ -126,10 +135,8 @@ mod tests {
         let plan = |only: &[&str], profile| {
             let only = only.iter().map(|name| name.to_string()).collect();
             FaultPlan {
-                only,
-                strategies: Vec::new(),
                 profile,
-                spare: false,
+                ..FaultPlan::named(only)
             }
             .cells()
             .len()

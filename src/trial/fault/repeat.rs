@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::runner::{Job, run_jobs};
 use super::scenario::CellRunner;
-use super::{FaultPlan, Injection, Profile};
+use super::{Injection, matrix};
 use crate::history::History;
 use crate::journal;
 use crate::lifecycle::FAILURE_PREFIX;
@@ -45,13 +45,7 @@ pub async fn repeat(dir: &Path) -> Result<(), LabError> {
 }
 
 fn failed_jobs(dir: &Path) -> Result<Vec<Job>, LabError> {
-    let everything = FaultPlan {
-        only: Vec::new(),
-        strategies: Vec::new(),
-        profile: Profile::Full,
-        spare: false,
-    };
-    let cells = everything.cells();
+    let cells: Vec<_> = matrix().collect();
 
     let mut jobs = Vec::new();
     for journal in journal::files(dir)? {

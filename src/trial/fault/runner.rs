@@ -91,7 +91,21 @@ pub async fn run_on(plan: &FaultPlan, database: Product, out: &Path) -> Result<(
     environment.extend([planned_scenarios(cells.len())]);
     describe_with(out, &[lab.start(server, &[]).await?], environment).await?;
     let runner = CellRunner::new(&lab, database, Conditions::default(), injection(plan));
-    run_cells(&runner, &cells, out).await
+    run_jobs(&runner, jobs(&cells, out)).await
+}
+
+/// Runs `cells` in `lab`, and writes one journal per attempt to `out`.
+///
+/// Every testbed has its own servers, so concurrent faults do not affect each other.
+pub async fn run_cells(
+    lab: &Lab,
+    cells: &[Cell],
+    database: Product,
+    conditions: Conditions,
+    out: &Path,
+) -> Result<(), LabError> {
+    let runner = CellRunner::new(lab, database, conditions, Injection::Enabled);
+    run_jobs(&runner, jobs(cells, out)).await
 }
 
 /// Runs the plan's cells on PostgreSQL and writes one journal per attempt to `out`.
@@ -110,7 +124,7 @@ pub async fn play_on(
     out: &Path,
 ) -> Result<(), LabError> {
     let runner = CellRunner::new(lab, database, conditions, injection(plan));
-    run_cells(&runner, &plan.cells(), out).await
+    run_jobs(&runner, jobs(&plan.cells(), out)).await
 }
 
 fn injection(plan: &FaultPlan) -> Injection {
@@ -121,12 +135,12 @@ fn injection(plan: &FaultPlan) -> Injection {
     }
 }
 
-async fn run_cells(runner: &CellRunner<'_>, cells: &[Cell], out: &Path) -> Result<(), LabError> {
+fn jobs(cells: &[Cell], out: &Path) -> Vec<Job> {
     let job = |(index, &cell): (usize, &Cell)| Job {
         cell,
         journal: out.join(format!("fault-{index:03}.jsonl")),
     };
-    run_jobs(runner, cells.iter().enumerate().map(job).collect()).await
+    cells.iter().enumerate().map(job).collect()
 }
 
 pub(super) async fn run_jobs(runner: &CellRunner<'_>, jobs: Vec<Job>) -> Result<(), LabError> {
