@@ -7,7 +7,7 @@
 //! |---|---|
 //! | Choose and run the trials | [`plan`], [`fault`] |
 //! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
-//! | Generate load | [`buyers`], `spike`, [`services`] |
+//! | Generate load | [`driver`], [`buyers`], `spike`, [`services`] |
 //! | Repeat a trial during which the run was suspended | `suspension` |
 //! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
@@ -22,6 +22,7 @@
 
 pub mod buyers;
 pub mod check;
+pub mod driver;
 pub mod explain;
 pub mod fault;
 pub mod final_state;

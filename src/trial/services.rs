@@ -18,12 +18,13 @@ use uuid::Uuid;
 use self::connection::Connections;
 pub(crate) use self::counters::Counters;
 pub use self::counters::count_own_cpu;
-pub use self::response::Limits;
+pub(crate) use self::response::{Attempt, Limits};
 use self::response::{
-    Attempt, Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
+    Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
 };
 use self::terms::activity_terms;
-pub use self::terms::sku_name;
+pub(crate) use self::terms::sku_name;
+use crate::driver::{Backoff, GiveUp, Retry, deadline};
 use crate::journal::{Answer, Call, Change, Event, EventKind, Journal, now, then};
 use crate::plan::{Design, Trial, Variant};
 use crate::remote::Remote;
@@ -154,16 +155,11 @@ impl Services {
         let terms = activity_terms(id, trial, self.limits);
         let url = format!("{}/v1/activities", self.url(0));
 
-        let started = now();
-        while let Err(error) = send(self.http.post(&url).json(&terms)).await {
-            match Failure::of(&error) {
-                Failure::Conflict => break,
-                Failure::Rejected => return Err(error),
-                Failure::Transient if has_timed_out(started) => return Err(error),
-                Failure::Transient => tokio::time::sleep(RETRY_DELAY).await,
-            }
+        let request = |_| send(self.http.post(&url).json(&terms));
+        match prompt_retry(now()).run(request).await {
+            Err(error) if Failure::of(&error) != Failure::Conflict => Err(error),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     /// Waits until the activity's gate agrees with its stock and no SKU has more than
@@ -186,16 +182,9 @@ impl Services {
         self.http.get(url).send().await?.json().await
     }
 
-    /// Buys one unit of the first SKU. See [`Self::buy_sku`].
-    pub async fn buy(
-        &self,
-        sale: &Sale<'_>,
-        via: usize,
-        user: &str,
-        key: u8,
-        due: u64,
-    ) -> (Answer, Option<String>) {
-        self.buy_sku(sale, via, user, key, due, 0).await
+    /// Buys one unit of the first SKU now, with the first idempotency key. See [`Self::buy_sku`].
+    pub async fn buy(&self, sale: &Sale<'_>, via: usize, user: &str) -> (Answer, Option<String>) {
+        self.buy_sku(sale, via, user, 0, now(), 0).await
     }
 
     /// Buys one unit of SKU number `sku` and returns the last outcome with its order id.
@@ -217,14 +206,9 @@ impl Services {
             due,
             sku,
         };
-        for attempt in 0.. {
-            let (answer, order) = self.attempt(sale, via + attempt, &purchase).await;
-            if !answer.is_retryable() || has_timed_out(due) {
-                return (answer, order);
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-        unreachable!("the retry loop ends only by returning")
+        let send = |retries| self.attempt(sale, via + retries, &purchase);
+        let last = prompt_retry(due).run(send).await;
+        (last.answer, last.order)
     }
 
     /// Sends a purchase to service number `via` once, and records the outcome.
@@ -233,9 +217,8 @@ impl Services {
         sale: &Sale<'_>,
         via: usize,
         purchase: &Purchase<'_>,
-    ) -> (Answer, Option<String>) {
-        let attempt = self.attempt_since(now(), sale, via, purchase).await;
-        (attempt.answer, attempt.order)
+    ) -> Attempt {
+        self.attempt_since(now(), sale, via, purchase).await
     }
 
     /// Like [`Self::attempt`], for a request that has waited for a connection since `sent`.
@@ -246,12 +229,7 @@ impl Services {
         via: usize,
         purchase: &Purchase<'_>,
     ) -> Attempt {
-        let &Purchase {
-            user,
-            key,
-            due,
-            sku,
-        } = purchase;
+        let &Purchase { user, key, sku, .. } = purchase;
         let path = format!("/v1/activities/{}/orders", sale.activity);
         let body = format!(
             r#"{{"user_id":{},"lines":[{{"sku":"{}","quantity":1}}]}}"#,
@@ -269,15 +247,7 @@ impl Services {
         };
         let attempt = purchase_outcome(response, self.limits);
 
-        let call = Call {
-            due,
-            sent,
-            user: user.to_string(),
-            key,
-            answer: attempt.answer,
-            order: attempt.order.clone(),
-        };
-        sale.journal.add("buyer", EventKind::Call(call));
+        purchase.record(sale.journal, sent, &attempt);
         attempt
     }
 
@@ -377,29 +347,25 @@ impl Services {
             terms["provider_txn"] = json!(order);
         }
         let sent = now();
-        for attempt in 0.. {
-            let url = format!("{}/v1/orders/{order}/{kind}", self.url(via + attempt));
-            let result = send_change(self.http.post(url).json(&terms)).await;
-            let failure = result.as_ref().err().map(Failure::of);
+        let request = |retries| {
+            let url = format!("{}/v1/orders/{order}/{kind}", self.url(via + retries));
+            send_change(self.http.post(url).json(&terms))
+        };
+        let result = prompt_retry(sent).run(request).await;
 
-            if failure != Some(Failure::Transient) || has_timed_out(sent) {
-                let is_refund_due = result.is_ok_and(|body| body.is_refund_due());
-                let kind = if is_refund_due {
-                    Change::REFUND_DUE
-                } else {
-                    kind
-                };
-                let change = Change {
-                    sent,
-                    kind: kind.into(),
-                    order: order.to_string(),
-                    is_done: failure.is_none(),
-                };
-                sale.journal.add("buyer", EventKind::Change(change));
-                return;
+        let is_refund_due = result.as_ref().is_ok_and(Body::is_refund_due);
+        let change = Change {
+            sent,
+            kind: if is_refund_due {
+                Change::REFUND_DUE
+            } else {
+                kind
             }
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
+            .into(),
+            order: order.to_string(),
+            is_done: result.is_ok(),
+        };
+        sale.journal.add("buyer", EventKind::Change(change));
     }
 
     /// Stops all service processes, so that the final state can be read.
@@ -432,6 +398,39 @@ pub struct Purchase<'a> {
     pub due: u64,
     /// The number of the SKU.
     pub sku: usize,
+}
+
+impl<'a> Purchase<'a> {
+    /// Returns a purchase of the first SKU that is due now, with the first idempotency key.
+    pub(crate) fn by(user: &'a str) -> Self {
+        Self {
+            user,
+            key: 0,
+            due: now(),
+            sku: 0,
+        }
+    }
+
+    /// Records the outcome of an attempt that was sent at `sent`.
+    pub(crate) fn record(&self, journal: &Journal, sent: u64, attempt: &Attempt) {
+        let call = Call {
+            due: self.due,
+            sent,
+            user: self.user.to_string(),
+            key: self.key,
+            answer: attempt.answer,
+            order: attempt.order.clone(),
+        };
+        journal.add("buyer", EventKind::Call(call));
+    }
+}
+
+/// Retries after a short pause, until [`SALE_MAX`] has passed since `since`.
+fn prompt_retry(since: u64) -> Retry {
+    Retry {
+        backoff: Backoff::Fixed(RETRY_DELAY),
+        give_up: GiveUp::AfterResponse(deadline(since, SALE_MAX)),
+    }
 }
 
 /// The services use plain HTTP on loopback, so the client needs neither a proxy nor the system's

@@ -9,13 +9,14 @@ use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::{join, ready};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::buyers::{DUPLICATE_EVERY, POLLS_MAX, arrivals};
+use crate::driver::{Backoff, GiveUp, Retry, deadline};
 use crate::journal::{Answer, Call, EventKind, Phase, now};
 use crate::plan::Trial;
 use crate::record::Record;
-use crate::services::{Counters, Purchase, SALE_MAX, Services};
+use crate::services::{Attempt, Counters, Purchase, SALE_MAX, Services};
 use crate::{open_files, statements};
 
 /// No request is sent after this time. Those in flight still complete.
@@ -23,10 +24,11 @@ pub const SALE_LIMIT: Duration = Duration::from_secs(45);
 /// The spike ends after this time, and abandons the requests that are in flight.
 pub const SPIKE_LIMIT: Duration = Duration::from_secs(10);
 /// A buyer gives up this long after arriving.
-pub const PATIENCE: Duration = Duration::from_secs(30);
-/// Each retry waits twice as long as the one before, and at least for the response's `Retry-After`.
-const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::Exponential {
+    first: Duration::from_secs(1),
+    max: Duration::from_secs(8),
+};
 
 struct Spike<'a> {
     services: &'a Services,
@@ -130,44 +132,39 @@ impl Spike<'_> {
             due,
             sku: buyer % usize::from(self.record.trial.skus.max(1)),
         };
-        let waited = Duration::from_nanos(now().saturating_sub(due));
-        let give_up_at = self
-            .stop_at
-            .min(Instant::now() + PATIENCE.saturating_sub(waited));
+        let give_up_at = self.stop_at.min(deadline(due, PATIENCE));
+        let retry = Retry {
+            backoff: BACKOFF,
+            give_up: GiveUp::BeforePause(give_up_at),
+        };
+        let via = buyer + usize::from(key);
+        let send = |retries| self.attempt(via + retries, &purchase, give_up_at);
+        let last = retry.run(send).await;
 
-        let mut delay = FIRST_RETRY_DELAY;
-        for via in buyer + usize::from(key).. {
-            let queued = now();
-            let Ok(connection) = timeout_at(give_up_at, self.connections.acquire()).await else {
-                return;
-            };
-            let sent = if self.lacks_connections {
-                now()
-            } else {
-                queued
-            };
-            let sale = self.record.sale();
-            let request = self.services.attempt_since(sent, &sale, via, &purchase);
-            let attempt = tokio::select! {
-                attempt = request => attempt,
-                () = sleep_until(self.stop_at), if self.record.trial.workload().checks_model() => {
-                    return attempts.leave_open(self.record, sent, None);
-                }
-            };
-            drop(connection);
+        if let (Answer::Accepted, Some(order)) = (last.answer, last.order) {
+            // Sending cannot fail, because the receiver outlives all purchases.
+            let _ = self.accepted.unbounded_send((attempts, order));
+        }
+    }
 
-            if let (Answer::Accepted, Some(order)) = (attempt.answer, attempt.order) {
-                // Sending cannot fail, because the receiver outlives all purchases.
-                let _ = self.accepted.unbounded_send((attempts, order));
+    /// Sends `purchase` once, unless no connection becomes free before `give_up_at`.
+    async fn attempt(&self, via: usize, purchase: &Purchase<'_>, give_up_at: Instant) -> Attempt {
+        let queued = now();
+        let Ok(_connection) = timeout_at(give_up_at, self.connections.acquire()).await else {
+            return Attempt::OPEN;
+        };
+        let sent = if self.lacks_connections {
+            now()
+        } else {
+            queued
+        };
+        let sale = self.record.sale();
+        tokio::select! {
+            attempt = self.services.attempt_since(sent, &sale, via, purchase) => attempt,
+            () = sleep_until(self.stop_at), if self.record.trial.workload().checks_model() => {
+                purchase.record(sale.journal, sent, &Attempt::OPEN);
+                Attempt::OPEN
             }
-            let pause = delay.max(attempt.retry_after.unwrap_or_default());
-            // Jitter keeps buyers who were refused together from returning together.
-            let pause = pause.mul_f64(rand::random_range(1.0..1.5));
-            if !attempt.answer.is_retryable() || Instant::now() + pause >= give_up_at {
-                return;
-            }
-            sleep(pause).await;
-            delay = RETRY_DELAY_MAX.min(delay * 2);
         }
     }
 }

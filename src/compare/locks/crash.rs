@@ -11,8 +11,9 @@ use std::time::Duration;
 use flashlock_lab::LabError;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_service::strategy::locked::journal::LockJournal;
+use flashlock_trial::driver::{Backoff, GiveUp, Retry};
 use flashlock_trial::final_state::driver_url;
-use flashlock_trial::journal::{Answer, Event, EventKind, LockStep, Step, now};
+use flashlock_trial::journal::{Answer, Event, EventKind, LockStep, Step};
 use flashlock_trial::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::{Purchase, Services, sku_name};
@@ -99,8 +100,8 @@ impl Crash<'_> {
         let _turn = self.turn.lock().await;
         let victim = self.client_of(1);
         let sale = record.sale();
-        (self.client_of(0).buy(&sale, 0, "first", 0, now())).await;
-        victim.buy(&sale, 0, "second", 0, now()).await;
+        (self.client_of(0).buy(&sale, 0, "first")).await;
+        victim.buy(&sale, 0, "second").await;
 
         let url = driver_url(&self.testbed().servers.database_url())?;
         let pool = AnyPoolOptions::new().max_connections(2).connect(&url).await;
@@ -116,7 +117,7 @@ impl Crash<'_> {
                 blocker.rollback().await.map_err(LabError::other)?;
                 observation
             };
-            let purchase = purchase(&user, now());
+            let purchase = Purchase::by(&user);
             let (_, observation) = join(victim.attempt(&sale, 0, &purchase), strike).await;
             if let Some(observation) = observation? {
                 return Ok((user, observation));
@@ -184,29 +185,19 @@ impl Crash<'_> {
     async fn sell_out(&self, record: &Record, holder: String) {
         let survivor = self.client_of(0);
         let deadline = Instant::now() + self.outage_max;
+        let retry = Retry {
+            backoff: Backoff::Fixed(POLL_INTERVAL),
+            give_up: GiveUp::AfterResponse(deadline),
+        };
+        let sale = record.sale();
         let others = (0..record.trial.stock).map(|number| format!("u{number}"));
         for user in [holder].into_iter().chain(others) {
-            let purchase = purchase(&user, now());
-            loop {
-                let (answer, _) = survivor.attempt(&record.sale(), 0, &purchase).await;
-                if answer == Answer::SoldOut || Instant::now() > deadline {
-                    return;
-                }
-                if !answer.is_retryable() {
-                    break;
-                }
-                sleep(POLL_INTERVAL).await;
+            let purchase = Purchase::by(&user);
+            let last = retry.run(|_| survivor.attempt(&sale, 0, &purchase)).await;
+            if last.answer == Answer::SoldOut || Instant::now() > deadline {
+                return;
             }
         }
-    }
-}
-
-fn purchase(user: &str, due: u64) -> Purchase<'_> {
-    Purchase {
-        user,
-        key: 0,
-        due,
-        sku: 0,
     }
 }
 

@@ -11,7 +11,6 @@ use futures::future::join_all;
 pub(super) use self::backlog::Loss;
 pub(super) use self::held_request::{HOLD_MAX, RIVALS, ZOOKEEPER_LEASE_MIN_MS, lease};
 use super::{Cell, FaultTestbed, Injection};
-use crate::journal::now;
 use crate::lifecycle::Observation;
 use crate::record::Record;
 use crate::services::{Sale, Services};
@@ -53,6 +52,6 @@ impl Workload {
 /// Lets a group of users, whose names start with `name`, buy concurrently.
 async fn buy_group(services: &Services, sale: &Sale<'_>, name: &str) {
     let users: Vec<_> = (0..GROUP).map(|n| format!("{name}{n}")).collect();
-    let buy = |n: usize| services.buy(sale, 0, &users[n], 0, now());
+    let buy = |n: usize| services.buy(sale, 0, &users[n]);
     join_all((0..GROUP).map(buy)).await;
 }

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::metric::VISITOR;
+use crate::driver::{Backoff, GiveUp, Retry};
 use crate::journal::{Answer, EventKind, now};
 use crate::plan::Trial;
 use crate::services::{Purchase, SALE_MAX, Sale, Services};
@@ -49,7 +50,7 @@ impl<'a> Clients<'a> {
     }
 
     async fn run_client(&self, client: usize) {
-        while self.has_time() {
+        while Instant::now() < self.end() {
             let buyer = self.next_buyer.fetch_add(1, Ordering::Relaxed);
             if let Some(rate) = self.trial.rate {
                 let arrival = Duration::from_secs_f64(f64::from(buyer) / rate);
@@ -65,26 +66,17 @@ impl<'a> Clients<'a> {
     }
 
     async fn purchase(&self, client: usize, user: &str) -> Answer {
-        let purchase = Purchase {
-            user,
-            key: 0,
-            due: now(),
-            sku: 0,
+        let purchase = Purchase::by(user);
+        let retry = Retry {
+            backoff: Backoff::Jittered(self.retry_delay),
+            give_up: GiveUp::AfterPause(self.end()),
         };
-        loop {
-            let (answer, _) = self.services.attempt(self.sale, client, &purchase).await;
-            if answer.is_retryable() {
-                // Jitter keeps the retries from arriving in waves.
-                sleep(self.retry_delay.mul_f64(rand::random_range(0.5..1.5))).await;
-            }
-            if !answer.is_retryable() || !self.has_time() {
-                return answer;
-            }
-        }
+        let send = |_| self.services.attempt(self.sale, client, &purchase);
+        retry.run(send).await.answer
     }
 
-    fn has_time(&self) -> bool {
-        self.started.elapsed() < self.trial.lasts_ms.map_or(SALE_MAX, Duration::from_millis)
+    fn end(&self) -> Instant {
+        self.started + self.trial.lasts_ms.map_or(SALE_MAX, Duration::from_millis)
     }
 }
 

@@ -10,6 +10,7 @@ use reqwest::{RequestBuilder, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::driver::Retryable;
 use crate::journal::Answer;
 
 /// Why a request other than a purchase failed.
@@ -30,6 +31,12 @@ impl Failure {
             Some(status) if status.is_client_error() => Self::Rejected,
             _ => Self::Transient,
         }
+    }
+}
+
+impl<T> Retryable for reqwest::Result<T> {
+    fn is_retryable(&self) -> bool {
+        self.as_ref().err().map(Failure::of) == Some(Failure::Transient)
     }
 }
 
@@ -142,11 +149,30 @@ pub(super) struct Response {
 }
 
 /// The result of one attempt at a purchase.
-pub(crate) struct Attempt {
+pub struct Attempt {
     pub answer: Answer,
     /// The id of the order.
     pub order: Option<String>,
     pub retry_after: Option<Duration>,
+}
+
+impl Attempt {
+    /// The result of an attempt without a response.
+    pub(crate) const OPEN: Self = Self {
+        answer: Answer::Open,
+        order: None,
+        retry_after: None,
+    };
+}
+
+impl Retryable for Attempt {
+    fn is_retryable(&self) -> bool {
+        self.answer.is_retryable()
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        self.retry_after
+    }
 }
 
 /// Parses a `Retry-After` header in seconds, which is the form that the service sends.

@@ -12,7 +12,7 @@ use flashlock_platform::print_notice;
 use flashlock_service::store::STATEMENT_MAX;
 use flashlock_trial::buyers::Buyers;
 use flashlock_trial::fault::{FaultTestbed, Injection, WRITE, Way};
-use flashlock_trial::journal::{Answer, Cell, EventKind, Phase, now};
+use flashlock_trial::journal::{Answer, Cell, EventKind, Phase};
 use flashlock_trial::lifecycle::{self, Effect, Ending, Experiment, Observation};
 use flashlock_trial::plan::Trial;
 use flashlock_trial::record::Record;
@@ -150,20 +150,20 @@ async fn sell(
     // A purchase in another activity lets the victim's library connect and load its scripts.
     let warm_up = Record::new(record.trial.clone());
     testbed.all.open(&warm_up).await?;
-    victim.buy(&warm_up.sale(), 0, "early", 0, now()).await;
+    victim.buy(&warm_up.sale(), 0, "early").await;
 
     let sale = record.sale();
     testbed.focus_on(sale.activity).await?;
-    rival.buy(&sale, 0, "early", 0, now()).await;
+    rival.buy(&sale, 0, "early").await;
     (scenario.fault.prepare)(testbed).await?;
 
     // The fault is polled first, so the proxies are armed before the victim sends anything.
-    let purchase = async { Ok(both.buy(&sale, 0, "victim", 0, now()).await) };
+    let purchase = async { Ok(both.buy(&sale, 0, "victim").await) };
     let (observation, _) = try_join!(interrupt(testbed, scenario, &rival, &sale), purchase)?;
 
     sale.journal.add("buyers", EventKind::Phase(Phase::Selling));
     Buyers::new(&rival, &sale, &record.trial).buy_rest().await;
-    if rival.buy(&sale, 0, "late", 0, now()).await.0 != Answer::SoldOut {
+    if rival.buy(&sale, 0, "late").await.0 != Answer::SoldOut {
         return Err(LabError::other("the sale did not resume after the fault"));
     }
     sale.journal.add("buyers", EventKind::Phase(Phase::Over));
@@ -196,7 +196,7 @@ async fn interrupt(
         Course::IsRenewed => held_since + HOLD_MAX.min(testbed.current.lease.mul_f64(1.75)),
         Course::Survives => Instant::now() + EXCLUSION_WINDOW,
     };
-    let mut purchase = pin!(maybe_done(rival.buy(sale, 0, "rival", 0, now())));
+    let mut purchase = pin!(maybe_done(rival.buy(sale, 0, "rival")));
     let has_rival_bought = timeout_at(deadline, &mut purchase).await.is_ok();
 
     let recovery = async {

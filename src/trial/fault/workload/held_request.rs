@@ -88,7 +88,7 @@ pub(super) async fn run(
     let early_order = take_unit(&rivals, record, "early", 0).await;
     let mut unpaid_order = None;
     if record.trial.deducts_on_payment() {
-        (_, unpaid_order) = rivals.buy(&sale, 0, "victim", 0, now()).await;
+        (_, unpaid_order) = rivals.buy(&sale, 0, "victim").await;
     }
     (cell.fault.prepare)(testbed).await?;
 
@@ -101,7 +101,7 @@ pub(super) async fn run(
             (Some(order), None) if cell.of.at.name == CLOSE.name => {
                 both.change(&sale, 0, Change::CANCEL, "early", &order).await
             }
-            _ => drop(both.buy(&sale, 0, "victim", 0, now()).await),
+            _ => drop(both.buy(&sale, 0, "victim").await),
         }
     };
     // The fault is polled first, so the proxies are armed before the victim sends anything.

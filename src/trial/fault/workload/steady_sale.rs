@@ -13,9 +13,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::held_request::record_counters;
 use crate::buyers::{Buyers, arrivals};
+use crate::driver::{Backoff, GiveUp, Retry};
 use crate::fault::place::ROW;
 use crate::fault::{Cell, FaultTestbed, Injection};
-use crate::journal::{Change, now};
+use crate::journal::Change;
 use crate::lifecycle::{Effect, Observation};
 use crate::metrics::outage::{Failure, LEAD_IN};
 use crate::plan::{Arrivals, Trial};
@@ -79,8 +80,8 @@ pub(super) async fn run(
 
     // These orders open the connections of both processes.
     let sale = record.sale();
-    steady.rival.buy(&sale, 0, "early", 0, now()).await;
-    let (_, order) = steady.both.buy(&sale, VICTIM, "victim", 0, now()).await;
+    steady.rival.buy(&sale, 0, "early").await;
+    let (_, order) = steady.both.buy(&sale, VICTIM, "victim").await;
     let order = order.ok_or(LabError::other("nothing was sold before the fault"))?;
 
     let load = arrivals(
@@ -169,7 +170,7 @@ impl SteadySale<'_> {
         }
     }
 
-    /// Sends a purchase until it is decided. Like a load balancer, it avoids a process that has failed.
+    /// Sends a purchase until it is decided.
     async fn buy(&self, buyer: usize, due: u64) {
         let purchase = Purchase {
             user: &format!("steady{buyer}"),
@@ -177,20 +178,23 @@ impl SteadySale<'_> {
             due,
             sku: buyer % usize::from(self.record.trial.skus.max(1)),
         };
-        let deadline = Instant::now() + PATIENCE;
-        for via in buyer.. {
-            let victim = &self.testbed.victim;
-            let is_healthy = victim.is_running() && !victim.process.is_paused();
-            let services = if is_healthy && !self.cancels() {
-                &self.both
-            } else {
-                &self.rival
-            };
-            let (answer, _) = services.attempt(&self.record.sale(), via, &purchase).await;
-            if !answer.is_retryable() || Instant::now() > deadline {
-                return;
-            }
-            sleep(RETRY_DELAY).await;
+        let retry = Retry {
+            backoff: Backoff::Fixed(RETRY_DELAY),
+            give_up: GiveUp::AfterResponse(Instant::now() + PATIENCE),
+        };
+        let sale = self.record.sale();
+        let send = |retries| self.available().attempt(&sale, buyer + retries, &purchase);
+        retry.run(send).await;
+    }
+
+    /// Returns the processes that receive purchases. Like a load balancer, it avoids one that has failed.
+    fn available(&self) -> &Services {
+        let victim = &self.testbed.victim;
+        let is_healthy = victim.is_running() && !victim.process.is_paused();
+        if is_healthy && !self.cancels() {
+            &self.both
+        } else {
+            &self.rival
         }
     }
 }
