@@ -1,20 +1,17 @@
-//! The load generator.
-//!
-//! In a closed loop, a fixed number of clients each start a new purchase when their last one
-//! completes. In an open loop, purchases start on a schedule that does not depend on responses.
+//! The load of a trial that sells out its stock, returns some of it, and sells that again.
 
+use std::ops::ControlFlow;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flashlock_lab::Node;
 use flashlock_service::domain::activity::Guard;
-use futures::channel::mpsc::{self, UnboundedSender};
-use futures::future::{join, ready};
-use futures::{Stream, StreamExt, stream};
-use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
+use futures::future::join;
+use futures::{StreamExt, stream};
 
+pub use crate::driver::arrivals;
+use crate::driver::{Accepted, AcceptedOrders, Buyer, Driver, Schedule, poll_accepted};
 use crate::journal::{Answer, Change, EventKind, Phase, now};
 use crate::open_files;
 use crate::ordinary::FLAG_LIFETIME;
@@ -37,8 +34,6 @@ pub const CHECKOUT_TIME: Duration = Duration::from_millis(100);
 /// In a trial with a checkout, one in this many buyers never pays.
 pub const NON_PAYER_EVERY: u32 = 4;
 
-/// The most accepted orders that are polled concurrently, so that polling adds little load.
-pub(super) const POLLS_MAX: usize = 8;
 /// The pause between product page requests during the selling phase.
 const PAGE_VIEW_INTERVAL: Duration = Duration::from_millis(5);
 /// The time limit of a control that has oversold or, with fencing, is in a livelock.
@@ -47,10 +42,6 @@ const CONTROL_MAX: Duration = Duration::from_secs(3);
 pub(crate) const RUNAWAY_FACTOR: u32 = 2;
 /// A ramp stops once a purchase takes longer than this, wherever the bottleneck is.
 const OVERLOAD_LATENCY: Duration = Duration::from_millis(500);
-/// The duration of one step of a ramp ([`Arrivals::Stairs`]).
-pub const STAIR: Duration = Duration::from_secs(1);
-/// The factor by which each step of a ramp raises the rate.
-const RAMP_FACTOR: f64 = 1.2;
 
 /// The load generator for one trial.
 #[derive(Debug)]
@@ -61,7 +52,7 @@ pub struct Buyers<'a> {
     pub sale: &'a Sale<'a>,
     /// The parameters of the workload.
     pub trial: &'a Trial,
-    next_buyer: AtomicUsize,
+    driver: Driver,
     /// Whether each SKU has been reported sold out since stock was last returned.
     sold_out: Vec<AtomicBool>,
     /// When stock was last returned. Sold-out responses to earlier purchases may be out of date.
@@ -74,11 +65,21 @@ pub struct Buyers<'a> {
 impl<'a> Buyers<'a> {
     /// Creates a load generator without sending any requests.
     pub fn new(shop: &'a Services, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
+        let schedule = match trial.rate {
+            Some(_) => Schedule::open(
+                trial,
+                usize::MAX,
+                Some(IN_FLIGHT_MAX.min(open_files::requests_max())),
+            ),
+            None => Schedule::Closed {
+                clients: trial.crowd.into(),
+            },
+        };
         Self {
             shop,
             sale,
             trial,
-            next_buyer: AtomicUsize::new(0),
+            driver: Driver::new(schedule),
             sold_out: (0..trial.skus.max(1))
                 .map(|_| AtomicBool::new(false))
                 .collect(),
@@ -205,68 +206,35 @@ impl<'a> Buyers<'a> {
 
     /// Starts purchases while `should_continue` returns true, then waits for all their outcomes.
     async fn generate_load(&self, should_continue: impl Fn() -> bool) {
-        let (schedule, concurrency) = match self.trial.rate {
-            Some(rate) => (
-                arrivals(self.trial.arrivals, rate, self.trial.seed).left_stream(),
-                IN_FLIGHT_MAX.min(open_files::requests_max()),
-            ),
-            None => (
-                stream::repeat_with(now).right_stream(),
-                self.trial.crowd.into(),
-            ),
-        };
-
-        let (accepted, orders) = mpsc::unbounded();
-        let purchases = async move {
-            let schedule = schedule.take_while(|_| ready(should_continue()));
-            schedule
-                .for_each_concurrent(concurrency, |due| self.buy(due, &accepted))
+        let purchases = |accepted: AcceptedOrders| async move {
+            self.driver
+                .run(should_continue, |buyer| self.buy(buyer, &accepted))
                 .await;
         };
-        let polling = orders.for_each_concurrent(POLLS_MAX, |order| self.poll_order(order));
-        // Polling would double the load whose latency is being measured.
-        if self.trial.rate.is_some() && self.trial.lasts_ms.is_some() && self.shop.can_poll_late() {
-            purchases.await;
-            polling.await;
-        } else {
-            join(purchases, polling).await;
-        }
+        let is_measuring_latency = self.trial.rate.is_some() && self.trial.lasts_ms.is_some();
+        let polls_late = is_measuring_latency && self.shop.can_poll_late();
+        poll_accepted(polls_late, purchases, |order| self.poll_order(order)).await;
     }
 
     async fn poll_order(&self, accepted: Accepted) {
-        let Accepted {
-            user,
-            key,
-            due,
-            order,
-        } = accepted;
-        if self
-            .shop
-            .is_booked(self.sale, &user, key, due, &order)
-            .await
-        {
-            self.add_booked(user, order).await;
+        if self.shop.is_booked(self.sale, &accepted).await {
+            self.add_booked(accepted.user, accepted.order).await;
         }
     }
 
-    async fn buy(&self, due: u64, accepted: &UnboundedSender<Accepted>) {
-        let number = self.next_buyer.fetch_add(1, Ordering::Relaxed);
-        let buyer = Buyer {
-            number,
-            sku: self.choose_sku(number),
-            due,
-        };
-
-        let first = self.purchase(&buyer, 0, accepted);
-        if number.is_multiple_of(DUPLICATE_EVERY) {
-            join(first, self.purchase(&buyer, 1, accepted)).await;
+    async fn buy(&self, buyer: Buyer, accepted: &AcceptedOrders) -> ControlFlow<()> {
+        let sku = self.choose_sku(buyer.number);
+        let purchase = |key| self.purchase(buyer, sku, key, accepted);
+        if buyer.number.is_multiple_of(DUPLICATE_EVERY) {
+            join(purchase(0), purchase(1)).await;
         } else {
-            first.await;
+            purchase(0).await;
         }
 
-        if elapsed(due) > OVERLOAD_LATENCY {
+        if elapsed(buyer.due) > OVERLOAD_LATENCY {
             self.is_overloaded.store(true, Ordering::Relaxed);
         }
+        ControlFlow::Continue(())
     }
 
     /// Assigns SKUs round-robin, skipping those that are sold out unless all are.
@@ -278,8 +246,8 @@ impl<'a> Buyers<'a> {
             .unwrap_or(buyer % count)
     }
 
-    async fn purchase(&self, buyer: &Buyer, key: u8, accepted: &UnboundedSender<Accepted>) {
-        let &Buyer { number, sku, due } = buyer;
+    async fn purchase(&self, buyer: Buyer, sku: usize, key: u8, accepted: &AcceptedOrders) {
+        let Buyer { number, due, .. } = buyer;
         let user = format!("u{number}");
         let via = number + usize::from(key);
 
@@ -289,15 +257,12 @@ impl<'a> Buyers<'a> {
             .await
         {
             (Answer::Booked | Answer::Replayed, Some(order)) => self.add_booked(user, order).await,
-            (Answer::Accepted, Some(order)) => {
-                // Sending cannot fail, because the receiver outlives all purchases.
-                let _ = accepted.unbounded_send(Accepted {
-                    user,
-                    key,
-                    due,
-                    order,
-                });
-            }
+            (Answer::Accepted, Some(order)) => accepted.push(Accepted {
+                user,
+                key,
+                due,
+                order,
+            }),
             (Answer::SoldOut, _) if due >= self.restocked_at.load(Ordering::Relaxed) => {
                 self.sold_out[sku].store(true, Ordering::Relaxed);
             }
@@ -348,60 +313,10 @@ impl<'a> Buyers<'a> {
     }
 }
 
-/// A simulated user who wants one unit of `sku` at the time `due`.
-struct Buyer {
-    number: usize,
-    sku: usize,
-    due: u64,
-}
-
 #[derive(Debug, Clone)]
 struct BookedOrder {
     user: String,
     order: String,
-}
-
-/// An order for which a gate has reserved stock, and which is not booked yet.
-struct Accepted {
-    user: String,
-    key: u8,
-    due: u64,
-    order: String,
-}
-
-/// Returns the arrivals per second at the time `since` after the first, for a base rate of `rate`.
-pub fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
-    let step = (since.as_nanos() / STAIR.as_nanos()) as i32;
-    match arrivals {
-        Arrivals::Constant | Arrivals::Poisson => rate,
-        Arrivals::Step if step == 0 => rate / 10.0,
-        Arrivals::Step => rate,
-        Arrivals::Stairs => rate * RAMP_FACTOR.powi(step),
-    }
-}
-
-/// Yields the scheduled time of each purchase when that time arrives.
-///
-/// The schedule runs on a dedicated thread, because Tokio's timers can be a millisecond late.
-pub fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
-    let (sender, receiver) = mpsc::unbounded();
-    std::thread::spawn(move || {
-        let mut rng = StdRng::seed_from_u64(seed);
-        let started = now();
-        let mut due = started;
-        while sender.unbounded_send(due).is_ok() {
-            // Exponentially distributed gaps give a Poisson process.
-            let gap = if arrivals == Arrivals::Constant {
-                1.0
-            } else {
-                -rng.random::<f64>().ln()
-            };
-            due +=
-                (gap / rate_at(arrivals, rate, Duration::from_nanos(due - started)) * 1e9) as u64;
-            std::thread::sleep(Duration::from_nanos(due.saturating_sub(now())));
-        }
-    });
-    receiver
 }
 
 fn elapsed(since: u64) -> Duration {

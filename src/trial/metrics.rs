@@ -15,7 +15,7 @@ pub use self::checkout::CHECKOUT;
 pub use self::cost::COST;
 pub use self::flow::FLOW;
 pub use self::own_sale::OWN_SALE;
-use crate::buyers::{STAIR, rate_at};
+use crate::driver::{STAIR, rate_at};
 use crate::history::History;
 use crate::holds::HOLDS;
 use crate::impact::IMPACT;

@@ -18,14 +18,15 @@ use uuid::Uuid;
 use self::connection::Connections;
 pub(crate) use self::counters::Counters;
 pub use self::counters::count_own_cpu;
-pub(crate) use self::response::{Attempt, Limits};
+pub(crate) use self::response::Attempt;
+pub use self::response::Limits;
 use self::response::{
     Body, Failure, is_settled, purchase_outcome, send, send_change, send_purchase,
 };
 use self::terms::activity_terms;
-pub(crate) use self::terms::sku_name;
-use crate::driver::{Backoff, GiveUp, Retry, deadline};
-use crate::journal::{Answer, Call, Change, Event, EventKind, Journal, now, then};
+pub use self::terms::sku_name;
+use crate::driver::{Accepted, Backoff, GiveUp, Retry, deadline};
+use crate::journal::{Answer, Call, Change, EventKind, Journal, now, then};
 use crate::plan::{Design, Trial, Variant};
 use crate::remote::Remote;
 
@@ -212,12 +213,7 @@ impl Services {
     }
 
     /// Sends a purchase to service number `via` once, and records the outcome.
-    pub async fn attempt(
-        &self,
-        sale: &Sale<'_>,
-        via: usize,
-        purchase: &Purchase<'_>,
-    ) -> Attempt {
+    pub async fn attempt(&self, sale: &Sale<'_>, via: usize, purchase: &Purchase<'_>) -> Attempt {
         self.attempt_since(now(), sale, via, purchase).await
     }
 
@@ -267,14 +263,10 @@ impl Services {
 
     /// Polls an asynchronously accepted order until it is decided, records the outcome, and returns
     /// whether it was booked.
-    pub async fn is_booked(
-        &self,
-        sale: &Sale<'_>,
-        user: &str,
-        key: u8,
-        due: u64,
-        order: &str,
-    ) -> bool {
+    pub async fn is_booked(&self, sale: &Sale<'_>, accepted: &Accepted) -> bool {
+        let Accepted {
+            user, order, due, ..
+        } = accepted;
         let url = format!(
             "{}/v1/orders/{order}?user_id={}",
             self.url(0),
@@ -289,24 +281,14 @@ impl Services {
             at = body
                 .created_at
                 .filter(|_| self.can_poll_late())
-                .map_or_else(now, |at| then(at.as_millisecond()).max(due));
+                .map_or_else(now, |at| then(at.as_millisecond()).max(*due));
             answer = body.booking_outcome();
             if answer == Answer::Open {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
 
-        // The booking belongs to the original request, so it keeps that request's start time.
-        let call = Call {
-            due,
-            sent: due,
-            user: user.to_string(),
-            key,
-            answer,
-            order: Some(order.to_string()),
-        };
-        sale.journal
-            .add_event(Event(at, "buyer".into(), EventKind::Call(call)));
+        sale.journal.add_event(accepted.outcome(at, answer));
         answer == Answer::Booked
     }
 
@@ -402,7 +384,7 @@ pub struct Purchase<'a> {
 
 impl<'a> Purchase<'a> {
     /// Returns a purchase of the first SKU that is due now, with the first idempotency key.
-    pub(crate) fn by(user: &'a str) -> Self {
+    pub fn by(user: &'a str) -> Self {
         Self {
             user,
             key: 0,

@@ -1,19 +1,21 @@
 //! The load of the spike and of a reader's own sale: a fixed number of buyers arrive on schedule,
 //! whatever the service does, and each retries until it has a decision.
 
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flashlock_lab::Node;
-use futures::StreamExt;
-use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
-use futures::future::{join, ready};
+use futures::future::join;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::buyers::{DUPLICATE_EVERY, POLLS_MAX, arrivals};
-use crate::driver::{Backoff, GiveUp, Retry, deadline};
-use crate::journal::{Answer, Call, EventKind, Phase, now};
+use crate::buyers::DUPLICATE_EVERY;
+use crate::driver::{
+    Accepted, AcceptedOrders, Backoff, Buyer, Driver, GiveUp, Retry, Schedule, deadline,
+    poll_accepted,
+};
+use crate::journal::{Answer, EventKind, Phase, now};
 use crate::plan::Trial;
 use crate::record::Record;
 use crate::services::{Attempt, Counters, Purchase, SALE_MAX, Services};
@@ -24,7 +26,7 @@ pub const SALE_LIMIT: Duration = Duration::from_secs(45);
 /// The spike ends after this time, and abandons the requests that are in flight.
 pub const SPIKE_LIMIT: Duration = Duration::from_secs(10);
 /// A buyer gives up this long after arriving.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub const PATIENCE: Duration = Duration::from_secs(30);
 const BACKOFF: Backoff = Backoff::Exponential {
     first: Duration::from_secs(1),
     max: Duration::from_secs(8),
@@ -39,16 +41,8 @@ struct Spike<'a> {
     /// generator's delay rather than the service's.
     lacks_connections: bool,
     stop_at: Instant,
-    /// Receives the purchases that were answered with 202, and the ids of their orders.
-    accepted: UnboundedSender<(Attempts, String)>,
-}
-
-/// The requests that share one idempotency key.
-#[derive(Clone, Copy)]
-struct Attempts {
-    buyer: usize,
-    key: u8,
-    due: u64,
+    /// Whether an accepted order has stayed undecided for [`SALE_MAX`].
+    has_booking_stopped: AtomicBool,
 }
 
 /// Returns the time after which the sale of `trial` is stopped.
@@ -67,83 +61,69 @@ pub async fn run(services: &Services, record: &Record, servers: &[&Node]) {
     services.count(journal, servers, Counters::CpuOnly).await;
     journal.add("buyers", EventKind::Phase(Phase::Selling));
 
-    let (accepted, orders) = mpsc::unbounded();
-    let spike = Spike {
+    let spike = &Spike {
         services,
         record,
         connections: Semaphore::new(open_files::connections_max()),
         lacks_connections: open_files::restricts_load(),
         stop_at: Instant::now() + time_limit(trial),
-        accepted,
+        has_booking_stopped: AtomicBool::new(false),
     };
-    let purchases = async move {
-        arrivals(trial.arrivals, trial.rate.unwrap_or(1.0), trial.seed)
-            .take(trial.buyers().unwrap_or_default())
-            .take_while(|_| ready(Instant::now() < spike.stop_at))
-            .enumerate()
-            .for_each_concurrent(None, |(buyer, due)| spike.visit(buyer, due))
+    let driver = Driver::new(Schedule::open(
+        trial,
+        trial.buyers().unwrap_or_default(),
+        None,
+    ));
+    let purchases = |accepted: AcceptedOrders| async move {
+        let has_time = || Instant::now() < spike.stop_at;
+        driver
+            .run(has_time, |buyer| spike.visit(buyer, &accepted))
             .await;
     };
-    let polling = poll(services, record, orders);
-    // Polling would add to the load of the sale.
-    if services.can_poll_late() {
-        purchases.await;
-        polling.await;
-    } else {
-        join(purchases, polling).await;
-    }
+    poll_accepted(services.can_poll_late(), purchases, |it| spike.poll(it)).await;
 
     services.count(journal, servers, Counters::CpuOnly).await;
     statements::sample(journal, servers).await;
     journal.add("buyers", EventKind::Phase(Phase::Over));
 }
 
-impl Attempts {
-    /// Records that the outcome of the purchase is unknown.
-    fn leave_open(self, record: &Record, sent: u64, order: Option<String>) {
-        let call = Call {
-            due: self.due,
-            sent,
-            user: format!("u{}", self.buyer),
-            key: self.key,
-            answer: Answer::Open,
-            order,
-        };
-        record.journal.add("buyer", EventKind::Call(call));
-    }
-}
-
 impl Spike<'_> {
-    async fn visit(&self, buyer: usize, due: u64) {
-        let purchase = |key| self.purchase(Attempts { buyer, key, due });
-        if buyer.is_multiple_of(DUPLICATE_EVERY) {
+    async fn visit(&self, buyer: Buyer, accepted: &AcceptedOrders) -> ControlFlow<()> {
+        let purchase = |key| self.purchase(buyer, key, accepted);
+        if buyer.number.is_multiple_of(DUPLICATE_EVERY) {
             // Boxed, because every waiting buyer would otherwise reserve room for two purchases.
             Box::pin(join(purchase(0), purchase(1))).await;
         } else {
             purchase(0).await;
         }
+        ControlFlow::Continue(())
     }
 
-    async fn purchase(&self, attempts: Attempts) {
-        let Attempts { buyer, key, due } = attempts;
+    async fn purchase(&self, buyer: Buyer, key: u8, accepted: &AcceptedOrders) {
+        let Buyer { number, due, .. } = buyer;
+        let user = format!("u{number}");
         let purchase = Purchase {
-            user: &format!("u{buyer}"),
+            user: &user,
             key,
             due,
-            sku: buyer % usize::from(self.record.trial.skus.max(1)),
+            sku: number % usize::from(self.record.trial.skus.max(1)),
         };
         let give_up_at = self.stop_at.min(deadline(due, PATIENCE));
         let retry = Retry {
             backoff: BACKOFF,
             give_up: GiveUp::BeforePause(give_up_at),
         };
-        let via = buyer + usize::from(key);
+        let via = number + usize::from(key);
         let send = |retries| self.attempt(via + retries, &purchase, give_up_at);
         let last = retry.run(send).await;
 
         if let (Answer::Accepted, Some(order)) = (last.answer, last.order) {
-            // Sending cannot fail, because the receiver outlives all purchases.
-            let _ = self.accepted.unbounded_send((attempts, order));
+            accepted.push(Accepted {
+                user,
+                key,
+                due,
+                order,
+            });
         }
     }
 
@@ -167,25 +147,20 @@ impl Spike<'_> {
             }
         }
     }
-}
 
-/// Learns when each accepted order was booked. Once one stays undecided for [`SALE_MAX`], booking
-/// has stopped, and the outcomes of the rest are left open.
-async fn poll(services: &Services, record: &Record, orders: UnboundedReceiver<(Attempts, String)>) {
-    let has_stopped = AtomicBool::new(false);
-    let poll_one = async |(attempts, order): (Attempts, String)| {
-        if has_stopped.load(Ordering::Relaxed) {
-            return attempts.leave_open(record, attempts.due, Some(order));
+    /// Learns when an accepted order was booked. Once booking has stopped, the outcome is left open.
+    async fn poll(&self, accepted: Accepted) {
+        let sale = self.record.sale();
+        if self.has_booking_stopped.load(Ordering::Relaxed) {
+            return sale
+                .journal
+                .add_event(accepted.outcome(now(), Answer::Open));
         }
-        let Attempts { buyer, key, due } = attempts;
-        let user = format!("u{buyer}");
         let started = Instant::now();
-        services
-            .is_booked(&record.sale(), &user, key, due, &order)
-            .await;
-        has_stopped.fetch_or(started.elapsed() >= SALE_MAX, Ordering::Relaxed);
-    };
-    orders.for_each_concurrent(POLLS_MAX, &poll_one).await;
+        self.services.is_booked(&sale, &accepted).await;
+        self.has_booking_stopped
+            .fetch_or(started.elapsed() >= SALE_MAX, Ordering::Relaxed);
+    }
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! The load of an incident: clients that retry until they get an order, and visitors of a page.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::metric::VISITOR;
-use crate::driver::{Backoff, GiveUp, Retry};
+use crate::driver::{Backoff, Buyer, Driver, GiveUp, Retry, Schedule};
 use crate::journal::{Answer, EventKind, now};
 use crate::plan::Trial;
 use crate::services::{Purchase, SALE_MAX, Sale, Services};
@@ -15,69 +15,46 @@ use crate::services::{Purchase, SALE_MAX, Sale, Services};
 const VISIT_INTERVAL_MS: usize = 100;
 const RELOAD_DELAY: Duration = Duration::from_millis(100);
 
-pub(super) struct Clients<'a> {
-    services: &'a Services,
-    sale: &'a Sale<'a>,
-    trial: &'a Trial,
-    retry_delay: Duration,
-    started: Instant,
-    next_buyer: AtomicU32,
+/// Opens the clients' connections by viewing the product page, as buyers do before a sale.
+pub(super) async fn connect(services: &Services, sale: &Sale<'_>, trial: &Trial) {
+    join_all((0..trial.crowd.into()).map(|client| services.load_page(sale.activity, client))).await;
 }
 
-impl<'a> Clients<'a> {
-    /// Opens the clients' connections by viewing the product page, as buyers do before a sale.
-    pub(super) async fn connect(
-        services: &'a Services,
-        sale: &'a Sale<'a>,
-        trial: &'a Trial,
-        retry_delay: Duration,
-    ) -> Self {
-        join_all((0..trial.crowd.into()).map(|client| services.load_page(sale.activity, client)))
-            .await;
-        Self {
-            services,
-            sale,
-            trial,
-            retry_delay,
-            started: Instant::now(),
-            next_buyer: AtomicU32::new(0),
-        }
-    }
+/// Buys until every client has been told that the stock is sold out, or the time is up.
+pub(super) async fn buy(
+    services: &Services,
+    sale: &Sale<'_>,
+    trial: &Trial,
+    retry_delay: Duration,
+) {
+    let started = Instant::now();
+    let end = started + trial.lasts_ms.map_or(SALE_MAX, Duration::from_millis);
+    let retry = Retry {
+        backoff: Backoff::Jittered(retry_delay),
+        give_up: GiveUp::AfterPause(end),
+    };
 
-    /// Buys until every client has been told that the stock is sold out, or the time is up.
-    pub(super) async fn buy(&self) {
-        join_all((0..self.trial.crowd.into()).map(|client| self.run_client(client))).await;
-    }
-
-    async fn run_client(&self, client: usize) {
-        while Instant::now() < self.end() {
-            let buyer = self.next_buyer.fetch_add(1, Ordering::Relaxed);
-            if let Some(rate) = self.trial.rate {
-                let arrival = Duration::from_secs_f64(f64::from(buyer) / rate);
-                if arrival > SALE_MAX {
-                    return;
-                }
-                sleep_until(self.started + arrival).await;
+    let visit = |Buyer { number, client, .. }| async move {
+        if let Some(rate) = trial.rate {
+            let arrival = Duration::from_secs_f64(number as f64 / rate);
+            if arrival > SALE_MAX {
+                return ControlFlow::Break(());
             }
-            if self.purchase(client, &format!("u{buyer}")).await == Answer::SoldOut {
-                return;
-            }
+            sleep_until(started + arrival).await;
         }
-    }
 
-    async fn purchase(&self, client: usize, user: &str) -> Answer {
-        let purchase = Purchase::by(user);
-        let retry = Retry {
-            backoff: Backoff::Jittered(self.retry_delay),
-            give_up: GiveUp::AfterPause(self.end()),
-        };
-        let send = |_| self.services.attempt(self.sale, client, &purchase);
-        retry.run(send).await.answer
-    }
-
-    fn end(&self) -> Instant {
-        self.started + self.trial.lasts_ms.map_or(SALE_MAX, Duration::from_millis)
-    }
+        let user = format!("u{number}");
+        let purchase = Purchase::by(&user);
+        let send = |_| services.attempt(sale, client, &purchase);
+        match retry.run(send).await.answer {
+            Answer::SoldOut => ControlFlow::Break(()),
+            _ => ControlFlow::Continue(()),
+        }
+    };
+    let driver = Driver::new(Schedule::Closed {
+        clients: trial.crowd.into(),
+    });
+    driver.run(|| Instant::now() < end, visit).await;
 }
 
 /// Requests the page of `sale` on a fixed schedule, so that a stall cannot suppress its own samples.

@@ -8,7 +8,7 @@ use flashlock_service::control::stock_key;
 use futures::future::join;
 
 use super::catalogue::{Load, Setup, SideEffect, Spec, Version};
-use super::clients::{Clients, view_pages};
+use super::clients::{self, view_pages};
 use super::power_loss;
 use crate::journal::{EventKind, Phase};
 use crate::lifecycle::{Experiment, Observation, Scenario};
@@ -149,11 +149,12 @@ impl Experiment for IncidentSale<'_> {
             .await;
         let impatient = services.with_timeout(self.load.timeout)?;
         let sale = record.sale();
-        let clients = Clients::connect(&impatient, &sale, trial, self.load.retry_delay).await;
+        clients::connect(&impatient, &sale, trial).await;
 
         journal.add("buyers", EventKind::Phase(Phase::Selling));
         let side_effect = self.side_effect(testbed, &unrelated, trial);
-        let ((), observation) = join(clients.buy(), side_effect).await;
+        let purchases = clients::buy(&impatient, &sale, trial, self.load.retry_delay);
+        let ((), observation) = join(purchases, side_effect).await;
         services
             .count(journal, &[self.database()], Counters::All)
             .await;

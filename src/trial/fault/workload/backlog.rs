@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use super::{GROUP, buy_group};
 use crate::buyers::Buyers;
+use crate::driver::Accepted;
 use crate::fault::{Cell, FaultTestbed, Injection};
 use crate::journal::{Answer, Call, Event, Journal};
 use crate::lifecycle::{Effect, Observation};
@@ -99,11 +100,15 @@ async fn poll_accepted(testbed: &FaultTestbed, sale: &Sale<'_>) -> Result<usize,
         .await?;
     let mut lost = 0;
     for call in calls(sale.journal) {
-        if let (Answer::Accepted, Some(order)) = (call.answer, &call.order) {
-            let is_booked = buyers.lines().any(|user| user == call.user)
-                && services
-                    .is_booked(sale, &call.user, call.key, call.due, order)
-                    .await;
+        if let (Answer::Accepted, Some(order)) = (call.answer, call.order) {
+            let accepted = Accepted {
+                user: call.user,
+                key: call.key,
+                due: call.due,
+                order,
+            };
+            let is_booked = buyers.lines().any(|user| user == accepted.user)
+                && services.is_booked(sale, &accepted).await;
             lost += usize::from(!is_booked);
         }
     }

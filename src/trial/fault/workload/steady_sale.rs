@@ -3,17 +3,18 @@
 //! A proxy holds the victim only for the moment of the injection. The fault thereby always meets a
 //! lock that is held, as it would in a busy sale.
 
+use std::ops::ControlFlow;
 use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use flashlock_lab::LabError;
-use futures::{StreamExt, join};
+use futures::join;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::held_request::record_counters;
-use crate::buyers::{Buyers, arrivals};
-use crate::driver::{Backoff, GiveUp, Retry};
+use crate::buyers::Buyers;
+use crate::driver::{Backoff, Buyer, Driver, GiveUp, Retry, Schedule};
 use crate::fault::place::ROW;
 use crate::fault::{Cell, FaultTestbed, Injection};
 use crate::journal::Change;
@@ -84,14 +85,9 @@ pub(super) async fn run(
     let (_, order) = steady.both.buy(&sale, VICTIM, "victim").await;
     let order = order.ok_or(LabError::other("nothing was sold before the fault"))?;
 
-    let load = arrivals(
-        record.trial.arrivals,
-        BUYERS_PER_S.into(),
-        record.trial.seed,
-    )
-    .take(buyers(&record.trial) as usize)
-    .enumerate()
-    .for_each_concurrent(None, |(buyer, due)| steady.buy(buyer, due));
+    let buyers = buyers(&record.trial) as usize;
+    let driver = Driver::new(Schedule::open(&record.trial, buyers, None));
+    let load = driver.run(|| true, |buyer| steady.buy(buyer));
     let fault = async {
         sleep(LEAD_IN).await;
         // The fault is polled first, so the proxy is armed before the cancellation is sent.
@@ -171,20 +167,21 @@ impl SteadySale<'_> {
     }
 
     /// Sends a purchase until it is decided.
-    async fn buy(&self, buyer: usize, due: u64) {
+    async fn buy(&self, Buyer { number, due, .. }: Buyer) -> ControlFlow<()> {
         let purchase = Purchase {
-            user: &format!("steady{buyer}"),
+            user: &format!("steady{number}"),
             key: 0,
             due,
-            sku: buyer % usize::from(self.record.trial.skus.max(1)),
+            sku: number % usize::from(self.record.trial.skus.max(1)),
         };
         let retry = Retry {
             backoff: Backoff::Fixed(RETRY_DELAY),
             give_up: GiveUp::AfterResponse(Instant::now() + PATIENCE),
         };
         let sale = self.record.sale();
-        let send = |retries| self.available().attempt(&sale, buyer + retries, &purchase);
+        let send = |retries| self.available().attempt(&sale, number + retries, &purchase);
         retry.run(send).await;
+        ControlFlow::Continue(())
     }
 
     /// Returns the processes that receive purchases. Like a load balancer, it avoids one that has failed.
