@@ -9,40 +9,23 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Buf;
+use amq_protocol::frame::{
+    AMQPFrame, FRAME_HEADER_SIZE, PROTOCOL_HEADER_SIZE, frame_len, parse_frame,
+};
+use amq_protocol::protocol::basic::{AMQPMethod as Basic, Consume, Get};
+use amq_protocol::protocol::constants::FRAME_METHOD;
+use amq_protocol::protocol::{AMQPClass, channel, queue};
+use amq_protocol::types::ShortString;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::{Action, Command, Observer, Reply};
 
-const PROTOCOL_HEADER_BYTES: usize = 8;
-/// A frame starts with its type, its channel and its length, and ends with one more byte.
-const HEADER_BYTES: usize = 7;
-const FRAME_BYTES_MAX: usize = 128 << 20;
-const METHOD_FRAME: u8 = 1;
+const FRAME_BYTES_MAX: u64 = 128 << 20;
 /// The time in which the broker takes a message whose confirmation is to be lost.
 const LINGER: Duration = Duration::from_millis(150);
-
-// The class and the number of each method.
-const CHANNEL_CLOSE: (u16, u16) = (20, 40);
-const QUEUE_DECLARE: (u16, u16) = (50, 10);
-const QUEUE_DECLARE_OK: (u16, u16) = (50, 11);
-const CONSUME: (u16, u16) = (60, 20);
-const CONSUME_OK: (u16, u16) = (60, 21);
-const PUBLISH: (u16, u16) = (60, 40);
-const DELIVER: (u16, u16) = (60, 60);
-const GET: (u16, u16) = (60, 70);
-const GET_OK: (u16, u16) = (60, 71);
-const ACK: (u16, u16) = (60, 80);
-const REJECT: (u16, u16) = (60, 90);
-const NACK: (u16, u16) = (60, 120);
-
-const EXCLUSIVE_FLAG: u8 = 4;
-const AUTO_DELETE_FLAG: u8 = 8;
-const CONSUME_NO_ACK_FLAG: u8 = 2;
-const GET_NO_ACK_FLAG: u8 = 1;
-const MULTIPLE_FLAG: u8 = 1;
+const NACK_METHOD_ID: u16 = 120;
 const NACK_REQUEUE_FLAG: u8 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +55,7 @@ struct Channel {
     /// The queue that the client has last asked to read.
     latest: Option<Source>,
     /// The queue of each consumer tag.
-    consumers: HashMap<String, Source>,
+    consumers: HashMap<ShortString, Source>,
     /// The queue of each delivery tag.
     unacknowledged: BTreeMap<u64, String>,
 }
@@ -89,7 +72,7 @@ pub(super) async fn forward(
     mut broker: TcpStream,
     observer: &dyn Observer,
 ) -> io::Result<()> {
-    let mut header = [0; PROTOCOL_HEADER_BYTES];
+    let mut header = [0; PROTOCOL_HEADER_SIZE];
     client.read_exact(&mut header).await?;
     broker.write_all(&header).await?;
 
@@ -144,17 +127,18 @@ impl Connection<'_> {
 
     /// Returns what `frame` does to a message, and that message's queue or routing key.
     fn follow(&self, sender: Sender, frame: &[u8]) -> Option<(Method, String)> {
-        let mut body = frame
-            .get(HEADER_BYTES..)
-            .filter(|_| frame[0] == METHOD_FRAME)?;
-        let method = (body.try_get_u16().ok()?, body.try_get_u16().ok()?);
+        // Parsing the content of a message would copy it.
+        if frame[0] != FRAME_METHOD {
+            return None;
+        }
+        let (_, AMQPFrame::Method(number, method)) = parse_frame(frame).ok()? else {
+            return None;
+        };
         let mut channels = self.channels.lock().expect("the mutex is not poisoned");
-        let channel = channels
-            .entry(u16::from_be_bytes([frame[1], frame[2]]))
-            .or_default();
+        let channel = channels.entry(number).or_default();
 
         let was_consuming = channel.latest.is_some();
-        let message = channel.follow(sender, method, body, self.observer);
+        let message = channel.follow(sender, method, self.observer);
         if was_consuming || channel.latest.is_some() {
             let unacknowledged = channels.values().flat_map(|it| it.unacknowledged.values());
             self.observer
@@ -168,98 +152,196 @@ impl Channel {
     fn follow(
         &mut self,
         sender: Sender,
-        method: (u16, u16),
-        mut body: &[u8],
+        method: AMQPClass,
         observer: &dyn Observer,
     ) -> Option<(Method, String)> {
-        let body = &mut body;
         match method {
-            CHANNEL_CLOSE => *self = Self::default(),
-            QUEUE_DECLARE => {
-                let _reserved = body.try_get_u16().ok()?;
-                let queue = short_string(body)?;
-                if body.first()? & (EXCLUSIVE_FLAG | AUTO_DELETE_FLAG) != 0 {
-                    observer.declares_temporary(&queue);
-                }
+            AMQPClass::Channel(channel::AMQPMethod::Close(_)) => *self = Self::default(),
+            AMQPClass::Queue(queue::AMQPMethod::Declare(it)) if it.exclusive || it.auto_delete => {
+                observer.declares_temporary(it.queue.as_str());
             }
-            QUEUE_DECLARE_OK => observer.uses_queue(&short_string(body)?),
-            CONSUME | GET => {
-                let _reserved = body.try_get_u16().ok()?;
-                let queue = short_string(body)?;
-                let no_ack_flag = match method {
-                    CONSUME => short_string(body).map(|_tag| CONSUME_NO_ACK_FLAG)?,
-                    _ => GET_NO_ACK_FLAG,
-                };
-                observer.uses_queue(&queue);
-                observer.subscribes(&queue);
+            AMQPClass::Queue(queue::AMQPMethod::DeclareOk(it)) => {
+                observer.uses_queue(it.queue.as_str())
+            }
+            AMQPClass::Basic(
+                Basic::Consume(Consume { queue, no_ack, .. }) | Basic::Get(Get { queue, no_ack }),
+            ) => {
+                observer.uses_queue(queue.as_str());
+                observer.subscribes(queue.as_str());
                 self.latest = Some(Source {
-                    queue,
-                    needs_ack: body.first()? & no_ack_flag == 0,
+                    queue: queue.to_string(),
+                    needs_ack: !no_ack,
                 });
             }
-            CONSUME_OK => drop(
-                self.consumers
-                    .insert(short_string(body)?, self.latest.clone()?),
-            ),
-            PUBLISH => {
-                let _reserved = body.try_get_u16().ok()?;
-                let route = format!("{} {}", short_string(body)?, short_string(body)?);
-                return Some((Method::Publish, route.trim().to_string()));
+            AMQPClass::Basic(Basic::ConsumeOk(it)) => {
+                self.consumers.insert(it.consumer_tag, self.latest.clone()?);
             }
-            DELIVER | GET_OK => {
-                let consumer = match method {
-                    DELIVER => self.consumers.get(&short_string(body)?),
-                    _ => None,
-                };
-                let source = consumer.or(self.latest.as_ref())?.clone();
-                if source.needs_ack {
-                    self.unacknowledged
-                        .insert(body.try_get_u64().ok()?, source.queue.clone());
-                }
-                return Some((Method::Deliver, source.queue));
-            }
-            // The broker uses the same methods for publisher confirms.
-            ACK | NACK | REJECT if sender == Sender::Client => {
-                let tag = body.try_get_u64().ok()?;
-                let queue = self.unacknowledged.remove(&tag).unwrap_or_default();
-                if method != REJECT && body.first()? & MULTIPLE_FLAG != 0 {
-                    self.unacknowledged
-                        .retain(|other, _| tag != 0 && *other > tag);
-                }
-                return Some((
-                    if method == ACK {
-                        Method::Ack
-                    } else {
-                        Method::Nack
-                    },
-                    queue,
-                ));
-            }
+            AMQPClass::Basic(method) => return self.follow_message(sender, method),
             _ => {}
         }
         None
     }
+
+    fn follow_message(&mut self, sender: Sender, method: Basic) -> Option<(Method, String)> {
+        Some(match method {
+            Basic::Publish(it) => {
+                let route = format!("{} {}", it.exchange, it.routing_key);
+                (Method::Publish, route.trim().to_string())
+            }
+            Basic::Deliver(it) => (
+                Method::Deliver,
+                self.deliver(it.delivery_tag, Some(&it.consumer_tag))?,
+            ),
+            Basic::GetOk(it) => (Method::Deliver, self.deliver(it.delivery_tag, None)?),
+            // The broker uses the methods below for publisher confirms.
+            _ if sender == Sender::Broker => return None,
+            Basic::Ack(it) => (Method::Ack, self.settle(it.delivery_tag, it.multiple)),
+            Basic::Nack(it) => (Method::Nack, self.settle(it.delivery_tag, it.multiple)),
+            Basic::Reject(it) => (Method::Nack, self.settle(it.delivery_tag, false)),
+            _ => return None,
+        })
+    }
+
+    /// Returns the queue of the delivery `tag`.
+    fn deliver(&mut self, tag: u64, consumer: Option<&ShortString>) -> Option<String> {
+        let source = consumer
+            .and_then(|it| self.consumers.get(it))
+            .or(self.latest.as_ref())?;
+        if source.needs_ack {
+            self.unacknowledged.insert(tag, source.queue.clone());
+        }
+        Some(source.queue.clone())
+    }
+
+    /// Returns the queue of the delivery `tag`.
+    fn settle(&mut self, tag: u64, includes_earlier: bool) -> String {
+        let queue = self.unacknowledged.remove(&tag).unwrap_or_default();
+        if includes_earlier {
+            self.unacknowledged
+                .retain(|other, _| tag != 0 && *other > tag);
+        }
+        queue
+    }
 }
 
 async fn read_frame(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
-    let mut frame = vec![0; HEADER_BYTES];
+    let mut frame = vec![0; FRAME_HEADER_SIZE];
     from.read_exact(&mut frame).await?;
-    let length = (&frame[3..]).get_u32() as usize;
-    if length > FRAME_BYTES_MAX {
+    let Ok(length @ ..=FRAME_BYTES_MAX) = frame_len(frame.as_slice()) else {
         return Err(io::ErrorKind::InvalidData.into());
-    }
-    frame.resize(HEADER_BYTES + length + 1, 0);
-    from.read_exact(&mut frame[HEADER_BYTES..]).await?;
+    };
+    frame.resize(length as usize, 0);
+    from.read_exact(&mut frame[FRAME_HEADER_SIZE..]).await?;
     Ok(frame)
-}
-
-fn short_string(body: &mut &[u8]) -> Option<String> {
-    let length = usize::from(*body.split_off_first()?);
-    Some(String::from_utf8_lossy(body.split_off(..length)?).into_owned())
 }
 
 /// Both methods consist of a delivery tag and a byte of flags.
 fn turn_into_nack(ack: &mut [u8]) {
-    ack[HEADER_BYTES + 2..][..2].copy_from_slice(&NACK.1.to_be_bytes());
+    ack[FRAME_HEADER_SIZE + 2..][..2].copy_from_slice(&NACK_METHOD_ID.to_be_bytes());
     ack[ack.len() - 2] |= NACK_REQUEUE_FLAG;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use async_trait::async_trait;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Records the messages, and requeues those of the queue `again`.
+    #[derive(Default)]
+    struct Log(Mutex<Vec<(Method, String)>>);
+
+    #[async_trait]
+    impl Observer for Log {
+        async fn request(&self, _: u64, command: Command, _: u32) -> (u64, Action) {
+            let Command::Amqp(method, name) = command else {
+                panic!("the command is not AMQP");
+            };
+            let action = if name == "again" {
+                Action::Requeue
+            } else {
+                Action::Forward
+            };
+            self.0.lock().unwrap().push((method, name));
+            (0, action)
+        }
+        async fn response(&self, _: u64, _: Reply) -> Action {
+            Action::Forward
+        }
+        fn uses_queue(&self, _: &str) {}
+        fn declares_temporary(&self, _: &str) {}
+        fn subscribes(&self, _: &str) {}
+        fn consumes(&self, _: u64, _: BTreeSet<String>) {}
+        fn closed(&self, _: u64) {}
+    }
+
+    fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
+        let length = (payload.len() as u32).to_be_bytes();
+        [&[kind, 0, 1], &length[..], payload, &[0xce]].concat()
+    }
+
+    fn basic(method: u8, arguments: &[u8]) -> Vec<u8> {
+        frame(1, &[&[0, 60, 0, method], arguments].concat())
+    }
+
+    async fn socket_pair() -> (TcpStream, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let near = TcpStream::connect(listener.local_addr().unwrap()).await;
+        (near.unwrap(), listener.accept().await.unwrap().0)
+    }
+
+    async fn pass(bytes: &[u8], from: &mut TcpStream, to: &mut TcpStream) -> Vec<u8> {
+        let mut received = vec![0; bytes.len()];
+        from.write_all(bytes).await.unwrap();
+        to.read_exact(&mut received).await.unwrap();
+        received
+    }
+
+    #[tokio::test]
+    async fn only_a_requeued_acknowledgement_is_changed() {
+        let (mut client, from_client) = socket_pair().await;
+        let (to_broker, mut broker) = socket_pair().await;
+        let log = Log::default();
+
+        let talk = async {
+            let requests = [
+                b"AMQP\0\0\x09\x01".to_vec(),
+                basic(40, b"\0\0\x04shop\x06orders\0"),
+                frame(3, b"the content"),
+                frame(9, b"an unknown type of frame"),
+                basic(255, b"an unknown method"),
+                basic(70, b"\0\0\x05again\0"),
+            ]
+            .concat();
+            assert_eq!(pass(&requests, &mut client, &mut broker).await, requests);
+
+            let tag = 7u64.to_be_bytes();
+            let with_tag = |method, rest: &[u8]| basic(method, &[&tag, rest].concat());
+            let confirm_and_get_ok = [with_tag(80, &[0]), with_tag(71, &[0; 7])].concat();
+            assert_eq!(
+                pass(&confirm_and_get_ok, &mut broker, &mut client).await,
+                confirm_and_get_ok
+            );
+
+            let requeued = pass(&with_tag(80, &[0]), &mut client, &mut broker).await;
+            assert_eq!(requeued, with_tag(120, &[2]));
+        };
+        tokio::select! {
+            () = talk => {}
+            result = forward(0, from_client, to_broker, &log) => panic!("{result:?}"),
+        }
+
+        let expected = [
+            (Method::Publish, "shop orders"),
+            (Method::Deliver, "again"),
+            (Method::Ack, "again"),
+        ];
+        assert_eq!(
+            *log.0.lock().unwrap(),
+            expected.map(|(method, name)| (method, name.to_string()))
+        );
+    }
 }
