@@ -1,9 +1,10 @@
 //! Tests the verdict of a fault scenario, and its effect on the strategy's safety verdict.
 
 use std::path::Path;
+use std::process::Command;
 
-use flashlock_analysis::report::present;
-use flashlock_document::{Outcome, Presentation};
+use flashlock_analysis::run;
+use flashlock_document::Outcome;
 use flashlock_lab::server::Database;
 use flashlock_trial::journal::{Answer, Call, Cell, EventKind, Journal, Phase};
 use flashlock_trial::plan::Trial;
@@ -104,7 +105,9 @@ fn report_on(write: impl Fn(&Path)) -> Reported {
     std::fs::write(dir.path().join("plan.json"), "{}").unwrap();
     std::fs::write(dir.path().join("environment.json"), "{}").unwrap();
     write(dir.path());
-    let outcome = present(dir.path(), &Presentation::default()).unwrap();
+    let mut program = Command::new(env!("CARGO_BIN_EXE_flashlock"));
+    program.arg("report").arg(dir.path()).output().unwrap();
+    let outcome = run::load(dir.path()).unwrap().outcome;
     let json = |name: &str| {
         serde_json::from_slice(&std::fs::read(dir.path().join(name)).unwrap()).unwrap()
     };
