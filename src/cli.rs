@@ -6,3 +6,4 @@ mod doctor;
 mod help;
 mod live_check;
 mod report;
+pub(crate) mod text;

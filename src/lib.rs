@@ -25,6 +25,9 @@ pub mod cli;
 #[cfg(feature = "service")]
 mod demo;
 
+#[cfg(feature = "service")]
+use self::cli::text::MESSAGES;
+
 /// Compiles the examples in the READMEs.
 #[cfg(all(doctest, feature = "lock-redis"))]
 #[doc = include_str!("../README.md")]

@@ -15,4 +15,5 @@ mod locks;
 mod on_mysql;
 mod on_newest_servers;
 mod service;
+mod translations;
 mod verify;

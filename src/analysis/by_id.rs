@@ -1,7 +1,9 @@
 //! Messages about things that other modules define, looked up by their ids in `ids.ftl`.
 
-use flashlock_document::text::{Language, Text, text};
+use flashlock_document::text::{Text, text};
 use flashlock_service::domain::strategy::StrategyKind;
+
+use crate::MESSAGES;
 
 /// Returns the situations that a strategy suits.
 pub(crate) fn use_case(strategy: StrategyKind) -> Text {
@@ -84,12 +86,9 @@ pub(crate) fn scenario_reason(name: &str) -> Option<Text> {
 }
 
 fn find(key: String) -> Option<Text> {
-    Language::En.has_message(&key).then(|| message(key))
+    MESSAGES.contains(&key).then(|| message(key))
 }
 
 fn message(key: String) -> Text {
-    Text::Message {
-        key,
-        arguments: Vec::new(),
-    }
+    MESSAGES.message(key, Vec::new())
 }

@@ -10,3 +10,19 @@ pub mod advise;
 pub mod by_id;
 pub mod report;
 pub mod run;
+
+use flashlock_document::catalogue;
+use flashlock_document::text::Catalogue;
+
+/// The translations of this crate.
+pub static MESSAGES: Catalogue = catalogue!(
+    [
+        "designs.ftl",
+        "ids.ftl",
+        "incident.ftl",
+        "locks.ftl",
+        "report.ftl",
+        "use-cases.ftl"
+    ],
+    Some(&flashlock_trial::MESSAGES)
+);

@@ -53,6 +53,8 @@ use std::path::Path;
 use std::rc::Rc;
 
 use flashlock_document::Outcome;
+use flashlock_document::catalogue;
+use flashlock_document::text::Catalogue;
 use flashlock_lab::machine;
 use flashlock_platform::print_notice;
 use tokio::time::Instant;
@@ -66,6 +68,9 @@ use self::secrets::Secrets;
 use self::selection::Selection;
 use self::testbed::Testbed;
 use self::trial::{Experiment, Flow};
+
+/// The translations of this crate.
+static MESSAGES: Catalogue = catalogue!(["audit.ftl"], Some(&flashlock_document::MESSAGES));
 
 /// The error of a failed start, beside its logs. Another run may replace those.
 const ERROR_FILE: &str = "audit-error.log";

@@ -44,7 +44,7 @@ pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
     let method = Section::new(Text::EMPTY, label::method(audit), Table::default());
 
     let mut chapters = vec![
-        chapter("findings", text!("verify-findings"), findings.collect()),
+        chapter("findings", text!("chapter-findings"), findings.collect()),
         chapter(
             "experiments",
             text!("audit-experiments"),
@@ -168,7 +168,7 @@ fn experiments(audit: &Audit) -> Section {
         row
     });
     let headings = [
-        text!("verify-result"),
+        text!("column-result"),
         text!("audit-column-tested"),
         text!("audit-column-untested"),
         text!("audit-column-inconclusive"),

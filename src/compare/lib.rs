@@ -24,7 +24,9 @@ mod throughput;
 
 use std::path::Path;
 
+use flashlock_document::catalogue;
 use flashlock_document::progress::{Progress, announce};
+use flashlock_document::text::Catalogue;
 use flashlock_document::text::text;
 use flashlock_lab::LabError;
 use flashlock_lab::server::Database;
@@ -49,6 +51,9 @@ use tokio_util::sync::CancellationToken;
 use self::deployment::{Deployment, journal_file, required_servers};
 use self::leg::unless_interrupted;
 use self::stages::Comparison;
+
+/// The translations of this crate.
+static MESSAGES: Catalogue = catalogue!(["compare.ftl"], Some(&flashlock_analysis::MESSAGES));
 
 /// Runs the plan and writes one journal per trial to `out`, which must be empty or absent.
 ///

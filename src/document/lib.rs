@@ -11,10 +11,13 @@ mod value;
 
 pub use self::outcome::Outcome;
 pub use self::presentation::Presentation;
-use self::text::{Language, Text};
+use self::text::{Catalogue, Language, Text};
 use self::timeline::Timeline;
 pub use self::value::Value;
 pub use self::value::format_number;
+
+/// The translations of this crate.
+pub static MESSAGES: Catalogue = catalogue!(["document.ftl"], None);
 
 /// The placeholder for a value that was not measured or does not apply.
 pub const MISSING: &str = "–";

@@ -55,3 +55,9 @@ pub mod topology;
 pub use self::run_directory::{
     DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, STAND_IN_FIELD,
 };
+
+use flashlock_document::catalogue;
+use flashlock_document::text::Catalogue;
+
+/// The translations of this crate.
+pub static MESSAGES: Catalogue = catalogue!(["trial.ftl"], Some(&flashlock_document::MESSAGES));

@@ -46,6 +46,8 @@ mod znodes;
 use std::error::Error;
 use std::path::Path;
 
+use flashlock_document::catalogue;
+use flashlock_document::text::Catalogue;
 use flashlock_lab::Lab;
 use flashlock_lab::adapter::Launch;
 use flashlock_lab::server::{Product, mysql};
@@ -57,6 +59,9 @@ use self::clock::Clock;
 use self::lane::{LANES, Lane, Log};
 pub use self::plan::VerifyPlan;
 use self::record::{Group, Record};
+
+/// The translations of this crate.
+static MESSAGES: Catalogue = catalogue!(["verify.ftl"], Some(&flashlock_analysis::MESSAGES));
 
 /// Runs `plan` and stores the observations in `out`, which must be empty or absent.
 ///

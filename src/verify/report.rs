@@ -80,7 +80,7 @@ pub(crate) fn document(results: &Verification) -> Document {
         .filter_map(|(index, fault)| fault_section(results, index, fault));
 
     let mut chapters = vec![
-        chapter("findings", text!("verify-findings"), problems.collect()),
+        chapter("findings", text!("chapter-findings"), problems.collect()),
         chapter("limits", text!("verify-limited-checks"), limits.collect()),
         chapter(
             "sales",

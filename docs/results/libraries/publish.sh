@@ -61,7 +61,7 @@ done
 failed=$(jq -r 'select(.affected | .is_tried and .reproduction == "").id' <<<"$records")
 [ -z "$failed" ] || fail "Nothing was published, because these reproductions printed no verdict:" $failed
 
-page=$(jq -rs --rawfile labels src/document/text/en/ids.ftl --slurpfile known "$here/known-defects.json" \
+page=$(jq -rs --rawfile labels src/analysis/text/en/ids.ftl --slurpfile known "$here/known-defects.json" \
   --slurpfile records <(jq -s . <<<"$records") -f "$here/table.jq" <<<"$reports")
 jq -cs . <<<"$reports" >"$here/results.json"
 jq -cs . <<<"$records" >"$here/track-record.json"

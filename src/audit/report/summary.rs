@@ -230,7 +230,7 @@ fn finding_names(audit: &Audit) -> impl Iterator<Item = Text> {
         list(open.map(|it| it.name.as_str()).collect())
             .map(|names| text!("audit-finding-names", names = names)),
         list(absent.map(String::as_str).collect())
-            .map(|names| text!("verify-accepted-absent", names = names)),
+            .map(|names| text!("accepted-absent", names = names)),
     ];
     notes.into_iter().flatten()
 }

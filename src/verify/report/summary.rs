@@ -137,7 +137,7 @@ fn defect_names(results: &Verification) -> Vec<Text> {
     [
         list(others).map(|names| text!("verify-defect-names", names = names)),
         list(accepted).map(|names| text!("verify-accepted", names = names)),
-        list(absent.collect()).map(|names| text!("verify-accepted-absent", names = names)),
+        list(absent.collect()).map(|names| text!("accepted-absent", names = names)),
     ]
     .into_iter()
     .flatten()
@@ -213,7 +213,7 @@ fn overview(record: &Record) -> Table {
         };
         Some(vec![Cell::Text(label::group(group)), cell])
     });
-    Table::new([text!("verify-result")], rows)
+    Table::new([text!("column-result")], rows)
 }
 
 /// Counts the sales with `guard` by their verdicts.

@@ -249,3 +249,9 @@ audit-column-changed = 改变账目
 audit-column-raced = 竞争次数
 audit-method-walk = 最多四位买家和运营者逐个发送请求，每个请求之后都核对账目。失败的序列会被缩减并重复，之后的游走会避开其中的一个操作。
 audit-raced-as-actions = 库存在支付时扣减，因此由重复点击和操作竞争代替
+
+## 运行进度，输出到标准错误
+
+progress-stopped = 已停止
+progress-walking = 正在随机游走（--seed { $seed }）
+progress-trials = 试验

@@ -1,18 +1,10 @@
 ### Messages that the code names with the `text!` macro.
 
 report-title = 秒杀并发控制策略对比
-chapter-summary = 摘要
 chapter-safety = 安全性
 chapter-timelines = 时间线
 chapter-performance = 性能
 chapter-decision = 选型表
-chapter-method = 方法与局限
-
-## Punctuation
-
-separator-list = ，
-separator-clauses = ；
-separator-sentences = {""}
 
 ## Shared labels
 
@@ -20,10 +12,7 @@ client-bound = 受压测客户端限制
 labelled = { $label }：{ $content }
 result = 结果
 count-of-total = { $count } / { $total }
-damaged-lines = 历史记录中有 { $count } 行已损坏，可能掩盖了发现。
 damaged-journals = 以下日志被截断或已损坏：{ $files }。
-qualified = { $name }（{ $qualifier }）
-abbreviated = { $shown } 及另外 { $count } 项
 durability = 持久性
 fence-rejections = 防护机制拒绝的写入
 not-significant = 无显著差异
@@ -46,10 +35,6 @@ row-unpaid = { $row }，订单超时
 
 ## Outcomes and verdicts
 
-outcome-held = 通过：除对照组和故障场景中的预期结果外，没有违反任何不变量。
-outcome-violated = 失败：有策略在负载下违反了不变量，或有故障场景的结果不符合预期。
-outcome-unknown = 无法判定：某项检查缺少数据、某个服务器未能启动，或某个故障未能确认。
-outcome-not-valid = 无效：对照组并非每次都超卖，该负载可能无法暴露竞态条件。
 verdict-ok = 通过
 verdict-safe = 安全
 verdict-safe-under-load = 负载下安全
@@ -61,7 +46,6 @@ verdict-control = 未暂停即超卖
 verdict-not-applicable = 不适用
 verdict-not-tested = 未做故障测试
 verdict-unproven = 未证明
-verdict-unknown = 无法判定
 verdict-violated = 违反不变量
 verdict-violated-count = 违反（{ $count }）
 
@@ -85,7 +69,6 @@ answer-build = 在你自己的代码中，请采用“{ $design }”方案。
 answer-use = 使用 flashlock 服务时，请选择“{ $design }”。
 answer-reach = 在报告的活动规模表中能够承受的 { $total } 种活动里，有 { $count } 种以它为最简单的安全方案，最大为 { $units } 件、每秒 { $rate } 位买家。
 answer-nothing-holds = 本次运行的方案均未被证实能承受报告的活动规模表中的任何活动。
-summary-locks = 分布式锁
 summary-alternatives = 替代方案
 summary-control = { $name } (无保护的对照)
 summary-compare = 各策略表现如何？
@@ -123,14 +106,11 @@ summary-failed-server = { $server } 未能启动，已跳过：{ $error }
 summary-inconclusive = 无法判定：部分结果缺失，因此只对其余方案排名。
 summary-tmpdir-in-memory = TMPDIR 指向内存中的目录，因此服务器的提交并不持久，也比写磁盘快。请取消 TMPDIR，或将其指向磁盘。
 summary-no-disk = /tmp 和 /var/tmp 都不是可写的磁盘，因此服务器的提交只在内存中，并不持久。请将 TMPDIR 指向磁盘。
-starting-on-busy-machine = 警告：这台机器正忙。其他任务占用了 { $percent }% 的处理器，测得的速率会偏低。
 summary-busy-machine = 警告：本机当时很忙，速率可能偏低，建议可能有误。其他进程占用了 { $others }% 的处理器，窃取时间（steal time）占 { $steal }%。请在空闲的机器上重新运行。
 summary-suspended = 运行曾被挂起（例如 Ctrl-Z 或虚拟机暂停），最长 { $seconds } 秒。各项指标均不含这段时间。重做的试验：{ $repeated } 次。丢弃的试验：{ $dropped } 次。
 summary-open-files = 打开文件数上限为 { $files }，因此负载最多只有 { $connections } 个并发请求。提高硬限制（ulimit -Hn）可测量更高的负载。
 summary-gate-not-recorded = 有 { $count } 项试验由旧版本写入，未记录 Redis 预扣；其 S2 仅检查数据库。
 summary-client-bound = 以下结果受压测客户端限制，服务的实际能力更高：{ $rows }。
-summary-omitted = 已省略 { $count } 行，使用 --verbose 查看全部结果。
-summary-path = 完整报告：{ $path }
 brief-design = 方案
 brief-control = { $name }（对照）
 brief-own-code = { $rows }：每次往返一条语句，如同你自己的代码。其余各行是 flashlock 的服务。
@@ -139,10 +119,6 @@ brief-pauses = 除非注明“负载下”，“安全”都包括进程暂停�
 brief-latency = 延迟在每秒 { $rate } 位买家时测得。
 brief-outage = 中断发生在进程被杀死之后，取决于租约，而租约是可配置的。
 brief-more = 报告和 --verbose 包含全部结果及其条件。
-citation = 引用：flashlock，{ $version }。机器：{ $machine }。命令：{ $command }
-citation-cores = { $count } 核
-citation-no-version = 版本未记录
-citation-unknown = 未记录
 setup-processes = { $count } 个服务进程
 setup-target = 位于 { $urls } 的服务
 setup-rtt = 每次往返增加 { $ms } 毫秒
@@ -161,10 +137,7 @@ setup-process = 1 个服务进程
 setup-clients = { $count } 个并发客户端
 setup-rate = 每秒 { $rate } 名买家
 setup-cores = 共用 { $count } 核
-setup-version = 版本 { $version }
 setup-stand-in = { $database }（代替 MySQL）
-chart-unsafe = 不安全
-chart-no-lock = 不用分布式锁
 chart-rate = 饱和时的单/秒
 chart-rate-and-latency = 饱和时的单/秒，以及每秒 { $rate } 位买家时的 p99
 chart-own-code = 每单一个事务，如同你自己的代码
@@ -173,8 +146,6 @@ chart-service-others = flashlock 服务，非批量，不加锁
 chart-own-batching = 批量：等待中的订单共用一个事务
 chart-batching = 批量：并发的订单共用一个事务
 chart-round-trips = update-last 指把条件 UPDATE 放在事务末尾。使用它时，每个订单让其他买家等待 1 次往返；加锁时为 { $count } 次。
-chart-p99 = p99（毫秒）
-chart-new-scale = 单/秒（刻度不同）
 chart-source = 由 flashlock 测得，{ $version }。
 chart-intervals = 横线是本次运行内的 95% 区间。
 chart-fenced-locks = 服务中的锁带有 flashlock 的防护机制。
@@ -274,7 +245,6 @@ decision-cluster = 3 × { $server }
 decision-guidance = 适用场景
 decision-guidance-note = 适用场景为一般性建议，摘要中的阻塞时长由服务的默认配置推导。
 decision-worst-stall = 上述暂停发生在写入之前。若进程在写入与 COMMIT 之间冻结，所有方案都会{ $stall }。你自己的代码需要 docs/guides/deduct-stock.md 中的超时设置。
-decision-throughput = 单/秒
 decision-servers = 需运维的服务器
 decision-use-case = 适用场景
 decision-mechanism = 工作方式
@@ -321,20 +291,6 @@ consequence-safe = 没有超卖，所有不变量均成立。
 consequence-unknown = 故障未能确认生效，或检查缺少数据。
 consequence-violated = 没有超卖，但违反了其他不变量。
 consequence-oversold = 最终超卖 { $units } 件。
-timeline-time = 毫秒
-timeline-victim = 进程 A（被打断）
-timeline-rival = 进程 B
-timeline-acquire = 加锁
-timeline-acquire-token = 加锁，令牌 #{ $token }
-timeline-expiry = 租约过期
-timeline-fault-start = 故障开始
-timeline-fault-end = 故障结束
-timeline-read = 读到库存 { $stock }
-timeline-write = 写库存 { $before } → { $after }
-timeline-accepted = ✗ 过期写入被接受：{ $before } → { $after }
-timeline-rejected = ✓ 过期写入被拒绝
-timeline-legend = 竖条为持锁者视角下的租约。时间轴不按比例。
-timeline-inferred = 未标时间的步骤由日志推断得出。令牌按大小顺序编号。
 
 ## Performance
 
@@ -594,30 +550,8 @@ check-count = 已检查 { $journals } 份日志（{ $events } 个事件）。
 check-ok = 通过：该日志满足所有适用的不变量。
 check-unknown = 无法判定：该日志缺少部分检查所需的数据。
 check-violated = 失败：该日志违反了{ $invariants }。
-live-check-setup = 活动 { $activity }，共 { $orders } 个订单：
-live-check-violated = 违反：{ $findings }
-live-check-changing = 无法判定：该活动仍在变化。请等负载结束后重新检查。
-live-check-not-run = 以下各项需要买家收到的响应或直接访问服务器，因此未运行：{ $invariants }。
 
-## Violations of invariants
+## 运行进度，输出到标准错误
 
-finding-incomplete = 日志被截断或已损坏
-finding-unbalanced = 切片扣减的库存与已确认的订单数不一致
-finding-missing-gate = 日志缺少 Redis 预扣的最终状态
-finding-missing-writes = 日志缺少库存写入记录
-finding-missing-lock-events = 日志缺少锁事件
-finding-gate-not-recorded = 未记录 Redis 预扣
-finding-oversold = 库存 { $total } 件，却售出 { $sold } 件
-finding-lost-update = { $writer } 将库存从 { $before } 改为 { $after }，覆盖了 { $buyers } 的扣减
-finding-stock = 总库存 { $total } 件，剩余 { $available } 件，有效订单占用 { $sold } 件
-finding-gate = Redis 中剩余 { $available } 件，另有 { $reserved } 个预扣没有对应订单
-finding-duplicate-orders = 以下用户有多个有效订单：{ $users }
-finding-lost-orders = 以下用户已确认的订单丢失或有误：{ $users }
-finding-phantom-orders = 以下用户被拒绝或从未下单，却有订单：{ $users }
-finding-events = 以下用户的订单事件缺失或重复：{ $users }
-finding-nothing-sold = 一件未售出，剩余 { $available } 件
-finding-false-sold-out = 返回售罄后仍有 { $count } 次购买成功，剩余 { $available } 件
-finding-token-order = { $count } 次加锁的防护令牌没有递增
-finding-stale-writes = { $count } 次携带过期防护令牌的写入被接受
-finding-deadlines = { $count } 次加锁请求未在截止时间前返回
-finding-responses = { $count } 个响应不符合 API 约定
+progress-journals-deleted = 已删除日志，只保留报告。
+progress-journals-kept = 日志可解释本次结果，因此予以保留。

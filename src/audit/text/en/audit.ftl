@@ -249,3 +249,9 @@ audit-column-changed = Changed the books
 audit-column-raced = Races
 audit-method-walk = Up to four buyers and the operator took steps, one request at a time, and the books were checked after each. A walk that failed was shrunk and repeated, and later walks left one of its actions out.
 audit-raced-as-actions = Left to the double click and the races of actions, because the stock is taken at payment
+
+## The progress of a run, on standard error
+
+progress-stopped = stopped
+progress-walking = Taking random steps (--seed { $seed })
+progress-trials = Trials

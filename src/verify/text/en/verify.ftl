@@ -10,8 +10,6 @@ verify-only-accepted = No defect found apart from the accepted ones
 verify-stopped = Because of the defects, no sale ran under faults. --keep-going runs them.
 verify-defect-names = Defects, by the names that --accept takes: { $names }.
 verify-accepted = Accepted defects: { $names }.
-verify-accepted-absent = Accepted, but not found in this run: { $names }.
-verify-result = Result
 verify-not-declared = Not tested, because the adapter does not declare the capabilities that they need: { $checks }.
 verify-sales-with = { $guard }: { $counts }.
 verify-sales-safe = { $count } of { $total } sales under faults were safe
@@ -43,7 +41,6 @@ verify-pipe = The pipe to the adapter adds { $us } µs per request, and an acqui
 
 ## Chapters
 
-verify-findings = Findings
 verify-sales = Sales under faults
 verify-passed-checks = Passed checks
 verify-limited-checks = Limits
@@ -183,3 +180,8 @@ verify-recovered = The fault is over
 verify-replication-stalled = Replication stalls
 verify-failed-over = The replicas are promoted
 verify-lease-measured = Its lease lasts { $lease } s
+
+## The progress of a run, on standard error
+
+progress-defect = Found the defect { $name }.
+progress-lock-checks = Lock checks

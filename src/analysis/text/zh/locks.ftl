@@ -1,11 +1,5 @@
 # 锁的对比表，以及稳定负载下的延迟。
 
-progress-locks-starting = 启动并预热各锁
-progress-locks-sell-out = 锁：售罄试验
-progress-locks-throughput = 锁：吞吐量
-progress-locks-crash = 锁：进程崩溃
-progress-steady = { $rate }/秒下的延迟
-
 chapter-locks = 锁
 locks-none = 没有任何锁得到确定的结果。
 locks-one = { $lock } 每秒售出 { $rate } 单。
@@ -39,6 +33,3 @@ steady-overloaded-note = 标为过载的行无法承受该速率；可用 --late
 steady-other-rate = 两次运行的到达速率不同，因此不比较延迟。可用 --latency-rate 固定该速率。
 steady-failed = 失败
 steady-late = 负载生成器落后于计划，使这些行的延迟偏高：{ $rows }。
-
-finding-overlapping-holds = 在其他持有者仍持有锁时授予锁的次数：{ $count }
-finding-late-holds = 没有任何故障时持锁时间超过租约的次数：{ $count }

@@ -1,18 +1,10 @@
 ### Messages that the code names with the `text!` macro.
 
 report-title = Flash-sale strategy comparison
-chapter-summary = Summary
 chapter-safety = Safety
 chapter-timelines = Timelines
 chapter-performance = Performance
 chapter-decision = Decision table
-chapter-method = Method and limitations
-
-## Punctuation
-
-separator-list = {", "}
-separator-clauses = {"; "}
-separator-sentences = {" "}
 
 ## Shared labels
 
@@ -20,10 +12,7 @@ client-bound = client-bound
 labelled = { $label }: { $content }
 result = Result
 count-of-total = { $count } of { $total }
-damaged-lines = Lines of the history that are damaged, and may hide a finding: { $count }.
 damaged-journals = Truncated or damaged journals: { $files }.
-qualified = { $name } ({ $qualifier })
-abbreviated = { $shown } and { $count } more
 durability = Durability
 fence-rejections = Writes rejected by fencing
 not-significant = no significant difference
@@ -46,10 +35,6 @@ row-unpaid = { $row }, order expiry
 
 ## Outcomes and verdicts
 
-outcome-held = Passed: no invariant was violated, except as predicted in the control and in fault scenarios.
-outcome-violated = Failed: a strategy violated an invariant under load, or a fault scenario had an unexpected result.
-outcome-unknown = Inconclusive: a check lacked data, a server did not start, or a fault could not be confirmed.
-outcome-not-valid = Invalid: the control did not oversell in every trial, so this load may not expose races.
 verdict-ok = ok
 verdict-safe = safe
 verdict-safe-under-load = safe under load
@@ -61,7 +46,6 @@ verdict-control = oversold, no pause
 verdict-not-applicable = n/a
 verdict-not-tested = no fault tested
 verdict-unproven = not proven
-verdict-unknown = inconclusive
 verdict-violated = violation
 verdict-violated-count = violated ({ $count })
 
@@ -85,7 +69,6 @@ answer-build = In your own code, build the design "{ $design }".
 answer-use = With flashlock's service, use "{ $design }".
 answer-reach = It is the simplest safe design for { $count } of the { $total } sales that hold on the report's map, up to { $units } units at { $rate } buyers/s.
 answer-nothing-holds = This run's designs are not shown to hold any sale on the report's map.
-summary-locks = Distributed lock
 summary-alternatives = Alternative
 summary-control = { $name } (unprotected control)
 summary-compare = How do the strategies compare?
@@ -123,14 +106,11 @@ summary-failed-server = Skipped { $server }, because { $error }
 summary-inconclusive = Inconclusive: some results are missing, so only the other designs are ranked.
 summary-tmpdir-in-memory = TMPDIR names a directory in memory, so the servers' commits were not durable, and faster than on a disk. Unset TMPDIR, or point it to a disk.
 summary-no-disk = Neither /tmp nor /var/tmp is a writable disk, so the servers' commits were in memory, and not durable. Point TMPDIR to a disk.
-starting-on-busy-machine = Warning: this machine is busy. Other work takes { $percent }% of the processor, which will lower the rates.
 summary-busy-machine = Warning: this machine was busy, so the rates may be too low and the advice wrong. Other processes took { $others }% of the processor, and steal time { $steal }%. Repeat the run on an idle machine.
 summary-suspended = The run was suspended for up to { $seconds } s, as by Ctrl-Z or a paused virtual machine. No metric includes that time. Trials repeated: { $repeated }. Trials dropped: { $dropped }.
 summary-open-files = The limit of { $files } open files restricted the load to { $connections } concurrent requests. Raise the hard limit (ulimit -Hn) to measure more.
 summary-gate-not-recorded = Trials whose gate is not recorded, because an earlier release wrote them: { $count }. Their S2 checks only the database.
 summary-client-bound = The load generator limited these results, so the service can do better: { $rows }.
-summary-omitted = Rows omitted: { $count }. Use --verbose to see all results.
-summary-path = Full report: { $path }
 brief-design = Design
 brief-control = { $name } (control)
 brief-own-code = { $rows }: one statement per round trip, as in your own code. The other rows are flashlock's service.
@@ -139,10 +119,6 @@ brief-pauses = "Safe" includes a paused process, unless it says "under load".
 brief-latency = The latencies are those at { $rate } buyers/s.
 brief-outage = The outage follows a killed process, and depends on the lease, which is a setting.
 brief-more = The report and --verbose have every result, with its conditions.
-citation = To cite: flashlock, { $version }. Machine: { $machine }. Command: { $command }
-citation-cores = { $count } cores
-citation-no-version = version not recorded
-citation-unknown = not recorded
 setup-processes = { $count } service processes
 setup-process = 1 service process
 setup-target = services at { $urls }
@@ -161,10 +137,7 @@ condition-loopback = loopback
 setup-clients = { $count } clients
 setup-rate = { $rate } buyers/s
 setup-cores = { $count } shared cores
-setup-version = version { $version }
 setup-stand-in = { $database } standing in for MySQL
-chart-unsafe = unsafe
-chart-no-lock = No distributed lock
 chart-rate = Orders/s at saturation
 chart-rate-and-latency = Orders/s at saturation, and the p99 at { $rate } buyers/s
 chart-own-code = One order per transaction, as in your code
@@ -173,8 +146,6 @@ chart-service-others = flashlock's service, unbatched, without one
 chart-own-batching = Batching: the waiting orders share a transaction
 chart-batching = Batched: concurrent orders share a transaction
 chart-round-trips = update-last is a conditional UPDATE at the end of its transaction. Other buyers wait for 1 round trip per order with it, and for { $count } under a lock.
-chart-p99 = p99 (ms)
-chart-new-scale = Orders/s (new scale)
 chart-source = Measured by flashlock, { $version }.
 chart-intervals = Lines are 95% intervals within this run.
 chart-fenced-locks = The service's locks have flashlock's fencing.
@@ -274,7 +245,6 @@ decision-cluster = 3 × { $server }
 decision-guidance = Use cases
 decision-guidance-note = These are general guidance, and the summary's stalls are derived from the service's defaults.
 decision-worst-stall = Those pauses come before the write. If a process freezes between a write and its COMMIT, every design { $stall }. Your own code needs the timeouts in docs/guides/deduct-stock.md.
-decision-throughput = Orders/s
 decision-servers = Servers to operate
 decision-use-case = Suitable for
 decision-mechanism = How it works
@@ -321,20 +291,6 @@ consequence-safe = Nothing was oversold, and all invariants held.
 consequence-unknown = The fault was not confirmed, or a check lacked data.
 consequence-violated = Nothing was oversold, but another invariant was violated.
 consequence-oversold = As a result, sales exceeded the stock by { $units }.
-timeline-time = Time (ms)
-timeline-victim = Process A (interrupted)
-timeline-rival = Process B
-timeline-acquire = Locks
-timeline-acquire-token = Locks, token #{ $token }
-timeline-expiry = Lease expires
-timeline-fault-start = Fault begins
-timeline-fault-end = Fault ends
-timeline-read = Reads stock { $stock }
-timeline-write = Writes stock { $before } → { $after }
-timeline-accepted = ✗ Stale write accepted: { $before } → { $after }
-timeline-rejected = ✓ Stale write rejected
-timeline-legend = Bars are leases as their holders see them. Time is not to scale.
-timeline-inferred = Steps without a time are inferred. Tokens are numbered by rank.
 
 ## Performance
 
@@ -594,30 +550,8 @@ check-count = Journals checked: { $journals } ({ $events } events).
 check-ok = Passed: this journal satisfies every invariant that applies to it.
 check-unknown = Inconclusive: this journal lacks the data for some checks.
 check-violated = Failed: this journal violates { $invariants }.
-live-check-setup = Activity { $activity }, with { $orders } orders:
-live-check-violated = VIOLATED: { $findings }
-live-check-changing = Inconclusive: the sale is still changing. Wait until its load has ended, and check it again.
-live-check-not-run = Not run, because they need the buyers' responses or the servers themselves: { $invariants }.
 
-## Violations of invariants
+## The progress of a run, on standard error
 
-finding-incomplete = the journal is truncated or damaged
-finding-unbalanced = the units that a slice deducted differ from the orders that it acknowledged
-finding-missing-gate = the journal lacks the final state of the gate
-finding-missing-writes = the journal lacks the stock writes
-finding-missing-lock-events = the journal lacks the lock events
-finding-gate-not-recorded = gate not recorded
-finding-oversold = { $sold } units were sold from a stock of { $total }
-finding-lost-update = { $writer } changed the stock from { $before } to { $after }, overwriting the purchases of { $buyers }
-finding-stock = { $available } of { $total } units are available, and live orders hold { $sold }
-finding-gate = Redis has { $available } units available and { $reserved } reservations without an order
-finding-duplicate-orders = users with several live orders: { $users }
-finding-lost-orders = users whose confirmed order is missing or incorrect: { $users }
-finding-phantom-orders = users with an order that was rejected or never requested: { $users }
-finding-events = users whose orders have missing or duplicate events: { $users }
-finding-nothing-sold = nothing was sold, and { $available } units are available
-finding-false-sold-out = after a sold-out response, { $count } purchases succeeded and { $available } units remained
-finding-token-order = lock grants whose fencing token did not increase: { $count }
-finding-stale-writes = writes accepted with a stale fencing token: { $count }
-finding-deadlines = lock requests that missed their deadline: { $count }
-finding-responses = responses that violate the API contract: { $count }
+progress-journals-deleted = Deleted the journals, and kept the reports.
+progress-journals-kept = Kept the journals, because they explain this outcome.

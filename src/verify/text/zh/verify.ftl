@@ -10,8 +10,6 @@ verify-only-accepted = 除已接受的缺陷外，未发现其他缺陷
 verify-stopped = 因存在缺陷，未运行故障下的销售。使用 --keep-going 可运行它们。
 verify-defect-names = 缺陷名称（可传给 --accept）：{ $names }。
 verify-accepted = 已接受的缺陷：{ $names }。
-verify-accepted-absent = 已接受但本次未发现：{ $names }。
-verify-result = 结果
 verify-not-declared = 因适配器未声明所需能力而未测试的检查：{ $checks }。
 verify-sales-with = { $guard }：{ $counts }。
 verify-sales-safe = { $total } 次故障下的销售中有 { $count } 次安全
@@ -43,7 +41,6 @@ verify-pipe = 适配器管道使每个请求增加 { $us } 微秒，每次加解
 
 ## Chapters
 
-verify-findings = 发现的问题
 verify-sales = 故障下的销售
 verify-passed-checks = 通过的检查
 verify-limited-checks = 局限
@@ -183,3 +180,8 @@ verify-recovered = 故障结束
 verify-replication-stalled = 复制停滞
 verify-failed-over = 副本被提升为主节点
 verify-lease-measured = 其租约为 { $lease } 秒
+
+## 运行进度，输出到标准错误
+
+progress-defect = 发现缺陷 { $name }。
+progress-lock-checks = 锁检查

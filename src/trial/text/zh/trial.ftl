@@ -1,24 +1,31 @@
-incident-title = flashlock 事故重现
-incident-chapter = 故障与修复
-incident-headline = 已重现并修复：{ $count } / { $total }
-incident-symptom = 症状
-incident-before = 修复前
-incident-after = 修复后
-incident-invariants = 全部不变量
+verdict-unknown = 无法判定
+
+finding-incomplete = 日志被截断或已损坏
+finding-unbalanced = 切片扣减的库存与已确认的订单数不一致
+finding-missing-gate = 日志缺少 Redis 预扣的最终状态
+finding-missing-writes = 日志缺少库存写入记录
+finding-missing-lock-events = 日志缺少锁事件
+finding-gate-not-recorded = 未记录 Redis 预扣
+finding-oversold = 库存 { $total } 件，却售出 { $sold } 件
+finding-lost-update = { $writer } 将库存从 { $before } 改为 { $after }，覆盖了 { $buyers } 的扣减
+finding-stock = 总库存 { $total } 件，剩余 { $available } 件，有效订单占用 { $sold } 件
+finding-gate = Redis 中剩余 { $available } 件，另有 { $reserved } 个预扣没有对应订单
+finding-duplicate-orders = 以下用户有多个有效订单：{ $users }
+finding-lost-orders = 以下用户已确认的订单丢失或有误：{ $users }
+finding-phantom-orders = 以下用户被拒绝或从未下单，却有订单：{ $users }
+finding-events = 以下用户的订单事件缺失或重复：{ $users }
+finding-nothing-sold = 一件未售出，剩余 { $available } 件
+finding-false-sold-out = 返回售罄后仍有 { $count } 次购买成功，剩余 { $available } 件
+finding-token-order = { $count } 次加锁的防护令牌没有递增
+finding-stale-writes = { $count } 次携带过期防护令牌的写入被接受
+finding-deadlines = { $count } 次加锁请求未在截止时间前返回
+finding-responses = { $count } 个响应不符合 API 约定
+finding-overlapping-holds = 在其他持有者仍持有锁时授予锁的次数：{ $count }
+finding-late-holds = 没有任何故障时持锁时间超过租约的次数：{ $count }
 
 incident-fixed = 已重现并修复
 incident-not-reproduced = 未能重现
 incident-fix-failed = 修复无效
-incident-not-reproduced-note = 未修复时症状指标仍低于 { $threshold }，因此本次运行无法说明修复是否有效。可尝试增大 --clients。
-incident-inconclusive-note = 日志缺失或不完整、进程意外退出、库存未及时售罄，或故障未得到确认。请在空闲的机器上重新运行。
-incident-fix-failed-note = 修复后症状指标仍达到 { $threshold }，或违反了不变量。
-
-incident-load = 负载：{ $facts }。
-incident-duration = 持续 { $seconds } 秒
-incident-stock = 库存 { $units } 件
-incident-work = 每单处理 { $ms } 毫秒
-incident-lease = 租约 { $ms } 毫秒
-
 incident-oversold = 超卖件数
 incident-page = 无关页面 p50（毫秒）
 incident-attempts = 每单尝试次数
@@ -27,7 +34,6 @@ incident-refusals = 被要求重试的请求
 incident-orders = 订单数
 incident-unconfirmed = 买家不知情的订单
 incident-rate = 订单/秒
-
 incident-decrement-failure = 每个请求先用 GET 读库存，再用 DECRBY 扣减。并发请求都看到了最后一件库存，而数据库不再校验。
 incident-decrement-fix = 修复方法是用一个 Lua 脚本原子地完成检查和扣减。
 incident-aof-failure = Redis 中的 Lua 脚本是唯一的库存校验。Redis 重启时丢失了 AOF 的最后一秒，于是把这些库存又卖了一遍。
@@ -38,3 +44,6 @@ incident-pool-failure = 等待 SELECT … FOR UPDATE 的请求占满了连接池
 incident-pool-fix = 修复方法是保留行锁，但只放行处理得了的请求，并限制每个活动最多占用一半连接池。
 incident-livelock-failure = 每个请求先读版本号，版本未变才写入。每成交一单，其余进行中的尝试全部失败，客户端随即重试。
 incident-livelock-fix = 修复方法是 db-conditional-update，它的写入不依赖之前的读取。
+
+progress-suspended = 运行曾被挂起，因此重做本次试验。
+progress-faults = 故障场景

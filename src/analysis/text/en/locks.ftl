@@ -1,11 +1,5 @@
 # The table of locks, and the latency under a steady load.
 
-progress-locks-starting = Starting and warming locks
-progress-locks-sell-out = Locks, sell-out trials
-progress-locks-throughput = Locks, throughput
-progress-locks-crash = Locks, crashes
-progress-steady = Latency at { $rate }/s
-
 chapter-locks = Locks
 locks-none = No lock has a conclusive result.
 locks-one = { $lock } sold { $rate } orders/s.
@@ -39,6 +33,3 @@ steady-overloaded-note = An overloaded row could not sustain that rate; --latenc
 steady-other-rate = The latencies are not compared, because the runs had different arrival rates. --latency-rate fixes that rate.
 steady-failed = failed
 steady-late = The load generator fell behind, which adds to these latencies: { $rows }.
-
-finding-overlapping-holds = grants while another owner held the lock: { $count }
-finding-late-holds = holds that outlasted the lease without any fault: { $count }

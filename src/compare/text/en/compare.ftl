@@ -1,0 +1,19 @@
+starting-on-busy-machine = Warning: this machine is busy. Other work takes { $percent }% of the processor, which will lower the rates.
+
+progress-locks-starting = Starting and warming locks
+progress-locks-sell-out = Locks, sell-out trials
+progress-locks-throughput = Locks, throughput
+progress-locks-crash = Locks, crashes
+progress-steady = Latency at { $rate }/s
+progress-delayed = { $stage }, delayed
+progress-own-sale = Your sale
+progress-spike = Spike
+progress-refusals = Refusal blocks
+progress-repeating = Repeating the best two
+progress-flow = Whole flow
+progress-starting = Starting
+progress-pauses = Process pauses
+progress-sell-out = Sell-out trials
+progress-saturation = Saturation
+progress-latency = Latency
+progress-throughput = Throughput blocks
