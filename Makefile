@@ -201,16 +201,16 @@ $(LINTED): export CLIPPY_ARGS := -Dwarnings
 check: build check-library
 
 build:
-	$(CARGO) fmt --check
+	$(CARGO) fmt --all --check
 	$(CARGO) build --all-targets --locked
 
 build-tests:
-	$(CARGO) fmt --check
+	$(CARGO) fmt --all --check
 	$(CARGO) build --test all --locked
 
 check-library:
 	RUSTDOC=$(CURDIR)/.ci/rustdoc $(CARGO) test --doc --locked
-	$(CARGO) check --no-default-features --features lock-redis --locked
+	$(CARGO) check --package flashlock --no-default-features --features lock-redis --locked
 
 # Many tests wait for servers.
 test test-quick soak: export RUST_TEST_THREADS ?= 6

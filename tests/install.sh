@@ -36,11 +36,17 @@ compare() {
 }
 
 git clone --quiet "$checkout" clone
-"$cargo" package --locked --no-verify --manifest-path clone/Cargo.toml --target-dir clone/target
-mkdir source
-# A registry's users do not get the package's Cargo configuration.
-tar --extract --file clone/target/package/flashlock-*.crate --directory source --strip-components 1 --exclude .cargo
-install package --path source "$@"
+"$cargo" package --workspace --locked --no-verify --manifest-path clone/Cargo.toml --target-dir clone/target
+# The packages of the members stand in for those on a registry.
+patches=()
+for package in clone/target/package/*.crate; do
+    name=$(basename "${package%-*}")
+    mkdir -p "source/$name"
+    # A registry's users do not get the package's Cargo configuration.
+    tar --extract --file "$package" --directory "source/$name" --strip-components 1 --exclude .cargo
+    [ "$name" = flashlock ] || patches+=(--config "patch.crates-io.$name.path='$work/source/$name'")
+done
+install package --path source/flashlock "${patches[@]}" "$@"
 rm -rf clone source
 compare package
 

@@ -1,27 +1,26 @@
-//! Imports point down the layers, and sibling modules form no cycles.
+//! Each crate uses only the crates below it, and sibling modules form no cycles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::docs::{files, read};
 
-/// Each layer, and the layers that it may import.
-const LAYERS: [(&str, &[&str]); 7] = [
-    (
-        "cli",
-        &["demo", "harness", "service", "domain", "platform", "lock"],
-    ),
-    (
-        "demo",
-        &["harness", "service", "domain", "platform", "lock"],
-    ),
-    ("harness", &["service", "domain", "platform", "lock"]),
-    ("service", &["domain", "platform", "lock"]),
+/// Each member of the workspace, and the members that it may use. The root package may use all.
+#[rustfmt::skip]
+const CRATES: [(&str, &[&str]); 10] = [
+    ("lock",     &[]),
     ("platform", &[]),
-    ("domain", &[]),
-    ("lock", &[]),
+    ("service",  &["lock", "platform"]),
+    ("lab",      &["platform"]),
+    ("document", &["platform"]),
+    ("audit",    &["platform", "lab", "document"]),
+    ("trial",    &["lock", "platform", "service", "lab", "document"]),
+    ("analysis", &["lock", "platform", "service", "lab", "document", "trial"]),
+    ("compare",  &["lock", "platform", "service", "lab", "document", "trial", "analysis"]),
+    ("verify",   &["lock", "platform", "service", "lab", "document", "trial", "analysis"]),
 ];
 
+/// The name of a crate, followed by a path in it.
 type Module = Vec<String>;
 
 /// Returns every `crate::` and `super::` path of a source file, made absolute.
@@ -63,7 +62,7 @@ fn parse_tree<'a>(text: &'a str, mut path: Module, paths: &mut Vec<Module>) -> &
             .unwrap(),
     );
     match name {
-        "crate" => path.clear(),
+        "crate" => path.truncate(1),
         "super" => drop(path.pop()),
         "self" | "" => {}
         _ => path.push(name.to_string()),
@@ -79,29 +78,14 @@ fn violations(sources: &BTreeMap<Module, String>) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut siblings = BTreeSet::new();
     for (module, source) in sources {
-        let (layer, allowed) = LAYERS
-            .iter()
-            .find(|(layer, _)| *layer == module[0])
-            .expect("every module is in a layer");
         for path in imports(module, source) {
-            match module
-                .iter()
-                .zip(&path)
-                .position(|(ours, theirs)| ours != theirs)
-            {
-                // The re-exports in lib.rs are not allowed either, because they hide the layer.
-                Some(0) if !allowed.contains(&path[0].as_str()) => {
-                    found.insert(format!(
-                        "{layer} imports {} in {}",
-                        path[0],
-                        module.join("::")
-                    ));
-                }
-                Some(depth) => {
-                    siblings.insert((module[..=depth].join("::"), path[..=depth].join("::")));
-                }
-                None => {}
+            let fork = std::iter::zip(module, &path).position(|(ours, theirs)| ours != theirs);
+            let Some(depth) = fork else { continue };
+            let (from, to) = (module[..=depth].join("::"), path[..=depth].join("::"));
+            if from == "service::domain" {
+                found.insert(format!("the domain imports {to}"));
             }
+            siblings.insert((from, to));
         }
     }
 
@@ -123,20 +107,44 @@ fn violations(sources: &BTreeMap<Module, String>) -> BTreeSet<String> {
 }
 
 fn module_of(file: &Path) -> Module {
-    file.with_extension("")
+    let parts = file.with_extension("");
+    let mut module: Module = parts
         .iter()
         .skip(1)
         .map(|part| part.to_string_lossy().into())
-        .collect()
+        .collect();
+    module.pop_if(|last| last == "lib");
+    if !module
+        .first()
+        .is_some_and(|first| CRATES.iter().any(|(name, _)| name == first))
+    {
+        module.insert(0, "flashlock".to_string());
+    }
+    module
+}
+
+#[test]
+fn a_crate_uses_only_the_crates_below_it() {
+    let manifests = files("src".as_ref(), "Cargo.toml");
+    assert_eq!(manifests.len(), CRATES.len());
+    for (name, allowed) in CRATES {
+        let manifest = read(format!("src/{name}/Cargo.toml"));
+        for dependency in manifest
+            .lines()
+            .filter_map(|line| line.strip_prefix("flashlock-"))
+        {
+            let used = dependency.split(['.', ' ']).next().unwrap();
+            assert!(allowed.contains(&used), "{name} uses {used}");
+        }
+    }
 }
 
 #[test]
 fn imports_point_down_and_form_no_cycles() {
-    let mut sources: BTreeMap<_, _> = files("src".as_ref(), ".rs")
+    let sources = files("src".as_ref(), ".rs")
         .iter()
         .map(|file| (module_of(file), read(file)))
         .collect();
-    sources.retain(|module, _| module != &["lib"] && module != &["main"]);
     let found = violations(&sources);
     assert!(found.is_empty(), "{found:#?}");
 }
@@ -146,12 +154,13 @@ fn upward_imports_and_cycles_are_detected() {
     let sources = [
         (
             "src/service/a.rs",
-            "use crate::{lock::{self, X}, harness::y}; use super::b;",
+            "use crate::{domain::{self, X}, y}; use super::b;",
         ),
         (
             "src/service/b/c.rs",
-            "fn f() { super::super::a::g(crate::bench::H) }",
+            "fn f() { super::super::a::g(crate::H) }",
         ),
+        ("src/service/domain/d.rs", "use crate::store::Store;"),
     ];
     let sources = sources.map(|(file, source)| (module_of(file.as_ref()), source.to_string()));
     assert_eq!(
@@ -159,8 +168,7 @@ fn upward_imports_and_cycles_are_detected() {
         [
             "cycle: service::a -> service::b",
             "cycle: service::b -> service::a",
-            "service imports bench in service::b::c",
-            "service imports harness in service::a"
+            "the domain imports service::store"
         ]
     );
 }
