@@ -14,7 +14,7 @@ const MARIADB_ONLY: [&str; 7] = [
     // This reads its statistics of tables.
     "service::job_cost::",
     // These restore its dumps.
-    "service::legacy::",
+    "service::import::",
     "service::upgrade::",
     // These use its SQL modes, its replication and Galera.
     "service::server_defaults::",

@@ -18,7 +18,7 @@ use flashlock_platform::print_notice;
 use flashlock_service::config::{self, LogFormat, Options};
 use flashlock_service::serve::{self, Role};
 use flashlock_service::store::Migrator;
-use flashlock_service::{legacy, logging, tls};
+use flashlock_service::{import, logging, tls};
 use flashlock_trial::incident;
 use flashlock_trial::ordinary::{LibraryLock, Ordinary};
 use flashlock_trial::run_directory::record_in;
@@ -136,7 +136,6 @@ enum Command {
         presentation: Presentation,
     },
     /// Act as the adapter of flashlock's own locks for `flashlock verify`
-    #[command(hide = true)]
     Adapter,
     /// Start local database and lock servers
     ///
@@ -200,9 +199,6 @@ enum Command {
     },
     /// Print the completion script for a shell
     Completions { shell: Shell },
-    /// Reconcile an activity. Deprecated: use POST /v1/activities/{id}/reconciliation.
-    #[command(hide = true)]
-    Reconcile(Box<legacy::ReconcileCommand>),
 }
 
 /// Runs the subcommand in the process's arguments on a new Tokio runtime.
@@ -212,7 +208,7 @@ enum Command {
 #[tokio::main]
 pub async fn main() -> ExitCode {
     flashlock_lab::program::register();
-    match run(config::parse_from(&legacy::arguments())).await {
+    match run(config::parse()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_notice(format_args!("flashlock: {error}"));
@@ -266,6 +262,7 @@ impl Command {
 }
 
 async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
+    config::refuse_removed_variables()?;
     if command.has_own_database() {
         flashlock_lab::program::restart_without_pgoptions()?;
     }
@@ -278,7 +275,6 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             None
         }
     };
-    legacy::warn_about_ignored_variables();
     command.apply_settings()?;
 
     match command {
@@ -391,7 +387,6 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             (None, Some((target, activity))) => live_check::run(&target, activity).await?.exit(),
             (None, None) => return Err("name a run, or --target and --activity".into()),
         },
-        Command::Reconcile(command) => command.run().await?,
     }
     Ok(())
 }
@@ -429,7 +424,7 @@ async fn migrate(database_url: &str) -> Result<(), Box<dyn std::error::Error>> {
     tls::check_database_url(database_url).map_err(|error| format!("--database-url: {error}"))?;
 
     let mut migrator = Migrator::connect(database_url).await?;
-    legacy::convert(&mut migrator).await?;
+    import::convert(&mut migrator).await?;
     let version = migrator.upgrade().await?;
     migrator.close().await?;
 

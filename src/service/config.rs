@@ -2,6 +2,7 @@
 
 mod connect;
 mod proxy;
+mod removed;
 mod secret;
 mod token_file;
 mod validate;
@@ -21,6 +22,7 @@ pub use crate::strategy::Servers;
 use crate::strategy::locked::seeded_bug::SeededBug;
 pub(crate) use proxy::{BasePath, DEFAULT_KEEP_ALIVE_S, ProxyOptions};
 pub(crate) use secret::DatabaseUrlFile;
+pub(crate) use removed::refuse_removed_variables;
 pub use secret::parse;
 pub use secret::parse_from;
 

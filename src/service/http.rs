@@ -8,7 +8,6 @@ mod access;
 mod activity;
 mod base_path;
 mod dead_letter;
-mod deprecated;
 mod extract;
 mod health;
 mod ledger;
@@ -40,8 +39,8 @@ pub(crate) use self::serve::{Handlers, serve_with};
 pub(crate) use self::shortcut::Shortcut;
 pub use super::auth::{Scope, Tokens};
 use crate::app::App;
+use crate::console;
 use crate::domain::error::Refusal;
-use crate::{console, legacy};
 
 /// A group of handlers with their OpenAPI entries.
 type Routes = OpenApiRouter<Arc<App>>;
@@ -127,7 +126,6 @@ fn operator_routes() -> Routes {
         .routes(routes!(dead_letter::discard))
         .routes(routes!(payment::list_refunds))
         .routes(routes!(payment::finish_refund))
-        .merge(deprecated::operator_routes())
 }
 
 fn caller_routes() -> Routes {
@@ -138,7 +136,7 @@ fn caller_routes() -> Routes {
         .routes(routes!(order::purchase))
         .routes(routes!(order::list_by_user))
         .routes(routes!(order::read))
-        .routes(routes!(order::cancel).map(legacy::with_optional_body))
+        .routes(routes!(order::cancel))
 }
 
 fn payment_routes() -> Routes {

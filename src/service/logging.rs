@@ -27,9 +27,8 @@ pub fn start_buffered(format: LogFormat) -> WorkerGuard {
 /// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused
 /// them.
 pub fn start(format: LogFormat, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
-    let filter = EnvFilter::try_from_default_env()
-        .or_else(|_unset| crate::legacy::log_filter())
-        .unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
+    let filter =
+        EnvFilter::try_from_default_env().unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
     // A directive that names a span needs that span in advance.
     if !filter.to_string().contains('[') {
         request_log::defer_spans();

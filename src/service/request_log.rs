@@ -62,8 +62,6 @@ impl RequestContext {
 
     fn span(&self) -> Span {
         tracing::info_span!(
-            // Operators may have named this target in `RUST_LOG`.
-            target: "flashlock::service::http::serve::request",
             "request",
             id = self.id.as_ref().and_then(|id| id.to_str().ok()),
             method = %self.method,

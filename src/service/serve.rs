@@ -13,7 +13,7 @@ use crate::app::{self, App};
 use crate::config::{Config, Options, Servers};
 use crate::diagnosis::UntestedDatabase;
 use crate::http::{self, Access, ConnectionLimit, Handlers, MonitoringAccess, Shortcut};
-use crate::legacy::OrderIds;
+use crate::import::OrderIds;
 use crate::store::Store;
 use crate::strategy::Instruments;
 

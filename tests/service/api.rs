@@ -25,15 +25,12 @@ const OPERATIONS: &[&str] = &[
     "patch /v1/activities/{id} change-activity",
     "post /v1/activities/{id}/close close-activity",
     "get /v1/activities/{id}/ledger read-ledger",
-    "post /v1/activities/{id}/open open-activity",
     "get /v1/activities/{id}/orders list-orders-of-activity",
     "post /v1/activities/{id}/orders purchase",
     "post /v1/activities/{id}/pause pause-activity",
-    "post /v1/activities/{id}/reconcile reconcile-activity-deprecated",
     "get /v1/activities/{id}/reconciliation read-reconciliation",
     "post /v1/activities/{id}/reconciliation reconcile-activity",
     "post /v1/activities/{id}/resume resume-activity",
-    "post /v1/activities/{id}/warm-up warm-up-activity",
     "get /v1/orders list-orders-of-user",
     "get /v1/orders/search search-orders",
     "get /v1/orders/{id} read-order",
@@ -360,16 +357,7 @@ async fn requests_and_responses_match_the_document() {
         json!({"add": [{"sku": "tea", "units": 2}]}),
     )
     .await;
-    for step in [
-        "pause",
-        "resume",
-        "warm-up",
-        "open",
-        "reconcile",
-        "reconciliation",
-        "close",
-        "close",
-    ] {
+    for step in ["pause", "resume", "reconciliation", "close", "close"] {
         api.call(&format!("POST /v1/activities/{id}/{step}"), "", Value::Null)
             .await;
     }

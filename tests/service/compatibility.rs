@@ -144,6 +144,42 @@ async fn is_accepted(usage: &str) -> bool {
 }
 
 #[tokio::test]
+async fn a_removed_variable_is_an_error_that_names_its_replacement() {
+    for (variable, replacement) in [
+        ("FLASHLOCK_CONFIG", "FLASHLOCK_DATABASE_URL"),
+        ("FLASHLOCK_ZOOKEEPER", "FLASHLOCK_ZOOKEEPER_URL"),
+        ("FLASHLOCK_LOG", "RUST_LOG"),
+        ("FLASHLOCK_ROLES", "FLASHLOCK_WITHOUT_JOBS"),
+        ("FLASHLOCK_LIMITER", "rate_limits.shared"),
+        ("FLASHLOCK_BODY_BYTES_MAX", "fixed at 16 KiB"),
+        ("FLASHLOCK_SHUTDOWN_S", "fixed at 20 s"),
+        ("FLASHLOCK_ALARM_BEFORE_OPEN_S", "fixed at 60 s"),
+    ] {
+        for subcommand in ["serve", "worker", "doctor", "migrate"] {
+            let directory = tempfile::tempdir().expect("a temporary directory");
+            let run = flashlock()
+                .arg(subcommand)
+                .current_dir(&directory)
+                .env("FLASHLOCK_LISTEN", "127.0.0.1:0")
+                .env(variable, "api")
+                .output();
+            let output = tokio::time::timeout(WAIT_MAX, run).await;
+            let output = output.expect("it exits").expect("the binary runs");
+
+            let error = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(2), "{subcommand}: {error}");
+            assert!(
+                error.contains(&format!("{variable} is no longer supported")),
+                "{error}"
+            );
+            assert!(error.contains(replacement), "{error}");
+            let created = std::fs::read_dir(&directory).expect("the directory exists");
+            assert_eq!(created.count(), 0, "{subcommand} with {variable}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn released_environment_variables_are_read() {
     assert!(
         !is_read("UNRELATED").await,

@@ -375,3 +375,43 @@ async fn an_order_is_found_by_its_short_id() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn null_stands_for_an_absent_setting() {
+    let shop = &Shop::open("sqlite", 1, "").await;
+    let mut settings = json!({
+        "strategy": "db-unique-insert",
+        "skus": [{"sku": "tea", "stock": 1}],
+        "opens_at": null,
+        "batch_max": null,
+        "guard": null,
+        "lock": {"watchdog": false, "ttl_ms": null},
+    });
+    let created = shop.post(0, "/v1/activities", "", &settings).await;
+    assert_eq!(created.body["batch_max"], 64, "{created:?}");
+    assert_eq!(created.body["guard"], "fence");
+    assert_eq!(
+        created.body["lock"],
+        json!({"ttl_ms": 10_000, "wait_ms": 5_000, "watchdog": false})
+    );
+
+    // Null could mean the default, which is true, or no limits.
+    for limits in [
+        json!(null),
+        json!({"per_user": {"capacity": 1, "per_s": 1}}),
+    ] {
+        settings["limits"] = limits;
+        let refused = shop.post(0, "/v1/activities", "", &settings).await;
+        assert_eq!(refused, "400 invalid-request");
+        assert_eq!(refused.body["pointer"], "/limits");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_cancels_without_a_body() {
+    let shop = &Shop::open("sqlite", 1, "").await;
+    let activity = &shop.create("db-version", &[("tea", 1)], json!({})).await;
+    let order = shop.buy(0, activity, "ann", "1", "tea").await.id();
+    let path = format!("/v1/orders/{order}/cancel");
+    assert_eq!(shop.post(0, &path, "", &Value::Null).await, "200 CLOSED");
+}

@@ -1,12 +1,11 @@
 //! Parses the command line, and reads secret options from files.
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
 
 /// The subcommands whose secrets can be given as files.
-const SUBCOMMANDS: &[&str] = &["serve", "worker", "doctor", "migrate", "reconcile"];
+const SUBCOMMANDS: &[&str] = &["serve", "worker", "doctor", "migrate"];
 
 /// The file that `--database-url-file` names. [`parse`] adds that option, so this adds none.
 #[derive(Debug, Clone, Default)]
@@ -37,16 +36,11 @@ impl Args for DatabaseUrlFile {
 /// Parses the command line. Each secret can also be read from a file, as in `--redis-url-file FILE`
 /// or the variable `FLASHLOCK_REDIS_URL_FILE`.
 pub fn parse<P: Parser>() -> P {
-    parse_from(&std::env::args_os().collect::<Vec<_>>())
-}
-
-/// Does the same as [`parse`] with the given arguments.
-pub fn parse_from<P: Parser>(arguments: &[OsString]) -> P {
     let mut command = P::command().mut_subcommands(add_file_options);
-    if let Some((name, given)) = command.clone().get_matches_from(arguments).subcommand() {
+    if let Some((name, given)) = command.clone().get_matches().subcommand() {
         command = command.mut_subcommand(name, |subcommand| use_file_contents(subcommand, given));
     }
-    P::from_arg_matches(&command.get_matches_from(arguments)).unwrap_or_else(|error| error.exit())
+    P::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
 }
 
 /// An option counts as a secret if the help hides the value of its variable.

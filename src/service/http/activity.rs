@@ -16,7 +16,6 @@ use super::page::{Page, PageQuery};
 use crate::app::{ActivitySnapshot, ChangeRequest, Reconciliation};
 use crate::domain::activity::{Activity, ActivityState, Phase, Sku, is_units};
 use crate::domain::error::{ProblemType, Refusal};
-use crate::legacy;
 use crate::store::NewTimes;
 
 /// An activity with its current state and stock.
@@ -84,7 +83,7 @@ pub(super) async fn create(
     State(app): AppState,
     Body(mut settings): Body<Map<String, Value>>,
 ) -> Result<impl IntoResponse, Refusal> {
-    legacy::translate_settings(&mut settings)?;
+    remove_nulls(&mut settings);
     let now = app.store.now().await?;
     let ending_field = match settings.get("closes_at") {
         Some(_) => "/closes_at",
@@ -109,6 +108,25 @@ pub(super) async fn create(
     // therefore not gain the fields of `ActivityStatus`.
     let location = [(header::LOCATION, format!("/v1/activities/{}", activity.id))];
     Ok((StatusCode::CREATED, location, Json(activity)))
+}
+
+/// Removes each null that stands for a setting's default. A setting that is an `Option` needs no
+/// entry here.
+fn remove_nulls(settings: &mut Map<String, Value>) {
+    const SETTINGS: [&str; 6] = [
+        "opens_at",
+        "closes_at",
+        "pay_window_s",
+        "units_per_user_max",
+        "batch_max",
+        "booking",
+    ];
+    const LOCK_SETTINGS: [&str; 3] = ["ttl_ms", "wait_ms", "watchdog"];
+
+    settings.retain(|name, value| !(value.is_null() && SETTINGS.contains(&name.as_str())));
+    if let Some(Value::Object(lock)) = settings.get_mut("lock") {
+        lock.retain(|name, value| !(value.is_null() && LOCK_SETTINGS.contains(&name.as_str())));
+    }
 }
 
 /// Defaults `opens_at` to the database's current time and `closes_at` to 24 hours after `opens_at`.
@@ -154,7 +172,6 @@ pub(super) async fn read(
 #[serde(deny_unknown_fields)]
 pub(super) struct PhasePageQuery {
     phase: Option<Phase>,
-    #[serde(alias = "after")]
     cursor: Option<Uuid>,
     limit: Option<i64>,
 }

@@ -76,9 +76,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for OptionalBody<T> {
         if request.body().size_hint().exact() == Some(0) {
             return Ok(Self(None));
         }
-        Ok(Self(
-            Body::<Option<T>>::from_request(request, state).await?.0,
-        ))
+        let Body(body) = Body::from_request(request, state).await?;
+        Ok(Self(Some(body)))
     }
 }
 

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::extract::{AppState, Body, IdempotencyKey, Path, Query};
+use super::extract::{AppState, Body, IdempotencyKey, OptionalBody, Path, Query};
 use super::page::{Page, PageQuery};
 use super::peer;
 use crate::app::{App, Outcome};
@@ -20,7 +20,7 @@ use crate::domain::activity::UserId;
 use crate::domain::busy::Explained;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
-use crate::legacy::OrderIds;
+use crate::import::OrderIds;
 use crate::store::OrdersOf;
 
 /// A buyer and the items to buy.
@@ -190,8 +190,9 @@ pub(super) async fn cancel(
     State(app): AppState,
     Extension(scope): Extension<Scope>,
     Path(id): Path<OrderId>,
-    Body(owner): Body<OfUser>,
+    OptionalBody(owner): OptionalBody<OfUser>,
 ) -> Result<Json<Order>, Explained> {
+    let owner = owner.unwrap_or(OfUser { user_id: None });
     app.cancel_explained(id, owner.required_for(scope)?)
         .await
         .map(Json)

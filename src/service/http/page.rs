@@ -16,7 +16,6 @@ const LIMIT_MAX: i64 = 1000;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PageQuery<C> {
-    #[serde(alias = "after")]
     pub cursor: Option<C>,
     pub limit: Option<i64>,
 }

@@ -18,7 +18,7 @@ use super::metrics::RouteLatency;
 use super::order::{self, PurchaseRequest};
 use crate::app::App;
 use crate::auth::Scope;
-use crate::legacy::OrderIds;
+use crate::import::OrderIds;
 
 const ROUTE: &str = "/v1/activities/{id}/orders";
 

@@ -233,6 +233,7 @@ impl Contract {
     }
 }
 
+/// Lists the operations that are not deprecated. A later version may remove the others.
 pub fn operations(document: &Value) -> Vec<Operation<'_>> {
     let mut operations = Vec::new();
     for (path, path_item) in entries(&document["paths"]) {
@@ -245,6 +246,9 @@ pub fn operations(document: &Value) -> Vec<Operation<'_>> {
         for (method, definition) in
             entries(path_item).filter(|(key, _)| METHODS.contains(&key.as_str()))
         {
+            if definition["deprecated"] == true {
+                continue;
+            }
             operations.push(Operation {
                 method: method.to_uppercase(),
                 path: path.clone(),

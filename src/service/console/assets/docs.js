@@ -30,15 +30,13 @@ export function docsPage() {
 
 /** @param {OpenApi} api */
 function reference(api) {
-  const endpoints = Object.entries(api.paths)
-    .flatMap(([path, methods]) =>
-      Object.entries(methods).map(([method, operation]) => ({
-        ...operation,
-        path,
-        method: method.toUpperCase(),
-      })),
-    )
-    .sort((a, b) => Number(a.deprecated ?? false) - Number(b.deprecated ?? false));
+  const endpoints = Object.entries(api.paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, operation]) => ({
+      ...operation,
+      path,
+      method: method.toUpperCase(),
+    })),
+  );
   const groups = api.tags.map(({ name, description }) =>
     card(
       name,
@@ -79,7 +77,7 @@ function applyFilter(group, term) {
  * @param {Endpoint} endpoint
  */
 function entry(api, endpoint) {
-  const { method, path, operationId, summary, deprecated } = endpoint;
+  const { method, path, operationId, summary } = endpoint;
   const details = h(
     "details",
     { class: "endpoint", id: operationId },
@@ -91,7 +89,6 @@ function entry(api, endpoint) {
       h("code", {}, path),
       " ",
       h("span", { class: "muted" }, translated(`api-${operationId}`, summary)),
-      deprecated && badge("neutral", t("docs-deprecated")),
     ),
   );
   const expand = () =>

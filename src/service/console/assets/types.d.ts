@@ -143,7 +143,6 @@ interface Operation {
   summary: string;
   description: string;
   tags: string[];
-  deprecated?: boolean;
   parameters?: Parameter[];
   requestBody?: Payload;
   responses: Record<string, Payload>;

@@ -263,7 +263,6 @@ docs-filter = Filter
 docs-no-match = No route matches the filter.
 docs-token = Bearer token
 docs-token-hint = Leave it empty to use the token that you signed in with, if any.
-docs-deprecated = Deprecated
 docs-fields = Request fields
 docs-responses = Responses
 docs-required = required

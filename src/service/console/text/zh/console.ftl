@@ -263,7 +263,6 @@ docs-filter = 筛选
 docs-no-match = 没有匹配的接口。
 docs-token = Bearer 令牌
 docs-token-hint = 留空则使用登录时的令牌（如已登录）。
-docs-deprecated = 已弃用
 docs-fields = 请求字段
 docs-responses = 响应
 docs-required = 必填

@@ -10,7 +10,7 @@ use sqlx::any::AnyRow;
 use super::batch::Batch;
 use super::source::{RowResult, Source, parse, timestamp};
 use crate::domain::order::{Line, Order, OrderId, OrderState};
-use crate::legacy::error::LegacyError;
+use crate::import::error::ImportError;
 use crate::store::text;
 
 /// cc06ec7 stored the reason for a rejection only in the order's event.
@@ -30,7 +30,7 @@ const SELECT_RESERVATIONS: &str = "\
     SELECT DISTINCT c.activity_id, c.rid FROM {old}compensation c \
     WHERE c.rid IN ({keys}) AND NOT EXISTS (SELECT 1 FROM {old}orders o WHERE o.id = c.rid)";
 
-pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, LegacyError> {
+pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, ImportError> {
     let mut batch = Batch::default();
     for order in load(source, ids).await?.into_values() {
         let pay_deadline = order.pay_deadline.map(Timestamp::as_millisecond);
@@ -57,7 +57,7 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
 pub(super) async fn report_reservations(
     source: &mut Source<'_>,
     ids: &[String],
-) -> Result<Batch, LegacyError> {
+) -> Result<Batch, ImportError> {
     let mut batch = Batch::default();
     for row in source.rows(SELECT_RESERVATIONS, ids).await? {
         let id = format!("{}.{}", text(&row, "activity_id")?, text(&row, "rid")?);
@@ -72,14 +72,14 @@ pub(super) async fn report_reservations(
 pub(super) async fn load(
     source: &mut Source<'_>,
     ids: &[String],
-) -> Result<BTreeMap<String, Order>, LegacyError> {
+) -> Result<BTreeMap<String, Order>, ImportError> {
     let lines = source.children(SELECT_LINES, ids).await?;
     let mut orders = BTreeMap::new();
     for row in source.rows(SELECT_ORDERS, ids).await? {
         let id = text(&row, "id")?;
         let line_rows = lines.get(&id).map(Vec::as_slice).unwrap_or_default();
         let order = order(&row, line_rows)
-            .map_err(|cause| LegacyError::invalid_row("order", &id, cause))?;
+            .map_err(|cause| ImportError::invalid_row("order", &id, cause))?;
         orders.insert(id, order);
     }
     Ok(orders)

@@ -15,7 +15,7 @@ use strum::IntoEnumIterator;
 
 use self::batch::Batch;
 use self::source::Source;
-use super::error::LegacyError;
+use super::error::ImportError;
 use super::schema::{self, ARCHIVE_PREFIX, Stage};
 use crate::store::{Migrator, text};
 
@@ -34,10 +34,10 @@ enum Step {
 ///
 /// Prints a notice to stdout for each record that cannot be converted unchanged. A resumed run
 /// prints all notices again.
-pub async fn convert(database: &mut Migrator) -> Result<(), LegacyError> {
+pub async fn convert(database: &mut Migrator) -> Result<(), ImportError> {
     database.lock().await?;
     match schema::stage(database).await? {
-        Stage::NotLegacy | Stage::Converted => return Ok(()),
+        Stage::NothingToImport | Stage::Converted => return Ok(()),
         Stage::Unconverted | Stage::Copying if database.is_behind_pooler => {
             let reason = "the conversion needs a direct connection, without pgbouncer=true";
             return Err(sqlx::Error::InvalidArgument(reason.to_string()).into());
@@ -62,7 +62,7 @@ pub async fn convert(database: &mut Migrator) -> Result<(), LegacyError> {
     Ok(())
 }
 
-async fn validate(source: &mut Source<'_>) -> Result<(), LegacyError> {
+async fn validate(source: &mut Source<'_>) -> Result<(), ImportError> {
     for step in Step::iter() {
         tracing::info!("validating {step}");
         let mut last_key = String::new();
@@ -79,7 +79,7 @@ async fn validate(source: &mut Source<'_>) -> Result<(), LegacyError> {
     Ok(())
 }
 
-async fn copy(database: &mut Migrator, step: Step) -> Result<(), LegacyError> {
+async fn copy(database: &mut Migrator, step: Step) -> Result<(), ImportError> {
     let dialect = database.dialect;
     let select = dialect
         .sql("SELECT last_key FROM legacy_progress WHERE step = ?")
@@ -139,7 +139,7 @@ impl Step {
         source.keys(select, last_key).await
     }
 
-    async fn convert(self, source: &mut Source<'_>, keys: &[String]) -> Result<Batch, LegacyError> {
+    async fn convert(self, source: &mut Source<'_>, keys: &[String]) -> Result<Batch, ImportError> {
         match self {
             Self::Activities => activity::convert(source, keys).await,
             Self::Orders => order::convert(source, keys).await,

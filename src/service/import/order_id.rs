@@ -13,7 +13,7 @@ use axum::http::request::Parts;
 use axum::{Extension, Router};
 use uuid::Uuid;
 
-use super::error::LegacyError;
+use super::error::ImportError;
 use super::schema::{self, Stage};
 use crate::domain::activity::UserId;
 use crate::domain::order::OrderId;
@@ -31,12 +31,12 @@ impl OrderIds {
     /// migrate`.
     ///
     /// Call this before opening the store, which would accept a partly converted database.
-    pub async fn load(database_url: &str) -> Result<Self, LegacyError> {
+    pub async fn load(database_url: &str) -> Result<Self, ImportError> {
         let mut database = Migrator::connect(database_url).await?;
         let converted_activities = match schema::stage(&mut database).await? {
-            Stage::Unconverted => return Err(LegacyError::Unconverted),
-            Stage::Copying => return Err(LegacyError::Unfinished),
-            Stage::NotLegacy => None,
+            Stage::Unconverted => return Err(ImportError::Unconverted),
+            Stage::Copying => return Err(ImportError::Unfinished),
+            Stage::NothingToImport => None,
             Stage::Converted => Some(Arc::new(converted_activities(&mut database).await?)),
         };
         database.close().await?;

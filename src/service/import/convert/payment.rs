@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::batch::Batch;
 use super::source::{RowResult, Source, parse, timestamp};
-use crate::legacy::error::LegacyError;
+use crate::import::error::ImportError;
 use crate::store::{PaymentOutcome, text};
 
 const SELECT_PAYMENTS: &str = "\
@@ -15,13 +15,13 @@ const SELECT_PAYMENTS: &str = "\
     FROM {old}payment p LEFT JOIN {old}orders o ON o.id = p.order_id \
     LEFT JOIN {old}refund r ON r.payment_id = p.id WHERE p.id IN ({keys})";
 
-pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, LegacyError> {
+pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, ImportError> {
     let mut batch = Batch::default();
     for row in source.rows(SELECT_PAYMENTS, ids).await? {
         let id = text(&row, "id")?;
         batch.add(
             "payment",
-            payment(&row).map_err(|cause| LegacyError::invalid_row("payment", &id, cause))?,
+            payment(&row).map_err(|cause| ImportError::invalid_row("payment", &id, cause))?,
         );
     }
     Ok(batch)

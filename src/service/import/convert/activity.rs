@@ -10,7 +10,7 @@ use super::batch::Batch;
 use super::source::{RowResult, Source, parse, timestamp};
 use crate::domain::activity::{ActivityState, Booking, Guard, Sku};
 use crate::domain::strategy::StrategyKind;
-use crate::legacy::error::LegacyError;
+use crate::import::error::ImportError;
 use crate::store::text;
 
 const LOCK_WAIT_MS_MAX: i64 = 30_000;
@@ -73,7 +73,7 @@ struct Stock {
     available: i64,
 }
 
-pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, LegacyError> {
+pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, ImportError> {
     let mut batch = Batch::default();
     for row in source.rows(SELECT_ACTIVITIES, ids).await? {
         let id = text(&row, "id")?;
@@ -84,7 +84,7 @@ pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<B
             notices: Vec::new(),
         };
         old.add_to(&mut batch, &stock_rows)
-            .map_err(|cause| LegacyError::invalid_row("activity", &id, cause))?;
+            .map_err(|cause| ImportError::invalid_row("activity", &id, cause))?;
         batch.notices.extend(
             old.notices
                 .iter()

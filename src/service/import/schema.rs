@@ -32,7 +32,7 @@ const OLD_TABLES: [&str; 17] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     /// The database is empty, or cc06ec7 did not create it.
-    NotLegacy,
+    NothingToImport,
     /// The old tables have their original names, so cc06ec7 can still use the database.
     Unconverted,
     /// The old tables are renamed, and `legacy_progress` records which rows have been copied.
@@ -67,7 +67,7 @@ pub(super) async fn stage(database: &mut Migrator) -> sqlx::Result<Stage> {
     } else if exists("legacy_activity") {
         Stage::Converted
     } else {
-        Stage::NotLegacy
+        Stage::NothingToImport
     })
 }
 

@@ -1,4 +1,4 @@
-//! `flashlock migrate` converts the databases of cc06ec7, and that version's spellings still work.
+//! `flashlock migrate` converts the databases of cc06ec7.
 
 use std::process::{Output, Stdio};
 
@@ -247,7 +247,9 @@ async fn converted_activities_sell_exactly_their_remaining_stock() {
         for strategy in ["db-for-update", "db-unique-insert"] {
             let activity = &old_activity(shop, strategy).await;
             assert_eq!(
-                shop.set(0, activity, "warm-up").await.body["state"],
+                shop.get(0, &format!("/v1/activities/{activity}"))
+                    .await
+                    .body["state"],
                 "PAUSED",
                 "{database}"
             );
@@ -257,7 +259,7 @@ async fn converted_activities_sell_exactly_their_remaining_stock() {
                 "{database}"
             );
             assert_eq!(
-                shop.set(0, activity, "open").await.body["state"],
+                shop.set(0, activity, "resume").await.body["state"],
                 "OPEN",
                 "{database}"
             );
@@ -330,7 +332,7 @@ async fn unsent_events_and_dead_letters_are_delivered_in_the_current_format() {
         assert!(letter["last_error"].is_string(), "{letter}");
         let id = text(&letter["id"]);
         assert_eq!(
-            shop.get(0, &format!("/v1/outbox/dead?after={id}"))
+            shop.get(0, &format!("/v1/outbox/dead?cursor={id}"))
                 .await
                 .body["items"],
             json!([])
@@ -509,7 +511,8 @@ async fn kill_after_next_change(shop: &Shop) -> bool {
 async fn a_conversion_that_is_killed_repeatedly_copies_every_row_once() {
     const ADDED: i64 = 1200;
     for database in DATABASES {
-        let shop = &restore(database).await;
+        let mut restored = restore(database).await;
+        let shop = &restored;
         add_old_orders(shop, ADDED).await;
 
         let mut kills = 0;
@@ -547,91 +550,17 @@ async fn a_conversion_that_is_killed_repeatedly_copies_every_row_once() {
         );
 
         let activity = old_activity(shop, "db-for-update").await;
-        let books = run(shop, &format!("reconcile --dry-run --activity {activity}")).await;
-        assert!(books.status.success(), "{database}: {books:?}");
+        // No job may correct the stock before it is read.
+        let without_jobs = [("FLASHLOCK_WITHOUT_JOBS", "true".to_string())];
+        restored.start_service(&without_jobs).await;
+        let books = restored.books(&activity).await;
+        for stock in books["stock"].as_array().unwrap() {
+            let units = |name: &str| stock[name].as_i64().unwrap();
+            assert_eq!(
+                units("available") + units("held"),
+                units("total"),
+                "{database}: {books}"
+            );
+        }
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn old_request_spellings_are_accepted() {
-    let shop = &Shop::open("sqlite", 1, "").await;
-    let mut settings = json!({
-        "strategy": "db-unique-insert",
-        "skus": [{"sku": "tea", "stock": 1}],
-        "opens_at": null,
-        "guard": null,
-        "lock": {"watchdog": "off", "ttl_ms": null},
-    });
-    for (limits, expected) in [
-        (json!(null), false),
-        (json!({"per_user": null, "activity": null}), false),
-        (json!({}), true),
-    ] {
-        settings["limits"] = limits;
-        let created = shop.post(0, "/v1/activities", "", &settings).await;
-        assert_eq!(created.body["limits"], expected, "{created:?}");
-        assert_eq!(created.body["lock"]["watchdog"], false);
-    }
-    settings["limits"] = json!({"per_user": {"capacity": 1, "per_s": 1}});
-    assert_eq!(
-        shop.post(0, "/v1/activities", "", &settings).await,
-        "400 invalid-request"
-    );
-
-    let activity = &shop.create("db-version", &[("tea", 1)], json!({})).await;
-    let order = shop.buy(0, activity, "ann", "1", "tea").await.id();
-    assert_eq!(
-        shop.post(0, &format!("/v1/orders/{order}/cancel"), "", &Value::Null)
-            .await,
-        "200 CLOSED"
-    );
-
-    shop.set(0, activity, "close").await;
-    assert_eq!(shop.set(0, activity, "open").await, "410 activity-ended");
-    assert_eq!(
-        shop.set(0, activity, "warm-up").await.body["state"],
-        "CLOSED"
-    );
-
-    let paths = &shop.get(0, "/openapi.json").await.body["paths"];
-    for route in ["warm-up", "open", "reconcile"] {
-        assert_eq!(
-            paths[format!("/v1/activities/{{id}}/{route}")]["post"]["deprecated"],
-            true
-        );
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn reconcile_corrects_the_stock_unless_it_is_a_dry_run() {
-    let shop = &Shop::open("sqlite", 1, "--roles api").await;
-    let activity = shop.create("db-version", &[("tea", 5)], json!({})).await;
-
-    let path = &format!("/v1/activities/{activity}/reconcile");
-    shop.execute("UPDATE activity_sku SET available = 1").await;
-    assert_eq!(
-        shop.post(0, path, "", &json!({"dry_run": true})).await.body["stock"][0]["available"],
-        1
-    );
-    assert_eq!(
-        shop.post(0, path, "", &Value::Null).await.body["stock"][0]["available"],
-        5
-    );
-
-    shop.execute("UPDATE activity_sku SET available = 2").await;
-    assert_eq!(
-        run(shop, &format!("reconcile --activity {activity} --dry-run"))
-            .await
-            .status
-            .code(),
-        Some(1)
-    );
-    assert_eq!(
-        run(shop, &format!("reconcile --activity {activity}"))
-            .await
-            .status
-            .code(),
-        Some(0)
-    );
-    assert_eq!(shop.check_books(&activity).await, [5]);
 }

@@ -9,7 +9,7 @@ use super::batch::Batch;
 use super::order;
 use super::source::{RowResult, Source, timestamp};
 use crate::domain::order::{Order, OrderState};
-use crate::legacy::error::LegacyError;
+use crate::import::error::ImportError;
 use crate::store::text;
 
 const SELECT_EVENTS: &str = "\
@@ -18,7 +18,7 @@ const SELECT_EVENTS: &str = "\
       {now} AS now_ms \
     FROM {old}outbox WHERE event_id IN ({keys})";
 
-pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, LegacyError> {
+pub(super) async fn convert(source: &mut Source<'_>, ids: &[String]) -> Result<Batch, ImportError> {
     let rows = source.rows(SELECT_EVENTS, ids).await?;
     let order_ids = rows
         .iter()

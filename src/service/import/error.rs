@@ -5,7 +5,7 @@ use std::fmt::Display;
 use crate::store::OpenError;
 
 #[derive(Debug, thiserror::Error)]
-pub enum LegacyError {
+pub enum ImportError {
     #[error(
         "the database was written by version cc06ec7; \
          stop that version and run `flashlock migrate` to convert it"
@@ -29,7 +29,7 @@ pub enum LegacyError {
     Open(#[from] OpenError),
 }
 
-impl LegacyError {
+impl ImportError {
     pub(super) fn invalid_row(kind: &'static str, id: &str, cause: impl Display) -> Self {
         Self::InvalidRow {
             kind,
